@@ -37,15 +37,24 @@ class Hint(IntFlag):
     """The moved rows are the smaller input of a join."""
     FROZEN = 512
     """With `FOR_DDL`, only the writers of the tables have to be kept out."""
+    OPTIONAL_ROWS = 1024
+    """Only a change batch may read the uploaded rows. Otherwise the statement does nothing."""
+    EXECUTIONS = 2048
+    """Each optional row is one execution. The result has the row count of each that has run, or NULL."""
+
+
+MISSING_REFERENCE = "MISSING REFERENCE"
+"""A request has this tag if a referenced value is missing or busy. It has then written nothing."""
 
 
 @dataclass(slots=True)
 class Execute:
-    """Run one statement."""
+    """Run one statement. It has an effect only if a `LockReferenced` succeeds for each of `references`."""
 
     sql: str
     parameters: Parameters = None
     hints: Hint = Hint.NONE
+    references: tuple[bytes, ...] = ()
 
 
 class _Plain:
@@ -145,6 +154,17 @@ class Call(_Plain):
 
 
 @dataclass(frozen=True, slots=True)
+class LockReferenced(_Plain):
+    """Lock and look up the parent values of rows that the transaction writes in the same group.
+
+    `gateway/constraints/references.py` encodes them. The result has the tag `MISSING_REFERENCE` unless all exist.
+    """
+
+    data: bytes
+    sql: ClassVar[str] = Call.sql
+
+
+@dataclass(frozen=True, slots=True)
 class Handover(_Plain):
     """Make the metadata group's primary the coordinator of the sender's transaction."""
 
@@ -179,6 +199,7 @@ Request = (
     | Validate
     | DataVersion
     | Call
+    | LockReferenced
     | Handover
     | HasWaiters
     | LastScans

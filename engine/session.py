@@ -26,12 +26,13 @@ from .dispatch.deprecated_lookups import DeprecatedLookups
 from .dispatch.open_results import OpenResults
 from .dispatch.out_of_memory import is_repeatable
 from .dispatch.reconnection import Reconnection
+from .dispatch.referencing_writes import run_referencing
 from .dispatch.statement_lifecycle import StatementLifecycle
 from .errors import Error, InterfaceError, Notice, QueryCanceledError, is_bug
 from .executor import last_value, prepared_statements
 from .executor.context import Context
 from .executor.dml import frame_views, temporary
-from .executor.dml.uploaded_rows import with_uploaded_rows
+from .executor.dml.uploaded_rows import with_received_rows
 from .executor.privileges import permission
 from .executor.queries import fragments, queries
 from .executor.remote.read_consistency import catch_up
@@ -40,7 +41,7 @@ from .gateway.results.query_start import AlwaysArrow, WantsArrow
 from .gateway.results.result import Result
 from .gateway.services.sessions import Client
 from .interruption import Running
-from .node_requests import Request
+from .node_requests import Execute, Request
 from .parser import nesting_limits
 from .parser.dialect import Dialect
 from .parser.show import UNRESERVED_LISTS
@@ -288,11 +289,10 @@ class Session(StatementLifecycle, DeprecatedLookups):
         for request in batch[:-1]:
             (yield from self.submit([request])).close()
         request, context = batch[-1], self.context
-        if (
-            rows is None
-            and (plan := self.cached_plans.for_request(request))
-            and (plan.is_exact or arrow is None)
-        ):
+        if isinstance(request, Execute) and request.references:
+            return (yield from run_referencing(self.submit, self.in_transaction, request, arrow))
+        plan = self.cached_plans.for_request(request) if rows is None else None
+        if plan and (plan.is_exact or arrow is None):
             result = self.try_cached(plan, request.parameters, arrow)
             if result or (result := (yield from self.run_cached(plan, request.parameters, arrow))):
                 return result
@@ -358,7 +358,7 @@ class Session(StatementLifecycle, DeprecatedLookups):
             rows = received
         run = partial(context.run, sql, parameters)
         return invalidation.run_by_policy(
-            context, sql, run if rows is None else partial(with_uploaded_rows, context, rows, run)
+            context, sql, run if rows is None else partial(with_received_rows, context, sql, rows, run)
         )
 
     def resolution(self, sql: str, *, only_names: bool = False) -> Translation | None:

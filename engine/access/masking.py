@@ -41,19 +41,23 @@ _SECRET_PATTERNS = tuple(
         ("host", r"host\w*\s*=\s*[^\s=]+\s+\w+\s*="),
         ("dbname", r"dbname\s*="),
         ("scram-", r"scram-sha-256\$"),
-        ("conf", r"set\w*conf\w*\W*\(|conf\w*\s*:?=>?\s*\{"),
+        ("conf", r"set\w*conf\w*\W*\("),
+        ("conf", r"conf\w*\s*:?=>?\s*\{"),
         (";", r";\s*[^\s;]"),
         # Each stops at the next comment opener, or a run of openers would take quadratic time.
         ("--", r"--(?>(?!--)\W)*+(?:set|alter|create|attach|copy|call|pragma)\b"),
         ("/*", r"/\*(?>(?!/\*)\W)*+(?:set|alter|create|attach|copy|call|pragma)\b"),
-        ("set", r"\bset\W+(?:global|cluster|session|local|variable|persist\w*)\W+\w"),
-        ("alter", r"\balter\W+(?:system|user|role|group)\b"),
-        ("create", r"\bcreate\W+(?:\w+\W+){0,3}(?:user|role|group|secret)\b"),
+        ("set", r"set(?<=\bset)\W+(?:global|cluster|session|local|variable|persist\w*)\W+\w"),
+        ("alter", r"alter(?<=\balter)\W+(?:system|user|role|group)\b"),
+        ("create", r"create(?<=\bcreate)\W+(?:\w+\W+){0,3}(?:user|role|group|secret)\b"),
         ("attach", r"\battach\b\W*'"),
         ("\n", rf"(?<![,(])\n\s*(?!(?:{CLAUSES})\b)[a-z]+[ \t]+(?!(?:{CLAUSES})\b)['\"\w]"),
     )
 )
-"""Each sign of a secret in lowercase text is a substring that is fast to find, and a pattern that confirms it."""
+"""Each sign of a secret in lowercase text is a substring that is fast to find, and a pattern that confirms it.
+
+A pattern is searched many times faster if it begins with a literal.
+"""
 _COMMENT = re.compile(r"/\*.*?\*/|--[^\n]*", re.DOTALL)
 _SETS = re.compile(r"set\s(?<=\sset\s)(?<!update\sset\s)")
 _MAY_SET = frozenset({"update", "with"})

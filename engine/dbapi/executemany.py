@@ -83,7 +83,7 @@ def _run_all(session: Any, statements: Sequence[_Statement]) -> int:
         )
     )
     while done < len(statements):
-        counts: list[int] = []
+        counts: list[int | None] = []
         if may_batch and not singles:
             sets = [cast("Sequence[Any]", one.parameters) for one in statements[done : done + MAX_SETS]]
             session.set_aside()
@@ -91,8 +91,9 @@ def _run_all(session: Any, statements: Sequence[_Statement]) -> int:
                 session.context, statements[0].sql, sets, partial(session.execute, written=statements[0].sql)
             )
             singles = len(sets) if not counts else _SMALL_BATCH_ROWS if len(counts) < MIN_SETS else 0
-        counts = counts or [_affected_rows(_run(session, statements[done]))]
-        count, done, singles = count + sum(counts), done + len(counts), max(singles - len(counts), 0)
+        for one in counts or [None]:
+            count += _affected_rows(_run(session, statements[done])) if one is None else one
+            done, singles = done + 1, max(singles - 1, 0)
     return count
 
 

@@ -16,12 +16,13 @@ from ..executor.queries import fragments
 from ..executor.translations import is_outdated
 from ..executor.uncommitted_ddl import uncommitted_access, wait_for_ddl
 from ..gateway.results.result import Result
-from ..node_requests import Call, DataVersion, Handover
+from ..node_requests import Call, DataVersion, Handover, LockReferenced
 from ..parser import nesting_limits
 from ..parser.statement import Statement
 from ..parser.value_lists import MIN_LIST_CHARS
 from ..storage import duck
 from ..types import Parameters
+from .referencing_writes import answer_lock_referenced
 
 
 def authorize(proceed: Handler, context: Context, statement: Statement, parameters: Parameters) -> Result:
@@ -90,6 +91,8 @@ def _serve_node_request(context: Context) -> Result | None:
             from ..gateway.participants.requests import answer
 
             return answer(context.gateway, context.connections, data)
+        case LockReferenced(data):
+            return answer_lock_referenced(context, data, may_block=True)
         case Handover(data):
             from ..cluster.distributed.handover import take_over
 

@@ -30,6 +30,7 @@ from ..parser.statement import Statement
 from ..parser.transaction import Commit
 from ..tasks import BLOCKING, Task
 from ..types import Column, Parameters
+from .referencing_writes import answer_lock_referenced
 from .transaction_scope import abort_for
 
 if TYPE_CHECKING:
@@ -126,6 +127,10 @@ class CachedPlans:
             case node_requests.EndPrepared(name, commits):
                 return CachedPlan(
                     epoch, sql, sql, task=lambda _: transactions.end_prepared(context, name, commits=commits)
+                )
+            case node_requests.LockReferenced(data):
+                return CachedPlan(
+                    epoch, sql, sql, lambda _: answer_lock_referenced(context, data, may_block=False)
                 )
             case node_requests.Validate():
                 return CachedPlan(

@@ -14,7 +14,6 @@ from ..executor.context import Context
 from ..parser.classify import ROW_WRITES, StatementKind
 from ..parser.statement import Statement
 from ..storage.error_monitor import OUT_OF_MEMORY
-from ..storage.rows import INPUT_ROWS
 
 RETRY_S, RETRY_CPU_S = 30.0, 0.5
 """Retries stop after this much elapsed or CPU time, since a statement that has worked longer may be the cause."""
@@ -68,4 +67,8 @@ def is_repeatable(context: Context, statement: Statement) -> bool:
 
 def reads_once(context: Context, statement: Statement) -> bool:
     """Return whether a statement may consume its input: uploaded rows, a Python stream or a pipe."""
-    return INPUT_ROWS in statement.written or bool(context.borrowed) or statement.may_read_text_files
+    return (
+        context.connections.reads_once(statement.written)
+        or bool(context.borrowed)
+        or statement.may_read_text_files
+    )

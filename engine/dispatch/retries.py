@@ -53,6 +53,8 @@ def retry(proceed: Handler, context: Context, statement: Statement, parameters: 
                         running.retry_cost = None
                 elif outer is not None or not out_of_memory.may_retry(context, statement, error):
                     raise
+            if outer is None and context.connections.uploaded_rows is not None:
+                context.connections.uploaded_rows.rewind()
     finally:
         context.begun = outer
         if running is not None:

@@ -16,7 +16,6 @@ from ..executor.remote.read_consistency import catch_up
 from ..gateway.results.result import Result
 from ..parser.classify import StatementKind
 from ..parser.statement import Statement
-from ..storage.rows import INPUT_ROWS
 from ..types import Parameters
 
 if TYPE_CHECKING:
@@ -107,14 +106,17 @@ def _route_in_cluster(
             hand_over_for(context, cluster, statement)
         return forwarding.run(context, cluster, statement, parameters, proceed)
     except OperationalError as error:
-        if error.reason_code is not Reason.NOW_DISTRIBUTED or INPUT_ROWS in statement.written:
+        if error.reason_code is not Reason.NOW_DISTRIBUTED or context.connections.reads_once(
+            statement.written
+        ):
             raise
         context.at_primary.mark_schema_stale()
         catch_up(context)
         raise layout_changes.MovedError from None
     except ProgrammingError as error:
         is_repeatable = (
-            context.connections.transactions.explicit is None and INPUT_ROWS not in statement.written
+            context.connections.transactions.explicit is None
+            and not context.connections.reads_once(statement.written)
         )
         if error.sqlstate != "42P01" or not is_repeatable:
             raise

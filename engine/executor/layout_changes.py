@@ -18,7 +18,6 @@ from ..gateway.connections.referenced_names import reachable_tables
 from ..node_requests import Call
 from ..parser.classify import DML, ROW_WRITES, StatementKind
 from ..retry import attempts
-from ..storage.rows import INPUT_ROWS
 from .translations import is_outdated
 
 if TYPE_CHECKING:
@@ -111,7 +110,7 @@ def check_version(context: Context) -> None:
         raise MovedError
     if context.begun is not None and context.catalog_version not in (None, context.gateway.catalog.version):
         statement = context.begun[1]
-        if statement.kind in ROW_STATEMENTS and INPUT_ROWS not in statement.written:
+        if statement.kind in ROW_STATEMENTS and not context.connections.reads_once(statement.written):
             raise MovedError
 
 

@@ -11,6 +11,7 @@ from typing import Any
 from ..errors import ProgrammingError
 from ..types import Parameters
 from .lexer import Kind, scan
+from .text_cache import cached_by_text
 
 
 def parameters_in(piece: str, parameters: Parameters) -> Parameters:
@@ -53,7 +54,13 @@ def parameter_names(text: str) -> set[str]:
     """Return the names or numbers of the parameters in a text."""
     if "$" not in text and "?" not in text:  # Planned SQL is long and usually has no parameters.
         return set()
-    return {lexeme.text[1:] for lexeme in scan(text) if lexeme.kind is Kind.PARAMETER}
+    return set(_parameter_names(text))
+
+
+@cached_by_text
+def _parameter_names(text: str) -> tuple[str, ...]:
+    """Return the name or number of each parameter in a text."""
+    return tuple(lexeme.text[1:] for lexeme in scan(text) if lexeme.kind is Kind.PARAMETER)
 
 
 def named_parameters(parameters: Parameters) -> Mapping[str, Any]:

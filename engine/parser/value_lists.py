@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
+from dataclasses import replace
 from functools import lru_cache
 from typing import Literal
 
@@ -29,9 +30,9 @@ _STRING = regex(r"'([^']*+(?>''[^']*+)*+)'")
 _MODIFIERS = regex(r"(::\w++)\(([0-9]++),( ?[0-9]++)\)")
 _CAST = r"(?>::[a-z]\w*+(?> [a-z]++)*+(?><[0-9]++; ?[0-9]++>)?+)?+"
 _NUMBER = r"-?[0-9]++(?>\.[0-9]++)?+(?>e[-+]?[0-9]++)?+"
-_CELL = rf"{_BLANK}(?:'|{_NUMBER}|\$[0-9]++|\?|null|true|false|{NOW}|now\(\)){_CAST}{_BLANK}"
+_CELL = rf"{_BLANK}(?:{_NUMBER}|e?'|\$[0-9]++|\?|null|true|false|{NOW}|now\(\)){_CAST}{_BLANK}"
 _FIRST_ROW = regex(rf"\({_CELL}(?>,{_CELL})*+\)", re.IGNORECASE)
-_PARENTHESES = str.maketrans("", "", "()")
+_PARENTHESES, _PARENTHESES_AND_BLANKS = str.maketrans("", "", "()"), str.maketrans("", "", "() \t\r\n")
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,6 +50,9 @@ class ValueList:
     end: int
     cells: Sequence[Sequence[str]]
     strings: Sequence[str]
+    is_relation: bool
+    """This is true for `(VALUES …)`, whose columns have their own types."""
+    has_parameters: bool
 
     def strings_by_column(self) -> list[Sequence[str | None] | None]:
         """Return for each column its strings, with None for every other cell, or None if it has no string."""
@@ -73,10 +77,13 @@ def find_value_list(sql: str) -> ValueList | None:
 def _first_list(sql: str) -> ValueList | None:
     """Return the first long list of a write."""
     for found in _START.finditer(sql, 0, _MAX_HEAD_CHARS):
-        listed = _list_at(sql, found.end(), "IN" if found[0][0] in "iI" else "VALUES")
+        keyword: Literal["VALUES", "IN"] = "IN" if found[0][0] in "iI" else "VALUES"
+        listed = _list_at(sql, found.end(), keyword)
         if listed is not None and 2 * (listed.end - listed.start) >= MIN_LIST_CHARS:
-            last = significant(sql[: found.start() + len(listed.keyword)])[-1]
-            return listed if last.kind is Kind.WORD and last.start == found.start() else None
+            *_, before, last = significant(sql[: found.start() + len(keyword)])
+            if last.kind is not Kind.WORD or last.start != found.start():
+                return None
+            return replace(listed, is_relation=keyword == "VALUES" and before.text == "(")
         if found.start() > MIN_LIST_CHARS:
             break
     return None
@@ -112,6 +119,17 @@ def _list_at(sql: str, start: int, keyword: Literal["VALUES", "IN"]) -> ValueLis
         STRING in piece for piece in pieces[: 2 * len(strings) + 1 : 2]
     ):
         return None  # A string is not closed.
-    cells = list(map(str.strip, re.sub(r"(?i)now\(\)", NOW, text).translate(_PARENTHESES).split(",")))
+    if "w" in text or "W" in text:
+        text = re.sub(r"(?i)now\(\)", NOW, text)
     unescaped = [string.replace("''", "'") for string in strings] if has_quotes else strings
-    return ValueList(keyword, start, *sample, end, [cells[at::width] for at in range(width)], unescaped)
+    if "E'" in text or "e'" in text:
+        for at, before in enumerate(text.split(STRING)[:-1]):
+            if before[-1:] in ("e", "E"):
+                if "\\" in unescaped[at].replace("\\\\", ""):  # Drivers escape only backslashes.
+                    return None
+                unescaped[at] = unescaped[at].replace("\\\\", "\\")
+        text = text.replace("E'", STRING).replace("e'", STRING)
+    text = text.translate(_PARENTHESES if "::" in text else _PARENTHESES_AND_BLANKS)
+    cells = list(map(str.strip, text.split(","))) if "::" in text else text.split(",")
+    columns = [cells[at::width] for at in range(width)]
+    return ValueList(keyword, start, *sample, end, columns, unescaped, False, "$" in text or "?" in text)

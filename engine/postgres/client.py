@@ -57,6 +57,10 @@ class ClientSession(Protocol):
         """Return a statement's parameter types and result columns, without running it."""
         ...
 
+    def set_aside(self) -> None:
+        """Detach the previous result, to free the DuckDB connections."""
+        ...
+
     def catch_up(self) -> None:
         """Wait until this node's replica has applied every commit that the session must see."""
         ...

@@ -15,11 +15,13 @@ from itertools import takewhile
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 from ..admin import console
+from ..cache import BoundedCache
 from ..commands.describe import Described, parameter_count
 from ..errors import DataError, Error, NotSupportedError
 from ..executor.dml.repeated_writes import run_repeated
 from ..executor.layout_changes import ROW_STATEMENTS, OutdatedTranslationError
 from ..executor.translations import Translated, has_same_definitions, in_dialect
+from ..gateway.listed_columns import DoubtfulError
 from ..gateway.results.result import Result
 from ..lazy import dataclass
 from ..parser.classify import DDL, DML, StatementKind, classify
@@ -28,6 +30,7 @@ from ..parser.dialect import Dialect
 from ..parser.explain import parse_explain
 from ..parser.literals import selects_literals
 from ..parser.target import name_of_target
+from ..parser.value_lists import ValueList, find_value_list
 from ..parser.value_rows import LONG_INSERT_LENGTH
 from ..types import Column
 from .client import PostgresClient
@@ -35,7 +38,7 @@ from .column_bounds import translate_guard_error
 from .ddl.recognition import without_noise_words
 from .dialect.additions import depends_on_values, translated, uses_pg_catalog
 from .dialect.additions.parameters import complex_parameter_types
-from .long_inserts import find_long_insert
+from .listed_writes import ListedWrite, Template, template_of
 from .pg_catalog.population import refresh
 from .pg_catalog.types import (
     BPCHAR,
@@ -47,7 +50,6 @@ from .pg_catalog.types import (
     pg_type,
     with_catalog_types,
 )
-from .plain_lists import find_plain_list
 from .statement import Statement
 from .value_checks import ValueCheckCache, ValueChecks, fit_numeric_casts
 
@@ -72,6 +74,7 @@ _MAY_WRITE = re.compile(
     r"(?is)\s*(?:/\*.*?\*/\s*)?(?:insert|update|merge|execute|copy|with\b.*\b(?:insert|update))\b"
 )
 _NAMES_ROLE = re.compile(r"(?i)current_(?:user|role)|_privilege")
+_MAX_TEMPLATES = 64
 _TEXTS = frozenset({TEXT, VARCHAR, BPCHAR})
 
 
@@ -177,17 +180,24 @@ class Preparer(Generic[_P]):
         self._state = state
         self._is_console = is_console
         self._value_checks = ValueCheckCache()
+        self._templates: BoundedCache[tuple[str, Dialect], tuple[_P, Template]] = BoundedCache(_MAX_TEMPLATES)
         self.has_caught_up = False
         """This is set once this node has all DDL that was committed before the current series of messages."""
 
     def prepare(
-        self, sql: str, declared: Sequence[int], values: Sequence[Any] = (), *, guards_all: bool = False
+        self,
+        sql: str,
+        declared: Sequence[int],
+        values: Sequence[Any] = (),
+        *,
+        guards_all: bool = False,
+        is_whole: bool = False,
     ) -> _P:
         """Resolve a statement's names, translate it to DuckDB's SQL, and infer its parameter types.
 
         `values` are the parameter values, for a translation that depends on them. `guards_all` makes DuckDB check the
-        parameters against column limits. Raises errors.Error if parameter types must be inferred and the statement is
-        invalid.
+        parameters against column limits. `is_whole` has even a long list of values translated. Raises errors.Error if
+        parameter types must be inferred and the statement is invalid.
         """
         if self._is_console:
             return self._prepare_admin(sql)
@@ -195,10 +205,15 @@ class Preparer(Generic[_P]):
         context.in_duckdb = self.in_duckdb
         self._catch_up(sql)
         catalog, session_state = context.gateway.catalog, _session_state(self._state, sql)
-        path, resolution = context.search_path, self._state.session.resolution(sql, only_names=True)
-        with nullcontext() if resolution is None else resolution.positions():
-            text = sql if resolution is None else resolution.text
-            prepared = self._prepare(text, declared, values, guards_all=guards_all)
+        path, resolution = context.search_path, None
+        listed = None if is_whole or guards_all else find_value_list(sql)
+        if listed is not None and (write := ListedWrite(self._state, self, sql, listed)).accepts(declared):
+            prepared = self._make(sql, sql, write.kind, write.types, write)
+        else:
+            resolution = self._state.session.resolution(sql, only_names=True)
+            with nullcontext() if resolution is None else resolution.positions():
+                text = sql if resolution is None else resolution.text
+                prepared = self._prepare(text, declared, values, guards_all=guards_all)
         prepared.source, prepared.path, prepared.resolution = sql, path, resolution
         prepared.declared, prepared.dialect = tuple(declared), context.dialect
         if not (prepared.is_literal or prepared.kind is StatementKind.TRANSACTION):
@@ -249,13 +264,16 @@ class Preparer(Generic[_P]):
     ) -> _P:
         """Return a fresh preparation of the client's original text, in the dialect in which it was first prepared."""
         with in_dialect(self._state.session.context, prepared.dialect):
-            return self.prepare(prepared.source, declared, values, guards_all=guards_all)
+            is_whole = not isinstance(prepared.own, ListedWrite)
+            return self.prepare(prepared.source, declared, values, guards_all=guards_all, is_whole=is_whole)
 
     def _has_same_names(self, prepared: _P) -> bool:
         """Return whether the statement's names resolve as before under the current search path. If so, record it."""
         session = self._state.session
         if prepared.path is None and session.context.search_path is None:
             return True
+        if isinstance(prepared.own, ListedWrite):
+            return prepared.path is session.context.search_path
         if session.resolution(prepared.source, only_names=True) != prepared.resolution:
             return False
         prepared.path = session.context.search_path
@@ -265,16 +283,6 @@ class Preparer(Generic[_P]):
         self, sql: str, declared: Sequence[int], values: Sequence[Any] = (), *, guards_all: bool = False
     ) -> _P:
         """Prepare SQL whose names are resolved: find its emulation, or translate it and add value checks and types."""
-        context = self._state.session.context
-        if (plain := find_plain_list(context, sql, rounds=self._state.rounds_numeric)) is not None:
-            one = self._prepare(plain.short, declared, values, guards_all=guards_all)
-            if not (one.own or one.is_catalog) and (text := plain.restored(one.text)) is not None:
-                described = one.described and replace(one.described, sql=text)
-                return replace(one, sql=sql, text=text, described=described, has_positions=text == sql)
-        if len(sql) >= LONG_INSERT_LENGTH and (
-            listed := find_long_insert(self._state, sql, declared, self.in_duckdb)
-        ):
-            return self._make(sql, sql, listed.kind, listed.types, listed)
         sql = without_noise_words(sql)
         emulation = self._find(sql)
         if emulation is not None:
@@ -323,10 +331,10 @@ class Preparer(Generic[_P]):
             with suppress(OutdatedTranslationError):
                 return self._attempt(self._prepare_for_values(prepared, values), values)
 
-    def run_repeated(self, prepared: _P, sets: Sequence[Sequence[Any]]) -> list[int]:
+    def run_repeated(self, prepared: _P, sets: Sequence[Sequence[Any]]) -> list[int | None]:
         """Run a write for the first of these sets of parameters at once, and return the row count of each.
 
-        The result is empty if they must run one by one. Raises errors.Error.
+        Those without a count must run one by one. Raises errors.Error.
         """
         context = self._state.session.context
         if not (prepared.is_value_independent and prepared.is_current(self._state) and prepared.catalog):
@@ -342,6 +350,23 @@ class Preparer(Generic[_P]):
         except OutdatedTranslationError:
             return []
 
+    def template(self, sql: str, listed: ValueList) -> Template:
+        """Return the cached translation of a write with NULLs for its list. Raises DoubtfulError or errors.Error."""
+        context = self._state.session.context
+        earlier, template = self._templates.get((sql, context.dialect), (None, None))
+        prepared = self.prepare(sql, (), is_whole=True) if earlier is None else self.revalidate(earlier)
+        if template is None or prepared is not earlier:
+            if prepared.own or prepared.is_catalog:
+                raise DoubtfulError
+            template = template_of(context, prepared.text, listed)
+            self._templates[sql, context.dialect] = prepared, template
+        return template
+
+    def run_template(self, sql: str, text: str, written: str) -> Result:
+        """Run DuckDB SQL that was made of the template for `sql`, on behalf of the statement `written`."""
+        prepared, _ = self._templates[sql, self._state.session.context.dialect]
+        return self._attempt(replace(prepared, sql=written, text=text, has_positions=False), None)
+
     def _attempt(self, prepared: _P, values: list[Any] | None) -> Result:
         """Run a prepared statement once, and map any error back to the client's SQL."""
         try:
@@ -356,7 +381,7 @@ class Preparer(Generic[_P]):
         emulation = prepared.own
         text = fit_numeric_casts(prepared.text, values)
         is_as_written = prepared.translation is None and prepared.kind is not StatementKind.PREPARED
-        written = text if is_as_written else prepared.sql
+        written = text if is_as_written and prepared.has_positions else prepared.sql
         if emulation is None and not prepared.is_catalog:
             self._state.uses_tables = self._state.uses_tables or prepared.kind not in DDL_KINDS
             session = self._state.session
@@ -399,7 +424,7 @@ class Preparer(Generic[_P]):
 
     def in_duckdb(self, sql: str) -> str:
         """Return the DuckDB SQL for a statement without parameters. Raises errors.Error."""
-        return self.prepare(sql, ()).text
+        return self.prepare(sql, (), is_whole=True).text
 
     def _prepare_admin(self, sql: str) -> _P:
         """Prepare a statement in the database `admin`. Raises errors.Error for all but admin statements."""

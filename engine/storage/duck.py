@@ -20,7 +20,7 @@ import warnings
 import weakref
 from collections.abc import Callable, Generator, Iterator, Sequence
 from contextlib import contextmanager, suppress
-from functools import partial
+from functools import lru_cache, partial
 from typing import TYPE_CHECKING, Any, TypeAlias, TypeVar, cast
 
 import _duckdb
@@ -231,16 +231,24 @@ def _execute(
         raise translate(error, sql) from None
 
 
+_parsed_type = lru_cache(256)(_duckdb.sqltype)
+
+
 def typed_value(value: Any, kind: str) -> Value:
     """Return a parameter with the explicit DuckDB type `kind`, such as `UTINYINT`."""
     import duckdb
 
-    return duckdb.Value(value, _duckdb.sqltype(kind))
+    return duckdb.Value(value, _parsed_type(kind))
 
 
 def register(connection: Connection, name: str, source: object) -> None:
     """Register a data frame or Arrow source under a name on one connection. Raises errors.Error."""
     guarded(lambda: _with_full_api(connection).register(name, source))
+
+
+def register_source(connection: Connection, source: object) -> _duckdb.SourceHandle:
+    """Make an Arrow source readable under the result's `name`, while the result exists. Raises errors.Error."""
+    return guarded(lambda: _with_full_api(connection)._register_source(source))
 
 
 def from_arrow(connection: Connection, table: pa.Table) -> Relation:

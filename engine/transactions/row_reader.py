@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING
 from .. import interruption
 from ..lazy import dataclass
 from ..storage import duck
-from ..storage.input_stream import register_batch
+from ..storage.arrow_queries import query_batch
 from .key_map import MAX_LISTED_ROWIDS, Candidates, KeyMaps, TableMaps
 from .mapped_keys import MappedKey
 from .shared_reads import SharedReads, rowid_query
@@ -86,9 +86,16 @@ class RowReader:
             if len(rowids) <= MAX_LISTED_ROWIDS:
                 return self._rows(connection, rowid_query(table, selection.columns, rowids), selection)
             column = pa.Array.from_buffers(pa.int64(), len(rowids), [None, pa.py_buffer(array("q", rowids))])
-            register_batch(connection, _ROWIDS, pa.RecordBatch.from_arrays([column], ["id"]))
-            query = f"SELECT {selection.columns} FROM {table} WHERE rowid IN (FROM {_ROWIDS})"
-            return self._rows(connection, query, selection)
+            return list(
+                query_batch(
+                    connection,
+                    f"SELECT {selection.columns} FROM {table} WHERE rowid IN (FROM {_ROWIDS})",
+                    _ROWIDS,
+                    pa.RecordBatch.from_arrays([column], ["id"]),
+                    duck.ROW_GROUP_ROWS,
+                    is_plain=selection.is_plain,
+                )
+            )
 
     def _rows(self, connection: duck.Connection, query: str, selection: Selection) -> list[pa.RecordBatch]:
         """Run a query, and return its rows."""

@@ -35,7 +35,14 @@ def encode(batch: Sequence[Request]) -> dict[str, Any]:
 def _encode(request: Request) -> list[Any]:
     """Encode one request between nodes as a JSON array of its class name and its fields."""
     if type(request) is Execute:
-        return ["Execute", request.sql, encode_parameters(request.parameters), int(request.hints)]
+        references = map(encode_tagged, request.references)
+        return [
+            "Execute",
+            request.sql,
+            encode_parameters(request.parameters),
+            int(request.hints),
+            *references,
+        ]
     return [
         type(request).__name__,
         *(encode_tagged(getattr(request, name)) for name in request.__match_args__),
@@ -81,7 +88,8 @@ def short_reply(
 def _decode(name: str, *values: Any) -> Request:
     """Rebuild one request between nodes from its class name and its JSON fields."""
     if name == "Execute":
-        return Execute(values[0], requests.read_parameters(values[1]), Hint(values[2]))
+        references = tuple(map(decode_tagged, values[3:]))
+        return Execute(values[0], requests.read_parameters(values[1]), Hint(values[2]), references)
     if name == "Snapshot":
         return Snapshot(values[0], Hint(values[1]))
     request: Request = _KINDS[name](*map(decode_tagged, values))

@@ -63,7 +63,7 @@ from .links.services import Peer
 if TYPE_CHECKING:
     import pyarrow as pa
 
-_SERVICES = ("session-with-requests", *legacy_protocol.SERVICES)
+_SERVICES = ("session-with-batches", "session-with-requests", *legacy_protocol.SERVICES)
 """These are the service names, newest first. There is no greeting: the accepted name shows what a node supports."""
 _NO_OP = Execute("SELECT 1")
 _SHORT_BYTES = 1 << 16
@@ -123,11 +123,12 @@ class NodeSessions:
         wire.max_line_bytes = _LINE_BYTES_MAX
         wire.takes_arrow, wire.supports_frames = (
             service != legacy_protocol.WITHOUT_ROWS,
-            service in _SERVICES[:2],
+            service in _SERVICES[:3],
         )
         session = NodeSession(
             wire, takes_rows=wire.takes_arrow, is_legacy=service in legacy_protocol.SERVICES
         )
+        session.has_batch_requests = service == _SERVICES[0]
         self._opened.setdefault(node, weakref.WeakSet()).add(session)
         return session
 
@@ -181,6 +182,7 @@ class NodeSession(RemoteSession):
         super().__init__(wire)
         self.takes_rows = takes_rows
         self.is_legacy = is_legacy
+        self.has_batch_requests = False
         self.whose = ""
         self.place = ""
         self._exchange: dict[str, Any] | None = None

@@ -182,7 +182,7 @@ class Backend:
             self._statements.pop("", None)
         elif message.name in self._statements:
             raise ProgrammingError(f'prepared statement "{message.name}" already exists', sqlstate="42P05")
-        statements = split_script(message.sql).all_statements()
+        statements = _statements(message.sql)
         if len(statements) > 1:
             raise ProgrammingError(
                 "cannot insert multiple commands into a prepared statement",
@@ -190,7 +190,7 @@ class Backend:
                 hint="Send each statement in a separate Parse message, or all of them in one simple Query.",
             )
         self._statements[message.name] = self._preparer.prepare(
-            statements[0].text if statements else "", message.types
+            statements[0] if statements else "", message.types
         )
         self._link.send(writer.parse_complete())
 
@@ -293,14 +293,22 @@ class Backend:
     def _try_batch(self, portal: Portal) -> bool:
         """Try to batch a write with its pipelined repetitions and answer them all. Return whether it did."""
         link, values = self._link, portal.values or ()
-        count, tags = batch_pipelined_writes(self._state, self._preparer, portal.prepared, values, link.peek)
-        if tags:
-            portal.over, rest = True, iter(tags[1:])
-            kinds = [type(link.receive()) for _ in range(count)]
-            self._counts.statements += len(tags)
-            self._send_complete(tags[0])
-            link.send(b"".join(ANSWERS.get(kind) or writer.command_complete(next(rest)) for kind in kinds))
-        return bool(tags)
+        if (
+            tags := batch_pipelined_writes(self._state, self._preparer, portal.prepared, values, link.peek)
+        ) is None:
+            return False
+        portal.over, answers = True, list[bytes]()
+        self._counts.statements += 1
+        self._send_complete(next(tags))
+        try:
+            for command_tag in tags:
+                while (answer := ANSWERS.get(type(link.receive()))) is not None:
+                    answers.append(answer)
+                answers.append(writer.command_complete(command_tag))
+                self._counts.statements += 1
+        finally:
+            link.send(b"".join(answers))
+        return True
 
     def _close(self, message: messages.Close) -> None:
         """Handle Close: drop the named statement, portal or cursor if it exists, and send CloseComplete."""
@@ -552,7 +560,7 @@ _HANDLERS: dict[type, Callable[[Backend, Any], None]] = {
 def _statements(sql: str) -> list[str]:
     """Split a Query into the texts of its statements."""
     if (listed := find_value_list(sql)) is not None:
-        head, tail = sql[: listed.sample_end], sql[listed.end :].rstrip(" \t\r\n;")
-        if ";" not in sql[: listed.start] + tail and _statements(head + tail) == [(head + tail).strip()]:
+        head, tail = sql[: listed.start], sql[listed.end :].rstrip(" \t\r\n;")
+        if ";" not in head + tail and _statements(short := f"{head}(0){tail}") == [short.strip()]:
             return [sql.strip(" \t\r\n;")]
     return [one.text for one in split_script(sql).all_statements()]

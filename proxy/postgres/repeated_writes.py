@@ -1,6 +1,6 @@
 """This module batches the pipelined executions of one write, as `executemany` sends them.
 
-They become a change batch where the engine can make one. Otherwise, and on other nodes than the primary, single-row
+They become a change batch where the engine can make one. Otherwise single-row
 INSERTs become short VALUES lists, which take the same locks as their rows would. The client sees no difference: if a
 batch fails, its rows run one by one. `backend.py` manages the enclosing transaction and sends the responses.
 """
@@ -8,7 +8,7 @@ batch fails, its rows run one by one. `backend.py` manages the enclosing transac
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
-from itertools import islice, takewhile
+from itertools import islice, repeat, takewhile
 from typing import Any
 
 from duckraft.engine.errors import DataError, Error, IntegrityError
@@ -35,48 +35,52 @@ _SAVEPOINT = "duckraft_repeated"
 
 def batch_pipelined_writes(
     state: ClientState, preparer: Preparer[Prepared], prepared: Prepared, values: Sequence[Any], peek: Peek
-) -> tuple[int, list[str]]:
-    """Run a write together with its pipelined repetitions.
+) -> Iterator[str] | None:
+    """Run a write together with its pipelined repetitions, or return None without an effect.
 
-    Return how many queued protocol messages this covers, and the command tag of each execution. There is none if
-    nothing was run. `peek` returns the queued message at an offset. Raises errors.Error.
+    The result yields the command tag of each execution that this covers, and runs those that the batch has left out.
+    `peek` returns the queued message at an offset. Raises errors.Error.
     """
     if prepared.kind not in _TAGS or peek(2 * MIN_SETS) is None or not state.in_transaction:
-        return 0, []
+        return None
     prepared.single_executions = max(prepared.single_executions - 1, 0)
     if not prepared.single_executions:
-        runs = [(values, 0), *islice(_queued_executions(state, prepared, peek), MAX_SETS - 1)]
-        counts = preparer.run_repeated(prepared, [row for row, _ in runs])
+        runs = [(prepared, list(values)), *islice(_queued_executions(state, prepared, peek), MAX_SETS - 1)]
+        counts = preparer.run_repeated(prepared, [row for _, row in runs])
         if len(counts) < MIN_SETS:
             prepared.single_executions = len(runs)
         if counts:
-            return runs[len(counts) - 1][1], [f"{_TAGS[prepared.kind]} {count}" for count in counts]
+            return (
+                preparer.run(*run).tag if count is None else f"{_TAGS[prepared.kind]} {count}"
+                for count, run in zip(counts, runs, strict=False)
+            )
     if prepared.kind is not StatementKind.INSERT or peek(3 * MAX_ROWS) is None:
-        return 0, []
-    return _insert_lists(state, prepared, values, peek, preparer.in_duckdb)
+        return None
+    count = _insert_lists(state, prepared, values, peek, preparer.in_duckdb)
+    return repeat("INSERT 0 1", count) if count else None
 
 
 def _insert_lists(
     state: ClientState, prepared: Prepared, values: Sequence[Any], peek: Peek, in_duckdb: Callable[[str], str]
-) -> tuple[int, list[str]]:
-    """Run a single-row INSERT and its repetitions as multi-row INSERTs, under a savepoint."""
+) -> int:
+    """Run a single-row INSERT and its repetitions as multi-row INSERTs, under a savepoint. Return their number."""
     into = _destination(state, prepared, in_duckdb) if prepared.may_repeat else None
     if into is None:
         prepared.may_repeat = False
-        return 0, []
+        return 0
     queued = _queued_executions(state, prepared, peek) if _row_fits(into, values) else iter(())
-    runs = list(takewhile(lambda run: _row_fits(into, run[0]), queued))
+    runs = list(takewhile(lambda run: _row_fits(into, run[1]), queued))
     # Use only full lists, which all have the same shape. The remainder waits for more rows.
     del runs[max(len(runs) - (len(runs) + 1) % MAX_ROWS, 0) :]
     if not runs:
-        return 0, []
-    rows = [values, *(row for row, _ in runs)]
+        return 0
+    rows = [values, *(row for _, row in runs)]
     try:
         prepared.may_repeat = into.fits(list(zip(*rows, strict=True)))
     except DataError:
         prepared.may_repeat = False
     if not prepared.may_repeat:
-        return 0, []
+        return 0
     session = state.session
     session.execute(f"SAVEPOINT {_SAVEPOINT}")
     try:
@@ -86,7 +90,7 @@ def _insert_lists(
         session.execute(f"ROLLBACK TO {_SAVEPOINT}")
         prepared.may_repeat = False
     session.execute(f"RELEASE {_SAVEPOINT}")
-    return (runs[-1][1], ["INSERT 0 1"] * len(rows)) if prepared.may_repeat else (0, [])
+    return len(rows) if prepared.may_repeat else 0
 
 
 def _destination(
@@ -106,8 +110,10 @@ def _destination(
     return None if into.table.key in state.session.context.gateway.shared(TableTriggers).by_table() else into
 
 
-def _queued_executions(state: ClientState, prepared: Prepared, peek: Peek) -> Iterator[tuple[list[Any], int]]:
-    """Yield the values of each queued execution of the statement, and the message count up to its end.
+def _queued_executions(
+    state: ClientState, prepared: Prepared, peek: Peek
+) -> Iterator[tuple[Prepared, list[Any]]]:
+    """Yield each queued execution of the statement with its values.
 
     A driver prepares the same text once for each mix of types, such as with and without a NULL.
     """
@@ -125,7 +131,7 @@ def _queued_executions(state: ClientState, prepared: Prepared, peek: Peek) -> It
         except Error:
             return  # The error is reported when that Bind is handled.
         ahead += 1
-        yield values, ahead
+        yield other, values
 
 
 def _row_fits(into: Destination, values: Sequence[Any]) -> bool:

@@ -178,15 +178,23 @@ def changes(context, layouts, tables, forms, keys, rows, seconds, dsn, postgresq
 @click.option("--rows", default=100_000_000, show_default=True, type=click.IntRange(min=MIN_ROWS))
 @click.option("--seconds", default=60.0, show_default=True, type=_POSITIVE)
 @click.option("--memory-limit", default="1GB", show_default=True)
-def large(table, key, rows, seconds, memory_limit):
+@click.option(
+    "--folder",
+    type=click.Path(exists=True, file_okay=False),
+    help="Keep the database here, and use it again if an earlier run with the same options has loaded it.",
+)
+def large(table, key, rows, seconds, memory_limit, folder):
     """Upsert random keys on a server with little memory, then SIGKILL and reopen it."""
     orders = Orders(table, key, rows)
-    with deployed("server", memory_limit) as (cluster, _):
+    with deployed("server", memory_limit, folder) as (cluster, _):
         server, target, began_s = cluster["n1"], Target("server", address(cluster)), time.monotonic()
-        orders.create(target)
+        if not target.query("SELECT 1 FROM information_schema.tables WHERE table_name = 'orders'"):
+            orders.create(target)
+        loaded_s = time.monotonic()
         warm_up(target, orders)
         click.echo(
-            f"{table}, {key} key, {rows:,} rows at {memory_limit}: load {time.monotonic() - began_s:.0f} s"
+            f"{table}, {key} key, {rows:,} rows at {memory_limit}: load {loaded_s - began_s:.0f} s, "
+            f"first upsert in another {time.monotonic() - loaded_s:.1f} s"
         )
 
         process, samples = psutil.Process(server.process_id), []

@@ -83,18 +83,18 @@ def connect(cluster, name="n1"):
 
 
 @contextmanager
-def deployed(layout, memory_limit):
+def deployed(layout, memory_limit, folder=None):
     """Start one server, two nodes with a group each, or three replicas.
 
-    This yields the cluster and its ON GROUPS clause or "".
+    This yields the cluster and its ON GROUPS clause or "". The data is deleted unless `folder` is given.
     """
     size, has_groups = NODES[layout], layout == "groups"
     program, shards = alone if size == 1 else node, 2 if has_groups else 4
     options = ["--memory-limit", memory_limit, "--threads", "2", "--shards", str(shards), "--allow-files"]
     with (
-        tempfile.TemporaryDirectory() as folder,
+        tempfile.TemporaryDirectory() as scratch,
         Cluster(
-            Path(folder),
+            Path(folder or scratch),
             size,
             lambda place: [*program(place), *options],
             failure_timeout=FAILURE_TIMEOUT if size > 1 else None,

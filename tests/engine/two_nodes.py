@@ -63,7 +63,15 @@ class FakePrimarySession:
         return self._session.execute(sql, parameters, arrow=arrow)
 
     def submit(self, batch, arrow=None):
-        return self._session.submit(batch, arrow)
+        if INPUT_ROWS not in batch[-1].sql:
+            return self._session.submit(batch, arrow)
+        self._node.sent.append(batch[-1].sql)
+        rows, self._rows = pa.RecordBatchReader.from_batches(self._rows[0].schema, self._rows), []
+        return self._session.submit(batch, arrow, rows)
+
+    @property
+    def has_batch_requests(self) -> bool:
+        return self._node.takes_rows
 
     @property
     def takes_rows(self) -> bool:

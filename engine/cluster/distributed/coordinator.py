@@ -32,7 +32,6 @@ from ...parser.classify import StatementKind
 from ...parser.isolation import Isolation
 from ...parser.parameters import parameters_in
 from ...parser.statement import Statement
-from ...storage.rows import INPUT_ROWS
 from ...tasks import complete
 from ...types import Parameters
 from ..forwarding.destination import CATALOG_CHANGES
@@ -234,7 +233,7 @@ def handling_group_errors(
         if (
             isinstance(error, OutdatedPlanError)
             and transactions.current is None
-            and INPUT_ROWS not in statement.text
+            and not context.connections.reads_once(statement.text)
         ):
             sessions.planned.forget()
             raise MovedError from None
@@ -248,7 +247,7 @@ def _can_retry(context: Context, sessions: GroupSessions, statement: Statement, 
     if not isinstance(error, MovedError | MovedPlanError) and (not is_redefined or sessions.holds_snapshot):
         return False
     transaction = context.connections.transactions.current
-    has_taken_rows = not isinstance(error, MovedError) and INPUT_ROWS in statement.text
+    has_taken_rows = not isinstance(error, MovedError) and context.connections.reads_once(statement.text)
     is_untouched = transaction is None or (
         transaction.isolation.has_statement_snapshots and not sessions.planned.has_changed_rows
     )

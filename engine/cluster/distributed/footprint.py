@@ -49,7 +49,10 @@ def footprint_of(context: Context, statement: Statement) -> Footprint | None:
     is_plain = not context.temporaries and not context.has_own_macros
     if is_plain and (known := gateway.shared(WriteShapes).shape_of(statement.written)) is not None:
         one = catalog.grouped.get(known[0].table.key)
-        return Footprint([] if one is None else [one], one is None, one is not None, is_known=True)
+        links = () if one is None or known[0].keys is None else known[0].keys.parents
+        used = {table.key for table in (known[0].table, *(link.parent.table for link, _ in links))}
+        tables = [catalog.grouped[key] for key in sorted(used & catalog.grouped.keys())]
+        return Footprint(tables, one is None, one is not None, is_known=True)
     if statement.kind in EXPLAINS:
         inner = statement.explained
         return footprint_of(context, inner) if inner.kind in DML else None

@@ -15,7 +15,7 @@ from ...errors import Error, SerializationError
 from ...executor.remote.group_sessions import sessions_of
 from ...gateway.constraints.checks import full_table_checks
 from ...gateway.constraints.finder import Finder
-from ...gateway.participants.requests import decoded, encoded
+from ...gateway.participants.interface import decoded, encoded
 from ...gateway.results.result import Result
 from ...node_requests import Handover
 from ..forwarding.forwarding import begin_at_primary

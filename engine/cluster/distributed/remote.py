@@ -12,7 +12,7 @@ from __future__ import annotations
 import itertools
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
-from dataclasses import astuple
+from dataclasses import astuple, replace
 from typing import TYPE_CHECKING, Any
 
 from ...catalog.capture import lowered
@@ -21,10 +21,20 @@ from ...executor.remote.group_sessions import GroupSessions, sessions_of
 from ...gateway.composed import ComposedSql, at_position, in_statement
 from ...gateway.connections.row_transfer import BATCH_ROWS, create_table_like
 from ...gateway.connections.transport import decoding_list, encoding_list
-from ...gateway.participants.interface import ROW, SHARD, Loader, Mark, Scan, Scans, ValueWait, Write
+from ...gateway.participants.interface import (
+    ROW,
+    SHARD,
+    Loader,
+    Mark,
+    Scan,
+    Scans,
+    ValueWait,
+    Write,
+    decoded,
+    encoded,
+)
 from ...gateway.participants.markers import NUMBERED
 from ...gateway.participants.placed_rows import placement_sql
-from ...gateway.participants.requests import decoded, encoded
 from ...gateway.participants.time_literals import with_time_literals
 from ...gateway.results.lossless import lossless
 from ...gateway.results.query_start import exact_arrow
@@ -33,7 +43,7 @@ from ...gateway.shards.aggregate_states import has_states
 from ...gateway.shards.names import user_table
 from ...gateway.shards.stub_tables import rowid_view, stub_name
 from ...monitoring.recorder import CHANGE, work
-from ...node_requests import Call, Execute, Hint
+from ...node_requests import MISSING_REFERENCE, Call, Execute, Hint, LockReferenced
 from ...parser.parameters import parameters_in
 from ...planner.rowids import group_and_rowid
 from ...storage import duck
@@ -138,6 +148,18 @@ class RemoteParticipant:
         groups = sorted(table.groups[shard] for shard in shards)
         return all(self._call(group, "lock_values", table, sent, wait) for group in groups)
 
+    def lock_referenced(self, table: Table, references: Mapping[int, Sequence[bytes]]) -> bool | None:
+        """Lock parent values in the groups of a table's shards, in name order, and return whether they all exist."""
+        sessions, groups = self._sessions, {table.groups[shard]: data for shard, data in references.items()}
+        if not all(sessions.open_group(group).has_batch_requests for group in groups):
+            return None
+        for group in sorted(groups):
+            self._enlist(group)
+            for data in groups[group]:
+                if complete(sessions.submit(group, LockReferenced(data))).tag == MISSING_REFERENCE:
+                    return False
+        return True
+
     # Writes
 
     def can_evaluate(self, sql: str) -> bool:
@@ -186,6 +208,34 @@ class RemoteParticipant:
                 done.rows = result.rowcount
             results.append(result)
         return results
+
+    def execute_referencing(
+        self, table: Table, shard: int, request: Execute, *, returning: bool
+    ) -> Result | None:
+        """Run the user's DML in one group, which also checks its references. Return None if it has had no effect."""
+        group, sessions = table.groups[shard], self._sessions
+        if sessions.begun or not self._context.connections.transactions.open().implicit:
+            self._enlist(group)
+        request = replace(request, sql=inline_user_types(self._context.gateway, request.sql))
+        with work(CHANGE, table.placements[shard]) as done:
+            result = self._run(group, request, returning=returning)
+            done.rows = result.rowcount
+        return None if result.tag == MISSING_REFERENCE else result
+
+    def write_executions(self, write: Write, shard: int, rows: pa.RecordBatch) -> Sequence[int] | None:
+        """Run a write as a change batch in a group, and return the count of each of the executions that have run."""
+        group, sessions = write.table.groups[shard], self._sessions
+        if not sessions.open_group(group).has_batch_requests:
+            return None
+        self._enlist(group)
+        loads.send_ahead(sessions, [group], [rows])
+        request = self._write_request(write, shard, has_rows=True)
+        request.hints |= Hint.OPTIONAL_ROWS | Hint.EXECUTIONS
+        with at_position(None), closing(complete(sessions.submit(group, request))) as result:
+            counts = [count for (count,) in result.fetchall()]
+        if any(counts):
+            sessions.note_write(group)
+        return counts
 
     def write(self, write: Write, shard: int, query: str | None) -> Result:
         """Send a query's rows to the groups that store a shard, and run a write on them there.
@@ -272,7 +322,7 @@ class RemoteParticipant:
         arrow = lossless if wants is lossless else wants and exact_arrow
         with closing(complete(sessions.submit(group, request, arrow=arrow))) as result:
             if wants is None or not result.comes_as_arrow:
-                rows = result.fetchall() if returning else []
+                rows = result.fetchall() if returning and result.columns else []
             elif wants is lossless:  # Its casts must come before Arrow, so the group has made them.
                 rows = ReturnedArrow(result.fetch_arrow_table()).rows(
                     has_mark=result.columns[-1].type == "UBIGINT"

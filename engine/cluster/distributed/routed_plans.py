@@ -22,7 +22,7 @@ from ...executor.dml.shapes import WriteShape, WriteShapes
 from ...executor.remote.group_sessions import GroupSessions, sessions_of
 from ...executor.used_tables import reach_of
 from ...gateway.results.result import Result
-from ...node_requests import Begin, Execute
+from ...node_requests import MISSING_REFERENCE, Begin, Execute
 from ...parser.classify import StatementKind
 from ...parser.consistency import Consistency
 from ...parser.statement import Statement
@@ -55,7 +55,7 @@ def routed_plan(
         keys = cached_shard_keys(context, gateway.placed.tables[tables[0].table.key], sql)
         return keys and partial(_read, context, catalog, tables, statement, *keys, tuple(columns))
     shape, literals = gateway.shared(WriteShapes).shape_of(sql) or (None, ())
-    if shape is None or shape.returning or shape.updates_several or shape.keys is not None:
+    if shape is None or shape.returning or shape.updates_several:
         return None
     if (
         not shape.table.is_distributed
@@ -63,7 +63,10 @@ def routed_plan(
         or not RemoteParticipant(context).can_evaluate(sql)
     ):
         return None
-    return partial(_write, context, catalog, tables, statement, shape, literals)
+    parents = [catalog.grouped[link.parent.table.key] for link, _ in shape.keys.parents] if shape.keys else []
+    if any(one.change is not None for one in parents):
+        return None
+    return partial(_write, context, catalog, [*tables, *parents], statement, shape, literals)
 
 
 def _allows_fast_path(context: Context, sessions: GroupSessions) -> bool:
@@ -139,6 +142,11 @@ def _write(
     ):
         return None
     group, request = table.groups[table.placements.index(known.shard)], Execute(statement.text, parameters)
+    if shape.keys is not None:
+        references = shape.keys.references(group, parameters, literals, is_autocommit=transaction is None)
+        if references is None:
+            return None
+        request.references = references
     context.execution.was_known = True
     sessions.planned.add(tables, writes=True)
     try:
@@ -155,9 +163,9 @@ def _write(
             raise
 
 
-def _send(sessions: GroupSessions, group: str, request: Execute, begin: Begin | None) -> Task[Result]:
-    """Run a write in a group, after `begin` if given, and record the group as a writer if rows changed."""
+def _send(sessions: GroupSessions, group: str, request: Execute, begin: Begin | None) -> Task[Result | None]:
+    """Run a write in a group, after `begin` if given. Return None if a referenced value is missing."""
     result = yield from sessions.submit(group, request, begin=begin)
     if result.rowcount:
         sessions.note_write(group)
-    return result
+    return None if result.tag == MISSING_REFERENCE else result

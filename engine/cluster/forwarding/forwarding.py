@@ -36,16 +36,18 @@ from ...executor.remote.failover_wait import (
 )
 from ...executor.remote.session import primary_changed
 from ...executor.row_security.enforcement import apply_policies
+from ...gateway.connections.uploaded_rows import NO_BATCH, UploadedRows
 from ...gateway.results.result import Result
 from ...gateway.results.row_source import BATCH_ROWS
 from ...gateway.services.cluster import Cluster
 from ...gateway.setting_macros import rewrite_current_setting
-from ...node_requests import Call
+from ...node_requests import Call, Execute
 from ...parser.advisory import AdvisoryAction, Scope
 from ...parser.classify import ADMIN_WORDS, LIST_ALIASES, LIVE_LISTS, StatementKind
 from ...parser.consistency import Consistency
 from ...parser.isolation import Isolation
 from ...parser.locks import LockResource, UnlockResource
+from ...parser.mentions import identifiers
 from ...parser.statement import Statement
 from ...parser.transaction import (
     Commit,
@@ -59,7 +61,7 @@ from ...parser.transaction import (
     SetConstraints,
     SetTransaction,
 )
-from ...storage.rows import INPUT_ROWS
+from ...storage.rows import CHUNK_BYTES, INPUT_ROWS, slice_batch
 from ...transactions.transaction import State, Transaction
 from ...types import Parameters
 from .destination import CATALOG_CHANGES, Destination
@@ -119,7 +121,7 @@ def run(
     attempt = partial(_attempt, context, cluster, statement, parameters, run_here)
     if context.client.node:
         return attempt()  # The forwarding node waits for a primary and retries.
-    if INPUT_ROWS in statement.written:
+    if context.connections.reads_once(statement.written):
         # The input rows can be read only once, so find the primary first.
         retry_during_failover(
             partial(_find_primary, context, cluster), context.at_primary.failover_timeout_s, cluster
@@ -300,6 +302,8 @@ def _forward_write(
     context: Context, cluster: Cluster, statement: Statement, parameters: Parameters
 ) -> Result:
     """Run a write on the primary, sending along any rows that it reads from local sources such as files."""
+    if (uploaded := context.connections.uploaded_rows) is not None and uploaded.in_memory is not None:
+        return _forward_batch(context, cluster, statement, parameters, uploaded)
     if statement.kind is StatementKind.COPY_FROM:
         context.reads.wait(cluster)  # The table's definition determines which columns the file fills.
     fed: Result | None = None
@@ -310,6 +314,28 @@ def _forward_write(
     elif statement.kind in _WITH_SOURCE_QUERY:
         fed = _forward_with_local_rows(context, cluster, statement, parameters)
     return fed if fed is not None else _forward(context, cluster, statement, parameters)
+
+
+def _forward_batch(
+    context: Context, cluster: Cluster, statement: Statement, parameters: Parameters, uploaded: UploadedRows
+) -> Result:
+    """Run a write on the primary with rows that are in memory, or return the tag `NO_BATCH` without an effect."""
+    at_primary, transaction = context.at_primary, context.connections.transactions.explicit
+    has_own_tables = context.borrowed or not context.temporaries.isdisjoint(identifiers(statement.text))
+    if has_own_tables or not at_primary.open(context, cluster).has_batch_requests:
+        return Result((), NO_BATCH)
+    if transaction is not None:
+        at_primary.begin(context, cluster, transaction)
+        at_primary.has_only_read = False
+    at_primary.upload_rows(
+        context, cluster, (part for one in uploaded.take() for part in slice_batch(one, CHUNK_BYTES))
+    )
+    context.reads.record_write()
+    result = at_primary.execute(context, cluster, Execute(statement.text, parameters, uploaded.hints))
+    if uploaded.row_counts is None:
+        return result
+    uploaded.row_counts += [count for (count,) in result.fetchall()]
+    return Result((), result.tag, rowcount=sum(filter(None, uploaded.row_counts)))
 
 
 def _forward_with_local_rows(

@@ -20,7 +20,6 @@ from ...gateway.results.result import Result
 from ...parser.classify import StatementKind, begins_as_write
 from ...parser.statement import Statement
 from ...settings import VIEW_REWRITE
-from ...storage.rows import INPUT_ROWS
 from ...types import Parameters, fold
 from .definition import fill_slots
 from .substitution import Substitution, cached_statement, may_aggregate
@@ -49,7 +48,9 @@ def run_on_stored_rows(
     (head, query, tail), substitution = parts, Substitution(context)
     is_explained = statement.kind is StatementKind.EXPLAIN
     is_query = (statement.explained if is_explained else statement).kind is StatementKind.QUERY
-    can_retry = INPUT_ROWS not in statement.written and _survives_errors(context, is_query=is_query)
+    can_retry = not context.connections.reads_once(statement.written) and _survives_errors(
+        context, is_query=is_query
+    )
     # A view that the query does not name must not make it fail.
     if is_query and can_retry and context.own_settings.get(VIEW_REWRITE) != "off":
         query = substitution.with_matches(query, parameters)

@@ -76,10 +76,10 @@ def explain_path(context: Context, sql: str) -> str:
     try:
         if obstacle := _obstacle(context, table):
             return f"DuckDB ({obstacle})"
-        with planned(context, table, statement, None):
-            return "change batch"
+        planned(context, table, statement, None)
     except UnsupportedError as error:
         return f"DuckDB ({error})"
+    return "change batch"
 
 
 def _target(context: Context, statement: Statement) -> Table | None:

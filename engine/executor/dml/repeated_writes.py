@@ -10,6 +10,7 @@ from collections.abc import Callable, Sequence
 from decimal import Decimal
 from typing import Any
 
+from ...gateway.listed_columns import DoubtfulError, as_array, parameter_texts
 from ...gateway.results.result import Result
 from ...parser.classify import StatementKind
 from ...parser.parameter_sources import parameters_used_once, value_rows, with_parameter_source
@@ -19,7 +20,6 @@ from ...storage.rows import INPUT_ROWS
 from ...types import fold, quote_identifier
 from ..context import Context
 from .insert_batches import target_of
-from .listed_rows import NO_BATCH, DoubtfulError, as_arrow, parameter_texts
 from .uploaded_rows import with_uploaded_rows
 
 MIN_SETS = 4
@@ -30,15 +30,14 @@ MAX_SETS = 4096
 
 def run_repeated(
     context: Context, sql: str, sets: Sequence[Sequence[Any]], run: Callable[[str], Result]
-) -> list[int]:
+) -> list[int | None]:
     """Run a write in DuckDB's dialect for the first of these sets of parameters, and return the row count of each.
 
-    The result is empty if nothing was run. `run` executes a statement in the session. Raises errors.Error.
+    The result is empty if nothing was run. The caller must run next the executions whose count is None, which one
+    replication group has declined. `run` executes a statement in the session. Raises errors.Error.
     """
-    gateway, sets = context.gateway, sets[:MAX_SETS]
+    sets = sets[:MAX_SETS]
     if len(sets) < (_MIN_POINT_SETS if context.execution.is_point else MIN_SETS):
-        return []
-    if gateway.catalog.grouped or not (gateway.cluster is None or gateway.cluster.is_primary):
         return []
     statement, width = Statement(sql).numbered, len(sets[0])
     if any(len(one) != width for one in sets) or parameter_names(statement.text) != {
@@ -51,15 +50,20 @@ def run_repeated(
         return []
     try:
         columns = [parameter_texts(values, "") for values in given]
+        arrays = {f"c{at}": as_array(texts) for at, (texts, _) in enumerate(columns)}
     except DoubtfulError:
         return []
     casts = [f"CAST(c{at} AS {kind})" for at, (_, kind) in enumerate(columns)]
     text = with_parameter_source(statement, casts, quote_identifier(INPUT_ROWS))
-    if text is None or (rows := as_arrow([texts for texts, _ in columns])) is None:
+    if text is None or not arrays:
         return []
-    counts: list[int] = []
-    result = with_uploaded_rows(context, rows, lambda: run(text), is_optional=True, row_counts=counts)
-    return [] if result.tag == NO_BATCH else counts
+    import pyarrow as pa
+
+    counts: list[int | None] = []
+    with_uploaded_rows(
+        context, pa.record_batch(arrays), lambda: run(text), is_optional=True, row_counts=counts
+    )
+    return counts
 
 
 def _has_several_scales(values: Sequence[Any]) -> bool:

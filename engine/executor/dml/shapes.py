@@ -170,11 +170,15 @@ class WriteShapes:
             self._gateway.shared(EnforcedKeys).of(found.table).violable_by(change := change_of(statement))
         )
         if breaks:
-            if any(one.is_distributed for one in self._gateway.catalog.linked_with(found.table)):
-                return (
-                    None  # Values are locked in the groups that have been written, so the check comes last.
+            if found.table.is_distributed:
+                is_known = not (breaks.uniques or breaks.children or found.table.is_reference) and all(
+                    one.parent.table.is_distributed and not change.may_set(one.child)
+                    for one in breaks.parents
                 )
-            keys = self._inserted_keys(found, statement, breaks, markers) if change.only_inserts else None
+            else:
+                linked = self._gateway.catalog.linked_with(found.table)
+                is_known = change.only_inserts and not any(one.is_distributed for one in linked)
+            keys = self._inserted_keys(found, statement, breaks, markers) if is_known else None
             if keys is None:
                 return None
             found = replace(found, keys=keys)
@@ -189,9 +193,13 @@ class WriteShapes:
     def _inserted_keys(
         self, shape: WriteShape, statement: Statement, breaks: TableKeys, markers: Sequence[str]
     ) -> InsertedKeys | None:
-        """Return the reusable unique and foreign key checks for a plain one-row INSERT, or None for other inserts."""
-        parts = statement.insert
-        if parts is None or parts.handles_conflicts or shape.pinned.count != 1:
+        """Return the reusable unique and foreign key checks for a one-row INSERT, or None for other writes."""
+        parts = statement.insert if shape.verb == "INSERT" else None
+        if (
+            parts is None
+            or (parts.handles_conflicts and not shape.table.is_distributed)
+            or shape.pinned.count != 1
+        ):
             return None
         rows = ListedRows(self._gateway, shape.table, parts, statement.text)
         return InsertedKeys.of(breaks, rows, partial(_with_slot, slots=_slots(markers)))

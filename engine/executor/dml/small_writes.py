@@ -6,11 +6,13 @@ and `point` handles the writes that need no DuckDB.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from contextlib import nullcontext
 
 from ...gateway.participants.interface import combined
 from ...gateway.participants.lookup import participant_of
 from ...gateway.results.result import Result
+from ...node_requests import Execute
 from ...parser.classify import begins_as_write
 from ...parser.insert import parse_insert
 from ...transactions.transaction import State
@@ -62,18 +64,29 @@ def _run(context: Context, known: BoundWrite, sql: str, parameters: Parameters) 
         transactions.lock_tables(lambda: reach_of(context.gateway, table.key).uses)
         target = WriteTarget(table, (known.shard,), known.keys, rows=known.rows)
         participant = participant_of(context.gateway, connections, table)
-        if (
-            shape.catalog_version != context.gateway.catalog.version  # DDL has run during the wait for locks.
-            or not participant.can_evaluate(sql)
-            or (shape.keys is not None and not shape.keys.admit(context, target, parameters, known.literals))
-        ):
+        results: Sequence[Result] | None = None
+        # DDL may have run during the wait for locks.
+        if shape.catalog_version == context.gateway.catalog.version and participant.can_evaluate(sql):
+            shard, keys = table.placements.index(known.shard), shape.keys
+            if keys is not None and table.is_distributed and connections.remote is not None:
+                references = keys.references(
+                    table.groups[shard], parameters, known.literals, is_autocommit=transaction.implicit
+                )
+                is_alone = transactions.keys.work is None and transaction.isolation.has_statement_snapshots
+                if references is not None and is_alone:
+                    request = Execute(sql, parameters, references=references)
+                    done = connections.remote.execute_referencing(
+                        table, shard, request, returning=shape.returning
+                    )
+                    results = None if done is None else [done]
+            elif keys is None or keys.admit(context, target, parameters, known.literals):
+                with participant.writing([target]) if keys is None else nullcontext():
+                    transactions.write_sets.spill(ends_run=shape.verb != "INSERT")
+                    context.execution.shards = () if table.is_distributed else target.shards
+                    results = participant.execute(table, [shard], sql, parameters, returning=shape.returning)
+        if results is None:
             transaction.is_counted = not transaction.implicit
             return None
         context.execution.was_known = True
-        context.execution.shards = () if table.is_distributed else target.shards
-        with participant.writing([target]) if shape.keys is None else nullcontext():
-            transactions.write_sets.spill(ends_run=shape.verb != "INSERT")
-            shards = [table.placements.index(known.shard)]
-            results = participant.execute(table, shards, sql, parameters, returning=shape.returning)
     result = combined(shape.tag, results)
     return result if exact is None else exact_result(result)

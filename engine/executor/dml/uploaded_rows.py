@@ -11,6 +11,8 @@ from ...gateway.connections.uploaded_rows import UploadedRows
 from ...gateway.participants.markers import is_coordinator
 from ...gateway.results.result import Result
 from ...gateway.results.row_source import BATCH_ROWS
+from ...node_requests import Hint
+from ...types import Column
 from ..context import Context
 from .temporary import refresh_temporaries
 
@@ -20,11 +22,11 @@ if TYPE_CHECKING:
 
 def with_uploaded_rows(
     context: Context,
-    rows: pa.RecordBatchReader,
+    rows: pa.RecordBatchReader | pa.RecordBatch,
     run: Callable[[], Result],
     *,
     is_optional: bool = False,
-    row_counts: list[int] | None = None,
+    row_counts: list[int | None] | None = None,
 ) -> Result:
     """Call `run` while `rows` can be read, once, as the table INPUT_ROWS, and return its buffered result.
 
@@ -51,3 +53,19 @@ def with_uploaded_rows(
         result.check()
         result.runs_again = False
         return result
+
+
+def with_received_rows(
+    context: Context, sql: str, rows: pa.RecordBatchReader, run: Callable[[], Result]
+) -> Result:
+    """Call `with_uploaded_rows` as the hints of the sender ask, and return any row counts as the result's rows."""
+    hints = context.hints_for(sql)
+    counts = list[int | None]() if Hint.EXECUTIONS in hints else None
+    result = with_uploaded_rows(
+        context, rows, run, is_optional=Hint.OPTIONAL_ROWS in hints, row_counts=counts
+    )
+    if counts is None:
+        return result
+    return Result(
+        [Column("count", "BIGINT")], result.tag, rows=[(one,) for one in counts], rowcount=result.rowcount
+    )

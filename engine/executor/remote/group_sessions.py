@@ -16,7 +16,7 @@ from ... import interruption
 from ...errors import Error, InternalError, NotSupportedError, OperationalError
 from ...gateway.results.result import Result
 from ...gateway.services.sessions import Client
-from ...node_requests import Begin, End, Execute, Hint, Prepare, Request, Snapshot
+from ...node_requests import MISSING_REFERENCE, Begin, End, Execute, Hint, Prepare, Request, Snapshot
 from ...parser.isolation import Isolation
 from ...retry import Retry
 from ...storage.rows import INPUT_ROWS
@@ -329,6 +329,8 @@ class GroupSessions:
         retry: Retry | None = None
         while True:
             session = yield from self._open_task(group)
+            if isinstance(request, Execute) and request.references and not session.has_batch_requests:
+                return Result((), MISSING_REFERENCE)  # An older node would ignore them.
             batch = [request] if begin is None or group in self._begun else [begin, request]
             try:
                 try:

@@ -19,7 +19,7 @@ from ... import interruption
 from ...errors import Error, InterfaceError, OperationalError
 from ...gateway.results.query_start import AlwaysArrow
 from ...gateway.results.result import Result
-from ...node_requests import Handover
+from ...node_requests import Execute, Request
 from ...parser.consistency import Consistency
 from ...storage.returning import texts
 from ...tasks import complete
@@ -96,7 +96,7 @@ class PrimaryConnection:
         self,
         context: Context,
         cluster: Cluster,
-        sql: str | Handover,
+        sql: str | Request,
         parameters: Parameters = None,
         *,
         is_harmless: bool = False,
@@ -113,7 +113,7 @@ class PrimaryConnection:
         run = (
             partial(session.execute, sql, parameters, arrow=wants)
             if isinstance(sql, str)
-            else partial(complete, session.submit([sql]))
+            else partial(complete, session.submit([sql], wants if isinstance(sql, Execute) else None))
         )
         result = self._with_translated_errors(run, is_harmless=is_harmless)
         if self.transaction is None and not is_harmless:

@@ -6,7 +6,6 @@ Every value is locked before it is looked up. A violation, or any doubt, raises 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import replace
 
 import pyarrow as pa
 
@@ -14,8 +13,9 @@ from ...catalog.model import Table
 from ...storage.change_batches import take
 from ...storage.key_values import plain_keys
 from ...transactions.failures import UnsupportedError
+from ...transactions.lock_manager import WaitPolicy
 from ...types import INTEGER_TYPES, fold
-from ..constraints.checks import ForeignKeyCheck, UniqueCheck
+from ..constraints.checks import UniqueCheck
 from ..constraints.enforced_keys import (
     MAX_LISTED_VALUES,
     BoundForeignKey,
@@ -24,13 +24,10 @@ from ..constraints.enforced_keys import (
     Value,
 )
 from ..constraints.finder import Finder
-from ..constraints.referenced_values import ReferencedValues
+from ..constraints.references import lock_referenced, uncached_values
 from .row_locks import lock_rows
 from .row_lookup import RowLookup, values_in, without_nulls
 from .tables import BatchTable, LocalKey
-
-_FEW_VALUES = 16
-"""An autocommit statement with more referenced values first tries one shared lock on all of them."""
 
 
 def check_local_key(finder: Finder, lookup: RowLookup, key: LocalKey, rows: pa.RecordBatch) -> None:
@@ -79,26 +76,16 @@ def check_foreign_key(
     position_of = {value: at for at, value in key_texts(link.child, rows).items()}
     if not position_of:
         return
-    check = ForeignKeyCheck(finder, link, frozenset(position_of), are_gone=False)
-    _lock_referenced(finder, check)
-    missing = check.values or frozenset()
-    if not finder.transactions.open().writers:
-        missing = frozenset(finder.gateway.shared(ReferencedValues).unknown(link.parent, missing))
+    transactions, values = finder.transactions, frozenset(position_of)
+    # The action of a transaction that deletes a parent may be waiting for the rows that this one has locked.
+    wait: WaitPolicy = "skip" if link.acts else "wait"
+    if not lock_referenced(transactions, link.parent, values, wait, is_brief=transactions.explicit is None):
+        raise UnsupportedError("a referenced row is being removed")
+    missing = uncached_values(finder, link.parent, values)
     if not missing or _has_all(finder, link, take(rows, [position_of[value] for value in missing]), describe):
         return
     if len(missing) > MAX_LISTED_VALUES or not finder.has_all(link.parent, missing):
         raise UnsupportedError("a referenced row is missing")
-
-
-def _lock_referenced(finder: Finder, check: ForeignKeyCheck) -> None:
-    """Lock referenced values against their removal."""
-    whole, count = replace(check, values=None), len(check.values or ())
-    if count > _FEW_VALUES and finder.transactions.explicit is None and whole.lock("skip"):
-        return
-    # The action of a transaction that deletes a parent may be waiting for the rows that this one has locked.
-    acts = check.link.acts_on_delete or check.link.acts_on_update
-    if not (whole if count > MAX_LISTED_VALUES else check).lock("skip" if acts else "wait"):
-        raise UnsupportedError("a referenced row is being removed")
 
 
 def _has_all(

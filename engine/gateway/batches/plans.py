@@ -47,6 +47,7 @@ class BatchPlan:
     - `copied` is None unless `matched` need not run: its one clause applies to all rows, and at most copies these
       columns from the proposed row. `is_blind` says that no old row must be read even to know whether it exists.
     - `draws` says that `source` may advance a sequence, and `serial` is the position of the only column that does.
+    - `is_reusable` says that DuckDB may keep the plans of the queries, since they read no variable or setting by name.
     - `probes` fail if DuckDB would reject the source or RETURNING, and are cleared once they have run.
       `is_bound` is set once all other queries have.
     """
@@ -65,6 +66,7 @@ class BatchPlan:
     is_blind: bool = False
     draws: bool = False
     serial: int | None = None
+    is_reusable: bool = False
     probes: tuple[str, ...] = ()
     is_bound: bool = False
 

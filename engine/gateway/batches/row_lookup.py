@@ -72,6 +72,12 @@ def values_in(target: BatchTable, rows: pa.RecordBatch, positions: Sequence[int]
     return plain_keys(rows, list(map(rows.schema.get_field_index, target.names(positions))))
 
 
+def distinct_prefix(keys: Sequence[Key]) -> int:
+    """Return how many keys precede the first one that is repeated."""
+    first = dict(zip(reversed(keys), reversed(range(len(keys))), strict=True))
+    return next((at for at, key in enumerate(keys) if first[key] < at), len(keys))
+
+
 def without_nulls(rows: pa.RecordBatch, names: Sequence[str]) -> list[int]:
     """Return the positions of the rows that have a value in all these columns."""
     present = np.ones(len(rows), np.bool_)

@@ -19,6 +19,7 @@ from ...errors import Error, Notice
 from ...storage import duck, settings, shard
 from ...storage.error_monitor import OUT_OF_MEMORY
 from ...storage.returning import WantsExact
+from ...storage.rows import INPUT_ROWS
 from ...transactions.transactions import Transactions
 from ...types import Parameters
 from ..user_catalog import SEARCH_PATH
@@ -218,6 +219,10 @@ class SessionConnections:
         self.snapshots.leave(detached)
         self.on_interrupt.clear()  # Streams go with the connection that reads them.
         return detached
+
+    def reads_once(self, sql: str) -> bool:
+        """Return whether SQL consumes uploaded rows, so that it cannot run again."""
+        return INPUT_ROWS in sql and (self.uploaded_rows is None or self.uploaded_rows.in_memory is None)
 
     def nondefault_settings(self, version: int) -> settings.Settings:
         """Return the non-default settings that are logged with writes. `version` is the gateway's settings version."""

@@ -347,6 +347,17 @@ class SessionTransactions:
             self.check_version()
         check_not_redefined(transaction, uses)
 
+    def mark_locks(self) -> Callable[[], None]:
+        """Return a function that releases the locks which the open transaction takes from now on."""
+        transaction = self.open()
+        release, count = self.shared.locks.mark(transaction.id), len(transaction.locked)
+
+        def release_since() -> None:
+            release()
+            del transaction.locked[count:]
+
+        return release_since
+
     def try_lock_tables(self, uses: Uses, is_current: Callable[[], bool]) -> bool:
         """Lock tables in the open transaction if that needs no wait, and return whether they are locked.
 

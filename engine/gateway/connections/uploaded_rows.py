@@ -8,11 +8,12 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Iterable, Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from typing import TYPE_CHECKING
 
 from ... import interruption
 from ...errors import Error
+from ...node_requests import Hint
 from ...storage import duck
 from ...storage.input_stream import registered_stream
 from ...storage.rows import INPUT_ROWS
@@ -21,8 +22,14 @@ if TYPE_CHECKING:
     import pyarrow as pa
 
 
+NO_BATCH = "NO BATCH"
+"""A statement with optional rows returns this tag if it is no change batch. It has then had no effect."""
+
+
 class UploadedRows:
     """These are the uploaded rows of one statement. `cleanup` is closed when the statement ends.
+
+    Rows that are given as one batch are `in_memory`, so that their statement can be retried.
 
     `is_optional` says that only a change batch may read them, because they stand for other statements. If each row is
     one execution of those, the batch may stop before any row, and reports the count of each execution in `row_counts`.
@@ -30,20 +37,23 @@ class UploadedRows:
 
     def __init__(
         self,
-        rows: pa.RecordBatchReader,
+        rows: pa.RecordBatchReader | pa.RecordBatch,
         cleanup: ExitStack,
         *,
         is_from_coordinator: bool,
         is_optional: bool = False,
-        row_counts: list[int] | None = None,
+        row_counts: list[int | None] | None = None,
     ) -> None:
+        import pyarrow as pa
+
+        self.in_memory = rows if isinstance(rows, pa.RecordBatch) else None
         self.schema = rows.schema
         self.is_from_coordinator = is_from_coordinator
         self.is_optional = is_optional
         self.row_counts = row_counts
         self.refusal: Error | None = None
         """This is the error if DuckDB could not register the rows."""
-        self._rows = rows
+        self._rows: Iterator[pa.RecordBatch] = rows if self.in_memory is None else iter(())
         self._peeked: deque[pa.RecordBatch] = deque()
         self._registration = cleanup.enter_context(ExitStack())
         self._is_pending = True
@@ -52,6 +62,8 @@ class UploadedRows:
         """Return all rows without consuming them, or None if they exceed a limit, are invalid or are none."""
         import pyarrow as pa
 
+        if (rows := self.in_memory) is not None:
+            return rows if len(rows) <= max_rows and rows.get_total_buffer_size() <= max_bytes else None
         count, size_bytes = sum(map(len, self._peeked)), sum(batch.nbytes for batch in self._peeked)
         while count <= max_rows and size_bytes <= max_bytes:
             interruption.check()
@@ -71,7 +83,23 @@ class UploadedRows:
     def take(self) -> Iterator[pa.RecordBatch]:
         """Return the uploaded rows, which will then not be registered as a table in DuckDB."""
         self._is_pending = False
+        if (rows := self.in_memory) is not None:
+            return (rows.slice(at, duck.ROW_GROUP_ROWS) for at in range(0, len(rows), duck.ROW_GROUP_ROWS))
         return _unread(self._peeked, self._rows)
+
+    def rewind(self) -> None:
+        """Let another attempt of the statement read rows that are in memory."""
+        if self.in_memory is not None:
+            with suppress(Error):  # A rollback or a restart has removed the view.
+                self._registration.close()
+            self._is_pending = True
+
+    @property
+    def hints(self) -> Hint:
+        """Return the hints that tell another node what these rows stand for."""
+        if self.row_counts is not None:
+            return Hint.OPTIONAL_ROWS | Hint.EXECUTIONS
+        return Hint.OPTIONAL_ROWS if self.is_optional else Hint.NONE
 
     @contextmanager
     def suspended(self) -> Iterator[None]:

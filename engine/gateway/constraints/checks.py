@@ -26,7 +26,7 @@ from ..participants.unique_checks import duplicate_error
 from .enforced_keys import MAX_LISTED_VALUES, BoundForeignKey, BoundUniqueKey, EnforcedKeys, Key, Value
 from .finder import Finder, all_shards, numbered, scans_for, shards_of
 from .locator import maps_of, shards_with
-from .referenced_values import ReferencedValues
+from .references import uncached_values
 
 _MAX_SORTED_HASHES = 1 << 24
 """At most this many hashes are sorted at a time. Two copies of them take 256 MB."""
@@ -195,10 +195,8 @@ class ForeignKeyCheck:
     def would_hold(self) -> bool:
         """Lock the values before a row references them, and return whether the parent has them all."""
         self.lock()
-        finder, values = self.finder, self.values or frozenset()
-        if not finder.transactions.open().writers:
-            values = frozenset(finder.gateway.shared(ReferencedValues).unknown(self.link.parent, values))
-        return not values or finder.has_all(self.link.parent, values)
+        values = uncached_values(self.finder, self.link.parent, self.values or frozenset())
+        return not values or self.finder.has_all(self.link.parent, values)
 
     def run(self) -> None:
         """Lock the values, and raise IntegrityError if a child row references one that the parent lacks.

@@ -168,6 +168,11 @@ class BoundForeignKey:
         """Return whether updating a parent's key updates its child rows."""
         return self.definition.on_update in _ACTIONS
 
+    @property
+    def acts(self) -> bool:
+        """Return whether removing a parent's value in any way may write its child rows."""
+        return self.acts_on_delete or self.acts_on_update
+
 
 @dataclass(frozen=True, slots=True)
 class RowChange:

@@ -60,6 +60,11 @@ class ReferencedValues:
                 return values
         return values - known.values
 
+    def known(self, key: Key) -> Set[Value]:
+        """Return the values that a referenced key is known to have, without reading any."""
+        known = self._known.get((key.table.key, key.columns))
+        return frozenset() if known is None or known.version != self._version(key) else known.values
+
     def _version(self, key: Key) -> Hashable:
         """Return a value that changes whenever a key may lose values."""
         stores = self._gateway.transactions.stores

@@ -8,9 +8,11 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager
-from typing import TYPE_CHECKING, Literal, Protocol, TypeAlias
+from typing import TYPE_CHECKING, Any, Literal, Protocol, TypeAlias
 
 from ...lazy import dataclass
+from ...node_requests import Execute
+from ...storage.value_codec import read_value, write_value
 from ...types import Column, Parameters, Row, quote_identifier
 from ..results.result import Result
 
@@ -195,6 +197,20 @@ class Remote(Participant, Protocol):
     ) -> AbstractContextManager[tuple[Statement, Parameters]]:
         """Give the gateway connection the remote rows that a statement needs, and yield the statement to run."""
 
+    def lock_referenced(self, table: Table, references: Mapping[int, Sequence[bytes]]) -> bool | None:
+        """Send `LockReferenced` requests to the groups of a table's shards, and return whether all values exist.
+
+        The result is None if a node is too old for them.
+        """
+
+    def execute_referencing(
+        self, table: Table, shard: int, request: Execute, *, returning: bool
+    ) -> Result | None:
+        """Run the user's DML in one group. Return None, without an effect, if a referenced value is missing."""
+
+    def write_executions(self, write: Write, shard: int, rows: pa.RecordBatch) -> Sequence[int] | None:
+        """Run a write as a change batch whose rows are single executions, and return the count of each that has run."""
+
 
 def combined(verb: str, results: Iterable[Result]) -> Result:
     """Merge the results of a statement's parts by joining their rows and adding their counts. `verb` begins the tag."""
@@ -206,3 +222,15 @@ def combined(verb: str, results: Iterable[Result]) -> Result:
         rows += result.fetchall()
         count += result.rowcount
     return Result(columns, f"{verb} {count}", rows=rows, rowcount=count)
+
+
+def encoded(*values: object) -> bytes:
+    """Serialize the values of a request or a response."""
+    parts: list[bytes] = []
+    write_value(parts, values)
+    return b"".join(parts)
+
+
+def decoded(data: bytes) -> Any:
+    """Deserialize the bytes of a participant request or response into its values."""
+    return read_value(data, 0)[0]

@@ -11,12 +11,11 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from itertools import chain
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from ...catalog.stored_keys import table_key
 from ...errors import DataError, ProgrammingError
 from ...sharding.keys import types_of
-from ...storage.value_codec import read_value, write_value
 from ...transactions.key_locks import Purpose, Value, ValueLock
 from ...transactions.locks import Mode
 from ...types import Column, Parameters, Row
@@ -28,7 +27,7 @@ from ..results.result import Result
 from ..shards.aggregate_states import typed_nulls_of
 from ..shards.declarations import declared_constraints, local_constraints
 from ..shards.names import shard_table
-from .interface import Mark, Scan, Scans, ValueWait
+from .interface import Mark, Scan, Scans, ValueWait, decoded, encoded
 from .local import LocalParticipant
 from .placed_rows import placement_sql
 from .unique_checks import takes_batches
@@ -41,18 +40,6 @@ if TYPE_CHECKING:
 
 _Scan = tuple[str, str, Mark | None]
 _Lock = tuple[str, tuple[str, str], str, Sequence[Value] | None]
-
-
-def encoded(*values: object) -> bytes:
-    """Serialize the values of a request or a response."""
-    parts: list[bytes] = []
-    write_value(parts, values)
-    return b"".join(parts)
-
-
-def decoded(data: bytes) -> Any:
-    """Deserialize the bytes of a participant request or response into its values."""
-    return read_value(data, 0)[0]
 
 
 def answer(gateway: Gateway, connections: SessionConnections, request: bytes) -> Result:

@@ -107,6 +107,9 @@ class ReplicaChecksums:
 class PrimarySession(Protocol):
     """A `PrimarySession` is a remote session on the primary that is used like an embedded session."""
 
+    has_batch_requests: bool
+    """This is true if the node knows optional rows and `Execute.references`, unlike d5df641a and earlier releases."""
+
     def execute(self, sql: str, parameters: Parameters = None, *, arrow: WantsArrow | None = None) -> Result:
         """Run a statement remotely. Raises errors.Error; `outcome_known` is false if the connection was lost."""
         ...

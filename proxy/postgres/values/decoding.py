@@ -17,6 +17,8 @@ from decimal import Decimal
 from functools import partial
 from typing import Any
 
+import msgspec
+
 from duckraft.engine.errors import DataError, NotSupportedError
 from duckraft.engine.lazy import dataclass
 from duckraft.engine.postgres.pg_catalog import types
@@ -39,6 +41,7 @@ _MAX_DIGITS_OF_INTEGERS = 1000
 _LARGE_INTEGERS = {"HUGEINT": range(-(2**127), 2**127), "UHUGEINT": range(2**128)}
 """These types hold integers too large for DECIMAL. Still larger integers become BIGNUM."""
 
+_SKIP_JSON = msgspec.json.Decoder(msgspec.Raw).decode
 _PLAIN_INTEGERS = re.compile(rb"\{-?[0-9]{1,19}+(?>,-?[0-9]{1,19}+)*+\}").fullmatch
 _PLAIN_TIMESTAMP = re.compile(PLAIN_TIMESTAMP.encode()).fullmatch
 _PLAIN_INTEGER = re.compile(rb"-?\d{1,19}").fullmatch
@@ -110,11 +113,13 @@ def _parsed(text: str, oid: int, options: InputOptions) -> Any:
 def _array(value: bytes, element: int, code: int, options: InputOptions) -> Any:
     """Decode a text or binary array parameter to nested lists of decoded elements."""
     if not code:
-        items = parse_array(_text(value))
         if element in _RANGES and _PLAIN_INTEGERS(value):
-            numbers = list(map(int, items))
+            numbers = list(map(int, value[1:-1].split(b",")))
             if min(numbers) in _RANGES[element] and max(numbers) in _RANGES[element]:
                 return numbers
+        items = parse_array(_text(value))
+        if element in (types.TEXT, types.VARCHAR):
+            return items
         is_timestamp = element in (types.TIMESTAMP, types.TIMESTAMPTZ)
         return map_elements(
             items,
@@ -142,8 +147,10 @@ def _to_bindable(value: Any) -> Any:
     """Convert type-tagged text, or a list with some, to a typed DuckDB value. Return other values unchanged."""
     if isinstance(value, _Typed):
         return typed_value(value.text, value.kind)
-    if isinstance(value, list) and (
-        kinds := {item.kind for item in _flat(value) if isinstance(item, _Typed)}
+    if (
+        isinstance(value, list)
+        and not {_Typed, list}.isdisjoint(map(type, value))
+        and (kinds := {item.kind for item in _flat(value) if isinstance(item, _Typed)})
     ):
         # DuckDB's client cannot bind a list of typed values, but can cast a list of strings to any type.
         return typed_value(_texts(value), kinds.pop() + "[]" * _depth(value))
@@ -209,9 +216,12 @@ def _json(text: str) -> str | _Typed:
     if text[:1] not in ("{", "["):
         return text
     try:
-        json.loads(text)
+        _SKIP_JSON(text)
     except ValueError:
-        return text
+        try:
+            json.loads(text)  # This also takes NaN, as DuckDB does.
+        except ValueError:
+            return text
     return _Typed(text, "JSON")
 
 

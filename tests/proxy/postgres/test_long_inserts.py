@@ -7,20 +7,28 @@ from datetime import datetime
 import pytest
 
 from duckraft.engine.postgres import preparation
-from duckraft.engine.postgres.long_inserts import LongInsert
-from duckraft.engine.postgres.plain_lists import find_plain_list
+from duckraft.engine.postgres.listed_writes import ListedWrite
 from duckraft.proxy.postgres import messages
 from tests.proxy.postgres.wire_client import Client
 
 _ROWS = ", ".join(f"({number}, 'name {number}')" for number in range(10, 1_000))
 
 
-def test_a_list_of_literals_is_inserted_as_it_stands(client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
-    seen, translate = [], preparation.translated
-    monkeypatch.setattr(preparation, "translated", lambda *given: seen.append(given[1]) or translate(*given))
+@pytest.fixture
+def seen(monkeypatch):
+    """Return the list of the texts that are translated."""
+    texts, translate = [], preparation.translated
+    monkeypatch.setattr(preparation, "translated", lambda *given: texts.append(given[1]) or translate(*given))
+    return texts
+
+
+def test_a_list_of_literals_is_translated_once_without_its_values(client: Client, seen) -> None:
     assert client.say(messages.Query(f"INSERT INTO t VALUES {_ROWS};")) == "C(INSERT 0 990) ZI"
-    assert seen == ["INSERT INTO t VALUES (10, 'name 10'), (11, 'name 11')"]
-    assert client.session.execute("SELECT count(*), max(n) FROM t").fetchall() == [(993, "name 999")]
+    assert (
+        client.say(messages.Query(f"INSERT INTO t VALUES {_ROWS.replace('(', '(-')}")) == "C(INSERT 0 990) ZI"
+    )
+    assert seen == ["INSERT INTO t VALUES (NULL, NULL), (NULL, NULL) "]
+    assert client.session.execute("SELECT count(*), max(n) FROM t").fetchall() == [(1983, "name 999")]
 
 
 @pytest.mark.slow
@@ -46,11 +54,12 @@ def with_casts(client: Client, last: str = "") -> str:
     return _INTO + ", ".join(map(_WITH_CASTS.format, range(1, 101))) + last
 
 
-def test_a_list_with_casts_is_handed_in(client: Client) -> None:
+def test_a_list_with_casts_and_escapes_is_not_translated(client: Client, seen) -> None:
     sql = with_casts(client)
     assert client.say(messages.Parse("s", sql, ())) == "1"
-    assert isinstance(client.backend._statements["s"].own, LongInsert)
+    assert isinstance(client.backend._statements["s"].own, ListedWrite)
     assert client.say(messages.Query(sql)) == "C(INSERT 0 200) ZI"
+    assert sql not in seen
     assert client.session.execute("FROM u WHERE abs(id) = 7 ORDER BY id").fetchall() == [
         (-7, "a\\b", 1e-05, None, None),
         (7, "it's 7", 1 / 7, True, datetime(2026, 1, 2, 3, 4, 5)),
@@ -88,30 +97,33 @@ def test_parameters_get_the_types_of_their_columns_and_follow_the_table(client: 
 
 
 @pytest.mark.parametrize(("last", "count"), [("current_timestamp", 601), ("NULL", 600)])
-def test_a_column_of_now_has_one_time(client: Client, last: str, count: int) -> None:
+def test_a_column_of_now_has_one_time(client: Client, seen, last: str, count: int) -> None:
     client.say(messages.Query("CREATE TABLE u (id INT, made TIMESTAMP)"))
     sql = f"{_INTO}{''.join(f'({number}, NOW()),  ' for number in range(600))}(600, {last})"
-    assert bool(find_plain_list(client.session.context, sql, rounds=False)) == (last != "NULL")
     assert client.say(messages.Query(sql)) == "C(INSERT 0 601) ZI"
+    assert (sql in seen) == (last == "NULL")
     assert client.session.execute("SELECT count(made), count(DISTINCT made) FROM u").fetchall() == [
         (count, 1)
     ]
 
 
 @pytest.mark.parametrize("cast", ["", "::text"])
-def test_a_relation_of_texts_is_translated_by_its_first_rows_if_it_says_so(client: Client, cast: str) -> None:
-    client.say(messages.Query("SET dialect = 'postgresql'; CREATE TABLE u (id int PRIMARY KEY, n text)"))
+def test_a_relation_of_texts_is_not_translated_if_it_casts_them(client: Client, seen, cast: str) -> None:
+    client.say(
+        messages.Query(
+            "SET dialect = 'postgresql'; CREATE TABLE u (id int PRIMARY KEY, n text) SHARD BY HASH (id)"
+        )
+    )
     client.say(messages.Query("INSERT INTO u VALUES (7, '')"))
     rows = ", ".join(f"({number}, '{{1/2/26}}')" for number in range(1, 200))
     sql = f"UPDATE u SET n = s.n FROM (VALUES (0, 'a'{cast}), {rows}) AS s (id, n) WHERE u.id = s.id"
-    assert bool(find_plain_list(client.session.context, sql, rounds=False)) == bool(cast)
     assert client.say(messages.Query(sql)) == "C(UPDATE 1) ZI"
+    assert (sql in seen) == (not cast)
     assert client.session.execute("SELECT n FROM u").fetchall() == [("{1/2/26}",)]
 
 
 def test_a_late_row_is_read_as_in_postgresql(client: Client) -> None:
     client.say(messages.Query("SET dialect = 'postgresql'; CREATE TABLE u (n text, t timestamp)"))
     rows = "('1/2/26', '2026-01-01 10:00:00'), " * 300
-    assert find_plain_list(client.session.context, f"{_INTO}{rows}(NULL, NULL)", rounds=False)
     client.say(messages.Query(f"{_INTO}{rows}('1/2/26', '2026-01-01 11:00:00 PM')"))
     assert client.session.execute("SELECT max(n), max(hour(t)) FROM u").fetchall() == [("1/2/26", 23)]

@@ -11,7 +11,7 @@ from ....commands.ddl.catalog_foreign_keys import with_column_renamed, with_tabl
 from ....commands.ddl.constraint_names import stored_names
 from ....commands.ddl.declared_types import with_declared
 from ....commands.ddl.sequences import with_owner_renamed
-from ....gateway.participants.requests import decoded, encoded
+from ....gateway.participants.interface import decoded, encoded
 from ....gateway.shards.aggregate_states import create_statements
 from ....gateway.shards.definitions import constraints_of
 from ....node_requests import Call

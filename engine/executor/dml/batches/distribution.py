@@ -6,7 +6,8 @@ source, and runs it like any other: as a change batch if it can. The groups are 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection
+from collections import defaultdict
+from collections.abc import Callable, Mapping
 from dataclasses import replace
 from functools import partial
 
@@ -14,15 +15,16 @@ import pyarrow as pa
 
 from ....gateway.batches.constraints import key_texts
 from ....gateway.batches.plans import SOURCE, BatchPlan
-from ....gateway.batches.row_lookup import values_in
+from ....gateway.batches.row_lookup import distinct_prefix, values_in
 from ....gateway.batches.syntax import copies
 from ....gateway.connections.locked_rows import MAX_KEYS
 from ....gateway.constraints.checks import ForeignKeyCheck
 from ....gateway.constraints.enforced_keys import MAX_LISTED_VALUES, BoundForeignKey, Value
-from ....gateway.constraints.finder import Finder, scans_for, shards_of
+from ....gateway.constraints.finder import Finder
+from ....gateway.constraints.references import has_many, request_for
 from ....gateway.participants import key_hashes
-from ....gateway.participants.interface import Write
-from ....gateway.participants.lookup import participant_of
+from ....gateway.participants.interface import Remote, Write
+from ....gateway.participants.key_hashes import Shards
 from ....gateway.participants.time_literals import with_time_literals
 from ....gateway.results.result import Result
 from ....gateway.shards.names import user_table
@@ -43,23 +45,43 @@ def distribute(evaluation: Evaluation) -> Result:
     """Write the evaluated source of a statement in the groups. Raises errors.Error, or UnsupportedError before that."""
     context, plan, source = evaluation.context, evaluation.plan, evaluation.valid_source()
     gateway, connections, table = context.gateway, context.connections, plan.target.table
+    row_counts = None if connections.uploaded_rows is None else connections.uploaded_rows.row_counts
+    if (participant := connections.remote) is None or (len(source) <= MAX_KEYS and row_counts is None):
+        raise UnsupportedError("it has few rows")
+    if row_counts is not None and plan.merge.matched and plan.merge.key is not None:
+        source = source.slice(0, distinct_prefix(values_in(plan.target, source, plan.merge.key.positions)))
     _check_supported(plan, source, has_policies=bool(connections.row_guards))
-    participant, finder = participant_of(gateway, connections, table), Finder(gateway, connections)
     with declining():
         shards = key_hashes.shards_of(partial(gateway.internal_connection, about_rows=False), table, source)
-        new = _new_rows(evaluation, source)
+        positions, new = _new_rows(evaluation, source)
         write, rows = _write(evaluation, source)
     if shards is None or not participant.can_evaluate(write.sql(0, "")):
         raise UnsupportedError("a row has no shard, or the groups cannot evaluate an expression")
-    parts, count = key_hashes.by_shard(shards), 0
+    found, count = key_hashes.by_shard(shards), 0
+    parts = {shard: found[shard] for shard in sorted(found, key=table.groups.__getitem__)}
     places = tuple(sorted(table.placements[shard] for shard in parts))
     with participant.writing([WriteTarget(table, places, is_batch=True)]):
         for link in () if new is None else plan.target.enforced.parents:
-            _check_foreign_key(finder, link, frozenset(key_texts(link.child, new).values()), parts)
+            values = key_texts(link.child, new)
+            _check_foreign_key(Finder(gateway, connections), participant, link, values, shards[positions])
         participant.prepare_load(table)
-        with participant.loader(write, CHUNK_BYTES) as load:
-            for shard in sorted(parts, key=table.groups.__getitem__):
-                count += load(shard, rows.schema, iter([take(rows, parts[shard])]))
+        if row_counts is None:
+            with participant.loader(write, CHUNK_BYTES) as load:
+                count = sum(load(shard, rows.schema, iter([take(rows, own)])) for shard, own in parts.items())
+        else:
+            counts = dict[int, int]()
+            for shard, own in parts.items():
+                counts.update(
+                    zip(
+                        own.tolist(),
+                        participant.write_executions(write, shard, take(rows, own)) or (),
+                        strict=False,
+                    )
+                )
+            if not counts:
+                raise UnsupportedError("no group has run it as a change batch")
+            row_counts += map(counts.get, range(max(counts) + 1))
+            count = sum(counts.values())
     evaluation.note_last_value()
     return Result((), plan.tag(count), rowcount=count)
 
@@ -67,8 +89,8 @@ def distribute(evaluation: Evaluation) -> Result:
 def _check_supported(plan: BatchPlan, source: pa.RecordBatch, *, has_policies: bool) -> None:
     """Raise UnsupportedError unless the groups can run a statement without knowing of each other."""
     target, merge = plan.target, plan.merge
-    if len(source) <= MAX_KEYS or plan.returning or not target.table.shard_key:
-        raise UnsupportedError("it has few rows, or returns rows")
+    if plan.returning or not target.table.shard_key:
+        raise UnsupportedError("it returns rows, or the table has no shard key")
     if target.enforced.uniques or (has_policies and (merge.matched or merge.unmatched)):
         raise UnsupportedError("the groups do not know of a unique key or a policy")
     referencing = {name for link in target.enforced.parents for name in link.child.reads}
@@ -87,12 +109,12 @@ def _check_supported(plan: BatchPlan, source: pa.RecordBatch, *, has_policies: b
         raise UnsupportedError("two rows have the same key")
 
 
-def _new_rows(evaluation: Evaluation, source: pa.RecordBatch) -> pa.RecordBatch | None:
-    """Return all whole rows that the statement may insert. Each belongs to the group of its source row."""
+def _new_rows(evaluation: Evaluation, source: pa.RecordBatch) -> tuple[list[int], pa.RecordBatch | None]:
+    """Return all whole rows that the statement may insert, after the positions of their source rows."""
     plan = evaluation.plan
     if plan.verb == "INSERT":
-        return source
-    return evaluation.unmatched_rows(source)[1] if plan.unmatched else None
+        return list(range(len(source))), source
+    return evaluation.unmatched_rows(source) if plan.unmatched else ([], None)
 
 
 def _write(evaluation: Evaluation, source: pa.RecordBatch) -> tuple[Write, pa.RecordBatch]:
@@ -143,24 +165,24 @@ def _change_sql(plan: BatchPlan, text: str, parts: DmlParts) -> _Sql:
 
 
 def _check_foreign_key(
-    finder: Finder, link: BoundForeignKey, values: frozenset[Value], shards: Collection[int]
+    finder: Finder, groups: Remote, link: BoundForeignKey, values: Mapping[int, Value], shards: Shards
 ) -> None:
-    """Lock the values that new rows on some shards may reference, and check that the parent has them."""
-    if not values:
-        return
-    parent = link.parent
-    if not link.by_value or (parent.columns[1:] and len(values) > MAX_LISTED_VALUES):
-        raise UnsupportedError("a foreign key has too many values of several columns")
-    check = ForeignKeyCheck(finder, link, values, are_gone=False)
-    is_whole = len(values) > MAX_LISTED_VALUES or finder.transactions.explicit is None
-    (replace(check, values=None) if is_whole else check).lock(written=shards)
-    if parent.columns[1:]:
-        has_all = len(finder.count(parent, values)) == len(values)
-    else:
-        # One list is bound many times faster than a parameter for each value.
-        condition = f"{parent.parts[0]} IN (SELECT {parent.read(0, 'unnest($1)')})"
-        scans = scans_for(shards_of(parent, values), "system.main.count(*)", condition)
-        counts = finder.rows(parent.table, scans, [[text for (text,) in values]])
-        has_all = sum(count for (count,) in counts) == len(values)
+    """Lock the value that each new row may reference, and check that the parent has it. `shards` are the rows'."""
+    table, by_shard, numbers = link.child.table, defaultdict[int, set[Value]](set), shards.tolist()
+    for at, value in values.items():
+        by_shard[numbers[at]].add(value)
+    is_brief, every = finder.transactions.explicit is None, frozenset(values.values())
+    requests = {
+        shard: [data]
+        for shard, own in by_shard.items()
+        if (data := request_for(link, own, table.groups[shard], "wait", is_brief=is_brief)) is not None
+    }
+    has_all = groups.lock_referenced(table, requests) if len(requests) == len(by_shard) else None
+    if has_all is None and link.by_value:
+        check = ForeignKeyCheck(finder, link, every, are_gone=False)
+        (replace(check, values=None) if is_brief or len(every) > MAX_LISTED_VALUES else check).lock(
+            written=by_shard
+        )
+        has_all = has_many(finder, link.parent, every)
     if not has_all:
         raise UnsupportedError("a referenced row is missing")

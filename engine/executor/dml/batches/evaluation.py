@@ -10,6 +10,7 @@ import pyarrow as pa
 from numpy.typing import NDArray
 
 from ....errors import DataError, IntegrityError, NotSupportedError, ProgrammingError
+from ....gateway.batches.array_parameters import unnested_arrays
 from ....gateway.batches.plans import INVALID, SOURCE, BatchPlan
 from ....gateway.batches.row_lookup import values_in
 from ....gateway.connections.transport import are_plain
@@ -17,9 +18,9 @@ from ....parser.dml import Action
 from ....parser.parameters import check_parameters, parameters_in
 from ....parser.statement import Statement
 from ....storage import duck
+from ....storage.arrow_queries import query_batch
 from ....storage.change_batches import take
-from ....storage.input_stream import registered_batch
-from ....storage.rows import ROWS_NAME
+from ....storage.rows import INPUT_ROWS, ROWS_NAME
 from ....transactions.failures import UnsupportedError
 from ....types import Parameters
 from ... import last_value
@@ -64,13 +65,19 @@ class Evaluation:
     """
 
     def __init__(
-        self, context: Context, plan: BatchPlan, statement: Statement, parameters: Parameters
+        self,
+        context: Context,
+        plan: BatchPlan,
+        statement: Statement,
+        parameters: Parameters,
+        uploaded: pa.RecordBatch | None,
     ) -> None:
         self.context = context
         self.plan = plan
         self.statement = statement
         self.parameters = parameters
         self.source: pa.RecordBatch | None = None
+        self._uploaded = uploaded
         self._is_valid = False
 
     def read_source(self) -> None:
@@ -80,9 +87,12 @@ class Evaluation:
         context.security.prepare_for(" ".join(target.defaults.values()))
         last_value.before_write(context, self.statement)
         for probe in plan.probes:
-            self._query(probe)
+            self._query(probe, INPUT_ROWS, self._uploaded)
         plan.probes = ()
-        if (rows := self._query(plan.source, max_rows_of(self.statement))) is None:
+        query, given = plan.source, self._uploaded
+        if given is None and (arrays := unnested_arrays(query, self.parameters)) is not None:
+            query, given = arrays
+        if (rows := self._query(query, INPUT_ROWS, given, max_rows_of(self.statement))) is None:
             raise UnsupportedError("it has no rows")
         self._is_valid = bool(verdicts_of(rows).all())
         if plan.merge.parts and plan.merge.key is not None:
@@ -127,25 +137,35 @@ class Evaluation:
 
     def clauses(self, query: str, rows: pa.RecordBatch) -> pa.RecordBatch | None:
         """Run the query of some clauses over rows, and return its result, or None if there are no rows."""
-        with registered_batch(self.context.connections.gateway, ROWS_NAME, rows):
-            result = self._query(query)
+        result = self._query(query, ROWS_NAME, rows)
         if len(result or ()) != len(rows) or (result is not None and (verdicts_of(result) == INVALID).any()):
             raise UnsupportedError("a row violates a constraint or a policy")
         return result
 
-    def _query(self, query: str, max_rows: int = MAX_ROWS) -> pa.RecordBatch | None:
-        """Run a query, and return its rows, or None if it has none."""
-        plan, connection = self.plan, self.context.connections.gateway
+    def _query(
+        self, query: str, name: str, rows: pa.RecordBatch | None, max_rows: int = MAX_ROWS
+    ) -> pa.RecordBatch | None:
+        """Run a query that may read `rows` as the table `name`, and return its rows, or None if it has none."""
+        plan, connections = self.plan, self.context.connections
         # The types of a source are known only after it has been read once.
         is_plain = are_plain(plan.target.columns) and (plan.is_bound or not plan.merge.source_alias)
-        stream = duck.arrow_stream(
-            connection,
-            query,
-            parameters_in(query, self.parameters),
-            max_rows + 1,
-            plain_texts=True,
-            is_plain=is_plain,
-        )
+        parameters = parameters_in(query, self.parameters)
+        if rows is None:
+            stream = duck.arrow_stream(
+                connections.gateway, query, parameters, max_rows + 1, plain_texts=True, is_plain=is_plain
+            )
+        else:
+            settings = connections.nondefault_settings(self.context.gateway.settings_version)
+            stream = query_batch(
+                connections.gateway,
+                query,
+                name,
+                rows,
+                max_rows + 1,
+                is_plain=is_plain,
+                parameters=parameters,
+                version=(plan, settings) if plan.is_reusable else None,
+            )
         batches, count, size_bytes = [], 0, 0
         with closing(stream):
             for batch in stream:

@@ -12,13 +12,11 @@ import pyarrow as pa
 
 from ....catalog.model import Table
 from ....errors import InternalError
-from ....gateway.batches.plans import BatchPlan
 from ....gateway.results.result import Result
 from ....gateway.shards.names import user_table
 from ....monitoring.recorder import recording
 from ....parser.parameters import parameters_in
 from ....parser.statement import Statement
-from ....storage.input_stream import registered_batch
 from ....storage.rows import INPUT_ROWS
 from ....storage.settings import without_time
 from ....transactions.failures import UnsupportedError
@@ -44,17 +42,16 @@ def run_batch(
     uploaded, evaluation = context.connections.uploaded_rows, None
     with nullcontext() if uploaded is None else uploaded.suspended():
         with suppress(UnsupportedError), recording(context.execution), _writing(context, table, statement):
-            with planned(context, table, statement, parameters) as plan:
-                if (
-                    plan.draws
-                    and plan.merge.matched
-                    and uploaded is not None
-                    and uploaded.row_counts is not None
-                ):
+            with declining():
+                evaluation = planned(context, table, statement, parameters)
+                is_repeated = uploaded is not None and uploaded.row_counts is not None
+                if is_repeated and evaluation.plan.draws and evaluation.plan.merge.matched:
                     raise UnsupportedError(
                         "it would draw values for executions that it leaves to a later batch"
                     )
-                (evaluation := Evaluation(context, plan, statement, parameters)).read_source()
+                evaluation.read_source()
+            if is_repeated and evaluation.plan.draws and table.is_distributed:
+                raise UnsupportedError("an execution that a group declines would draw again")
             return distribute(evaluation) if table.is_distributed else LocalWrite(evaluation).run()
         if evaluation is None or not evaluation.plan.draws or evaluation.source is None:
             return None
@@ -82,28 +79,20 @@ def _writing(context: Context, table: Table, statement: Statement) -> Iterator[N
             raise
 
 
-@contextmanager
-def planned(
-    context: Context, table: Table, statement: Statement, parameters: Parameters
-) -> Iterator[BatchPlan]:
-    """Yield a statement's plan, while its uploaded rows can be read. Raises UnsupportedError or errors.Error."""
+def planned(context: Context, table: Table, statement: Statement, parameters: Parameters) -> Evaluation:
+    """Plan a statement, without running any of its queries. Raises UnsupportedError or errors.Error."""
     connections, uploaded = context.connections, context.connections.uploaded_rows
     rows = None if uploaded is None else uploaded.peek(max_rows_of(statement), MAX_BYTES)
     if uploaded is not None and rows is None:
         raise UnsupportedError("it has too many rows")
     with declining():
-        connection = connections.gateway
-        with nullcontext() if rows is None else registered_batch(connection, INPUT_ROWS, rows):
-            columns = None if rows is None else (tuple(rows.schema.names), tuple(rows.schema.types))
-            plan = context.gateway.shared(BatchPlans).find(context, table, statement, parameters, columns)
-            target, settings = plan.target, connections.nondefault_settings(context.gateway.settings_version)
-            if (without_time(settings) and (target.checks or target.generated)) or (
-                settings and target.is_zoned
-            ):
-                raise UnsupportedError("a flush would check its rows under other settings")
-            if any(name == "default_collation" for name, _ in settings):
-                raise UnsupportedError("the session has a default collation")
-            yield plan
+        plan = context.gateway.shared(BatchPlans).find(context, table, statement, parameters, rows)
+    target, settings = plan.target, connections.nondefault_settings(context.gateway.settings_version)
+    if (without_time(settings) and (target.checks or target.generated)) or (settings and target.is_zoned):
+        raise UnsupportedError("a flush would check its rows under other settings")
+    if any(name == "default_collation" for name, _ in settings):
+        raise UnsupportedError("the session has a default collation")
+    return Evaluation(context, plan, statement, parameters, rows)
 
 
 def _insert_again(evaluation: Evaluation, rows: pa.RecordBatch, rerun: Rerun) -> Result:

@@ -14,7 +14,7 @@ from ....gateway.batches.buffering import Changes, buffer_changes
 from ....gateway.batches.constraints import check_foreign_key, check_global_key, check_local_key
 from ....gateway.batches.plans import NO_MATCH, PROPOSED, SOURCE
 from ....gateway.batches.row_locks import lock_rows, note_writes
-from ....gateway.batches.row_lookup import KeyValues, RowLookup, values_in, without_nulls
+from ....gateway.batches.row_lookup import KeyValues, RowLookup, distinct_prefix, values_in, without_nulls
 from ....gateway.connections.locked_rows import MAX_KEYS
 from ....gateway.constraints.enforced_keys import Value
 from ....gateway.constraints.finder import Finder
@@ -58,7 +58,7 @@ class LocalWrite:
         plan, source, transaction = self.plan, self._evaluation.valid_source(), self._transactions.open()
         if transaction.writers and plan.verb == "INSERT" and not plan.matched and len(source) > MAX_KEYS:
             raise UnsupportedError("a bulk load need not repeat the transaction's writes on a newer snapshot")
-        release, locked = self._transactions.shared.locks.mark(transaction.id), len(transaction.locked)
+        release = self._transactions.mark_locks()
         try:
             with declining():
                 values, skipped = self._distinct(source)
@@ -68,7 +68,6 @@ class LocalWrite:
                 result = self._result(changes)
         except UnsupportedError:
             release()
-            del transaction.locked[locked:]
             raise
         plan.is_bound = True
         if skipped and plan.merge.key is not None:
@@ -94,10 +93,9 @@ class LocalWrite:
         values = self._lookup.values(merge.key, source)
         if len(set(values.plain)) == len(source):
             return values, 0
-        first = dict(zip(reversed(values.plain), reversed(range(len(source))), strict=True))
         if self._row_counts is not None and merge.matched:
-            end = next(at for at, value in enumerate(values.plain) if first[value] < at)
-            return self._lookup.values(merge.key, source.slice(0, end)), 0
+            return self._lookup.values(merge.key, source.slice(0, distinct_prefix(values.plain))), 0
+        first = dict(zip(reversed(values.plain), reversed(range(len(source))), strict=True))
         actions = {clause.action for clause in merge.matched}
         is_upsert = self.plan.verb == "INSERT" and actions == {Action.UPDATE}
         is_harmless = merge.is_set or (

@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Hashable
+from contextlib import nullcontext
 from dataclasses import field, replace
+
+import pyarrow as pa
 
 from ....cache import BoundedCache
 from ....catalog.model import Table
@@ -13,13 +16,14 @@ from ....gateway.batches.syntax import may_change_columns
 from ....gateway.batches.tables import BatchTable, describe
 from ....gateway.connections.row_guard import RowGuard
 from ....gateway.gateway import Gateway
-from ....gateway.setting_macros import rewrite_current_setting
-from ....lazy import dataclass
+from ....gateway.setting_macros import READER, rewrite_current_setting
+from ....lazy import dataclass, regex
 from ....parser.classify import StatementKind
 from ....parser.mentions import identifiers, keywords, references_in
 from ....parser.references import ReferenceKind
 from ....parser.statement import Statement
 from ....storage import duck
+from ....storage.input_stream import registered_batch
 from ....storage.rows import INPUT_ROWS
 from ....transactions.failures import UnsupportedError
 from ....types import Parameters, fold
@@ -30,6 +34,7 @@ from ..point.plans import MAX_SHAPE_LENGTH
 
 _CAPACITY = 256
 _TEMPORARY_TABLES = "SELECT table_name, sql FROM system.main.duckdb_tables() WHERE temporary"
+_SESSION_VALUE = regex(rf"(?i)getvariable|current_setting|{READER}")
 _SERIES = frozenset({"range", "generate_series"})
 _BLOCKING = frozenset(
     {"GROUP", "ORDER", "DISTINCT", "JOIN", "OVER", "EXCEPT", "INTERSECT", "RECURSIVE", "SAMPLE"}
@@ -58,20 +63,25 @@ class BatchPlans:
         return None if isinstance(found, str) else found
 
     def find(
-        self, context: Context, table: Table, statement: Statement, parameters: Parameters, uploaded: Hashable
+        self,
+        context: Context,
+        table: Table,
+        statement: Statement,
+        parameters: Parameters,
+        rows: pa.RecordBatch | None,
     ) -> BatchPlan:
-        """Return the plan of a write to a table. Raises UnsupportedError or errors.Error.
-
-        `uploaded` describes the columns of any uploaded rows, which must be registered.
-        """
+        """Return the plan of a write to a table, given any uploaded rows. Raises UnsupportedError or errors.Error."""
         entries, guard = self._current(), context.connections.row_guards.get(table.key)
-        name = statement.text, uploaded, guard and repr(guard)
+        columns = None if rows is None else (*rows.schema.names, *rows.schema.types)
+        name = statement.text, columns, guard and repr(guard)
         is_stable = not may_change_columns(statement, parameters)
         if not is_stable or (plan := entries.plans.get(name)) is None:
             try:
                 if isinstance(target := self._table(entries, table), str):
                     raise UnsupportedError(target)
-                plan = _plan(context, target, statement, parameters, guard)
+                connection = context.connections.gateway
+                with nullcontext() if rows is None else registered_batch(connection, INPUT_ROWS, rows):
+                    plan = _plan(context, target, statement, parameters, guard)
             except UnsupportedError as error:
                 plan = str(error)
             is_of_session = any(one in fold(statement.text) for one in context.temporaries)
@@ -138,7 +148,10 @@ def _plan(
     is_reusable = insert is not None and not insert.is_values and insert.verb != "INSERT OR REPLACE INTO"
     if (draws and not is_reusable) or gateway.sequences.may_advance(later):
         raise UnsupportedError("it draws from a sequence")
-    return replace(plan, draws=draws)
+    texts = f"{plan.source} {later}"
+    return replace(
+        plan, draws=draws, is_reusable=not (_SESSION_VALUE.search(texts) or gateway.calls_macro(texts))
+    )
 
 
 def _may_collate(context: Context, query: str) -> bool:

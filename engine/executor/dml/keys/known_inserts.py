@@ -11,6 +11,7 @@ from collections.abc import Callable, Sequence
 from ....gateway.constraints.checks import ForeignKeyCheck, UniqueCheck
 from ....gateway.constraints.enforced_keys import BoundForeignKey, BoundUniqueKey, TableKeys
 from ....gateway.constraints.finder import Finder
+from ....gateway.constraints.references import request_for
 from ....lazy import dataclass
 from ....planner.comparison import Constant
 from ....types import Parameters
@@ -54,6 +55,24 @@ class InsertedKeys:
             tuple(zip(breaks.uniques, found[:count], strict=True)),
             tuple(zip(breaks.parents, found[count:], strict=True)),
         )
+
+    def references(
+        self, group: str, parameters: Parameters, literals: Sequence[str], *, is_autocommit: bool
+    ) -> tuple[bytes, ...] | None:
+        """Return the `Execute.references` with which a group checks a row of a distributed table, if it can."""
+        found: list[bytes] = []
+        for link, given in self.parents:
+            # A transaction would wait for the row while it locks the parent.
+            if (values := given.values(parameters, literals)) is None or (link.acts and not is_autocommit):
+                return None
+            if values:
+                data = request_for(
+                    link, {*values}, group, "skip" if is_autocommit else "wait", is_brief=is_autocommit
+                )
+                if data is None:
+                    return None
+                found.append(data)
+        return tuple(found)
 
     def admit(
         self, context: Context, target: WriteTarget, parameters: Parameters, literals: Sequence[str]

@@ -62,7 +62,7 @@ def lock_with_parents(finder: Finder, target: WriteTarget, links: Sequence[Forei
     may be about to delete a parent. So this never waits for one lock while holding the other.
     """
     participant = finder.participant(target.table)
-    acting = [one for one in links if one.link.acts_on_delete or one.link.acts_on_update]
+    acting = [one for one in links if one.link.acts]
     participant.lock(target)
     while (taken := next((one for one in acting if not one.lock("skip")), None)) is not None:
         participant.unlock(target)
@@ -78,9 +78,7 @@ def _narrow_insert(
     In the second case, parent values whose foreign key has an action are locked together with the target.
     """
     gateway, table, parts = finder.gateway, target.table, statement.insert
-    acting = [
-        one for one in target.breaks.parents if one.by_value and (one.acts_on_delete or one.acts_on_update)
-    ]
+    acting = [one for one in target.breaks.parents if one.by_value and one.acts]
     if parts is None or not (acting or parts.handles_conflicts):
         return target
     rows = ListedRows(gateway, table, parts, statement.text)

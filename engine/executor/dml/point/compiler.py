@@ -16,6 +16,7 @@ from uuid import uuid4
 from sqlglot import exp
 
 from ....errors import DataError, ProgrammingError
+from ....gateway.constraints.enforced_keys import BoundForeignKey
 from ....gateway.results.exact import are_exact
 from ....lazy import dataclass
 from ....parser.fingerprint import number_parameters, with_literals
@@ -62,7 +63,8 @@ class PointPlan:
     - `has_plain_output` says that converting the result's values to Arrow gives the same as DuckDB would.
     - `fixed` has the literals, by index, that must be unchanged for the plan to apply.
     - `is_zoned` means that the plan is correct only in UTC, and `is_random` that it generates a UUID.
-    - `checks_keys` means that an INSERT can violate a cross-shard constraint.
+    - `parents` are the foreign keys to check, each with the positions of its columns. `checks_keys` means that an
+      INSERT can violate other constraints, too, so that its `WriteShape` checks them all.
     - In a query of several keys, `key_set` has the position of the varying column and the function that gives its
       values, and `row_set` builds the result.
     """
@@ -79,6 +81,7 @@ class PointPlan:
     has_plain_output: bool = True
     fixed: dict[int, str] = field(default_factory=dict)
     is_zoned: bool = False
+    parents: list[tuple[BoundForeignKey, list[int]]] = field(default_factory=list)
     checks_keys: bool = False
     key_set: tuple[int, Values] | None = None
     row_set: RowSet = field(default_factory=RowSet)

@@ -15,36 +15,33 @@ from ....catalog.model import Catalog
 from ....errors import Error, ProgrammingError
 from ....gateway.connections.locked_rows import MAX_KEYS, LockedRows, PinnedKey, lock_order, row_order
 from ....gateway.connections.table_locks import Uses
-from ....gateway.results.query_start import AlwaysArrow
+from ....gateway.constraints.finder import Finder
 from ....gateway.results.result import Result
 from ....parser.fingerprint import fingerprint, literal_value
-from ....parser.isolation import Isolation
 from ....parser.statement import Statement
 from ....planner.tier import Tier
 from ....settings import FAST_PATH
 from ....storage.key_values import Key
-from ....storage.returning import Texts
-from ....storage.settings import without_time
-from ....tasks import Task
+from ....tasks import BLOCKING, Task
 from ....transactions.failures import UnsupportedError
 from ....transactions.locks import RowName
 from ....transactions.memtable import FLUSH_BYTES
 from ....transactions.row_cache import page_of
-from ....transactions.transaction import State, Transaction
+from ....transactions.transaction import Transaction
 from ....transactions.transactions import rows_of
 from ....transactions.write_set import INEXACT, UNKNOWN
 from ....types import Parameters, Row
-from ... import derived_tables
 from ...context import Context
 from ...queries.memory import limit_bytes
 from ...used_tables import reach_of
 from ..generated_keys import with_generated_keys
-from ..returning import needs_exact, wants_exact
 from ..round_robin import MAX_ROWS, RoundRobin
 from ..shapes import WriteShapes
 from ..write_target import WriteTarget
 from .compiler import PointPlan
 from .expressions import Arguments
+from .foreign_keys import has_parents
+from .obstacles import fallback_reason, is_utc
 from .plans import MAX_SHAPE_LENGTH, PointPlans
 
 _CACHE_SHARE = 8
@@ -74,7 +71,7 @@ def run_point(context: Context, sql: str, parameters: Parameters) -> Result | No
         return None
     if plan.fixed and any(literals[at] != text for at, text in plan.fixed.items()):
         return None
-    if _fallback_reason(context, plan, sql):
+    if fallback_reason(context, plan, sql):
         return None
     execution, arguments = _Execution(context, catalog, plan), [*given, *map(literal_value, literals)]
     try:
@@ -114,7 +111,7 @@ def try_point(
     """
     execution = _Execution(context, catalog, plan, waits=False)
     try:
-        if _fallback_reason(context, plan, sql):
+        if fallback_reason(context, plan, sql):
             return None
         return execution.select(arguments) if plan.verb == "SELECT" else execution.try_write(arguments, uses)
     except (UnsupportedError, Error):  # The path that may wait hits the error again, and handles it.
@@ -129,7 +126,7 @@ def write_task(
     It returns the result, or None, without any effect, if it would have to wait for anything else. Raises errors.Error.
     """
     transactions = context.connections.transactions
-    if _fallback_reason(context, plan, sql):
+    if fallback_reason(context, plan, sql):
         return None
     write = _Execution(context, catalog, plan, waits=False).write_when_locked(arguments, uses)
     if transactions.current is not None:
@@ -182,66 +179,24 @@ def point_obstacle(context: Context, sql: str) -> str:
     plan = context.gateway.shared(PointPlans).compile(*found) if found else "its text has no cacheable shape"
     if isinstance(plan, str) or found is None:
         return str(plan)
-    if obstacle := _fallback_reason(context, plan, sql):
+    if obstacle := fallback_reason(context, plan, sql):
         return obstacle
     try:
         # The cast of a value may still need DuckDB. Parameters are not known yet.
         for row in () if plan.parameter_count else plan.rows:
             for value in row:
-                value([*map(literal_value, found[1]), _is_utc(context), time.time()], ())
+                value([*map(literal_value, found[1]), is_utc(context), time.time()], ())
     except UnsupportedError as error:
         return str(error)
     return ""
 
 
-def _fallback_reason(context: Context, plan: PointPlan, sql: str) -> str:
-    """Return why the session cannot run a plan on the primary key fast path now, or "" if it can."""
-    if context.own_settings.get(FAST_PATH) == "off":
-        return f"{FAST_PATH} is off"
-    settings = context.connections.nondefault_settings(context.gateway.settings_version)
-    if not context.plans_are_shared or (settings and (plan.is_zoned or without_time(settings))):
-        return "the session has macros or settings that may change its meaning"
-    if plan.columns and (context.emulated_settings or _needs_arrow(context, plan, sql)):
-        return "the session wants the result in a form that only DuckDB gives"
-    catalog = context.gateway.catalog
-    may_be_derived = (catalog.subscriptions or catalog.options) and plan.verb != "SELECT"
-    if may_be_derived and derived_tables.is_write_protected(context, plan.table.table):
-        return "the table is a mirror or a materialized view"
-    transactions = context.connections.transactions
-    watches = transactions.shared.watches
-    if watches.all and plan.verb != "SELECT" and watches.covers(plan.table.table.key):
-        return "resharding is copying the table, and could not catch up"
-    if (transaction := transactions.current) is None:
-        return ""
-    if transaction.state is not State.ACTIVE or transaction.failure is not None or transactions.is_remote:
-        return "the transaction has failed"
-    if transaction.isolation is Isolation.REPEATABLE_READ or transactions.snapshots.is_held:
-        return "the transaction reads a snapshot"
-    if transaction.writers and (plan.assigned or plan.verb == "DELETE"):
-        return "the transaction has already written in DuckDB"
-    if transaction.isolation is Isolation.SERIALIZABLE and plan.verb == "SELECT":
-        return "a SERIALIZABLE query locks its shard"
-    return ""
-
-
-def _is_utc(context: Context) -> bool:
-    """Return whether a session that may use the fast path has the time zone UTC."""
-    return not context.connections.nondefault_settings(context.gateway.settings_version)
-
-
-def _needs_arrow(context: Context, plan: PointPlan, sql: str) -> bool:
-    """Return whether the session wants these result columns as Arrow or text from DuckDB."""
-    if plan.verb != "SELECT":
-        returned = context.returning_as_arrow
-        return (
-            needs_exact(returned, plan.columns) and wants_exact(returned, sql, plan.table.table) is not None
-        )
-    wants = context.wants_arrow
-    return wants is not None and isinstance(wants, AlwaysArrow | Texts) and bool(wants(plan.columns))
-
-
 class _KeyLockedError(UnsupportedError):
     """Another transaction has a lock that is needed. The arguments are the shard, the key and the row."""
+
+
+class _CacheMissError(UnsupportedError):
+    """A row has to be read from DuckDB."""
 
 
 class _Unread(list[Row]):
@@ -264,10 +219,10 @@ class _Execution:
     If `waits` is False, it raises UnsupportedError instead of waiting for a lock or for DuckDB.
     """
 
-    __slots__ = ("_catalog", "_context", "_is_list", "_misses", "_plan", "_transactions", "_waits")
+    __slots__ = ("_catalog", "_context", "_is_list", "_misses", "_plan", "_reads", "_transactions", "_waits")
 
     def __init__(self, context: Context, catalog: Catalog, plan: PointPlan, *, waits: bool = True) -> None:
-        self._waits = waits
+        self._waits = self._reads = waits
         self._context = context
         self._transactions = context.connections.transactions
         self._catalog = catalog
@@ -396,7 +351,7 @@ class _Execution:
         return self._result(rows)
 
     def write_when_locked(self, arguments: list[Any], uses: Uses) -> Task[Result | None]:
-        """Run a point write, yielding while another transaction has locked one of its keys.
+        """Run a point write, yielding while another transaction has locked one of its keys, or before it reads a row.
 
         It returns None if the write must take the general path. Only the waits raise errors.
         """
@@ -404,6 +359,10 @@ class _Execution:
         while True:
             try:
                 return self.try_write(list(arguments), uses)
+            except _CacheMissError:
+                yield BLOCKING
+                self._reads = True
+                continue
             except _KeyLockedError as error:
                 if awaited == error.args:
                     return None
@@ -465,7 +424,7 @@ class _Execution:
         plan, width = self._plan, len(self._plan.table.layout.key)
         if self._context.gateway.catalog.version != self._catalog.version:
             raise UnsupportedError
-        arguments += _is_utc(self._context), time.time()
+        arguments += is_utc(self._context), time.time()
         given = [tuple([value(arguments, ()) for value in row]) for row in plan.rows]
         if transaction.writers and not self._transactions.write_sets.continues_run(len(given)):
             raise UnsupportedError
@@ -476,12 +435,21 @@ class _Execution:
             plan.table.check(row)
         writes: list[_Write] = []
         rows: list[Row] = []
+        release = self._transactions.mark_locks() if plan.parents else None
         for (number, _), row in zip(self._lock(given, sql, parameters), given, strict=True):
             key = row[:width]
             old = self._lookup(transaction, number, key) if key else None
             if (change := self._change(arguments, old, row)) is not None:
                 writes.append((number, key, old, *change))
                 rows.append(plan.with_computed_columns(arguments, change[0] or old or row))
+        if release is not None:
+            finder, changes = (
+                Finder(self._context.gateway, self._context.connections),
+                [one[2:4] for one in writes],
+            )
+            if not all(has_parents(finder, *link, changes, may_block=self._waits) for link in plan.parents):
+                release()
+                raise UnsupportedError
         return writes, rows
 
     def _change(
@@ -579,7 +547,8 @@ class _Execution:
         if row is UNKNOWN and self._plan.verb == "INSERT" and cache.is_free(layout, key):
             return None
         if row is UNKNOWN:
-            self._check_may_block()
+            if not self._reads:
+                raise _CacheMissError
             self._misses += 1
             if self._misses > _MISSES_PER_SHARD * len(self._context.execution.shards or (number,)):
                 raise UnsupportedError

@@ -24,6 +24,7 @@ from ..events import has_triggers
 from ..keys.row_changes import change_of
 from ..shapes import CAPACITY
 from .compiler import PointPlan, compile_shape
+from .foreign_keys import checkable_parents
 from .tables import PointTable, describe
 
 MAX_SHAPE_LENGTH = 16_384
@@ -92,8 +93,11 @@ class PointPlans:
         statement = Statement(with_literals(shape, literals))
         if has_triggers(self._gateway, statement):
             return "it fires a trigger"
-        change = change_of(statement)
-        plan.checks_keys = bool(self._gateway.shared(EnforcedKeys).of(plan.table.table).violable_by(change))
+        breaks = self._gateway.shared(EnforcedKeys).of(plan.table.table).violable_by(change_of(statement))
+        if (parents := checkable_parents(plan.table, breaks)) is None:
+            plan.checks_keys = True
+        else:
+            plan.parents = parents
         if plan.checks_keys and (
             plan.verb != "INSERT" or plan.resolves_conflicts or plan.rows[1:] or plan.is_random
         ):

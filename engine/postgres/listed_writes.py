@@ -1,0 +1,236 @@
+"""This module runs a client's write with a long list of values without translating the list.
+
+The statement is translated once with NULLs in place of its values, as a *template*. The values are normalized as Arrow,
+like those of COPY, and checked against the limits of their columns. In any doubt the whole statement is translated.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping, Sequence
+from functools import cached_property, partial
+from itertools import chain, repeat
+from typing import TYPE_CHECKING, Any, Generic, Protocol, TypeVar
+
+from ..errors import Error
+from ..executor.context import Context
+from ..executor.dml.listed_rows import list_targets, run_short_form
+from ..executor.translations import in_dialect
+from ..gateway.connections.locked_rows import MAX_KEYS
+from ..gateway.listed_columns import DoubtfulError, ListedColumn, as_array, listed_columns
+from ..gateway.results.result import Result
+from ..lazy import dataclass
+from ..parser.classify import StatementKind
+from ..parser.declared_types import NUMERIC
+from ..parser.dialect import Dialect
+from ..parser.value_lists import ValueList
+from ..types import Column, Parameters
+from .client import PostgresClient
+from .column_bounds import bound_of
+from .dialect.additions.literals import is_binary_or_nested, may_need_normalization
+from .pg_catalog.types import duckdb_type, pg_type
+from .statement import Statement
+from .values.options import options_of
+
+if TYPE_CHECKING:
+    import pyarrow as pa
+
+_P = TypeVar("_P")
+
+_ALIASES = {"jsonb": "JSON", "bytea": "BLOB", "numeric": NUMERIC.replace(" ", "")}
+_KINDS = {
+    "I": StatementKind.INSERT,
+    "U": StatementKind.UPDATE,
+    "D": StatementKind.DELETE,
+    "M": StatementKind.MERGE,
+}
+_VALUES = re.compile(r"(?is).*\bvalues\s*(?=\()")
+
+
+@dataclass(frozen=True, slots=True)
+class Template:
+    """A `Template` has the DuckDB SQL before and after a list, and the target of each of its columns."""
+
+    around: tuple[str, str]
+    targets: Sequence[Column | None]
+
+
+class Translator(Protocol[_P]):
+    """A `Translator` prepares and runs the statements of one client. Its methods raise errors.Error."""
+
+    def template(self, sql: str, listed: ValueList) -> Template:
+        """Return the translation of a statement whose list has only NULLs. Raises DoubtfulError."""
+
+    def run_template(self, sql: str, text: str, written: str) -> Result:
+        """Run DuckDB SQL that was made of the template for `sql`, on behalf of the statement `written`."""
+
+    def prepare(self, sql: str, declared: Sequence[int], *, is_whole: bool) -> _P:
+        """Translate a statement, and infer the types of its parameters."""
+
+    def known_columns(self, prepared: _P) -> tuple[Column, ...] | None:
+        """Return the result columns of a write."""
+
+    def run(self, prepared: _P, values: list[Any] | None) -> Result:
+        """Run a statement, and return its result."""
+
+
+class ListedWrite(Statement, Generic[_P]):
+    """A `ListedWrite` is the statement `sql`, whose parameters have the OIDs `types`."""
+
+    def __init__(
+        self, state: PostgresClient, translator: Translator[_P], sql: str, listed: ValueList
+    ) -> None:
+        self.kind = _KINDS[sql.lstrip()[0].upper()]
+        self.types: tuple[int, ...] = ()
+        self._state = state
+        self._translator = translator
+        self._sql = sql
+        self._listed = listed
+        self._dialect = state.session.context.dialect
+
+    def accepts(self, declared: Sequence[int]) -> bool:
+        """Infer the types of the parameters, and return whether each is one value of an INSERT's list."""
+        listed, sql = self._listed, self._sql
+        is_few = self._state.session.context.gateway.catalog.grouped and len(listed.cells[0]) <= MAX_KEYS
+        if is_few or "$" in sql[: listed.start] + sql[listed.end :]:
+            return False
+        if not listed.has_parameters:
+            return not declared
+        if listed.is_relation or listed.keyword != "VALUES":
+            return False
+        try:
+            targets = self._translator.template(self._with_nulls(()), listed).targets
+        except (DoubtfulError, Error):
+            return False
+        placed = {
+            cell.partition("::")[0]: target.type
+            for target, cells in zip(filter(None, targets), listed.cells, strict=True)
+            for cell in cells
+            if cell[0] in "$?"
+        }
+        marks = [
+            f"${at + 1}" for at in range(sum(cell[0] in "$?" for cells in listed.cells for cell in cells))
+        ]
+        if placed.keys() != set(marks) or len(declared) > len(marks):
+            return False
+        pairs = list(zip(map(placed.__getitem__, marks), chain(declared, repeat(0)), strict=False))
+        self.types = tuple(oid if duckdb_type(oid) else pg_type(kind).oid for kind, oid in pairs)
+        # Decoding such a parameter depends on the type of its column.
+        return not any("_NS" in kind or (duckdb_type(oid) == "VARCHAR" != kind) for kind, oid in set(pairs))
+
+    def describe(self) -> tuple[Column, ...]:
+        """Return the columns of RETURNING."""
+        if "returning" not in self._sql[self._listed.end :].lower():
+            return ()
+        if self._listed.is_relation:
+            return self._translator.known_columns(self._whole) or ()
+        return self._translator.known_columns(self._prepared(self._with_nulls(()), ())) or ()
+
+    def run(self, parameters: Parameters = None) -> Result:
+        """Write the values as Arrow if they mean the same there, and otherwise run the whole statement."""
+        values = [] if parameters is None or isinstance(parameters, Mapping) else list(parameters)
+        return self._run_on_arrow(values) or self._translator.run(self._whole, values or None)
+
+    def _run_on_arrow(self, values: Sequence[Any]) -> Result | None:
+        """Run the template on the values, or return None without an effect."""
+        from .values.columns import cast_sql  # Imported lazily: it needs Arrow.
+
+        context, listed, translator = self._state.session.context, self._listed, self._translator
+        if context.dialect is not self._dialect:
+            return None
+        convert = partial(
+            listed_columns,
+            listed,
+            parameters=values,
+            aliases=_ALIASES if self._dialect is Dialect.POSTGRESQL else {},
+        )
+        try:
+            columns = convert([None] * len(listed.cells)) if listed.is_relation else []
+            template = translator.template(short := self._with_nulls(columns), listed)
+            columns = columns or convert(template.targets)
+            arrays = list(map(self._normalized, columns, listed.cells))
+        except (DoubtfulError, Error):
+            return None
+        self._state.session.set_aside()
+        run = partial(translator.run_template, short, written=self._sql)
+        return run_short_form(context, listed, template.around, columns, arrays, run, cast_sql)
+
+    @cached_property
+    def _whole(self) -> _P:
+        """Return the translation of the whole statement."""
+        return self._prepared(self._sql, self.types)
+
+    def _prepared(self, sql: str, types: Sequence[int]) -> _P:
+        """Translate SQL in the dialect of the statement."""
+        with in_dialect(self._state.session.context, self._dialect):
+            return self._translator.prepare(sql, types, is_whole=True)
+
+    def _with_nulls(self, columns: Sequence[ListedColumn]) -> str:
+        """Return the statement with two rows of NULLs. The first has the types of `columns`, if there are any."""
+        listed, sql = self._listed, self._sql
+        typed = ", ".join(map(_typed_null, columns, listed.cells))
+        first = f"({typed})" if columns else _null_row(listed)
+        return f"{sql[: listed.start]}{first}, {_null_row(listed)} {sql[listed.end :]}"
+
+    def _normalized(self, column: ListedColumn, cells: Sequence[str]) -> pa.Array | None:
+        """Return the texts that DuckDB reads as PostgreSQL reads a column. Raises DoubtfulError or DataError."""
+        from .values.columns import normalized_column  # Imported lazily: it needs Arrow.
+
+        if column.texts is None:
+            return None
+        context, kind, texts = self._state.session.context, column.type, column.texts
+        bound = None if column.target is None else bound_of(column.target, rounds=self._state.rounds_numeric)
+        if bound is not None and not all(bound.fits(text) for text in set(texts) if text is not None):
+            raise DoubtfulError
+        if not column.has_strings:
+            return as_array(texts)
+        if kind == "VARCHAR":
+            # Without a target or a cast, the statement may use a string as a value of any type.
+            is_untyped = column.target is None and "::" not in cells[0]
+            if is_untyped and may_need_normalization(
+                context, [text for text in set(texts) if text is not None]
+            ):
+                raise DoubtfulError
+            return as_array(texts)
+        is_postgresql = self._dialect is Dialect.POSTGRESQL
+        if is_binary_or_nested(kind) and not (is_postgresql and (kind == "BLOB" or _are_arrays(kind, texts))):
+            raise DoubtfulError
+        result = normalized_column(array := as_array(texts), kind, options_of(context))
+        if not is_postgresql and not result.equals(array):
+            raise DoubtfulError
+        return result
+
+
+def template_of(context: Context, text: str, listed: ValueList) -> Template:
+    """Split the translation of a statement at its two rows of NULLs. Raises DoubtfulError if they have changed."""
+    row = _null_row(listed)
+    head, found, tail = text.partition(last := f", {row} ")
+    if not found or last in tail:
+        raise DoubtfulError
+    if listed.is_relation and (start := _VALUES.match(head)) is not None:
+        head = start[0]
+    elif not listed.is_relation and head.endswith(row):
+        head = head.removesuffix(row)
+    else:
+        raise DoubtfulError
+    return Template((head, tail), list_targets(context, listed, head, tail))
+
+
+def _null_row(listed: ValueList) -> str:
+    """Return a row of NULLs for a list."""
+    width = len(listed.cells)
+    return "NULL" if listed.keyword == "IN" and width == 1 else f"({', '.join(['NULL'] * width)})"
+
+
+def _typed_null(column: ListedColumn, cells: Sequence[str]) -> str:
+    """Return a NULL in the type of a relation's column, under the name that the client has used for it."""
+    if column.texts is None:
+        return "now()"
+    name = next((cell.partition("::")[2] for cell in cells if "::" in cell), column.type)
+    return f"NULL::{name.replace('<', '(').replace(';', ',').replace('>', ')')}"
+
+
+def _are_arrays(kind: str, texts: Sequence[str | None]) -> bool:
+    """Return whether a type is a list of scalars, and all texts are in PostgreSQL's syntax for arrays."""
+    is_list = kind.endswith("[]") and not is_binary_or_nested(kind.removesuffix("[]"))
+    return is_list and all(text is None or text.startswith("{") for text in texts)

@@ -1,0 +1,90 @@
+"""This module runs short DuckDB queries over an Arrow batch, and keeps the plans of those that recur.
+
+Registering a view and planning a query take four fifths of the time for 200 rows. The batch is therefore put into a
+*slot*, which DuckDB knows without a view, and a query that has run before is a prepared statement over its own slot.
+"""
+
+from __future__ import annotations
+
+import weakref
+from collections.abc import Generator, Hashable
+from typing import TYPE_CHECKING
+
+from ..types import Parameters, quote_identifier
+from . import duck
+
+if TYPE_CHECKING:
+    import pyarrow as pa
+
+_CAPACITY = 16
+"""A connection keeps at most this many prepared statements."""
+
+
+class _Slot:
+    """A `_Slot` is a source of rows with a fixed schema, which each scan reads from the start."""
+
+    def __init__(self, schema: pa.Schema) -> None:
+        self.rows: pa.RecordBatch
+        self._schema = schema
+
+    def __arrow_c_schema__(self) -> object:
+        return self._schema.__arrow_c_schema__()
+
+    def __arrow_c_stream__(self, requested_schema: object = None) -> object:
+        return self.rows.__arrow_c_stream__(requested_schema)
+
+
+class _Query:
+    """A `_Query` reads one slot. `number` distinguishes it among the prepared statements of its connection."""
+
+    def __init__(self, connection: duck.Connection, sql: str, name: str, schema: pa.Schema) -> None:
+        self.slot = _Slot(schema)
+        self.source = duck.register_source(connection, self.slot)
+        relation = f"{quote_identifier(name)} AS NOT MATERIALIZED (FROM {self.source.name})"
+        self.sql = f"WITH {relation} FROM ({sql}\n)"
+        self.number = 0
+        self.is_prepared = False
+
+
+_queries: weakref.WeakKeyDictionary[duck.Connection, dict[Hashable, _Query]] = weakref.WeakKeyDictionary()
+
+
+def query_batch(
+    connection: duck.Connection,
+    sql: str,
+    name: str,
+    rows: pa.RecordBatch,
+    batch_rows: int,
+    *,
+    is_plain: bool,
+    parameters: Parameters = None,
+    version: Hashable = None,
+) -> Generator[pa.RecordBatch, None, None]:
+    """Yield the result of a query that reads `rows` as the table `name`. Raises errors.Error.
+
+    The plan is kept if `version` is given, which must change with all that the query depends on besides the rows.
+    `batch_rows` and `is_plain` are as in `duck.arrow_stream`.
+    """
+    is_reusable = version is not None and is_plain and not parameters
+    known, key = _queries.setdefault(connection, {}), (sql, version, *rows.schema.names, *rows.schema.types)
+    # A query that fails is not put back, so that the next one is planned anew.
+    earlier = known.pop(key, None) if is_reusable else None
+    query = earlier or _Query(connection, sql, name, rows.schema)
+    query.slot.rows, text = rows, query.sql
+    try:
+        if earlier is not None:
+            if not query.is_prepared:
+                duck.execute(connection, f"PREPARE duckraft_batch_{query.number} AS {query.sql}")
+                query.is_prepared = True
+            text = f"EXECUTE duckraft_batch_{query.number}"
+        yield from duck.arrow_stream(
+            connection, text, parameters, batch_rows, plain_texts=True, is_plain=is_plain
+        )
+    finally:
+        del query.slot.rows
+    if is_reusable:
+        if len(known) >= _CAPACITY:
+            del known[next(iter(known))]
+        if earlier is None:
+            query.number = min(set(range(_CAPACITY)) - {one.number for one in known.values()})
+        known[key] = query
