@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, TypeVar
 from .execution import Execution
 from .metric import Metric, exposition, families
 from .samples import Samples
-from .shapes import MAX_TEXT_LENGTH, Shapes
+from .shapes import Shapes, abbreviated
 from .slow_queries import SlowQueries
 from .statement_metrics import STATEMENT_METRICS
 from .statement_stats import StatementStats
@@ -81,7 +81,7 @@ class Monitor:
             self.traces.add(execution)
         self.samples.add(execution.statement, execution.parameters, execution.finished_at)
         # The execution may stay queued for a while, so drop its large parts.
-        execution.statement = execution.statement[:MAX_TEXT_LENGTH]
+        execution.statement = abbreviated(execution.statement)
         execution.parameters = execution.measure = None
         self._finished.append(execution)
         if len(self._finished) >= _BATCH_SIZE and self._lock.acquire(blocking=False):

@@ -46,17 +46,19 @@ class Shapes:
         known = self._cache.get(text)
         if known is not None:
             return known
-        if (listed := find_value_list(text)) is not None:  # Two rows have the shape of any number of them.
-            first = ",".join(column[0].partition("::")[2] for column in listed.cells)
-            key = f"{text[: listed.start]}\0{first}\0{text[listed.end :]}"[:MAX_TEXT_LENGTH]
-            text = (text[: listed.sample_end] + text[listed.end :])[:MAX_TEXT_LENGTH]
-        else:
-            found = fingerprint(text := text[:MAX_TEXT_LENGTH])
-            key = text if found is None else found[0]
+        found = fingerprint(text := abbreviated(text))
+        key = text if found is None else found[0]
         known = self._cache.get(key)
         if known is None:
             known = self._cache[key] = shape_of(text)
         return known
+
+
+def abbreviated(text: str) -> str:
+    """Return at most `MAX_TEXT_LENGTH` characters of a statement. Two rows have the shape of a long list."""
+    if (listed := find_value_list(text)) is not None:
+        text = text[: listed.sample_end] + text[listed.end :]
+    return text[:MAX_TEXT_LENGTH]
 
 
 def shape_of(text: str) -> Shape:

@@ -16,7 +16,6 @@ from ..errors import Error
 from ..executor.context import Context
 from ..executor.dml.listed_rows import list_targets, run_short_form
 from ..executor.translations import in_dialect
-from ..gateway.connections.locked_rows import MAX_KEYS
 from ..gateway.listed_columns import DoubtfulError, ListedColumn, as_array, listed_columns
 from ..gateway.results.result import Result
 from ..lazy import dataclass
@@ -91,8 +90,7 @@ class ListedWrite(Statement, Generic[_P]):
     def accepts(self, declared: Sequence[int]) -> bool:
         """Infer the types of the parameters, and return whether each is one value of an INSERT's list."""
         listed, sql = self._listed, self._sql
-        is_few = self._state.session.context.gateway.catalog.grouped and len(listed.cells[0]) <= MAX_KEYS
-        if is_few or "$" in sql[: listed.start] + sql[listed.end :]:
+        if "$" in sql[: listed.start] + sql[listed.end :]:
             return False
         if not listed.has_parameters:
             return not declared

@@ -43,6 +43,7 @@ class BatchAction(Enum):
     """An existing row gets the values of the other columns."""
     UPDATE = "UPDATE"
     """A missing row is skipped."""
+    DELETE = "DELETE"
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,7 +51,7 @@ class BatchWrite:
     """A `BatchWrite` describes a write to the table with the quoted name `table`.
 
     - `values` maps each written column to an expression over the columns of the rows. Without it, they match by name.
-    - `key` has the same for the columns that identify a row, which UPSERT and UPDATE need.
+    - `key` has the same for the columns that identify a row, which UPSERT, UPDATE and DELETE need.
     - `returning` is a select list.
     """
 
@@ -67,11 +68,15 @@ class BatchWrite:
 
     def sql(self, source: str = _ROWS) -> str:
         """Return the statement in DuckDB's dialect, which takes the rows from the relation `source`."""
-        text = self._update(source) if self.action is BatchAction.UPDATE else self._insert(source)
+        if self.action is BatchAction.DELETE:
+            keys = f"SELECT {', '.join(self.key.values())} FROM {source}"
+            text = f"DELETE FROM {self.table} WHERE ({_names(list(self.key))}) IN ({keys})"
+        else:
+            text = self._update(source) if self.action is BatchAction.UPDATE else self._insert(source)
         return f"{text} RETURNING {self.returning}" if self.returning else text
 
     def _insert(self, source: str) -> str:
-        """Return the statement of any action but UPDATE."""
+        """Return the statement of an action that inserts."""
         rows = f"BY NAME SELECT * FROM {source}"
         if self.values is not None:
             rows = f"({_names(list(self.values))}) SELECT {', '.join(self.values.values())} FROM {source}"

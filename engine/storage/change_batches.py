@@ -211,10 +211,12 @@ class ChangeBatch:
 
 
 def take(rows: pa.RecordBatch, positions: Sequence[int] | NDArray[np.intp]) -> pa.RecordBatch:
-    """Return the rows at these positions, in buffers of their own."""
+    """Return the rows at these positions, in buffers of their own unless a range selects them all."""
     import numpy as np
     import pyarrow as pa
 
+    if isinstance(positions, range) and positions == range(len(rows)):
+        return rows
     # `pa.array` would import pandas.
     indexes = pa.py_buffer(np.ascontiguousarray(positions, np.int64))
     return rows.take(pa.Array.from_buffers(pa.int64(), len(positions), [None, indexes]))

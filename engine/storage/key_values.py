@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from datetime import UTC, date, datetime, timedelta
 from decimal import Decimal
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 from uuid import UUID
 
 from ..lazy import regex
@@ -55,7 +55,7 @@ def plain_value(value: Any, kind: str) -> Any:
 
 def plain_keys(rows: pa.RecordBatch, positions: Sequence[int]) -> list[Key]:
     """Return the plain key of each row, which consists of the columns at these positions."""
-    return list(zip(*(_plain_column(rows.column(at)) for at in positions), strict=True))
+    return list(zip(*(plain_column(rows.column(at)) for at in positions), strict=True))
 
 
 def batch_of(rows: Sequence[Sequence[Any]], schema: pa.Schema) -> pa.RecordBatch:
@@ -71,7 +71,7 @@ def batch_of(rows: Sequence[Sequence[Any]], schema: pa.Schema) -> pa.RecordBatch
     return pa.RecordBatch.from_arrays(list(map(array, zip(*rows, strict=True), schema.types)), schema=schema)
 
 
-def _plain_column(column: pa.Array) -> list[Any]:
+def plain_column(column: pa.Array) -> list[Any]:
     """Return the plain values of an Arrow column."""
     import numpy as np
     import pyarrow as pa
@@ -80,7 +80,7 @@ def _plain_column(column: pa.Array) -> list[Any]:
     if pa.types.is_integer(stored) and len(column) and not column.null_count:
         code = f"{'i' if pa.types.is_signed_integer(stored) else 'u'}{stored.byte_width}"
         numbers = np.frombuffer(column.buffers()[1], code, len(column), stored.byte_width * column.offset)
-        return list(numbers.tolist())  # Arrow's own `to_numpy` imports pandas.
+        return cast("list[int]", numbers.tolist())  # Arrow's own `to_numpy` imports pandas.
     return list((column if stored == column.type else column.view(stored)).to_pylist())
 
 

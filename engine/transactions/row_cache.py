@@ -370,10 +370,11 @@ class RowCache:
             return None
         if self._sees_latest and len(found.rowids) <= _SINGLE_READS:
             # Unless DuckDB commits meanwhile, no row is uncovered, and the simplest query takes half the time.
-            read = partial(self._by_rowid, found.table, _row_sql(layout))
+            read = partial(self._by_rowid, found.table, ", ".join(name for name, _ in layout.fields))
             # The earlier versions of a row that has moved come last.
             versions = (row for one in reversed(found.rowids) for row in read(one))
-            rows = list(islice((row for row in versions if row[: len(key)] == key), 1))
+            own = islice((row for row in versions if row[: len(key)] == key), 1)
+            rows = [(*row, layout.has_inexact(row)) for row in own]
             if (
                 maps.changed_at == changed_at < math.inf
                 and maps.is_unchanged(epoch)

@@ -39,7 +39,8 @@ class RowLayout:
     `name` is quoted and includes the schema. `fields` are the columns whose values Python can represent, starting with
     those of `key`. `is_inexact` is SQL that tests for a value that is unrepresentable after all, or too long.
     `global_keys` has the positions in `fields` of each global key's columns. `from_arrow` converts one row of a change
-    batch, or returns INEXACT.
+    batch, or returns INEXACT. `has_inexact` is `is_inexact` for a fetched row, since planning that SQL takes longer
+    than fetching one row.
     """
 
     table: TableKey
@@ -49,6 +50,7 @@ class RowLayout:
     is_inexact: str
     global_keys: tuple[tuple[int, ...], ...] = ()
     from_arrow: Callable[[pa.RecordBatch], Row] = lambda _: INEXACT
+    has_inexact: Callable[[Row], bool] = lambda _: False
 
     def on(self, number: int) -> str:
         """Return the table's fully qualified name on a shard."""

@@ -20,6 +20,7 @@ from duckraft.engine.parser.isolation import Isolation
 from duckraft.engine.parser.lexer import significant
 from duckraft.engine.parser.names import object_name
 from duckraft.engine.parser.split import several_statements
+from duckraft.engine.storage.batch_writes import BatchWrite
 from duckraft.engine.storage.rows import INPUT_ROWS
 from duckraft.engine.types import fold, quote_identifier
 
@@ -304,9 +305,8 @@ def _insert_sql(
 ) -> str:
     """Return the INSERT of the `given` columns from uploaded rows that have all of the table's columns."""
     source = _select_uploaded(types, [column.name for column in table.columns])
-    if len(given) == len(types):
-        return f"INSERT INTO {table.full_name} {source}"
-    return f"INSERT INTO {table.full_name} ({_names(given)}) SELECT {_names(given)} FROM ({source})"
+    values = {column.name: quote_identifier(column.name) for column in given}
+    return BatchWrite(table.full_name, values).sql(f"({source})")
 
 
 def _names(columns: Sequence[AdvertisedColumn]) -> str:

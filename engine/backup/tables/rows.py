@@ -21,6 +21,7 @@ from ...executor.dml.staged_load import are_arrow_safe
 from ...gateway.gateway import Gateway
 from ...gateway.results.result import Result
 from ...storage import duck, settings
+from ...storage.batch_writes import BatchWrite
 from ...storage.rows import INPUT_ROWS
 from ...types import Parameters, quote_identifier, quote_string
 from .former_table import FormerTable, Name, sql_name
@@ -69,5 +70,5 @@ def _insert_via_arrow(source: duck.Connection, query: str, execute: Execute, ins
 
 def _insert(former: FormerTable, table: Name, source: str) -> str:
     """Return an INSERT that copies all rows of `source` into the restored table's non-generated columns."""
-    listed = ", ".join(quote_identifier(column.name) for column in former.columns)
-    return f"INSERT INTO {sql_name(table)} ({listed}) SELECT * FROM {source}"
+    values = {column.name: f"#{number}" for number, column in enumerate(former.columns, 1)}
+    return BatchWrite(sql_name(table), values).sql(source)

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
-from typing import cast
 
 import pyarrow as pa
 
@@ -160,15 +159,11 @@ class Applier:
 
     def _delete(self, keys: Sequence[Values]) -> int:
         """Delete the mirror table's rows with these keys in one statement, and return how many existed."""
-        # One string per column binds much faster than a list. PostgreSQL's text cannot contain NUL.
-        lists = [b"\0".join(cast("Sequence[bytes]", column)).decode() for column in zip(*keys, strict=True)]
-        values = ", ".join(
-            self._value(f"unnest(string_split(${number}, chr(0)))", at)
-            for number, at in enumerate(self.key, 1)
+        rows = pa.table(_texts(keys, range(len(self.key))), [f"old{at}" for at in self.key]).to_reader()
+        key = {self._columns[at][0].name: self._value(f"old{at}", at) for at in self.key}
+        return (
+            BatchWrite(self._table, None, BatchAction.DELETE, key).run(self._session.execute, rows).rowcount
         )
-        names = ", ".join(map(self._name, self.key))
-        sql = f"DELETE FROM {self._table} WHERE ({names}) IN (SELECT {values})"
-        return self._session.execute(sql, lists).rowcount
 
     def _delete_duplicates(self, counts: Mapping[Values, int]) -> int:
         """Delete the given number of duplicates of each row of a keyless table, and return the total deleted."""

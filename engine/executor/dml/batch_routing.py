@@ -42,9 +42,8 @@ def try_batch(
         or _is_one_off(context, table, without_terminator(statement.written))
     ):
         return None
-    has_arrays = any(isinstance(one, list) for one in parameters or ())
-    if table.is_distributed and not (has_arrays or context.connections.uploaded_rows):
-        return None  # Its groups get the statement as it is.
+    if table.is_distributed and context.gateway.shared(WriteShapes).find(statement.written, parameters):
+        return None  # One group gets the statement as it is.
     from .batches.execution import run_batch  # Imported lazily: it needs Arrow.
 
     result = run_batch(context, table, statement, parameters, rerun)

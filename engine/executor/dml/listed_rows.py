@@ -6,7 +6,6 @@ from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import TYPE_CHECKING
 
-from ...gateway.connections.locked_rows import MAX_KEYS
 from ...gateway.connections.uploaded_rows import NO_BATCH
 from ...gateway.listed_columns import DoubtfulError, ListedColumn, as_array, listed_columns
 from ...gateway.results.result import Result
@@ -70,8 +69,6 @@ def run_short_form(
     is_optional = is_short or listed.keyword != "VALUES" or columns[0].target is None
     present = {f"c{at}": array for at, array in enumerate(arrays) if array is not None}
     if not present or context.connections.uploaded_rows is not None or context.has_own_macros:
-        return None
-    if is_optional and context.gateway.catalog.grouped and len(listed.cells[0]) <= MAX_KEYS:
         return None
     selected = ", ".join(
         f"{cast(f'c{at}', column.type) if f'c{at}' in present else 'now()'} AS col{at}"

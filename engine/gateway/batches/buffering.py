@@ -15,7 +15,7 @@ from ...catalog.model import Table
 from ...lazy import dataclass
 from ...monitoring.recorder import CHANGE, work
 from ...storage.change_batches import ChangeBatch, Chunk, insert_sql, take
-from ...storage.key_values import plain_keys
+from ...storage.key_values import Key, plain_keys
 from ...storage.operations import CAPTURED, Operation
 from ...storage.rows import arrow_rows
 from ...transactions.transaction import Transaction
@@ -54,12 +54,14 @@ def buffer_changes(
     table, batches, counts = target.table, dict[int, ChangeBatch](), dict[int, int]()
     is_streamed = target.capture is not None and target.capture.is_streamed
     for change in changes:
-        for shard, positions in by_shard(shards[change.positions]).items():
+        keys = None if change.new is None else plain_keys(change.new, target.identity)
+        is_whole = change.positions == range(len(shards))
+        for shard, positions in by_shard(shards if is_whole else shards[change.positions]).items():
             number = table.placements[shard]
             batch = batches.get(number) or batches.setdefault(number, ChangeBatch())
             counts[number] = counts.get(number, 0) + len(positions)
             old, new = (None if rows is None else take(rows, positions) for rows in (change.old, change.new))
-            _add(batch, target, old, new)
+            _add(batch, target, old, new, keys and list(map(keys.__getitem__, positions.tolist())))
             if is_streamed:
                 weighted = [
                     _with_constants(rows, weight=sign)
@@ -80,10 +82,13 @@ def buffer_changes(
 
 
 def _add(
-    batch: ChangeBatch, target: BatchTable, old: pa.RecordBatch | None, new: pa.RecordBatch | None
+    batch: ChangeBatch,
+    target: BatchTable,
+    old: pa.RecordBatch | None,
+    new: pa.RecordBatch | None,
+    keys: Sequence[Key] | None,
 ) -> None:
-    """Add the deletion of some old rows and the insertion of their new versions to a shard's batch."""
-    keys = None if new is None else plain_keys(new, target.identity)
+    """Add the deletion of some old rows and the insertion of their new versions, which have `keys`, to a batch."""
     if old is not None:
         deleted = Chunk(
             target.delete_sql, old.select(target.names(target.identity)), tuple(range(len(target.identity)))

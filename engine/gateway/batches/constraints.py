@@ -11,7 +11,7 @@ import pyarrow as pa
 
 from ...catalog.model import Table
 from ...storage.change_batches import take
-from ...storage.key_values import plain_keys
+from ...storage.key_values import plain_column
 from ...transactions.failures import UnsupportedError
 from ...transactions.lock_manager import WaitPolicy
 from ...types import INTEGER_TYPES, fold
@@ -114,14 +114,11 @@ def key_texts(key: Key, rows: pa.RecordBatch) -> dict[int, Value]:
         _columns(key, rows), names := list(map(str, range(len(key.columns))))
     )
     positions = without_nulls(selected, names)
-    selected = selected if len(positions) == len(rows) else take(selected, positions)
+    selected = take(selected, positions)
     if {*key.types} <= {*INTEGER_TYPES, "VARCHAR"} and not any(
         kind.endswith("HUGEINT") for kind in key.types
     ):
-        texts = zip(
-            *(map(str, column) for column in zip(*plain_keys(selected, range(len(names))), strict=True)),
-            strict=True,
-        )
+        texts = zip(*(map(str, plain_column(column)) for column in selected.columns), strict=True)
         return dict(zip(positions, texts, strict=True))
     try:
         values = key.values_of(zip(*(column.to_pylist() for column in selected.columns), strict=True))

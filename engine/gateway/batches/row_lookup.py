@@ -78,13 +78,12 @@ def distinct_prefix(keys: Sequence[Key]) -> int:
     return next((at for at, key in enumerate(keys) if first[key] < at), len(keys))
 
 
-def without_nulls(rows: pa.RecordBatch, names: Sequence[str]) -> list[int]:
+def without_nulls(rows: pa.RecordBatch, names: Sequence[str]) -> Sequence[int]:
     """Return the positions of the rows that have a value in all these columns."""
-    present = np.ones(len(rows), np.bool_)
-    for column in map(rows.column, names):
-        if column.null_count:
-            present &= np.array(column.is_valid().to_pylist())
-    return list(np.flatnonzero(present).tolist())
+    masks = [column.is_valid().to_pylist() for column in map(rows.column, names) if column.null_count]
+    return (
+        [at for at, valid in enumerate(zip(*masks, strict=True)) if all(valid)] if masks else range(len(rows))
+    )
 
 
 class RowLookup:

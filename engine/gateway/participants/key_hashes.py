@@ -6,6 +6,7 @@ The commonest key types are hashed with NumPy, because planning a DuckDB query c
 from __future__ import annotations
 
 from collections.abc import Sequence
+from itertools import accumulate, pairwise
 from typing import TypeAlias
 
 import numpy as np
@@ -114,8 +115,8 @@ def as_shards(numbers: pa.Array) -> Shards:
 
 def by_shard(shards: Shards) -> dict[int, NDArray[np.intp]]:
     """Return the positions of each shard's rows, in ascending order."""
-    parts = np.split(np.argsort(shards, kind="stable"), np.bincount(shards).cumsum()[:-1])
-    return {shard: positions for shard, positions in enumerate(parts) if len(positions)}
+    order, ends = shards.argsort(kind="stable"), accumulate(np.bincount(shards).tolist(), initial=0)
+    return {shard: order[start:end] for shard, (start, end) in enumerate(pairwise(ends)) if start < end}
 
 
 def _by_name(rows: pa.RecordBatch) -> dict[str, pa.Array]:

@@ -46,8 +46,8 @@ def distribute(evaluation: Evaluation) -> Result:
     context, plan, source = evaluation.context, evaluation.plan, evaluation.valid_source()
     gateway, connections, table = context.gateway, context.connections, plan.target.table
     row_counts = None if connections.uploaded_rows is None else connections.uploaded_rows.row_counts
-    if (participant := connections.remote) is None or (len(source) <= MAX_KEYS and row_counts is None):
-        raise UnsupportedError("it has few rows")
+    if (participant := connections.remote) is None:
+        raise UnsupportedError("the session reaches no groups")
     if row_counts is not None and plan.merge.matched and plan.merge.key is not None:
         source = source.slice(0, distinct_prefix(values_in(plan.target, source, plan.merge.key.positions)))
     _check_supported(plan, source, has_policies=bool(connections.row_guards))
@@ -59,6 +59,9 @@ def distribute(evaluation: Evaluation) -> Result:
         raise UnsupportedError("a row has no shard, or the groups cannot evaluate an expression")
     found, count = key_hashes.by_shard(shards), 0
     parts = {shard: found[shard] for shard in sorted(found, key=table.groups.__getitem__)}
+    is_plain = len(parts) == 1 and not plan.merge.source_alias and not plan.target.enforced.parents
+    if len(source) <= MAX_KEYS and connections.uploaded_rows is None and (is_plain or plan.merge.is_set):
+        raise UnsupportedError("its groups get it as it is")
     places = tuple(sorted(table.placements[shard] for shard in parts))
     with participant.writing([WriteTarget(table, places, is_batch=True)]):
         for link in () if new is None else plan.target.enforced.parents:

@@ -32,7 +32,7 @@ from ..targets import WriteTargets
 from .capture import PointCapture
 from .expressions import Compiler, Evaluate
 from .syntax import FUNCTIONS, parsed
-from .values import cast_to, checked, is_inexact_sql
+from .values import cast_to, checked, has_inexact, is_inexact_sql
 
 if TYPE_CHECKING:
     import pyarrow as pa
@@ -145,6 +145,7 @@ def describe(gateway: Gateway, table: Table) -> PointTable:
             is_inexact,
             global_keys,
             partial(_from_arrow, columns),
+            partial(has_inexact, [kind for _, kind in fields]),
         ),
         columns,
         tuple(

@@ -8,7 +8,7 @@ from __future__ import annotations
 import json
 import math
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from datetime import MAXYEAR, MINYEAR, date, datetime
 from decimal import Context, Decimal
 from functools import cache, partial
@@ -69,6 +69,20 @@ def is_inexact_sql(name: str, kind: str) -> str:
     if kind in ("DATE", "TIMESTAMP", "TIMESTAMPTZ"):
         return f"{name} < '0002-01-01' OR {name} >= '9999-01-01'"
     return is_long_sql(name, kind)
+
+
+def has_inexact(kinds: Sequence[str], row: Sequence[Any]) -> bool:
+    """Return whether `is_inexact_sql` holds for a value of a row that DuckDB has returned, given the types."""
+    return any(value is not None and _is_inexact(value, kind) for value, kind in zip(row, kinds, strict=True))
+
+
+def _is_inexact(value: Any, kind: str) -> bool:
+    """Return whether the fast path cannot represent a value."""
+    if kind in ("DATE", "TIMESTAMP", "TIMESTAMPTZ"):
+        return not (isinstance(value, date) and date.min.year < value.year < date.max.year)
+    if isinstance(value, str | bytes):
+        return len(value.encode() if isinstance(value, str) else value) > MAX_VALUE_BYTES
+    return kind == "DOUBLE" and not math.isfinite(value)
 
 
 def checked(value: Any, is_certain: bool) -> Any:
