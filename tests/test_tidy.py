@@ -39,6 +39,7 @@ BEYOND_ONE_MODULE = {
     "tests/engine/gateway/test_every_setting.py",
     "tests/engine/postgres/pg_catalog/test_clients.py",
     "tests/engine/postgres/pg_catalog/test_relations.py",
+    "tests/engine/cluster/distributed/writes/test_batches.py",
     "tests/engine/cluster/distributed/writes/test_changing.py",
     "tests/engine/cluster/distributed/writes/test_copies.py",
     "tests/engine/cluster/distributed/writes/test_insert.py",

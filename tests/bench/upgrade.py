@@ -1,4 +1,4 @@
-"""This benchmark does a rolling upgrade (`docs/upgrading.md`) while a bank workload uses all nodes.
+"""This benchmark does a rolling upgrade (`docs/upgrading.md`) while transfers and upserts use all nodes.
 
 The nodes start from an earlier revision through a symbolic link, which is then pointed at this one. A revision without
 RESTART CLUSTER is upgraded node by node. Finally REWRITE converts the tables, still under load.
@@ -17,6 +17,7 @@ import click
 from duckraft.engine.errors import Error
 from tests.cluster.bank import Bank
 from tests.cluster.operations import operated_cluster, wait_for
+from tests.cluster.upserts import Upserts
 
 from .report.run import check_out
 
@@ -61,7 +62,7 @@ def upgrade(revision, nodes):
         operator = running.enter_context(operated_cluster(data, nodes, crashes=False, failure_timeout="3s"))
         cluster = operator.cluster
         cluster["n1"].ask("CREATE TABLE currency (code VARCHAR PRIMARY KEY) REFERENCE")
-        with Bank(cluster) as bank:
+        with Bank(cluster) as bank, Upserts(cluster) as upserts:
             installed.unlink()
             installed.symlink_to(Path(__file__).parents[2] / _IMPORT_ROOT)
             if _succeeds(cluster["n1"], "HELP RESTART"):
@@ -75,9 +76,12 @@ def upgrade(revision, nodes):
                 raise click.ClickException(f"tables were not rewritten: {left}")
             click.echo(f"rewritten: {'; '.join(rewritten) or 'nothing'}")
             seen = bank.take()
-        if wrong := bank.wrong() + cluster.bugs():
+        if wrong := bank.wrong() + upserts.wrong() + cluster.bugs():
             raise click.ClickException("; ".join(wrong))
         click.echo(
             f"{seen.transfers} transfers, {seen.without_disconnects().total()} errors, longest wait "
             f"{seen.longest_s:.2f} s; every node has all transfers, and the right balances"
+        )
+        click.echo(
+            f"{upserts.rows:,} upserted rows, retries {dict(upserts.retries)}; the table and its view are right"
         )

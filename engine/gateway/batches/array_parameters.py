@@ -62,8 +62,8 @@ def _elements(value: object) -> tuple[Sequence[str | None], str]:
 
 @lru_cache(256)
 def _with_columns(query: str, kinds: tuple[str, ...]) -> str:
-    """Replace each parameter by its column, cast to a list of its type."""
+    """Replace each parameter by its column, cast to a list of its type. A subquery would turn -0.0 into 0.0."""
     kind_of, rows = dict(zip(_unnested(query), kinds, strict=True)), quote_identifier(INPUT_ROWS)
     return with_parameters_replaced(
-        query, lambda number: f"(SELECT CAST(p{number} AS {kind_of[str(number)]}[]) FROM {rows})"
+        query, lambda number: f"CAST((SELECT p{number} FROM {rows}) AS {kind_of[number]}[])"
     )

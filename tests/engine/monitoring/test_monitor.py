@@ -105,3 +105,15 @@ def test_a_scraper_that_asks_all_the_time_is_told_the_same(monkeypatch: pytest.M
     assert monitor.exposition() is text
     monkeypatch.setattr(monitor_module, "_EXPOSITION_TTL_S", 0.0)
     assert sample(monitor.exposition(), "duckraft_statements_total", kind="query", outcome="ok") == 1
+
+
+def test_long_lists_of_one_statement_have_one_shape(session: Session) -> None:
+    session.execute("CREATE TABLE listed (id INT PRIMARY KEY) SHARD BY HASH (id)")
+    for count, tail in ((500, ""), (900, " ON CONFLICT DO NOTHING"), (1300, " ON CONFLICT DO NOTHING")):
+        session.execute(
+            f"INSERT INTO listed VALUES {', '.join(f'({count + one})' for one in range(count))}{tail}"
+        )
+    found = session.execute(
+        "SELECT calls FROM duckraft.statements WHERE statement LIKE 'INSERT INTO listed%' ORDER BY 1"
+    )
+    assert found.fetchall() == [(1,), (2,)]

@@ -127,3 +127,28 @@ def test_a_late_row_is_read_as_in_postgresql(client: Client) -> None:
     rows = "('1/2/26', '2026-01-01 10:00:00'), " * 300
     client.say(messages.Query(f"{_INTO}{rows}('1/2/26', '2026-01-01 11:00:00 PM')"))
     assert client.session.execute("SELECT max(n), max(hour(t)) FROM u").fetchall() == [("1/2/26", 23)]
+
+
+def test_bytes_and_arrays_in_a_list_are_read_as_in_postgresql(client: Client, seen) -> None:
+    client.say(
+        messages.Query(
+            "SET dialect = 'postgresql'; CREATE TABLE u (id int PRIMARY KEY, b bytea, tags text[])"
+        )
+    )
+    rows = ", ".join(rf"""({number}, '\x00ff'::bytea, '{{a,"b, c",NULL}}')""" for number in range(300))
+    assert client.say(messages.Query(sql := _INTO + rows)) == "C(INSERT 0 300) ZI"
+    assert sql not in seen
+    assert client.session.execute("SELECT DISTINCT b, tags FROM u").fetchall() == [
+        (b"\0\xff", ["a", "b, c", None])
+    ]
+
+
+def test_a_kept_plan_follows_the_time_zone(client: Client) -> None:
+    client.say(messages.Query("CREATE TABLE u (id int PRIMARY KEY, t timestamptz) SHARD BY HASH (id)"))
+    for at, zone in enumerate(["UTC"] * 4 + ["Asia/Tokyo"] * 4):
+        rows = ", ".join(f"({100 * at + number}, '1970-01-02 00:00:00')" for number in range(100))
+        client.say(messages.Query(f"SET TimeZone = '{zone}'"), messages.Query(_INTO + rows))
+    found = client.session.execute(
+        "SELECT id // 400, epoch(t) / 3600, count(*) FROM u GROUP BY ALL ORDER BY 1"
+    )
+    assert found.fetchall() == [(0, 24, 400), (1, 15, 400)]

@@ -8,6 +8,7 @@ import pyarrow as pa
 import pytest
 
 from duckraft.engine.cluster.forwarding import row_shipping
+from duckraft.engine.dbapi.executemany import run_many
 from duckraft.engine.session import Session
 from tests.engine.gateway.support import error_of, rows
 from tests.engine.two_nodes import Node
@@ -122,3 +123,17 @@ def test_collations_reach_the_primary(replica: Session) -> None:
     assert rows(replica, "SELECT count(*) FROM copied WHERE c = 'A' AND c_1 = 'A'") == [(1,)]
     replica.execute("CREATE TABLE capitals AS SELECT 'A' AS s")
     assert replica.execute("DELETE FROM capitals USING own WHERE s = c").rowcount == 1
+
+
+@pytest.mark.quick
+@pytest.mark.parametrize("is_current", [True, False])
+def test_repeated_executions_reach_a_current_primary_as_one_batch(
+    node: Node, replica: Session, is_current: bool
+) -> None:
+    node.takes_rows = is_current
+    replica.execute("CREATE TABLE keyed (id INT PRIMARY KEY, n INT) SHARD BY HASH (id)")
+    replica.execute("INSERT INTO keyed SELECT 2 * range, 0 FROM range(20)")
+    sets = [(number, number) for number in range(40)]
+    assert run_many(replica, "UPDATE keyed SET n = ? WHERE id = ?", sets, is_atomic=False) == 20
+    assert sum(sql.startswith("UPDATE") for sql in node.sent) == (1 if is_current else 40)
+    assert rows(replica, "SELECT count(*) FROM keyed WHERE n = id") == [(20,)]

@@ -1,0 +1,153 @@
+"""Writes by value to a distributed table lock only their rows, check their parents, and need few requests."""
+
+from __future__ import annotations
+
+import pytest
+
+from duckraft.engine.dbapi.executemany import run_many
+from duckraft.engine.executor.dml.repeated_writes import run_repeated
+from duckraft.engine.node_requests import Call, Execute, Hint, LockReferenced
+from tests.engine.cluster.distributed import in_process
+from tests.engine.gateway.support import error_of, rows
+
+_ON = "ON GROUPS (east, west)"
+_INSERT = "INSERT INTO orders VALUES (?, ?, ?)"
+_UPSERT = f"{_INSERT} ON CONFLICT (tenant, id) DO UPDATE SET n = orders.n + excluded.n"
+_PARENTS = {"reference": f"REFERENCE {_ON}", "co-located": f"SHARD BY HASH (id) {_ON}"}
+
+
+@pytest.fixture(params=_PARENTS)
+def shop(request, home):
+    session = home.session()
+    session.execute(f"CREATE TABLE tenants (id INT PRIMARY KEY) {_PARENTS[request.param]}")
+    session.execute("INSERT INTO tenants FROM range(20)")
+    session.execute(
+        "CREATE TABLE orders (tenant INT REFERENCES tenants (id), id INT, n INT, PRIMARY KEY (tenant, id))"
+        f" SHARD BY HASH (tenant) {_ON}"
+    )
+    return session
+
+
+@pytest.fixture
+def requests(monkeypatch):
+    """Return the list of the requests that groups receive."""
+    sent, run = [], in_process._Session._run
+    monkeypatch.setattr(
+        in_process._Session, "_run", lambda self, one, *rest: sent.append(one) or run(self, one, *rest)
+    )
+    return sent
+
+
+def repeat(session, sql, sets):
+    return run_repeated(session.context, sql, sets, session.execute)
+
+
+def warm_up(session, sql=_INSERT):
+    for number in range(1000, 1020):
+        session.execute(sql, [number % 10, number, 0])
+
+
+@pytest.mark.quick_cases(1)
+@pytest.mark.parametrize("sql", [_INSERT, _UPSERT])
+def test_one_row_and_its_parent_take_one_request(shop, requests, sql):
+    warm_up(shop, sql)
+    requests.clear()
+    assert shop.execute(sql, [3, 1, 5]).rowcount == 1
+    assert [(type(one), len(one.references)) for one in requests] == [(Execute, 1)]
+    assert error_of(shop, sql, [77, 1, 5]).sqlstate == "23503"
+    assert rows(shop, "FROM orders WHERE id = 1") == [(3, 1, 5)]
+
+
+@pytest.mark.quick_cases(1)
+def test_a_deleted_parent_is_missing_at_once(shop):
+    warm_up(shop)
+    shop.execute(_INSERT, [15, 1, 0])
+    shop.execute("DELETE FROM orders WHERE tenant = 15")
+    shop.execute("DELETE FROM tenants WHERE id = 15")
+    assert error_of(shop, _INSERT, [15, 1, 0]).sqlstate == "23503"
+    assert error_of(shop, "INSERT INTO orders VALUES (1, 1, 0), (15, 1, 0), (2, 1, 0)").sqlstate == "23503"
+    assert rows(shop, "FROM orders WHERE id = 1") == []
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "sql", ["INSERT INTO orders VALUES (15, 1, 0)", "INSERT INTO orders VALUES (15, 1, 0), (2, 1, 0)"]
+)
+def test_a_parent_and_its_new_child_wait_for_each_other(home, shop, sql):
+    shop.execute(sql.replace("15", "14"))
+    shop.execute("DELETE FROM orders")
+    other, delete = home.session(), "DELETE FROM tenants WHERE id = 15"
+    other.execute("SET lock_timeout = '50ms'")
+    for first, second in ((sql, delete), (delete, sql)):
+        shop.execute("BEGIN")
+        shop.execute(first)
+        assert error_of(other, second).sqlstate == "55P03"
+        shop.execute("ROLLBACK")
+
+
+@pytest.mark.slow
+def test_a_transaction_references_its_own_parent(shop):
+    warm_up(shop)
+    for sql in ("BEGIN", "INSERT INTO tenants VALUES (30)"):
+        shop.execute(sql)
+    shop.execute(_INSERT, [30, 1, 0])
+    shop.execute("DELETE FROM tenants WHERE id = 16")
+    assert error_of(shop, _INSERT, [16, 1, 0]).sqlstate == "23503"
+
+
+@pytest.mark.quick_cases(1)
+def test_repeated_executions_are_one_request_per_group_with_their_own_counts(shop, requests):
+    run_many(shop, _UPSERT, [(number % 20, number, 1) for number in range(0, 100, 2)], is_atomic=False)
+    shop.execute("BEGIN")
+    requests.clear()
+    keys = [(number % 20, number) for number in (*range(100), 4, 5)]
+    assert repeat(shop, "UPDATE orders SET n = n + 1 WHERE tenant = ? AND id = ?", keys) == [1, 0] * 50
+    assert sum(one.sql.startswith("UPDATE") for one in requests) == 2
+    assert rows(shop, "SELECT count(*), sum(n) FROM orders") == [(50, 100)]
+
+
+@pytest.mark.quick_cases(1)
+def test_a_group_that_declines_leaves_its_executions_to_the_caller(shop):
+    shop.execute(_INSERT, [3, 3, 0])
+    shop.execute("BEGIN")
+    counts = repeat(shop, _INSERT, [(number % 20, number, 1) for number in range(40)])
+    assert counts[3] is None
+    assert rows(shop, "SELECT id FROM orders WHERE n = 1 ORDER BY id") == [
+        (at,) for at, one in enumerate(counts) if one
+    ]
+    assert set(counts) == {1, None}
+
+
+@pytest.mark.slow
+def test_older_groups_get_none_of_the_new_requests(shop, requests, monkeypatch):
+    monkeypatch.setattr(in_process._Session, "has_batch_requests", False)
+    warm_up(shop)
+    assert (
+        run_many(shop, _UPSERT, [(number % 20, number % 30, 1) for number in range(60)], is_atomic=False)
+        == 60
+    )
+    shop.execute(
+        f"INSERT INTO orders VALUES {', '.join(str((number % 20, 50 + number, 1)) for number in range(200))}"
+    )
+    assert error_of(shop, _INSERT, [77, 1, 5]).sqlstate == "23503"
+    assert rows(shop, "SELECT sum(n) FROM orders") == [(260,)]
+    assert {Call, LockReferenced} & set(map(type, requests)) == {Call}
+    assert not any(getattr(one, "references", ()) or Hint.OPTIONAL_ROWS in one.hints for one in requests)
+
+
+@pytest.mark.quick_cases(2)
+@pytest.mark.parametrize(
+    "sql",
+    [
+        "INSERT INTO orders VALUES {} ON CONFLICT (tenant, id) DO UPDATE SET n = excluded.n",
+        "UPDATE orders o SET n = s.n FROM (VALUES {}) AS s (tenant, id, n) WHERE (o.tenant, o.id) = (s.tenant, s.id)",
+    ],
+)
+def test_small_writes_of_other_rows_of_the_same_tenants_do_not_wait(home, shop, sql):
+    shop.execute("INSERT INTO orders SELECT range % 10, range // 10, 0 FROM range(20)")
+    other = home.session()
+    other.execute("SET lock_timeout = '50ms'")
+    first, second = (sql.format(", ".join(str((tenant, one, 1)) for tenant in range(10))) for one in (0, 1))
+    shop.execute("BEGIN")
+    assert shop.execute(first).rowcount == other.execute(second).rowcount == 10
+    assert error_of(other, first).sqlstate == "55P03"
