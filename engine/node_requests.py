@@ -49,7 +49,7 @@ MISSING_REFERENCE = "MISSING REFERENCE"
 
 @dataclass(slots=True)
 class Execute:
-    """Run one statement. It has an effect only if a `LockReferenced` succeeds for each of `references`."""
+    """Run one statement. With `references`, it is autocommit, and commits only if each `LockReferenced` succeeds."""
 
     sql: str
     parameters: Parameters = None
@@ -157,7 +157,7 @@ class Call(_Plain):
 class LockReferenced(_Plain):
     """Lock and look up the parent values of rows that the transaction writes in the same group.
 
-    `gateway/constraints/references.py` encodes them. The result has the tag `MISSING_REFERENCE` unless all exist.
+    `gateway/constraints/group_references.py` encodes them. The result has the tag `MISSING_REFERENCE` unless all exist.
     """
 
     data: bytes

@@ -290,7 +290,7 @@ class Session(StatementLifecycle, DeprecatedLookups):
             (yield from self.submit([request])).close()
         request, context = batch[-1], self.context
         if isinstance(request, Execute) and request.references:
-            return (yield from run_referencing(self.submit, self.in_transaction, request, arrow))
+            return (yield from run_referencing(self.submit, request, arrow))
         plan = self.cached_plans.for_request(request) if rows is None else None
         if plan and (plan.is_exact or arrow is None):
             result = self.try_cached(plan, request.parameters, arrow)

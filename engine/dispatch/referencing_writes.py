@@ -17,18 +17,9 @@ from ..tasks import Task
 Submit = Callable[[Sequence[Request], WantsArrow | None], Task[Result]]
 
 
-def run_referencing(
-    submit: Submit, in_transaction: bool, request: Execute, arrow: WantsArrow | None
-) -> Task[Result]:
-    """Run a request that has `references`, and return its result or the tag `MISSING_REFERENCE`. Raises errors.Error.
-
-    In a transaction of its own, the write comes first, so that it never waits for a row while it locks a parent.
-    """
+def run_referencing(submit: Submit, request: Execute, arrow: WantsArrow | None) -> Task[Result]:
+    """Run a write in a transaction of its own, and return its result or `MISSING_REFERENCE`. Raises errors.Error."""
     write, missing = replace(request, references=()), Result((), MISSING_REFERENCE)
-    if in_transaction:
-        return (
-            (yield from submit([write], arrow)) if (yield from _hold(submit, request.references)) else missing
-        )
     yield from submit([Begin(Isolation.READ_COMMITTED.value)], None)
     try:
         result = yield from submit([write], arrow)
@@ -53,6 +44,6 @@ def answer_lock_referenced(context: Context, data: bytes, *, may_block: bool) ->
     """Run a `LockReferenced` request. Raises errors.Error, or returns None if it may not block and would have to."""
     # Imported lazily: few databases are replication groups.
     from ..gateway.constraints.finder import Finder
-    from ..gateway.constraints.references import answer_request
+    from ..gateway.constraints.group_references import answer_request
 
     return answer_request(Finder(context.gateway, context.connections), data, may_block=may_block)

@@ -110,9 +110,7 @@ def _column(
     if len(distinct) == 1 and fold(cells[0]) == NOW:
         return ListedColumn(None, kind, target)
     if "::" in "".join(distinct):
-        kind = _cast_type(
-            {fold(cell.partition("::")[2]) for cell in distinct if "::" in cell}, kind, distinct, aliases
-        )
+        kind = cast_type(distinct, kind, aliases)
         cells = [cell.partition("::")[0] for cell in cells]
         distinct = set(cells)
     texts, kind = (
@@ -121,9 +119,12 @@ def _column(
     return ListedColumn(texts, kind, target, strings is not None or str in map(type, values or ()))
 
 
-def _cast_type(casts: set[str], target: str, cells: set[str], aliases: Mapping[str, str]) -> str:
-    """Return the one type to which some cells of a column are cast. The others must take that type in any case."""
-    name, *others = casts
+def cast_type(cells: set[str], target: str, aliases: Mapping[str, str]) -> str:
+    """Return the one type to which some cells of a column are cast. The others must take that type in any case.
+
+    Raises DoubtfulError, also if that is not the type `target`.
+    """
+    name, *others = {fold(cell.partition("::")[2]) for cell in cells if "::" in cell}
     name = name.replace(" ", "").replace("<", "(").replace(";", ",").replace(">", ")")
     kind = (
         aliases.get(name)
@@ -179,7 +180,10 @@ def parameter_texts(values: Sequence[Any], kind: str) -> tuple[Sequence[str | No
             raise DoubtfulError
         return texts, kind
     if classes <= {int, Decimal}:
-        return texts, _own_type({text for text in texts if text is not None}, is_decimal=Decimal in classes)
+        own = _own_type({text for text in texts if text is not None}, is_decimal=classes == {Decimal})
+        if Decimal in classes and not own.startswith("DECIMAL"):
+            raise DoubtfulError
+        return texts, own
     one, *others = classes
     if others or one not in _PARAMETER_TYPES or len(zones) > 1:
         raise DoubtfulError

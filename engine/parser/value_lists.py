@@ -115,9 +115,7 @@ def _list_at(sql: str, start: int, keyword: Literal["VALUES", "IN"]) -> ValueLis
 
     sample, end, text = (offset(whole.start(1)), offset(whole.end(1))), offset(whole.end()), whole[0]
     strings = strings[: text.count(STRING)]
-    if len(pieces) < 2 * len(strings) + 1 or any(
-        STRING in piece for piece in pieces[: 2 * len(strings) + 1 : 2]
-    ):
+    if len(pieces) < 2 * len(strings) + 1 or STRING in "".join(pieces[: 2 * len(strings) + 1 : 2]):
         return None  # A string is not closed.
     if "w" in text or "W" in text:
         text = re.sub(r"(?i)now\(\)", NOW, text)

@@ -16,11 +16,11 @@ from ..errors import Error
 from ..executor.context import Context
 from ..executor.dml.listed_rows import list_targets, run_short_form
 from ..executor.translations import in_dialect
-from ..gateway.listed_columns import DoubtfulError, ListedColumn, as_array, listed_columns
+from ..gateway.listed_columns import DoubtfulError, ListedColumn, as_array, cast_type, listed_columns
 from ..gateway.results.result import Result
 from ..lazy import dataclass
 from ..parser.classify import StatementKind
-from ..parser.declared_types import NUMERIC
+from ..parser.declared_types import DEFAULT_SCALE, NUMERIC
 from ..parser.dialect import Dialect
 from ..parser.value_lists import ValueList
 from ..types import Column, Parameters
@@ -34,7 +34,14 @@ from .values.options import options_of
 if TYPE_CHECKING:
     import pyarrow as pa
 
-_P = TypeVar("_P")
+
+class _Translated(Protocol):
+    """This is a statement whose DuckDB SQL is `text`."""
+
+    text: str
+
+
+_P = TypeVar("_P", bound=_Translated)
 
 _ALIASES = {"jsonb": "JSON", "bytea": "BLOB", "numeric": NUMERIC.replace(" ", "")}
 _KINDS = {
@@ -43,6 +50,8 @@ _KINDS = {
     "D": StatementKind.DELETE,
     "M": StatementKind.MERGE,
 }
+_FITS_NUMERIC = re.compile(rf"-?[0-9]++(?:[.][0-9]{{1,{DEFAULT_SCALE}}})?").fullmatch
+_FLAT_ARRAY = re.compile(r"\{(?!\s*\{)").match
 _VALUES = re.compile(r"(?is).*\bvalues\s*(?=\()")
 
 
@@ -66,9 +75,6 @@ class Translator(Protocol[_P]):
     def prepare(self, sql: str, declared: Sequence[int], *, is_whole: bool) -> _P:
         """Translate a statement, and infer the types of its parameters."""
 
-    def known_columns(self, prepared: _P) -> tuple[Column, ...] | None:
-        """Return the result columns of a write."""
-
     def run(self, prepared: _P, values: list[Any] | None) -> Result:
         """Run a statement, and return its result."""
 
@@ -86,11 +92,12 @@ class ListedWrite(Statement, Generic[_P]):
         self._sql = sql
         self._listed = listed
         self._dialect = state.session.context.dialect
+        self._aliases = _ALIASES if self._dialect is Dialect.POSTGRESQL else {}
 
     def accepts(self, declared: Sequence[int]) -> bool:
         """Infer the types of the parameters, and return whether each is one value of an INSERT's list."""
         listed, sql = self._listed, self._sql
-        if "$" in sql[: listed.start] + sql[listed.end :]:
+        if "$" in sql[: listed.start] + sql[listed.end :] or "returning" in sql[: listed.start].lower():
             return False
         if not listed.has_parameters:
             return not declared
@@ -98,6 +105,9 @@ class ListedWrite(Statement, Generic[_P]):
             return False
         try:
             targets = self._translator.template(self._with_nulls(()), listed).targets
+            for target, cells in zip(filter(None, targets), listed.cells, strict=True):
+                if "::" in "".join(cells):
+                    cast_type(set(cells), target.type, self._aliases)
         except (DoubtfulError, Error):
             return False
         placed = {
@@ -116,13 +126,17 @@ class ListedWrite(Statement, Generic[_P]):
         # Decoding such a parameter depends on the type of its column.
         return not any("_NS" in kind or (duckdb_type(oid) == "VARCHAR" != kind) for kind, oid in set(pairs))
 
-    def describe(self) -> tuple[Column, ...]:
-        """Return the columns of RETURNING."""
+    @cached_property
+    def sample(self) -> _P | None:
+        """Return a translated statement with the same RETURNING clause, or None if there is none."""
         if "returning" not in self._sql[self._listed.end :].lower():
-            return ()
-        if self._listed.is_relation:
-            return self._translator.known_columns(self._whole) or ()
-        return self._translator.known_columns(self._prepared(self._with_nulls(()), ())) or ()
+            return None
+        return self._whole if self._listed.is_relation else self._prepared(self._with_nulls(()), ())
+
+    @property
+    def source(self) -> str:
+        """Return DuckDB SQL with the same result columns."""
+        return "" if self.sample is None else self.sample.text
 
     def run(self, parameters: Parameters = None) -> Result:
         """Write the values as Arrow if they mean the same there, and otherwise run the whole statement."""
@@ -136,12 +150,7 @@ class ListedWrite(Statement, Generic[_P]):
         context, listed, translator = self._state.session.context, self._listed, self._translator
         if context.dialect is not self._dialect:
             return None
-        convert = partial(
-            listed_columns,
-            listed,
-            parameters=values,
-            aliases=_ALIASES if self._dialect is Dialect.POSTGRESQL else {},
-        )
+        convert = partial(listed_columns, listed, parameters=values, aliases=self._aliases)
         try:
             columns = convert([None] * len(listed.cells)) if listed.is_relation else []
             template = translator.template(short := self._with_nulls(columns), listed)
@@ -174,10 +183,18 @@ class ListedWrite(Statement, Generic[_P]):
         """Return the texts that DuckDB reads as PostgreSQL reads a column. Raises DoubtfulError or DataError."""
         from .values.columns import normalized_column  # Imported lazily: it needs Arrow.
 
-        if column.texts is None:
-            return None
         context, kind, texts = self._state.session.context, column.type, column.texts
         bound = None if column.target is None else bound_of(column.target, rounds=self._state.rounds_numeric)
+        if texts is None:
+            if bound is not None:
+                raise DoubtfulError
+            return None
+        if (
+            column.target is None
+            and kind == _ALIASES["numeric"]
+            and not all(map(_FITS_NUMERIC, filter(None, texts)))
+        ):
+            raise DoubtfulError  # A literal with this cast keeps all its digits.
         if bound is not None and not all(bound.fits(text) for text in set(texts) if text is not None):
             raise DoubtfulError
         if not column.has_strings:
@@ -231,4 +248,4 @@ def _typed_null(column: ListedColumn, cells: Sequence[str]) -> str:
 def _are_arrays(kind: str, texts: Sequence[str | None]) -> bool:
     """Return whether a type is a list of scalars, and all texts are in PostgreSQL's syntax for arrays."""
     is_list = kind.endswith("[]") and not is_binary_or_nested(kind.removesuffix("[]"))
-    return is_list and all(text is None or text.startswith("{") for text in texts)
+    return is_list and all(text is None or _FLAT_ARRAY(text) for text in texts)

@@ -249,7 +249,11 @@ class Preparer(Generic[_P]):
         fresh = self._prepare_again(prepared, prepared.declared)
         if fresh.types != prepared.types:  # The client encodes values for the types it was given.
             fresh = replace(self._prepare_again(prepared, prepared.types), types=prepared.types)
-        if prepared.described is not None and prepared.described.columns and prepared.own is None:
+        if (
+            prepared.described is not None
+            and prepared.described.columns
+            and _is_described_by_engine(prepared)
+        ):
             self.describe(fresh)
             check_columns(prepared, self.known_columns(fresh) or ())
         return fresh
@@ -458,7 +462,7 @@ class Preparer(Generic[_P]):
 
     def known_columns(self, prepared: _P) -> tuple[Column, ...] | None:
         """Return the result columns if they are known without execution, or else None. DML is described on demand."""
-        if prepared.own is not None:
+        if prepared.own is not None and not _is_described_by_engine(prepared):
             return prepared.own.describe()
         if prepared.described is None and prepared.kind in DML:
             self.describe(prepared)
@@ -469,9 +473,18 @@ class Preparer(Generic[_P]):
 
     def describe(self, prepared: _P) -> None:
         """Ask the engine for the statement's parameter types and result columns, and store them in `prepared`."""
+        if isinstance(prepared.own, ListedWrite) and (sample := prepared.own.sample) is not None:
+            self.describe(sample)
+            prepared.described = sample.described
+            return
         declared = [duckdb_type(oid) for oid in prepared.types]
         prepared.described = self._state.session.describe(prepared.text, declared)
         prepared.text = prepared.described.sql
+
+
+def _is_described_by_engine(prepared: Prepared) -> bool:
+    """Return whether the engine describes a statement's result columns, rather than its emulation."""
+    return prepared.own is None or (isinstance(prepared.own, ListedWrite) and prepared.own.sample is not None)
 
 
 def _fits(checks: ValueChecks, values: Sequence[Any]) -> bool:

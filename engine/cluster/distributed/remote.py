@@ -148,16 +148,15 @@ class RemoteParticipant:
         groups = sorted(table.groups[shard] for shard in shards)
         return all(self._call(group, "lock_values", table, sent, wait) for group in groups)
 
-    def lock_referenced(self, table: Table, references: Mapping[int, Sequence[bytes]]) -> bool | None:
+    def lock_referenced(self, table: Table, references: Mapping[int, bytes]) -> bool | None:
         """Lock parent values in the groups of a table's shards, in name order, and return whether they all exist."""
         sessions, groups = self._sessions, {table.groups[shard]: data for shard, data in references.items()}
         if not all(sessions.open_group(group).has_batch_requests for group in groups):
             return None
         for group in sorted(groups):
             self._enlist(group)
-            for data in groups[group]:
-                if complete(sessions.submit(group, LockReferenced(data))).tag == MISSING_REFERENCE:
-                    return False
+            if complete(sessions.submit(group, LockReferenced(groups[group]))).tag == MISSING_REFERENCE:
+                return False
         return True
 
     # Writes
@@ -212,10 +211,10 @@ class RemoteParticipant:
     def execute_referencing(
         self, table: Table, shard: int, request: Execute, *, returning: bool
     ) -> Result | None:
-        """Run the user's DML in one group, which also checks its references. Return None if it has had no effect."""
-        group, sessions = table.groups[shard], self._sessions
-        if sessions.begun or not self._context.connections.transactions.open().implicit:
-            self._enlist(group)
+        """Commit the user's DML in one group, which checks its references. Return None if it has had no effect."""
+        if self._sessions.begun:
+            return None
+        group = table.groups[shard]
         request = replace(request, sql=inline_user_types(self._context.gateway, request.sql))
         with work(CHANGE, table.placements[shard]) as done:
             result = self._run(group, request, returning=returning)

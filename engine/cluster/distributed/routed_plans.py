@@ -143,8 +143,10 @@ def _write(
         return None
     group, request = table.groups[table.placements.index(known.shard)], Execute(statement.text, parameters)
     if shape.keys is not None:
-        references = shape.keys.references(group, parameters, literals, is_autocommit=transaction is None)
-        if references is None:
+        if (
+            transaction is not None
+            or (references := shape.keys.references(group, parameters, literals)) is None
+        ):
             return None
         request.references = references
     context.execution.was_known = True

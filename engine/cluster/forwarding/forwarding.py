@@ -26,6 +26,7 @@ from ...commands.files.input_files import reading_files
 from ...errors import NotSupportedError, OperationalError
 from ...executor import prepared_statements
 from ...executor.context import Context, Handler
+from ...executor.dml.listed_rows import unless_optional
 from ...executor.dml.uploaded_rows import with_uploaded_rows
 from ...executor.privileges import permission
 from ...executor.remote.failover_wait import (
@@ -282,6 +283,8 @@ def _run_on_replica(
         if transaction is not None and not is_on_primary:
             transaction.check_may_write(statement.kind.value.upper())
         return _forward_write(context, cluster, statement, parameters)
+    if (declined := unless_optional(context)) is not None:
+        return declined
     _reject_sequence_use(context, statement)
     if is_on_primary and destination is Destination.READ:
         if statement.kind in _FORWARDABLE_READS:
@@ -327,9 +330,7 @@ def _forward_batch(
     if transaction is not None:
         at_primary.begin(context, cluster, transaction)
         at_primary.has_only_read = False
-    at_primary.upload_rows(
-        context, cluster, (part for one in uploaded.take() for part in slice_batch(one, CHUNK_BYTES))
-    )
+    at_primary.upload_rows(context, cluster, slice_batch(uploaded.in_memory, CHUNK_BYTES))
     context.reads.record_write()
     result = at_primary.execute(context, cluster, Execute(statement.text, parameters, uploaded.hints))
     if uploaded.row_counts is None:

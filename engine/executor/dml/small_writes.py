@@ -9,6 +9,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from contextlib import nullcontext
 
+from ...gateway.constraints.finder import Finder
+from ...gateway.constraints.group_references import check_written
 from ...gateway.participants.interface import combined
 from ...gateway.participants.lookup import participant_of
 from ...gateway.results.result import Result
@@ -21,6 +23,7 @@ from .. import derived_tables
 from ..context import Context
 from ..used_tables import reach_of
 from .insert import check_values_duplicates
+from .keys.known_inserts import InsertedKeys
 from .returning import exact_result, wants_exact
 from .shapes import BoundWrite, WriteShapes
 from .write_target import WriteTarget
@@ -68,17 +71,8 @@ def _run(context: Context, known: BoundWrite, sql: str, parameters: Parameters) 
         # DDL may have run during the wait for locks.
         if shape.catalog_version == context.gateway.catalog.version and participant.can_evaluate(sql):
             shard, keys = table.placements.index(known.shard), shape.keys
-            if keys is not None and table.is_distributed and connections.remote is not None:
-                references = keys.references(
-                    table.groups[shard], parameters, known.literals, is_autocommit=transaction.implicit
-                )
-                is_alone = transactions.keys.work is None and transaction.isolation.has_statement_snapshots
-                if references is not None and is_alone:
-                    request = Execute(sql, parameters, references=references)
-                    done = connections.remote.execute_referencing(
-                        table, shard, request, returning=shape.returning
-                    )
-                    results = None if done is None else [done]
+            if keys is not None and table.is_distributed:
+                results = _insert_in_group(context, known, keys, sql, parameters)
             elif keys is None or keys.admit(context, target, parameters, known.literals):
                 with participant.writing([target]) if keys is None else nullcontext():
                     transactions.write_sets.spill(ends_run=shape.verb != "INSERT")
@@ -90,3 +84,32 @@ def _run(context: Context, known: BoundWrite, sql: str, parameters: Parameters) 
         context.execution.was_known = True
     result = combined(shape.tag, results)
     return result if exact is None else exact_result(result)
+
+
+def _insert_in_group(
+    context: Context, known: BoundWrite, keys: InsertedKeys, sql: str, parameters: Parameters
+) -> Sequence[Result] | None:
+    """Insert one row into a distributed table and check its foreign keys, or return None without an effect."""
+    finder, table, returning = (
+        Finder(context.gateway, context.connections),
+        known.shape.table,
+        known.shape.returning,
+    )
+    transaction, shard = finder.transactions.open(), table.placements.index(known.shard)
+    if finder.transactions.keys.work is not None or not transaction.isolation.has_statement_snapshots:
+        return None
+    if transaction.implicit:
+        if (references := keys.references(table.groups[shard], parameters, known.literals)) is None:
+            return None
+        request = Execute(sql, parameters, references=references)
+        result = finder.remote.execute_referencing(table, shard, request, returning=returning)
+        return None if result is None else [result]
+    parents = keys.parent_values(parameters, known.literals)
+    # The general path never waits for such a parent while it locks the row.
+    if parents is None or any(link.acts for link, _ in parents):
+        return None
+    with finder.remote.writing([WriteTarget(table, (known.shard,), known.keys)]):
+        results = finder.remote.execute(table, [shard], sql, parameters, returning=returning)
+    for link, values in parents:
+        check_written(finder, link, {shard: values})
+    return results

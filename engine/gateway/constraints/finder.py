@@ -13,12 +13,12 @@ from itertools import count
 from typing import TYPE_CHECKING, Any
 
 from ...catalog.model import Table
-from ...errors import NoShardError
+from ...errors import InternalError, NoShardError
 from ...sharding import UNDECIDED
 from ...sharding.keys import coerce
 from ...storage import duck
 from ...types import Parameters, Row, fold
-from ..participants.interface import Mark, Participant, Scan, Scans
+from ..participants.interface import Mark, Participant, Remote, Scan, Scans
 from ..participants.lookup import participant_of
 from .enforced_keys import Key, Value
 
@@ -109,6 +109,13 @@ class Finder:
     def rows(self, table: Table, scans: Scans, parameters: Parameters = None) -> list[Row]:
         """Return the rows of these scans, which share their parameters. Raises errors.Error."""
         return self.participant(table).scan(table, scans, parameters)
+
+    @property
+    def remote(self) -> Remote:
+        """Return the participant for distributed tables, which the session must have."""
+        if self._connections.remote is None:
+            raise InternalError("the session reaches no replication groups")
+        return self._connections.remote
 
     def written(self, table: Table) -> Sequence[int]:
         """Return the shards of a table that the transaction may have written."""

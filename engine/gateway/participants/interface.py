@@ -197,7 +197,7 @@ class Remote(Participant, Protocol):
     ) -> AbstractContextManager[tuple[Statement, Parameters]]:
         """Give the gateway connection the remote rows that a statement needs, and yield the statement to run."""
 
-    def lock_referenced(self, table: Table, references: Mapping[int, Sequence[bytes]]) -> bool | None:
+    def lock_referenced(self, table: Table, references: Mapping[int, bytes]) -> bool | None:
         """Send `LockReferenced` requests to the groups of a table's shards, and return whether all values exist.
 
         The result is None if a node is too old for them.
@@ -206,7 +206,7 @@ class Remote(Participant, Protocol):
     def execute_referencing(
         self, table: Table, shard: int, request: Execute, *, returning: bool
     ) -> Result | None:
-        """Run the user's DML in one group. Return None, without an effect, if a referenced value is missing."""
+        """Run and commit the user's DML in one group. Return None if a referenced value is missing."""
 
     def write_executions(self, write: Write, shard: int, rows: pa.RecordBatch) -> Sequence[int] | None:
         """Run a write as a change batch whose rows are single executions, and return the count of each that has run."""

@@ -152,3 +152,46 @@ def test_a_kept_plan_follows_the_time_zone(client: Client) -> None:
         "SELECT id // 400, epoch(t) / 3600, count(*) FROM u GROUP BY ALL ORDER BY 1"
     )
     assert found.fetchall() == [(0, 24, 400), (1, 15, 400)]
+
+
+@pytest.fixture
+def typed(client: Client) -> Client:
+    client.say(messages.Query("SET dialect = 'postgresql'"))
+    client.say(
+        messages.Query("CREATE TABLE u (id int PRIMARY KEY, n varchar(5), t timestamp, w numeric(30, 15))")
+    )
+    return client
+
+
+def test_a_parameter_has_the_type_of_its_cast(typed: Client) -> None:
+    rows = ", ".join(f"(${at}, ${at + 1}::timestamptz)" for at in range(1, 200, 2))
+    typed.say(messages.Parse("s", f"INSERT INTO u (id, t) VALUES {rows}", ()))
+    assert typed.backend._statements["s"].types == (23, 1184) * 100
+
+
+def test_a_numeric_of_a_relation_keeps_its_digits(typed: Client) -> None:
+    rows = ", ".join(f"({number}, '0.123456789012'::numeric)" for number in range(100))
+    typed.say(messages.Query("INSERT INTO u (id) VALUES (7)"))
+    typed.say(messages.Query(f"UPDATE u SET w = s.w FROM (VALUES {rows}) AS s (id, w) WHERE u.id = s.id"))
+    assert typed.session.execute("SELECT w::text FROM u").fetchall() == [("0.123456789012000",)]
+
+
+def test_now_must_fit_its_column(typed: Client) -> None:
+    rows = ", ".join(f"({number}, now())" for number in range(300))
+    assert typed.say(messages.Query(f"INSERT INTO u (id, n) VALUES {rows}")).startswith("E(22")
+
+
+def test_a_list_in_returning_is_described(client: Client) -> None:
+    sql = f"UPDATE t SET n = 'x' WHERE id = 1 RETURNING id IN {tuple(range(300))}"
+    answer = client.say(messages.Parse("", sql, ()), messages.Describe("S", ""), messages.Sync())
+    assert " T" in answer
+
+
+def test_the_columns_of_returning_follow_their_table(client: Client) -> None:
+    client.say(messages.Query("CREATE TABLE u (id int, n varchar(9))"))
+    client.say(
+        messages.Parse("s", f"{_INTO}{_ROWS} RETURNING n", ()), messages.Describe("S", "s"), messages.Sync()
+    )
+    assert client.backend._statements["s"].own.source.endswith("RETURNING n")
+    assert client.say(messages.Query("ALTER TABLE u ALTER n TYPE blob")) == "C(ALTER TABLE) ZI"
+    assert client.say(messages.Bind("", "s", (), (), ()), messages.Sync()) == "E(0A000) ZI"

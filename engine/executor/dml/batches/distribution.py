@@ -1,14 +1,13 @@
 """This module runs a change batch on a distributed table: each replication group gets only the rows that it stores.
 
-The coordinator evaluates the source once, and checks foreign keys. A group gets the statement with those rows as its
-source, and runs it like any other: as a change batch if it can. The groups are written in the order of their names.
+The coordinator evaluates the source once, and checks foreign keys last. A group gets the statement with those rows as
+its source, and runs it like any other: as a change batch if it can. The groups are written in the order of their names.
 """
 
 from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Callable, Mapping
-from dataclasses import replace
 from functools import partial
 
 import pyarrow as pa
@@ -18,12 +17,11 @@ from ....gateway.batches.plans import SOURCE, BatchPlan
 from ....gateway.batches.row_lookup import distinct_prefix, values_in
 from ....gateway.batches.syntax import copies
 from ....gateway.connections.locked_rows import MAX_KEYS
-from ....gateway.constraints.checks import ForeignKeyCheck
-from ....gateway.constraints.enforced_keys import MAX_LISTED_VALUES, BoundForeignKey, Value
+from ....gateway.constraints.enforced_keys import BoundForeignKey, Value
 from ....gateway.constraints.finder import Finder
-from ....gateway.constraints.references import has_many, request_for
+from ....gateway.constraints.group_references import check_written, has_parents
 from ....gateway.participants import key_hashes
-from ....gateway.participants.interface import Remote, Write
+from ....gateway.participants.interface import Write
 from ....gateway.participants.key_hashes import Shards
 from ....gateway.participants.time_literals import with_time_literals
 from ....gateway.results.result import Result
@@ -46,8 +44,7 @@ def distribute(evaluation: Evaluation) -> Result:
     context, plan, source = evaluation.context, evaluation.plan, evaluation.valid_source()
     gateway, connections, table = context.gateway, context.connections, plan.target.table
     row_counts = None if connections.uploaded_rows is None else connections.uploaded_rows.row_counts
-    if (participant := connections.remote) is None:
-        raise UnsupportedError("the session reaches no groups")
+    participant = (finder := Finder(gateway, connections)).remote
     if row_counts is not None and plan.merge.matched and plan.merge.key is not None:
         source = source.slice(0, distinct_prefix(values_in(plan.target, source, plan.merge.key.positions)))
     _check_supported(plan, source, has_policies=bool(connections.row_guards))
@@ -63,10 +60,11 @@ def distribute(evaluation: Evaluation) -> Result:
     if len(source) <= MAX_KEYS and connections.uploaded_rows is None and (is_plain or plan.merge.is_set):
         raise UnsupportedError("its groups get it as it is")
     places = tuple(sorted(table.placements[shard] for shard in parts))
+    parents = [] if new is None else _parent_values(plan, new, shards[positions])
     with participant.writing([WriteTarget(table, places, is_batch=True)]):
-        for link in () if new is None else plan.target.enforced.parents:
-            values = key_texts(link.child, new)
-            _check_foreign_key(Finder(gateway, connections), participant, link, values, shards[positions])
+        # The client is to learn which execution fails.
+        if row_counts is not None and not all(has_parents(finder, *one, locks=False) for one in parents):
+            raise UnsupportedError("a referenced row is missing")
         participant.prepare_load(table)
         if row_counts is None:
             with participant.loader(write, CHUNK_BYTES) as load:
@@ -85,6 +83,8 @@ def distribute(evaluation: Evaluation) -> Result:
                 raise UnsupportedError("no group has run it as a change batch")
             row_counts += map(counts.get, range(max(counts) + 1))
             count = sum(counts.values())
+    for link, values in parents:
+        check_written(finder, link, values)
     evaluation.note_last_value()
     return Result((), plan.tag(count), rowcount=count)
 
@@ -167,25 +167,16 @@ def _change_sql(plan: BatchPlan, text: str, parts: DmlParts) -> _Sql:
     return lambda _, rows: f"{head}({keys}) IN {rows}{merge.condition and f' AND {merge.condition}'}"
 
 
-def _check_foreign_key(
-    finder: Finder, groups: Remote, link: BoundForeignKey, values: Mapping[int, Value], shards: Shards
-) -> None:
-    """Lock the value that each new row may reference, and check that the parent has it. `shards` are the rows'."""
-    table, by_shard, numbers = link.child.table, defaultdict[int, set[Value]](set), shards.tolist()
-    for at, value in values.items():
-        by_shard[numbers[at]].add(value)
-    is_brief, every = finder.transactions.explicit is None, frozenset(values.values())
-    requests = {
-        shard: [data]
-        for shard, own in by_shard.items()
-        if (data := request_for(link, own, table.groups[shard], "wait", is_brief=is_brief)) is not None
-    }
-    has_all = groups.lock_referenced(table, requests) if len(requests) == len(by_shard) else None
-    if has_all is None and link.by_value:
-        check = ForeignKeyCheck(finder, link, every, are_gone=False)
-        (replace(check, values=None) if is_brief or len(every) > MAX_LISTED_VALUES else check).lock(
-            written=by_shard
-        )
-        has_all = has_many(finder, link.parent, every)
-    if not has_all:
-        raise UnsupportedError("a referenced row is missing")
+def _parent_values(
+    plan: BatchPlan, rows: pa.RecordBatch, shards: Shards
+) -> list[tuple[BoundForeignKey, Mapping[int, set[Value]]]]:
+    """Return each foreign key for which some new rows have values, with these values by the shard of their row."""
+    found: list[tuple[BoundForeignKey, Mapping[int, set[Value]]]] = []
+    for link in plan.target.enforced.parents:
+        if not link.by_value:
+            raise UnsupportedError("a foreign key links different types")
+        values, numbers = defaultdict[int, set[Value]](set), shards.tolist()
+        for at, value in key_texts(link.child, rows).items():
+            values[numbers[at]].add(value)
+        found += [(link, values)] if values else []
+    return found

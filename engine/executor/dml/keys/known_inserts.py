@@ -9,9 +9,9 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 
 from ....gateway.constraints.checks import ForeignKeyCheck, UniqueCheck
-from ....gateway.constraints.enforced_keys import BoundForeignKey, BoundUniqueKey, TableKeys
+from ....gateway.constraints.enforced_keys import BoundForeignKey, BoundUniqueKey, TableKeys, Value
 from ....gateway.constraints.finder import Finder
-from ....gateway.constraints.references import request_for
+from ....gateway.constraints.group_references import request_for
 from ....lazy import dataclass
 from ....planner.comparison import Constant
 from ....types import Parameters
@@ -56,23 +56,22 @@ class InsertedKeys:
             tuple(zip(breaks.parents, found[count:], strict=True)),
         )
 
+    def parent_values(
+        self, parameters: Parameters, literals: Sequence[str]
+    ) -> list[tuple[BoundForeignKey, set[Value]]] | None:
+        """Return each foreign key for which the row has a value, with that value, or None if one is uncertain."""
+        found = [(link, given.values(parameters, literals)) for link, given in self.parents]
+        return (
+            None if any(one is None for _, one in found) else [(link, {*one}) for link, one in found if one]
+        )
+
     def references(
-        self, group: str, parameters: Parameters, literals: Sequence[str], *, is_autocommit: bool
+        self, group: str, parameters: Parameters, literals: Sequence[str]
     ) -> tuple[bytes, ...] | None:
         """Return the `Execute.references` with which a group checks a row of a distributed table, if it can."""
-        found: list[bytes] = []
-        for link, given in self.parents:
-            # A transaction would wait for the row while it locks the parent.
-            if (values := given.values(parameters, literals)) is None or (link.acts and not is_autocommit):
-                return None
-            if values:
-                data = request_for(
-                    link, {*values}, group, "skip" if is_autocommit else "wait", is_brief=is_autocommit
-                )
-                if data is None:
-                    return None
-                found.append(data)
-        return tuple(found)
+        values = self.parent_values(parameters, literals)
+        found = [request_for(link, one, group, "skip", is_brief=True) for link, one in values or ()]
+        return None if values is None or None in found else tuple(filter(None, found))
 
     def admit(
         self, context: Context, target: WriteTarget, parameters: Parameters, literals: Sequence[str]

@@ -9,6 +9,7 @@ import pytest
 
 from duckraft.engine.cluster.forwarding import row_shipping
 from duckraft.engine.dbapi.executemany import run_many
+from duckraft.engine.errors import NotSupportedError
 from duckraft.engine.session import Session
 from tests.engine.gateway.support import error_of, rows
 from tests.engine.two_nodes import Node
@@ -137,3 +138,10 @@ def test_repeated_executions_reach_a_current_primary_as_one_batch(
     assert run_many(replica, "UPDATE keyed SET n = ? WHERE id = ?", sets, is_atomic=False) == 20
     assert sum(sql.startswith("UPDATE") for sql in node.sent) == (1 if is_current else 40)
     assert rows(replica, "SELECT count(*) FROM keyed WHERE n = id") == [(20,)]
+
+
+def test_executions_that_the_replica_runs_are_not_sent_as_a_batch(replica: Session) -> None:
+    for sql in ("CREATE TEMP TABLE own (id INT, n TEXT)", "BEGIN", "UPDATE t SET n = 'z'"):
+        replica.execute(sql)
+    with pytest.raises(NotSupportedError):
+        run_many(replica, "INSERT INTO own VALUES (?, (SELECT max(n) FROM t))", [(one,) for one in range(40)])

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from concurrent.futures import ThreadPoolExecutor
+
 import pytest
 
 from duckraft.engine.dbapi.executemany import run_many
@@ -9,6 +11,7 @@ from duckraft.engine.executor.dml.repeated_writes import run_repeated
 from duckraft.engine.node_requests import Call, Execute, Hint, LockReferenced
 from tests.engine.cluster.distributed import in_process
 from tests.engine.gateway.support import error_of, rows
+from tests.engine.replication.in_process import wait_for
 
 _ON = "ON GROUPS (east, west)"
 _INSERT = "INSERT INTO orders VALUES (?, ?, ?)"
@@ -151,3 +154,21 @@ def test_small_writes_of_other_rows_of_the_same_tenants_do_not_wait(home, shop, 
     shop.execute("BEGIN")
     assert shop.execute(first).rowcount == other.execute(second).rowcount == 10
     assert error_of(other, first).sqlstate == "55P03"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("values", ["({0}, 1, 5)", "({0}, 1, 5), ({0}, 2, 5)"])
+def test_a_write_that_waits_for_its_row_does_not_lock_its_parent(home, groups, shop, values):
+    upsert = f"INSERT INTO orders VALUES {values} ON CONFLICT (tenant, id) DO UPDATE SET n = excluded.n"
+    for tenant in range(3):
+        shop.execute(upsert.format(tenant))
+    other = home.session()
+    for session in (shop, other):
+        session.execute("BEGIN")
+    shop.execute("DELETE FROM orders WHERE tenant = 1")
+    with ThreadPoolExecutor(1) as pool:
+        waiting = pool.submit(error_of, other, upsert.format(1))
+        wait_for(lambda: any(one.gateway.transactions.locks.has_waiters for one in groups.values()))
+        shop.execute("DELETE FROM tenants WHERE id = 1")
+        shop.execute("COMMIT")
+        assert waiting.result().sqlstate == "23503"
