@@ -184,7 +184,7 @@ class Session(StatementLifecycle, DeprecatedLookups):
     ) -> Result:
         """Run a statement once: from its cached plan if possible, otherwise through the pipeline."""
         is_translated, written = written is not None, sql if written is None else written
-        is_final = rows is None and (is_translated or self.context.dialect is Dialect.DUCKDB)
+        is_final = rows is None and (is_translated or not self._translates)
         cached = self.cached_plans.get(sql) if is_final else None
         if cached is not None and cached.is_exact:
             result = self.try_cached(cached, parameters, arrow)
@@ -419,8 +419,7 @@ class Session(StatementLifecycle, DeprecatedLookups):
 
     def translation(self, sql: str, parameters: Parameters = None) -> Translation | None:
         """Translate SQL from the session's dialect to DuckDB's. None means unchanged. Raises errors.Error."""
-        # A forwarded statement was already translated by the sending node.
-        if self.context.dialect is Dialect.DUCKDB or self.client.node:
+        if not self._translates:
             return None
         from .postgres.dialect.translator import translation  # Imported lazily: rarely needed.
 

@@ -15,6 +15,7 @@ from ..gateway.services.access_control import EMBEDDED
 from ..gateway.services.sessions import Client
 from ..interruption import Running
 from ..monitoring.execution import Execution
+from ..parser.dialect import Dialect
 from ..tasks import BLOCKING, Task
 from ..types import Parameters
 from .cached_plans import CachedPlan, CachedPlans
@@ -130,6 +131,11 @@ class StatementLifecycle:
         self.context.may_queue = self.is_counted and interruption.current() is None
         if self._is_monitored:
             running.on_end = partial(self.context.gateway.monitor.finish, execution)
+
+    @property
+    def _translates(self) -> bool:
+        """Return whether statements arrive in another dialect than DuckDB's. Another node has translated its own."""
+        return self.context.dialect is not Dialect.DUCKDB and not self.client.node
 
     @property
     def _is_monitored(self) -> bool:

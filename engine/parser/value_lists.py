@@ -27,6 +27,7 @@ _START = regex(rf"(?i)\bvalues{_BLANK}(?=\()|\bin{_BLANK}\({_BLANK}")
 _MAX_HEAD_CHARS = 65_536
 _CACHED_LISTS, _MAX_CACHED_CHARS = 16, 1 << 18
 _STRING = regex(r"'([^']*+(?>''[^']*+)*+)'")
+_DIGITS = regex("[0-9]++")
 _MODIFIERS = regex(r"(::\w++)\(([0-9]++),( ?[0-9]++)\)")
 _CAST = r"(?>::[a-z]\w*+(?> [a-z]++)*+(?><[0-9]++; ?[0-9]++>)?+)?+"
 _NUMBER = r"-?[0-9]++(?>\.[0-9]++)?+(?>e[-+]?[0-9]++)?+"
@@ -105,15 +106,25 @@ def _list_at(sql: str, start: int, keyword: Literal["VALUES", "IN"]) -> ValueLis
     width = 1 if first is None else first[0].count(",") + 1
     row = _CELL if first is None else rf"{_BLANK}\({_CELL}(?>,{_CELL}){{{width - 1}}}\){_BLANK}"
     ending = r"(?=\))" if keyword == "IN" else r"(?=[);]|\Z|on\s|returning\s)"
-    whole = re.compile(rf"{row}(,{row})(?>,{row})*+{ending}", re.IGNORECASE).match(skeleton)
-    if whole is None or (first is None and keyword == "VALUES"):
+    two = re.compile(rf"{row}(,{row})", re.IGNORECASE).match(skeleton)
+    if two is None or (first is None and keyword == "VALUES"):
+        return None
+    # Most rows differ from the second only in their digits, and such a pattern is several times faster.
+    like = _DIGITS.sub("[0-9]++", re.escape(two[1].rstrip(" \t\r\n")))
+    alike = re.compile(rf"(?>{like}(?=,))*+").match(skeleton, two.end()) or two
+    whole = re.compile(rf"(?>,{row})*+{ending}", re.IGNORECASE).match(skeleton, alike.end())
+    if whole is None:
         return None
 
     def offset(end: int) -> int:
         count = skeleton.count(STRING, 0, end)
         return start + end + count + sum(map(len, strings[:count]))
 
-    sample, end, text = (offset(whole.start(1)), offset(whole.end(1))), offset(whole.end()), whole[0]
+    sample, end, text = (
+        (offset(two.start(1)), offset(two.end(1))),
+        offset(whole.end()),
+        skeleton[: whole.end()],
+    )
     strings = strings[: text.count(STRING)]
     if len(pieces) < 2 * len(strings) + 1 or STRING in "".join(pieces[: 2 * len(strings) + 1 : 2]):
         return None  # A string is not closed.

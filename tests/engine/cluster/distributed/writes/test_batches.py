@@ -172,3 +172,10 @@ def test_a_write_that_waits_for_its_row_does_not_lock_its_parent(home, groups, s
         shop.execute("DELETE FROM tenants WHERE id = 1")
         shop.execute("COMMIT")
         assert waiting.result().sqlstate == "23503"
+
+
+def test_a_group_caches_the_plans_of_a_client_in_either_dialect(home, session):
+    session.execute("SET dialect = 'postgresql'")
+    for number in range(30):
+        session.execute("UPDATE t SET v = $1 WHERE id = 7", [number])
+    assert any(one.cached_plans.get("UPDATE t SET v = $1 WHERE id = 7") for one in home.gateway.groups.opened)
