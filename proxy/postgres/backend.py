@@ -294,7 +294,7 @@ class Backend:
         """Try to batch a write with its pipelined repetitions and answer them all. Return whether it did."""
         link, values = self._link, portal.values or ()
         if (
-            tags := batch_pipelined_writes(self._state, self._preparer, portal.prepared, values, link.peek)
+            tags := batch_pipelined_writes(self._state, self._preparer, portal.prepared, values, link)
         ) is None:
             return False
         portal.over, answers = True, list[bytes]()

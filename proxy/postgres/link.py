@@ -30,6 +30,10 @@ class Link(Protocol):
         """Return the queued message at offset `ahead` without consuming it, or None if it has not arrived."""
         ...
 
+    def read_ahead(self) -> bool:
+        """Wait briefly for more messages, and return whether any were queued."""
+        ...
+
     def wait_while_paused(self) -> None:
         """Wait while the server has paused new statements."""
         ...

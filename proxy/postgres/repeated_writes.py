@@ -22,6 +22,7 @@ from duckraft.engine.postgres.insert_types import Destination, destination_of
 from duckraft.engine.postgres.preparation import Preparer
 
 from . import messages, writer
+from .link import Link
 from .prepared_statements import Prepared, decode_parameters
 from .state import ClientState
 
@@ -30,18 +31,23 @@ Peek = Callable[[int], messages.Message | None]
 ANSWERS: dict[type, bytes] = {messages.Bind: writer.bind_complete(), messages.Describe: writer.no_data()}
 """These are the responses to the messages other than Execute of a batched execution."""
 _TAGS = {StatementKind.INSERT: "INSERT 0", StatementKind.UPDATE: "UPDATE", StatementKind.DELETE: "DELETE"}
+_MAX_AWAITED_MESSAGES, _MAX_AWAITED_BYTES = 3000, 1 << 20
 _SAVEPOINT = "duckraft_repeated"
 
 
 def batch_pipelined_writes(
-    state: ClientState, preparer: Preparer[Prepared], prepared: Prepared, values: Sequence[Any], peek: Peek
+    state: ClientState, preparer: Preparer[Prepared], prepared: Prepared, values: Sequence[Any], link: Link
 ) -> Iterator[str] | None:
     """Run a write together with its pipelined repetitions, or return None without an effect.
 
     The result yields the command tag of each execution that this covers, and runs those that the batch has left out.
-    `peek` returns the queued message at an offset. Raises errors.Error.
+    Raises errors.Error.
     """
-    if prepared.kind not in _TAGS or peek(2 * MIN_SETS) is None or not state.in_transaction:
+    if prepared.kind not in _TAGS or not state.in_transaction:
+        return None
+    if prepared.single_executions <= 1:
+        _await_series(link)
+    if (peek := link.peek)(2 * MIN_SETS) is None:
         return None
     prepared.single_executions = max(prepared.single_executions - 1, 0)
     if not prepared.single_executions:
@@ -58,6 +64,18 @@ def batch_pipelined_writes(
         return None
     count = _insert_lists(state, prepared, values, peek, preparer.in_duckdb)
     return repeat("INSERT 0 1", count) if count else None
+
+
+def _await_series(link: Link) -> None:
+    """Let the executions arrive that a client is still sending, since each batch has a fixed cost."""
+    ahead = size_bytes = 0
+    while ahead < _MAX_AWAITED_MESSAGES and size_bytes < _MAX_AWAITED_BYTES:
+        if isinstance(message := link.peek(ahead), messages.Bind):
+            size_bytes += sum(map(len, filter(None, message.values)))
+        if isinstance(message, messages.Bind | messages.Describe | messages.Execute):
+            ahead += 1
+        elif message is not None or not link.read_ahead():
+            return
 
 
 def _insert_lists(

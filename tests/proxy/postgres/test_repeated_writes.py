@@ -69,3 +69,17 @@ def test_they_keep_no_other_client_from_the_table(client: Client) -> None:
     with client.database.session() as other:
         other.execute("SET lock_timeout = '1s'")
         assert other.execute("INSERT INTO u VALUES (1, 'b')").rowcount == 1
+
+
+def test_executions_that_are_still_arriving_join_the_batch(
+    client: Client, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    client.say(m.Query("CREATE TABLE u (id BIGINT PRIMARY KEY, n TEXT) SHARD BY HASH (id)"))
+    sent, ran, execute = runs((number, "a") for number in range(40)), [], client.session.execute
+    pieces = [sent[at : at + 30] for at in range(4, len(sent), 30)]
+    monkeypatch.setattr(client, "read_ahead", lambda: client.inbox.extend(pieces.pop(0)) or True)
+    monkeypatch.setattr(
+        client.session, "execute", lambda sql, *a, **k: ran.append(sql) or execute(sql, *a, **k)
+    )
+    assert client.say(*sent[:4]) == f"1 {' '.join([_DONE] * 40)} ZI"
+    assert sum(sql.startswith("INSERT") for sql in ran) == 1

@@ -37,6 +37,9 @@ class Client:
     def peek(self, ahead: int = 0) -> m.Message | None:
         return self.inbox[ahead] if ahead < len(self.inbox) else None
 
+    def read_ahead(self) -> bool:
+        return False
+
     def wait_while_paused(self) -> None:
         self.waited += 1
 
