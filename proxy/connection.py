@@ -23,7 +23,7 @@ from duckraft.engine.errors import Error, OperationalError, QueryCanceledError
 from duckraft.engine.gateway.services.access_control import LOGIN_REVOKED
 from duckraft.engine.tasks import complete
 
-from .direct import LINGER_S, DirectSocket
+from .direct import DirectSocket
 from .server import Address, ListenerState
 from .sockets import keep_alive, pause_for_handshake, start_tls
 from .wire_protocol import ConnectionLost, Fatal, M, WireProtocol
@@ -205,16 +205,6 @@ class Connection(asyncio.Protocol, WireProtocol[M]):
         with self._changed:
             found = self._inbox[ahead] if ahead < len(self._inbox) else None
         return None if isinstance(found, Fatal) else found
-
-    def read_ahead(self) -> bool:
-        """Wait briefly in a worker for more messages, and return whether any were queued. Raises ConnectionLost."""
-        count = len(self._inbox)
-        if self._worker_has_socket:
-            self._read_directly(is_ahead=True)
-        else:
-            with self._changed:
-                self._changed.wait_for(lambda: len(self._inbox) > count or self.lost, LINGER_S)
-        return len(self._inbox) > count
 
     def close(self) -> None:
         """Close the connection after writing the output already flushed. Any thread may call this."""

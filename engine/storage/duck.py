@@ -14,12 +14,11 @@ from __future__ import annotations
 
 import re
 import sys
-import threading
 import time
 import warnings
 import weakref
-from collections.abc import Callable, Generator, Iterator, Sequence
-from contextlib import contextmanager, suppress
+from collections.abc import Callable, Generator, Sequence
+from contextlib import suppress
 from functools import lru_cache, partial
 from typing import TYPE_CHECKING, Any, TypeAlias, TypeVar, cast
 
@@ -309,46 +308,6 @@ def rows(connection: Connection, sql: str, parameters: Parameters = None) -> lis
         return execute(connection, sql, parameters).fetchall()
     except _duckdb.Error as error:
         raise translate(error, sql) from None
-
-
-class _Unordered:
-    """This counts an instance's active `unordered` blocks. `was` is the setting from before the first."""
-
-    def __init__(self) -> None:
-        self.lock = threading.Lock()
-        self.blocks = 0
-        self.was = True
-
-
-_unordered: weakref.WeakKeyDictionary[Connection, _Unordered] = weakref.WeakKeyDictionary()
-
-
-@contextmanager
-def unordered(instance: Connection) -> Iterator[None]:
-    """Disable `preserve_insertion_order` for the duration of the block.
-
-    All threads must pass the same `instance` object. Preserving the order costs 2.4 s of 8.7 s CPU time when loading
-    lineitem into four shards. The setting is global, so it may also reorder concurrent statements without an ORDER BY.
-    """
-    running = _unordered.setdefault(instance, _Unordered())
-    # Use a separate cursor, because the connection may have an open result.
-    side_cursor = instance.cursor()
-    try:
-        with running.lock:
-            if not running.blocks:
-                asked = "SELECT system.main.current_setting('preserve_insertion_order')"
-                running.was = rows(side_cursor, asked)[0][0]
-                execute(side_cursor, "SET GLOBAL preserve_insertion_order = false")
-            running.blocks += 1
-        try:
-            yield
-        finally:
-            with running.lock:
-                running.blocks -= 1
-                if not running.blocks:
-                    clean_up(side_cursor, f"SET GLOBAL preserve_insertion_order = {str(running.was).lower()}")
-    finally:
-        side_cursor.close()
 
 
 def arrow_stream(

@@ -23,6 +23,7 @@ from duckraft.engine.tasks import Task
 
 from ..connection import Connection
 from ..databases import NAMES_OF_MAIN
+from ..direct import LINGER_S
 from ..logins import is_rate_limited
 from ..tls import ALPN
 from ..wire_protocol import ConnectionLost
@@ -236,6 +237,16 @@ class PostgresConnection(Connection[messages.Message]):
                 if isinstance(message, messages.Malformed):
                     raise message.error
                 return message
+
+    def read_ahead(self) -> bool:
+        """Wait briefly in a worker for more messages, and return whether any were queued. Raises ConnectionLost."""
+        count = len(self._inbox)
+        if self._worker_has_socket:
+            self._read_directly(is_ahead=True)
+        else:
+            with self._changed:
+                self._changed.wait_for(lambda: len(self._inbox) > count or self.lost, LINGER_S)
+        return len(self._inbox) > count
 
     def failed(self) -> None:
         """Record that the current message has failed, so that an extended query's messages are skipped until Sync."""

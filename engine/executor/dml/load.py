@@ -29,6 +29,7 @@ from ...parser.parameters import parameters_in
 from ...sharding import SpreadStrategy
 from ...storage import duck
 from ...storage.input_stream import registered_stream
+from ...storage.insertion_order import unordered
 from ...storage.rows import CHUNK_BYTES, INPUT_ROWS, ROWS_NAME, coalesced
 from ...threads import start_thread
 from ..queries.memory import limit_bytes
@@ -129,7 +130,7 @@ def _write(
                 lane.write_all(own)
         return lanes
     # The query has been planned by now, so a LIMIT in it takes the rows that come first.
-    with nullcontext() if job.keeps_first else duck.unordered(connections.instance):
+    with nullcontext() if job.keeps_first else unordered(connections.instance):
         _feed(
             pieces, lanes, failed, ends_in_turn=job.is_batch and job.table.is_distributed and not is_unordered
         )

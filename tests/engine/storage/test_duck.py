@@ -93,14 +93,3 @@ def test_other_versions_of_duckdb_are_refused(version: str) -> None:
 def test_settings_that_cannot_be_are_refused() -> None:
     with pytest.raises(errors.Error):
         duck.open_instance(memory_limit="much")
-
-
-def test_the_order_of_insertion_is_kept_again_after_blocks_that_overlap(connection: duck.Connection) -> None:
-    asked = "SELECT current_setting('preserve_insertion_order')"
-    first, second = duck.unordered(connection), duck.unordered(connection)
-    first.__enter__()
-    second.__enter__()
-    first.__exit__(None, None, None)
-    assert duck.rows(connection, asked) == [(False,)]
-    second.__exit__(None, None, None)
-    assert duck.rows(connection, asked) == [(True,)]

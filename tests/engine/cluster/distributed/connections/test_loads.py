@@ -10,6 +10,7 @@ import pytest
 from duckraft.engine.cluster.distributed.connections import loads
 from duckraft.engine.errors import Error
 from duckraft.engine.executor.dml import load
+from duckraft.engine.executor.dml.batches import evaluation
 from duckraft.engine.executor.dml.job import Load
 from duckraft.engine.gateway.participants import requests
 from tests.engine.cluster.distributed.both import Both, opened
@@ -25,6 +26,7 @@ HASHED = "SHARD BY HASH (id) ON GROUPS (east, west)"
 def both(monkeypatch: pytest.MonkeyPatch) -> Iterator[Both]:
     monkeypatch.setattr(loads, "STREAMED_FROM_BYTES", 1000)
     monkeypatch.setattr(load, "BATCH_ROWS", 2048)
+    monkeypatch.setattr(evaluation, "MAX_INSERTED_ROWS", 1000)  # Fewer rows are a change batch.
     with opened("east", "west") as both:
         yield both
 
