@@ -46,7 +46,7 @@ def batch_pipelined_writes(
     if prepared.kind not in _TAGS or not state.in_transaction:
         return None
     if prepared.single_executions <= 1:
-        _await_series(link)
+        _await_series(state, prepared, link)
     if (peek := link.peek)(2 * MIN_SETS) is None:
         return None
     prepared.single_executions = max(prepared.single_executions - 1, 0)
@@ -66,11 +66,13 @@ def batch_pipelined_writes(
     return repeat("INSERT 0 1", count) if count else None
 
 
-def _await_series(link: Link) -> None:
+def _await_series(state: ClientState, prepared: Prepared, link: Link) -> None:
     """Let the executions arrive that a client is still sending, since each batch has a fixed cost."""
     ahead = size_bytes = 0
     while ahead < _MAX_AWAITED_MESSAGES and size_bytes < _MAX_AWAITED_BYTES:
         if isinstance(message := link.peek(ahead), messages.Bind):
+            if (other := state.statements.get(message.statement)) is None or other.sql != prepared.sql:
+                return
             size_bytes += sum(map(len, filter(None, message.values)))
         if isinstance(message, messages.Bind | messages.Describe | messages.Execute):
             ahead += 1
