@@ -11,7 +11,7 @@ and `Runner.inline` handles relations.
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import closing
 from typing import Any
 
@@ -20,6 +20,7 @@ from ..gateway.connections.transport import decoding_list, encoding_list
 from ..gateway.results.result import columns_of
 from ..gateway.results.row_source import ARROW_BATCH_ROWS
 from ..parser.classify import StatementKind
+from ..parser.mentions import identifiers
 from ..parser.statement import Statement
 from ..parser.target import name_of_target
 from ..session import Session
@@ -53,6 +54,8 @@ class FrameRegistry:
         self._session = session
         self.lent: dict[str, bool] = {}
         """This maps the name of each frame exposed to the last statement to whether it was copied."""
+        self._revivable: dict[str, bool] = {}
+        """This has the same for those that were dropped in a transaction, whose rollback may bring them back."""
         self._registered: dict[str, bool] = {}
         """This maps the folded name of each registered frame to whether it was copied."""
         self.relations: Relations = {}
@@ -71,6 +74,7 @@ class FrameRegistry:
             found = {**view_frames, **variables.caller_variables(view_frames), **found}
         if found:
             self.drop_exposed()
+            self._drop_revived(found)
             free = self._session.undefined(list(found))
             found = {name: found[name] for name in free if fold(name) not in self.relations}
             _check_distinct_names(found)
@@ -105,6 +109,25 @@ class FrameRegistry:
             name, is_copy = next(iter(self.lent.items()))
             self._remove(name, is_copy=is_copy)
             del self.lent[name]
+            if self._session.in_transaction:
+                self._revivable[name] = is_copy
+
+    def clean_up_for(self, sql: str) -> None:
+        """Drop whatever is left of the DataFrames of earlier statements, before another one. Raises errors.Error."""
+        self.drop_exposed()
+        if not self._revivable:
+            return
+        if not self._session.in_transaction:
+            self._drop_revived(self._revivable)
+        elif Statement(sql).verb in ("CREATE", "ALTER"):  # The name may be about to become the user's.
+            mentioned = identifiers(sql)
+            self._drop_revived([name for name in self._revivable if fold(name) in mentioned])
+
+    def _drop_revived(self, names: Iterable[str]) -> None:
+        """Drop the views or tables of earlier DataFrames with these names again, unless the transaction has failed."""
+        wanted = set(map(fold, names)) if self._session.transaction_state != "failed" else set()
+        for name in [name for name in self._revivable if fold(name) in wanted]:
+            self._remove(name, is_copy=self._revivable.pop(name))
 
     def register(self, name: str, frame: object) -> None:
         """Make a DataFrame, Arrow object or lazy relation readable in SQL under a name. Raises errors.Error."""
@@ -139,6 +162,7 @@ class FrameRegistry:
     def unregister(self, name: str) -> None:
         """Remove the DataFrame or relation that is registered under a name, if any. Raises errors.Error."""
         self.drop_exposed()
+        self._drop_revived([name])
         self.relations.pop(fold(name), None)
         if fold(name) in self._registered:
             self._remove(name, is_copy=self._registered[fold(name)])

@@ -187,8 +187,7 @@ class Runner:
 
         With autocommit off, this also begins a transaction if the statement needs one.
         """
-        if self._frame_registry.lent:
-            self._frame_registry.drop_exposed()
+        self._frame_registry.clean_up_for(sql)
         if self._frame_registry.relations:
             check_targets(Statement(sql), self._frame_registry.relations)
         if frames is None:

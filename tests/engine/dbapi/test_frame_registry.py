@@ -334,3 +334,33 @@ def test_a_frame_needs_no_privilege_and_gives_none() -> None:
 def test_a_session_does_not_look_at_variables() -> None:
     with Database.open() as database, database.session() as session, pytest.raises(ProgrammingError):
         session.execute("FROM ARROW")
+
+
+@pytest.mark.parametrize("undo", ["ROLLBACK", "ROLLBACK TO s"])
+def test_a_rollback_does_not_bring_back_the_frame_of_an_earlier_statement(
+    ours: Connection, undo: str
+) -> None:
+    def insert(number: int) -> None:
+        frame = pa.table({"id": [number]})  # noqa: F841
+        ours.execute("INSERT INTO numbers FROM frame")
+
+    ours.execute("CREATE TABLE numbers (id INT PRIMARY KEY) SHARD BY HASH (id)")
+    ours.execute("BEGIN ISOLATION LEVEL REPEATABLE READ")
+    if undo != "ROLLBACK":
+        ours.execute("SAVEPOINT s")
+    insert(1)
+    ours.execute(undo)
+    insert(2)
+    assert ours.execute("FROM numbers").fetchall() == [(2,)]
+
+
+def test_a_temporary_table_may_take_the_name_of_an_earlier_frame(ours: Connection) -> None:
+    frame = pa.table({"id": [1]})  # noqa: F841
+    for sql in (
+        "BEGIN",
+        "CREATE TABLE numbers AS FROM frame",
+        "CREATE TEMP TABLE frame AS SELECT 7",
+        "COMMIT",
+    ):
+        ours.execute(sql)
+    assert ours.execute("FROM frame").fetchall() == [(7,)]

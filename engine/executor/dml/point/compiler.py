@@ -64,7 +64,7 @@ class PointPlan:
     - `fixed` has the literals, by index, that must be unchanged for the plan to apply.
     - `is_zoned` means that the plan is correct only in UTC, and `is_random` that it generates a UUID.
     - `parents` are the foreign keys to check, each with the positions of its columns. `checks_keys` means that an
-      INSERT can violate other constraints, too, so that its `WriteShape` checks them all.
+      INSERT can violate other or deferrable constraints, so that its `WriteShape` checks them all.
     - In a query of several keys, `key_set` has the position of the varying column and the function that gives its
       values, and `row_set` builds the result.
     """

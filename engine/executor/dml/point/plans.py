@@ -94,14 +94,17 @@ class PointPlans:
         if has_triggers(self._gateway, statement):
             return "it fires a trigger"
         breaks = self._gateway.shared(EnforcedKeys).of(plan.table.table).violable_by(change_of(statement))
-        if (parents := checkable_parents(plan.table, breaks)) is None:
+        is_one_new_row = plan.verb == "INSERT" and not (
+            plan.resolves_conflicts or plan.rows[1:] or plan.is_random
+        )
+        parents = checkable_parents(plan.table, breaks)
+        # Only the shape of the statement can defer the check of a parent that is still missing.
+        if is_one_new_row and (parents is None or any(one.definition.deferrable for one in breaks.parents)):
             plan.checks_keys = True
+        elif parents is None:
+            return "it can violate a foreign key, or a unique key that spans shards"
         else:
             plan.parents = parents
-        if plan.checks_keys and (
-            plan.verb != "INSERT" or plan.resolves_conflicts or plan.rows[1:] or plan.is_random
-        ):
-            return "it can violate a foreign key, or a unique key that spans shards"
         return plan
 
     def _describe(self, query: str) -> list[Column]:
