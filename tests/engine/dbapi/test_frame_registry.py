@@ -342,23 +342,23 @@ def test_a_rollback_does_not_bring_back_the_frame_of_an_earlier_statement(
 ) -> None:
     def insert(number: int) -> None:
         frame = pa.table({"id": [number]})  # noqa: F841
-        ours.execute("INSERT INTO numbers FROM frame")
+        ours.execute("INSERT INTO made FROM frame")
 
-    ours.execute("CREATE TABLE numbers (id INT PRIMARY KEY) SHARD BY HASH (id)")
+    ours.execute("CREATE TABLE made (id INT PRIMARY KEY) SHARD BY HASH (id)")
     ours.execute("BEGIN ISOLATION LEVEL REPEATABLE READ")
     if undo != "ROLLBACK":
         ours.execute("SAVEPOINT s")
     insert(1)
     ours.execute(undo)
     insert(2)
-    assert ours.execute("FROM numbers").fetchall() == [(2,)]
+    assert ours.execute("FROM made").fetchall() == [(2,)]
 
 
 def test_a_temporary_table_may_take_the_name_of_an_earlier_frame(ours: Connection) -> None:
     frame = pa.table({"id": [1]})  # noqa: F841
     for sql in (
         "BEGIN",
-        "CREATE TABLE numbers AS FROM frame",
+        "SELECT count(*) FROM frame",
         "CREATE TEMP TABLE frame AS SELECT 7",
         "COMMIT",
     ):
