@@ -100,8 +100,8 @@ def test_no_form_falls_off_the_path(own, kind, monkeypatch):
     for at, form in enumerate(FORMS):
         first = 300 * at + (5000 if form in INSERTS else 0)
         for start in range(first, first + 300, 75):  # The first three executions also plan.
-                calls.clear()
-                assert write(own, form, range(start, start + 75)) or form == "do nothing"
+            calls.clear()
+            assert write(own, form, range(start, start + 75)) or form == "do nothing"
         lookups = (form not in INSERTS) + (kind in ("two keys", "foreign key"))
         assert 0 < len(calls) <= (1 if form in INSERTS else 3) + SHARDS * lookups, (form, calls)
         assert not [
