@@ -24,7 +24,7 @@ def run_referencing(submit: Submit, request: Execute, arrow: WantsArrow | None) 
     try:
         result = yield from submit([write], arrow)
         holds = yield from _hold(submit, request.references)
-    except Exception:
+    except Exception:  # Even a bug must not leave the transaction open. A closed task cannot yield.
         with suppress(Error):
             yield from submit([End(commits=False)], None)
         raise

@@ -1,6 +1,6 @@
-"""This module decides whether the values of an INSERT mean the same in a batch, by PostgreSQL's rules.
+"""This module decides whether the parameters of an INSERT mean the same in a batch, by PostgreSQL's rules.
 
-    INSERT INTO t (a, b) VALUES ($1::BIGINT, $2), (7, '2026-01-02T03:04:05'::timestamp), …
+    INSERT INTO t (a, b) VALUES ($1::BIGINT, $2)
 
 They do only if each cast is to the type of its column.
 """
@@ -19,46 +19,29 @@ from ..parser.insert import parse_insert
 from ..parser.value_rows import Rows
 from .client import ClientSession
 from .column_bounds import bound_of
-from .values.inputs import PLAIN_DATE, PLAIN_OFFSET, PLAIN_TIME, PLAIN_UUID
-
-_NUMBER = r"-?[0-9]+(?:\.[0-9]+)?"
 
 
 @dataclass(frozen=True, slots=True)
 class AcceptedValues:
-    """This describes the values that a column type converts exactly as it would convert their text.
-
-    `casts` are the type's names, and `kinds` the Python types of parameters. `texts` is a pattern for the values' text,
-    and `is_quoted` says whether their literals are quoted.
-    """
+    """`casts` are the names of a column type, and `kinds` the Python types of the parameters that it takes."""
 
     casts: tuple[str, ...]
     kinds: tuple[type, ...]
-    texts: str
-    is_quoted: bool = True
 
 
 _ACCEPTED_VALUES = {
-    "SMALLINT": AcceptedValues(("smallint", "int2"), (int,), "-?[0-2]?[0-9]{1,4}", is_quoted=False),
-    "INTEGER": AcceptedValues(("integer", "int", "int4"), (int,), "-?[01]?[0-9]{1,9}", is_quoted=False),
-    "BIGINT": AcceptedValues(("bigint", "int8"), (int,), "-?[0-8]?[0-9]{1,18}", is_quoted=False),
-    "DOUBLE": AcceptedValues(
-        ("double precision", "float8"), (float, int), rf"{_NUMBER}(?:e[-+]?[0-9]{{1,2}})?", is_quoted=False
-    ),
-    "DECIMAL": AcceptedValues((), (Decimal, int), _NUMBER, is_quoted=False),
-    "BOOLEAN": AcceptedValues(("boolean", "bool"), (bool,), "(?i:true|false)", is_quoted=False),
-    "VARCHAR": AcceptedValues(("varchar", "text"), (str,), "(?s:.*)"),
-    "UUID": AcceptedValues(("uuid",), (UUID,), PLAIN_UUID),
-    "DATE": AcceptedValues(("date",), (date,), PLAIN_DATE),
-    "TIME": AcceptedValues(("time", "time without time zone"), (time,), PLAIN_TIME),
-    "TIMESTAMP": AcceptedValues(
-        ("timestamp", "timestamp without time zone"), (datetime,), f"{PLAIN_DATE}[ T]{PLAIN_TIME}"
-    ),
-    "TIMESTAMP WITH TIME ZONE": AcceptedValues(
-        ("timestamptz", "timestamp with time zone"),
-        (datetime,),
-        f"{PLAIN_DATE}[ T]{PLAIN_TIME}{PLAIN_OFFSET}",
-    ),
+    "SMALLINT": AcceptedValues(("smallint", "int2"), (int,)),
+    "INTEGER": AcceptedValues(("integer", "int", "int4"), (int,)),
+    "BIGINT": AcceptedValues(("bigint", "int8"), (int,)),
+    "DOUBLE": AcceptedValues(("double precision", "float8"), (float, int)),
+    "DECIMAL": AcceptedValues((), (Decimal, int)),
+    "BOOLEAN": AcceptedValues(("boolean", "bool"), (bool,)),
+    "VARCHAR": AcceptedValues(("varchar", "text"), (str,)),
+    "UUID": AcceptedValues(("uuid",), (UUID,)),
+    "DATE": AcceptedValues(("date",), (date,)),
+    "TIME": AcceptedValues(("time", "time without time zone"), (time,)),
+    "TIMESTAMP": AcceptedValues(("timestamp", "timestamp without time zone"), (datetime,)),
+    "TIMESTAMP WITH TIME ZONE": AcceptedValues(("timestamptz", "timestamp with time zone"), (datetime,)),
 }
 
 

@@ -91,7 +91,7 @@ class Upserts:
                     break
                 except psycopg.Error as error:
                     self.retries[error.sqlstate or "disconnected"] += 1
-                    time.sleep(_PAUSE_S)
+                    time.sleep(_PAUSE_S)  # A client backs off while its node restarts.
             else:
                 raise TimeoutError(f"{node.name} takes no upserts: {dict(self.retries)}")
             self._writes[node.name].update(ids)

@@ -1,14 +1,14 @@
 """This module turns many rows into few INSERT statements, which DuckDB need not parse row by row.
 
-The rows come from `executemany`, from pipelined messages of PostgreSQL's protocol, or from a long VALUES list. Each
-source decides whether its values mean the same in a batch.
+The rows come from `executemany`, or from pipelined messages of PostgreSQL's protocol. Each source
+decides whether its values mean the same in a batch.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from itertools import chain
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from ...catalog.model import Table
 from ...catalog.triggers import triggers_of
@@ -16,13 +16,9 @@ from ...gateway.columns import insertable_columns
 from ...gateway.shards.names import user_table
 from ...lazy import dataclass
 from ...parser.insert import InsertParts
-from ...storage.batch_writes import BatchWrite
 from ...storage.rows import INPUT_ROWS
 from ...types import Column, fold, quote_identifier
 from ..context import Context
-
-if TYPE_CHECKING:
-    import pyarrow as pa
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,26 +32,6 @@ class InsertTarget:
     def head(self) -> str:
         """Return the SQL `INSERT INTO schema.table (columns)`."""
         return f"INSERT INTO {user_table(self.table)} ({', '.join(quote_identifier(one.name) for one in self.columns)})"
-
-    def from_texts(self, sources: Iterable[str]) -> BatchWrite:
-        """Return the write that casts uploaded Arrow string columns to the table's types.
-
-        `sources` has an expression over c0, c1, … for each column.
-        """
-        pairs = zip(self.columns, sources, strict=True)
-        return BatchWrite(
-            user_table(self.table), {one.name: f"CAST({source} AS {one.type})" for one, source in pairs}
-        )
-
-    def text_rows(self, batches: Iterable[Iterable[Sequence[str | None]]]) -> pa.RecordBatchReader:
-        """Convert batches of text values, given column by column, to an Arrow stream with columns c0, c1, …."""
-        import pyarrow as pa
-
-        schema = pa.schema([(f"c{at}", pa.string()) for at in range(len(self.columns))])
-        arrays = ([pa.array(column, pa.string()) for column in batch] for batch in batches)
-        return pa.RecordBatchReader.from_batches(
-            schema, (pa.record_batch(one, schema=schema) for one in arrays)
-        )
 
 
 def target_of(context: Context, parts: InsertParts) -> InsertTarget | None:

@@ -93,6 +93,8 @@ class UploadedRows:
             with suppress(Error):  # A rollback or a restart has removed the view.
                 self._registration.close()
             self._is_pending = True
+            if self.row_counts is not None:
+                self.row_counts.clear()
 
     @property
     def hints(self) -> Hint:

@@ -34,7 +34,7 @@ def check_written(finder: Finder, link: BoundForeignKey, values: Mapping[int, Se
     if transactions.explicit is not None and transactions.keys.defers(check):
         transactions.keys.check([check])
     elif not has_parents(finder, link, values, locks=True):
-        check.run()  # No row may have the missing value after all.
+        check.run()  # This passes if the rows with the missing value were not written.
 
 
 def has_parents(

@@ -341,7 +341,7 @@ def test_a_rollback_does_not_bring_back_the_frame_of_an_earlier_statement(
     ours: Connection, undo: str
 ) -> None:
     def insert(number: int) -> None:
-        frame = pa.table({"id": [number]})  # noqa: F841
+        frame = pa.table({"id": [number]})  # noqa: F841  (the statement reads this variable)
         ours.execute("INSERT INTO made FROM frame")
 
     ours.execute("CREATE TABLE made (id INT PRIMARY KEY) SHARD BY HASH (id)")
@@ -355,7 +355,7 @@ def test_a_rollback_does_not_bring_back_the_frame_of_an_earlier_statement(
 
 
 def test_a_temporary_table_may_take_the_name_of_an_earlier_frame(ours: Connection) -> None:
-    frame = pa.table({"id": [1]})  # noqa: F841
+    frame = pa.table({"id": [1]})  # noqa: F841  (the statement reads this variable)
     for sql in (
         "BEGIN",
         "SELECT count(*) FROM frame",
