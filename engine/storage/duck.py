@@ -26,6 +26,7 @@ import _duckdb
 
 from .. import errors, interruption
 from ..forking import guard_against_fork
+from ..retry import attempts
 from ..types import Column, Parameters, quote_identifier
 from . import arrow_views, long_intervals, state_types
 from .duck_errors import class_named_in, is_invalidated, translate, translated
@@ -178,6 +179,18 @@ def try_close(instance: Connection) -> bool:
     except _duckdb.ResourceInUseException:
         return False
     return True
+
+
+_CLOSE_WAIT_S = 10.0
+
+
+def close_when_idle(connection: Connection) -> None:
+    """Close a connection, after interrupting and awaiting any call that another thread is making on it."""
+    for _ in attempts(_CLOSE_WAIT_S):
+        if try_close(connection):
+            return
+        interrupt(connection)
+    guarded(connection.close)
 
 
 def enable_vacuum(instance: Connection) -> None:

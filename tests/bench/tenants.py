@@ -22,9 +22,10 @@ from . import overload
 from .keyed_table import LAYOUTS, LOAD_ROWS, START, connect, deployed
 
 PARTS = ("throughput", "policy", "growth", "aging", "checkpoint", "overload")
-GOALS, GOAL_WITH_SCANS = {"server": 2.0, "groups": 1.5}, 1.5
-"""The goals are multiples of PostgreSQL's throughput."""
 CLIENTS, WRITES_PER_S, _WRITERS = 8, 200, 8
+UPSERTED_ROWS_PER_S, _UPSERT_ROWS, _UPSERTERS = 5000, 500, 2
+_SHARE_ON_GROUPS, _SHARE_WITH_POLICY = 0.75, 0.8
+"""A goal is reduced to these shares."""
 _MEMORY = "4GB"
 _ROUNDS = 3
 _SPAN, _MONTH = timedelta(days=90), timedelta(days=30)
@@ -32,6 +33,12 @@ _QUIET_S = 30
 _TABLE = (
     "CREATE TABLE event (tenant INTEGER, id BIGINT, created TIMESTAMP, page TEXT, visitor INTEGER, amount INTEGER,"
     " PRIMARY KEY (tenant, id))"
+)
+_POLICY = (
+    "CREATE ROLE dashboard",
+    "GRANT SELECT ON event TO dashboard",
+    "CREATE POLICY own ON event USING (tenant = current_setting('app.tenant')::INTEGER)",
+    "ALTER TABLE event ENABLE ROW LEVEL SECURITY",
 )
 _LAST_MONTH = "FROM event WHERE tenant = %s AND created >= TIMESTAMP '{}'"
 QUERIES = (
@@ -78,17 +85,41 @@ class Events:
             return [self._query(connection, sql, one) for sql in QUERIES for one in (0, self.tenants - 1)]
 
     def _query(self, connection, sql, tenant):
-        return connection.execute(sql.format(START + self.age - _MONTH), [tenant], prepare=True).fetchall()
+        given = None if tenant is None else [tenant]
+        return connection.execute(sql.format(START + self.age - _MONTH), given, prepare=True).fetchall()
 
     def ask(self, connection):
         """Run a random dashboard query for a random tenant."""
         self._query(connection, random.choice(QUERIES), random.randrange(self.tenants))
 
+    def _loaded_key(self):
+        number = random.randrange(self.rows)
+        return int(self.tenants * (number * 2654435761 % 2**32 / 2**32) ** 3), number
+
+    def _new_key(self):
+        return random.randrange(self.tenants), 1 << 62 | random.getrandbits(62)
+
     def write(self, connection):
-        sql = f"INSERT INTO event VALUES (%s, %s, TIMESTAMP '{START + self.age}', '/page/100', 1, 1)"
-        connection.execute(
-            sql, [random.randrange(self.tenants), 1 << 62 | random.getrandbits(62)], prepare=True
+        """Update a random row, or just as often insert one."""
+        if random.getrandbits(1):
+            sql, key = (
+                "UPDATE event SET amount = amount + 1 WHERE tenant = %s AND id = %s",
+                self._loaded_key(),
+            )
+        else:
+            sql = f"INSERT INTO event VALUES (%s, %s, TIMESTAMP '{START + self.age}', '/page/100', 1, 1)"
+            key = self._new_key()
+        connection.execute(sql, key, prepare=True)
+
+    def upsert(self, connection):
+        """Upsert a batch in which half of the keys are random rows, and half are new."""
+        keys = sorted({draw() for draw in (self._loaded_key, self._new_key) * (_UPSERT_ROWS // 2)})
+        sql = (
+            f"INSERT INTO event SELECT tenant, id, TIMESTAMP '{START + self.age}', '/page/100', 1, 1"
+            " FROM unnest(%b::INTEGER[], %b::BIGINT[]) AS batch (tenant, id)"
+            " ON CONFLICT (tenant, id) DO UPDATE SET amount = event.amount + excluded.amount"
         )
+        connection.execute(sql, [*map(list, zip(*keys, strict=True))], prepare=True)
 
     def count_latest(self, connection):
         """Run a count that needs the latest writes of every shard."""
@@ -108,26 +139,47 @@ class PooledEvents(Events):
 
     def _query(self, connection, sql, tenant):
         connection.execute(f"SET app.tenant = {tenant}", prepare=False)
-        sql = sql.replace("tenant = %s AND ", "").replace("WHERE tenant = %s ", "")
-        return connection.execute(sql.format(START + self.age - _MONTH), prepare=True).fetchall()
+        return super()._query(connection, _without_tenant(sql), None)
+
+
+class RequestEvents(Events):
+    """Each request is a transaction that assumes a role and sets its tenant, as PostgREST's does."""
+
+    def _query(self, connection, sql, tenant):
+        with connection.transaction():
+            connection.execute("SET LOCAL ROLE dashboard", prepare=False)
+            connection.execute(f"SET LOCAL app.tenant = {tenant}", prepare=False)
+            return super()._query(connection, _without_tenant(sql), None)
+
+
+def _without_tenant(sql):
+    return sql.replace("tenant = %s AND ", "").replace("WHERE tenant = %s ", "")
 
 
 _DASHBOARDS = [(Events.ask, 0)] * CLIENTS
 _WRITES = [(Events.write, _WRITERS / WRITES_PER_S)] * _WRITERS
-SCENARIOS = {"alone": [], "beside writes": _WRITES, "beside scans": [(Events.scan, 0)]}
+_UPSERTS = [(Events.upsert, _UPSERTERS * _UPSERT_ROWS / UPSERTED_ROWS_PER_S)] * _UPSERTERS
+SCENARIOS = {
+    "alone": ([], 2.0),
+    "beside writes": (_WRITES, 1.7),
+    "beside scans": ([(Events.scan, 0)], 1.5),
+    "beside upserts": (_UPSERTS, 1.0),
+}
+"""Each scenario has its other sessions, and a server's goal as a multiple of PostgreSQL's throughput."""
 
 
 @dataclass
 class Tally:
-    """This accumulates the readers' latencies over several runs, and the other sessions' statement count."""
+    """This accumulates the readers' latencies and rates over several runs, and the other sessions' statement count."""
 
     seconds: float = 0
     latencies_ms: list[float] = field(default_factory=list)
+    rates: list[float] = field(default_factory=list)
     others: int = 0
 
     @property
     def rate(self):
-        return len(self.latencies_ms) / self.seconds
+        return statistics.median(self.rates)
 
     def __str__(self):
         cuts = statistics.quantiles(self.latencies_ms, n=100)
@@ -156,8 +208,10 @@ def _measuring(events, tally, others, readers=_DASHBOARDS):
             yield
         finally:
             is_over.set()
-        tally.seconds += time.perf_counter() - started_s
+        took_s = time.perf_counter() - started_s
         results = list(runs)
+    tally.seconds += took_s
+    tally.rates.append(sum(map(len, results[: len(readers)])) / took_s)
     tally.latencies_ms += [one for result in results[: len(readers)] for one in result]
     tally.others += sum(map(len, results[len(readers) :]))
 
@@ -183,7 +237,7 @@ def _postgresql(rows, tenants):
         events = Events(partial(psycopg.connect, server.address, autocommit=True), rows, tenants)
         events.run(_TABLE)
         events.load(0, rows, LOAD_ROWS)
-        events.run("CREATE INDEX ON event (tenant, created)", "VACUUM ANALYZE event", "CHECKPOINT")
+        events.run("CREATE INDEX ON event (tenant, created)", "VACUUM ANALYZE event", "CHECKPOINT", *_POLICY)
         yield events
 
 
@@ -195,22 +249,27 @@ def _duckraft(layout, rows, tenants):
         began_s = time.perf_counter()
         events.load(0, rows, LOAD_ROWS)
         loaded_s = time.perf_counter()
-        events.run("OPTIMIZE TABLE event")
+        events.run("OPTIMIZE TABLE event", *_POLICY)
         click.echo(
             f"{layout}, {rows:,} rows: load {loaded_s - began_s:.0f} s, OPTIMIZE {time.perf_counter() - loaded_s:.0f} s"
         )
         yield events
 
 
-def _throughput(layout, ours, theirs, seconds):
-    theirs.run(f"DELETE FROM event WHERE id >= {theirs.rows}")  # These are the writes of the previous layout.
-    if ours.answers() != theirs.answers():
+def _throughput(layout, ours, theirs, answers, seconds):
+    """Print the median of three runs for each scenario, without and with a policy. `answers` precede all writes."""
+    plain = [ours, theirs]
+    restricted = [RequestEvents(one.connect, one.rows, one.tenants) for one in plain]
+    if ours.answers() != answers or restricted[0].answers() != answers:
         raise click.ClickException(f"{layout}: the answers differ from PostgreSQL's")
-    for name, others in SCENARIOS.items():
-        own, other = _side_by_side([ours, theirs], others, seconds)
-        goal = GOAL_WITH_SCANS if name == "beside scans" else GOALS[layout]
-        click.echo(f"{layout}, {name}: {own.rate / other.rate:.2f} of PostgreSQL (goal {goal}); {own}")
-        click.echo(f"  PostgreSQL: {other}")
+    for name, (others, goal) in SCENARIOS.items():
+        for tables, kind, share in ((plain, "", 1), (restricted, ", with a policy", _SHARE_WITH_POLICY)):
+            own, other = _side_by_side(tables, others, seconds)
+            wanted = goal * share * (1 if layout == "server" else _SHARE_ON_GROUPS)
+            click.echo(
+                f"{layout}, {name}{kind}: {own.rate / other.rate:.2f} of PostgreSQL (goal {wanted:.2f}); {own}"
+            )
+            click.echo(f"  PostgreSQL: {other}")
 
 
 def _policy(layout, plain, seconds):
@@ -219,12 +278,6 @@ def _policy(layout, plain, seconds):
         connection.execute("SET ROLE dashboard")
         return connection
 
-    plain.run(
-        "CREATE ROLE dashboard",
-        "GRANT SELECT ON event TO dashboard",
-        "CREATE POLICY own ON event USING (tenant = current_setting('app.tenant')::INTEGER)",
-        "ALTER TABLE event ENABLE ROW LEVEL SECURITY",
-    )
     pooled = PooledEvents(connect_restricted, plain.rows, plain.tenants)
     if pooled.answers() != plain.answers():
         raise click.ClickException(f"{layout}: the policy gives other answers")
@@ -288,12 +341,13 @@ def tenants_command(parts, layouts, rows, tenants, seconds):
     parts = set(parts or PARTS)
     with ExitStack() as stack:
         theirs = stack.enter_context(_postgresql(rows, tenants)) if "throughput" in parts else None
+        answers = theirs and theirs.answers()
         for layout in layouts:
             if parts <= ({"overload"} if layout == "server" else {"overload", "growth", "aging"}):
                 continue
             with _duckraft(layout, rows, tenants) as ours:
                 if theirs is not None:
-                    _throughput(layout, ours, theirs, seconds)
+                    _throughput(layout, ours, theirs, answers, seconds)
                 if "policy" in parts:
                     _policy(layout, ours, seconds)
                 if layout == "server" and "growth" in parts:

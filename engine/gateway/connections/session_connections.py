@@ -290,5 +290,6 @@ class SessionConnections:
         with suppress(Error):
             self.transactions.roll_back()
         for connection in (self._gateway, *self._shards.values()):
-            connection.close()
+            # The session's own thread may be cleaning up after a result that it has dropped.
+            duck.close_when_idle(connection)
         self._shards.clear()

@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
 
 from duckraft.engine import errors
+from duckraft.engine.retry import until
 from duckraft.engine.storage import duck
 
 PROJECT = Path(__file__).parents[3] / "pyproject.toml"
@@ -93,3 +95,15 @@ def test_other_versions_of_duckdb_are_refused(version: str) -> None:
 def test_settings_that_cannot_be_are_refused() -> None:
     with pytest.raises(errors.Error):
         duck.open_instance(memory_limit="much")
+
+
+def test_closing_waits_for_a_call_of_another_thread(connection: duck.Connection) -> None:
+    busy = duck.cursor(connection)
+    duck.execute(busy, duck.ENABLE_PROGRESS)
+    with ThreadPoolExecutor(1) as pool:
+        endless = pool.submit(duck.rows, busy, "SELECT sum(hash(range)) FROM range(1e15::BIGINT)")
+        assert until(lambda: duck.percent_done(busy) is not None, 30)
+        duck.close_when_idle(busy)
+        assert isinstance(endless.exception(), errors.QueryCanceledError)
+    with pytest.raises(errors.Error, match="closed"):
+        duck.execute(busy, "SELECT 1")
