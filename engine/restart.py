@@ -4,7 +4,7 @@ The old instance is closed without writing anything. The new one attaches the sh
 global settings again. Sessions, the catalog, prepared transactions and cluster membership survive. Open transactions
 are aborted, and state that only DuckDB had is lost: temporary objects, attached databases and loaded extensions.
 
-`transactions/supervisor.py` decides when this runs, and blocks all other threads meanwhile.
+`storage_engine/supervisor.py` decides when this runs, and blocks all other threads meanwhile.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from collections.abc import Callable
 from .errors import DirectoryInUseError
 from .gateway.gateway import Gateway
 from .storage import duck
-from .transactions.supervisor import RELEASE_WAIT_S
+from .storage_engine.supervisor import RELEASE_WAIT_S
 
 _POLL_S = 0.01
 

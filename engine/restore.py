@@ -1,7 +1,7 @@
 """`duckraft.restore()` performs point-in-time recovery of a database or cluster into a new directory.
 
 The archive is only read. A distributed transaction is restored in all of its groups or in none. `backup/clusters.py`
-restores the files, and `replication/bootstrap.py` bootstraps a cluster from them.
+restores the files, and `cluster/replication/bootstrap.py` bootstraps a cluster from them.
 """
 
 from __future__ import annotations

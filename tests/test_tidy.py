@@ -63,8 +63,8 @@ BEYOND_ONE_MODULE = {
     "tests/engine/test_name_folding.py",
     "tests/engine/test_notices.py",
     "tests/engine/test_placements.py",
-    "tests/engine/replication/test_apply.py",
-    "tests/engine/replication/test_lost_updates.py",
+    "tests/engine/cluster/replication/test_apply.py",
+    "tests/engine/cluster/replication/test_lost_updates.py",
     "tests/engine/storage/test_log_crashes.py",
     "tests/engine/test_upgrade.py",
     "tests/engine/transactions/test_crashes.py",
@@ -242,7 +242,10 @@ def reads_a_statement_again(file: File) -> Iterator[str]:
 def lowercases_a_name(file: File) -> Iterator[str]:
     """DuckDB folds only A to Z, as `fold` and `fold_sql` do."""
     if file.path.startswith(
-        ("engine/planner/", "engine/executor/dml/", "engine/transactions/", "engine/gateway/shards/")
+        tuple(
+            f"engine/{name}/"
+            for name in ("planner", "executor/dml", "transactions", "storage_engine", "gateway/shards")
+        )
     ):
         yield from file.lines_with(r"(?:name|identifier|schema|alias)\.lower\(|str\.lower")
     yield from file.lines_with(r"\blower\((?:\w+\.)?(?:(?:table|schema|column|index)_name|relname)\)")

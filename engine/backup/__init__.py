@@ -16,7 +16,7 @@ recovery does the rest when the directory is opened.
 - `divergence.py` compares the end of the archive with the database's own log at startup. A database that was reverted
   to an earlier state starts a new timeline.
 - `replay.py` and `point_in_time.py` produce the directory of an embedded database, from which a cluster can be
-  initialized (`replication/bootstrap.py`).
+  initialized (`cluster/replication/bootstrap.py`).
 - `clusters.py`: each replication group archives next to the metadata group (`proxy/node/archive_coordinator.py`), and a
   restore takes all groups to the same time. Because clocks differ, sessions between nodes carry the latest known time
   (`proxy/node/clock_propagation.py`), so no commit is timestamped before its causes.

@@ -21,6 +21,8 @@ from typing import Any, cast
 
 from .. import interruption
 from ..catalog.archive_settings import ArchiveSettings
+from ..cluster.replication.failures import not_primary
+from ..cluster.replication.shard_log import ClusterLog
 from ..errors import Error, InterfaceError, LockTimeoutError, NotSupportedError, OperationalError, invariant
 from ..forking import guard_against_fork
 from ..gateway.connections.table_locks import DdlScope
@@ -28,8 +30,6 @@ from ..gateway.gateway import Gateway
 from ..gateway.services.merged_logs import MergedLogs
 from ..interruption import CancellableLock
 from ..lazy import dataclass
-from ..replication.failures import not_primary
-from ..replication.shard_log import ClusterLog
 from ..storage.archive.objects import Objects, pack
 from ..storage.archive.records import Encoder
 from ..storage.archive.retention import expire

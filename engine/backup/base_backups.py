@@ -29,7 +29,7 @@ from ..exiting import delaying_exit
 from ..gateway.gateway import Gateway
 from ..storage.archive.timeline import BLOCKS, BaseBackup, Piece, ShardFile, Timeline, new_name
 from ..storage.directory import CATALOG_NAME, SHARDS_NAME, file_error
-from ..transactions.store import ShardStore
+from ..storage_engine.store import ShardStore
 from ..version import __version__
 from .shipper import Shipper
 from .sources import Source

@@ -16,18 +16,18 @@ from pathlib import Path
 from .. import interruption
 from ..catalog.model import Catalog
 from ..catalog.store import MemoryCatalogStore, decode
+from ..cluster.replication.catalog_replay import apply_catalog
 from ..commands.ddl.recovery import attach_shards
 from ..errors import Error, LogDamagedError, QueryCanceledError
 from ..gateway.gateway import Gateway
 from ..gateway.instance import open_instance
 from ..gateway.shards.definitions import last_change
 from ..gateway.shards.names import use_shard
-from ..replication.catalog_replay import apply_catalog
 from ..storage import duck, operations, settings
 from ..storage.archive.changes import CatalogChange, Change, Commit
 from ..storage.archive.timeline import BaseBackup, Timeline
 from ..storage.directory import DataDirectory
-from ..transactions.store import CHECKPOINT_BYTES
+from ..storage_engine.store import CHECKPOINT_BYTES
 from .base_backups import fetch
 from .error_tracker import log
 

@@ -12,12 +12,12 @@ from typing import Protocol
 
 from ..catalog.model import Catalog
 from ..catalog.store import for_archive
+from ..cluster.replication import records
+from ..cluster.replication.journal import Journal
 from ..consensus.raft.messages import Entry, EntryKind
 from ..errors import OperationalError
-from ..replication import records
-from ..replication.journal import Journal
 from ..storage.archive.records import Kind, Record, WalRange
-from ..transactions.store import ShardStore
+from ..storage_engine.store import ShardStore
 
 _CONFIRM_S = 1.0
 _KINDS = {records.Kind[kind.name]: kind for kind in (Kind.COMMIT, Kind.OPERATIONS, Kind.ABORT, Kind.CATALOG)}

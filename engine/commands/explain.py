@@ -133,7 +133,7 @@ def _explain_query(context: Context, body: str, parameters: Parameters, parts: E
     if plan.shard is not None:
         _add_path(context, body, lines, values)
     if (cache := context.gateway.result_cache) is not None and cache.size_bytes:
-        from ..executor.queries import result_cache
+        from . import result_cache
 
         values["result_cache"] = result_cache.explain_cache_use(context, cache, body, parameters)
         lines.insert(2, f"  result cache: {values['result_cache']}")

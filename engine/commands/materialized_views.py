@@ -196,8 +196,8 @@ def _maintain(context: Context, key: Key, *, is_at_primary: bool) -> None:
 def _check_reads_all_rows(context: Context, key: Key) -> None:
     """Refuse to maintain a view over rows that row-level security hides, since an error could quote them."""
     # Imported lazily: few databases have policies.
-    from ..executor.row_security.inspector import Inspector, table_sql
-    from ..executor.row_security.rewriter import unsupported
+    from .row_security.inspector import Inspector, table_sql
+    from .row_security.rewriter import unsupported
 
     view, inspector = (RELATION, *key), Inspector(context, context.client.current_user.lower())
     if inspector.role and (

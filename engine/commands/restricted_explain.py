@@ -10,7 +10,6 @@ from collections.abc import Callable
 
 from ..errors import NotSupportedError
 from ..executor.context import Context
-from ..executor.row_security.enforcement import Secured
 from ..gateway.results.result import Result
 from ..parser.classify import StatementKind
 from ..parser.locks import without_row_locks
@@ -20,6 +19,7 @@ from ..planner.conditions import collect
 from ..planner.explain import Values
 from ..planner.route import routers
 from .explain import discard_rows, explain_result, routes_result
+from .row_security.enforcement import Secured
 
 
 def explain_secured(

@@ -20,7 +20,7 @@ from ..parser.maintenance import Maintenance
 from ..parser.show import parse_system_table_show
 from ..parser.statement import Statement
 from ..storage import duck
-from ..transactions.compaction.service import Request
+from ..storage_engine.compaction.service import Request
 from ..types import Parameters
 
 

@@ -61,7 +61,7 @@ def apply_policies(
     if not catalog.access.row_security or context.is_secured:
         return proceed(context, statement, parameters)
     # Imported lazily: few databases have policies.
-    from ..executor.row_security import dependencies, enforcement
+    from ..commands.row_security import dependencies, enforcement
 
     if statement.verb in ("CREATE", "ALTER", "DROP"):
         dependencies.check_ddl(context, statement)

@@ -51,7 +51,7 @@ def use_result_cache(
     cache = context.gateway.result_cache
     if cache is None or not cache.size_bytes:
         return proceed(context, statement, parameters)
-    from ..executor.queries.result_cache import run_cached  # Imported lazily: the cache is usually off.
+    from ..commands.result_cache import run_cached  # Imported lazily: the cache is usually off.
 
     arguments = context, statement, parameters
     return run_cached(

@@ -17,7 +17,7 @@ from ..interruption import Running
 from ..parser.classify import StatementKind
 from ..parser.statement import Statement
 from ..storage.duck_errors import is_secondary_error
-from ..transactions.supervisor import outcome_unknown
+from ..storage_engine.supervisor import outcome_unknown
 from .open_results import OpenResults
 
 _T = TypeVar("_T")

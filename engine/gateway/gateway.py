@@ -30,7 +30,7 @@ from ..storage.directory import DataDirectory
 from ..storage.error_monitor import error_monitor
 from ..storage.memory_budget import MemoryBudget
 from ..storage.scratch import Scratch
-from ..transactions.compaction.service import Compactor
+from ..storage_engine.compaction.service import Compactor
 from ..transactions.expression_indexes import ExpressionIndexes
 from ..transactions.transactions import Transactions
 from ..types import fold, fold_sql, quote_string
@@ -55,7 +55,7 @@ if TYPE_CHECKING:
     from ..consensus.coordination.store import Store
     from ..monitoring.alerts.conditions import AlertSession
     from ..monitoring.alerts.watch import AlertWatch
-    from ..transactions.commit_log import ClusterLog
+    from ..storage_engine.commit_log import ClusterLog
     from .results.cache import ResultCache
     from .services.access_control import AccessControl
     from .services.backups import Backups

@@ -22,7 +22,7 @@ from ..planner.estimates import Estimates
 from ..planner.statistics import Bounds, ShardBounds
 from ..storage import duck
 from ..storage.row_writes import RowFilter
-from ..transactions.failures import MemtablePinnedError
+from ..storage_engine.failures import MemtablePinnedError
 from ..types import quote_identifier
 from .shards.definitions import estimated_rows
 from .shards.names import shard_table

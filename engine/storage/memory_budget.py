@@ -9,7 +9,7 @@ for a full pool, the watchdog keeps a reserve all the time, so that small statem
 DuckDB cannot evict the blocks of an index that it has loaded. Indexes beyond half of the limit are therefore not
 charged to it, so that queries still run, and `check_load` stops their growth.
 
-The budget makes running out of memory unlikely, not impossible: `transactions/supervisor.py` handles what remains.
+The budget makes running out of memory unlikely, not impossible: `storage_engine/supervisor.py` handles what remains.
 """
 
 from __future__ import annotations

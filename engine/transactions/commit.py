@@ -8,15 +8,16 @@ A transaction commits on all its shards or on none. Each shard applies commits o
 shard delays only the commits that write to it. A durable commit always succeeds: if DuckDB fails to apply it, the
 supervisor ensures that it is replayed before anything is read.
 
-See `commit_log.py` for durability, `store.py` for checkpoints, and `recovery.py` for replay.
+See `storage_engine/commit_log.py` for durability, `storage_engine/store.py` for checkpoints, and `recovery.py` for
+replay.
 """
 
 from __future__ import annotations
 
 import itertools
 import threading
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import AbstractContextManager, nullcontext, suppress
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -24,60 +25,18 @@ from .. import crashpoints
 from ..errors import Error, OperationalError
 from ..lazy import dataclass
 from ..storage.memory_budget import MemoryBudget
+from ..storage_engine.gate import CommitGate
+from ..storage_engine.shard_mutex import ShardMutex
+from ..storage_engine.supervisor import Supervisor
 from ..tasks import BLOCKING, Signal, Task
-from .gate import CommitGate
-from .supervisor import Supervisor
 
 if TYPE_CHECKING:
-    from .commit_log import Wal
+    from ..storage_engine.commit_log import Wal
     from .transaction import Transaction
     from .writer import ShardWriter
 
 ApplyHook = Callable[[Sequence[int]], AbstractContextManager[None]]
 """This hook takes shard numbers and returns a context manager that is held while a commit changes those shards."""
-
-
-class ShardMutex:
-    """A `ShardMutex` gives exclusive use of a shard: running commits finish first, and new ones wait before logging."""
-
-    def __init__(self, admission: threading.Condition) -> None:
-        self.is_held = False
-        self.admits_write_sets = False
-        self.last_commit = Signal(is_set=True)
-        """This signal is set when the shard's most recently logged commit has ended."""
-        self._admission = admission
-
-    def __enter__(self) -> None:
-        with self._admission:
-            self._admission.wait_for(lambda: not self.is_held)
-            self.is_held = True
-        try:
-            self.last_commit.wait()
-        except BaseException:
-            self.__exit__()
-            raise
-
-    @contextmanager
-    def admitting_write_sets(self) -> Iterator[None]:
-        """Admit memtable-only commits during the block, and wait for them on exit. The caller holds the mutex."""
-        with self._admission:
-            self.admits_write_sets = True
-            self._admission.notify_all()
-        try:
-            yield
-        finally:
-            with self._admission:
-                self.admits_write_sets = False
-            self.last_commit.wait()
-
-    def excludes(self, writer: ShardWriter) -> bool:
-        """Return whether the mutex blocks a writer's commit. Its holder may let memtable-only commits pass."""
-        return self.is_held and not (self.admits_write_sets and writer.rows)
-
-    def __exit__(self, *_: object) -> None:
-        with self._admission:
-            self.is_held = False
-            self._admission.notify_all()
 
 
 @dataclass(slots=True)
@@ -204,7 +163,7 @@ class CommitPipeline:
         transaction, writers, wal = commit.transaction, commit.writers, commit.wal
         with self._admission:
             while not (commit.may_be_logged or commit.error or commit.ended.is_set):
-                if any(writer.store.mutex.excludes(writer) for writer in writers):
+                if any(writer.store.mutex.excludes(is_write_set=bool(writer.rows)) for writer in writers):
                     if not waits:
                         break
                     self._admission.wait()

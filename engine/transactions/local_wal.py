@@ -20,9 +20,9 @@ from ..errors import CatalogFileError, Error, LogDamagedError
 from ..storage import shard
 from ..storage.directory import check_checkpoint_space, file_error, replace_file
 from ..storage.log import Entry, EntryKind, SegmentedLog, Sync
+from ..storage_engine.failures import outcome_unknown
 from ..tasks import Wake
 from . import records
-from .failures import outcome_unknown
 from .wal_writer import WalWriter
 
 ALL_SHARDS = -2

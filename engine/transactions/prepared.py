@@ -14,7 +14,8 @@ part of every checkpoint and copy, and cannot end twice or partly. Its locks ens
 rows as when they first ran. The two commits log the operations in one of two ways:
 
 - By reference (head version 2), for large transactions. Their operations are already in the WAL, and both commits log
-  only a directive (`storage/operations.py`). Each shard stores its own, when it has to (`pinned_parts.py`).
+  only a directive (`storage/operations.py`). Each shard stores its own, when it has to
+  (`storage_engine/pinned_parts.py`).
 - By value (head version 1). The home stores all operations, and both commits log them. This saves a small transaction a
   multi-shard commit, and is all that nodes of earlier releases can replay.
 
@@ -45,19 +46,19 @@ from ..parser.isolation import Isolation
 from ..storage import duck, shard
 from ..storage.operations import STORE_PREPARED, MissingPartError, StoredParts, padding
 from ..storage.value_codec import read_value, write_value
+from ..storage_engine.write_set import RowLayout, WriteSet
 from ..types import quote_string
 from .batch_locks import rows_of_batch
 from .distributed.names import PREFIX, prepared_in, public_name
 from .key_locks import foreign_key_lock_entry
 from .locks import Mode, Resource, relation
 from .transaction import State, Transaction
-from .write_set import RowLayout, WriteSet
 from .writer import LARGE_BYTES, ShardWriter
 
 if TYPE_CHECKING:
+    from ..storage_engine.pinned_parts import Bodies
+    from ..storage_engine.staged_writes import StagedWrites
     from .lock_manager import Locks
-    from .pinned_parts import Bodies
-    from .staged_writes import StagedWrites
 
 NAME_BYTES_MAX = 199
 MAJORITY_MODE = "semi sync (1)"

@@ -19,11 +19,11 @@ from ..storage import duck, settings, shard
 from ..storage.log import EntryKind
 from ..storage.memory_budget import MemoryBudget
 from ..storage.operations import Operation, merge_operations, of_commit
+from ..storage_engine.keyed_writes import KeyedWrites
+from ..storage_engine.store import ShardStore
 from . import records
 from .expression_indexes import ExpressionIndex, rejecting_indexes
-from .keyed_writes import KeyedWrites
 from .local_wal import LocalWal, unlisted_shard
-from .store import ShardStore
 
 _BATCH_COMMITS = 1024
 _BATCH_BYTES = 4 << 20

@@ -25,31 +25,31 @@ from ..retry import until
 from ..storage import duck
 from ..storage.memory_budget import MemoryBudget
 from ..storage.shard import alias
+from ..storage_engine.failures import MemtablePinnedError
+from ..storage_engine.gate import CommitGate
+from ..storage_engine.rowid_pins import RowidPins
+from ..storage_engine.staged_writes import StagedWrites
+from ..storage_engine.supervisor import Supervisor, outcome_unknown
 from ..tasks import BLOCKING, Task, complete
 from ..threads import run_in_background
 from .commit import CommitPipeline
 from .commit_pauses import CommitPauses
 from .expression_indexes import ExpressionIndex, check_new_rows
-from .failures import MemtablePinnedError
-from .gate import CommitGate
 from .ids import TransactionIds
 from .lock_manager import Locks, WaitPolicy
 from .locks import Mode, Resource, RowName, hierarchy, rows_on
 from .prepared import PreparedTransactions
 from .quiesce import Quiescer
-from .rowid_pins import RowidPins
 from .snapshots import Snapshots
-from .staged_writes import StagedWrites
-from .supervisor import Supervisor, outcome_unknown
 from .transaction import State, Transaction
 from .watches import Watches
 
 if TYPE_CHECKING:
     from ..storage.row_writes import Filters
-    from .commit_log import ClusterLog, Wal
+    from ..storage_engine.commit_log import ClusterLog, Wal
+    from ..storage_engine.store import ShardStore
+    from ..storage_engine.write_set import WriteSet
     from .local_wal import LocalWal
-    from .store import ShardStore
-    from .write_set import WriteSet
     from .writer import ShardWriter
 
 CHECKPOINT_WAIT_S = 5.0
@@ -165,7 +165,9 @@ class Transactions:
         if (store := self.stores.get(number)) is not None:
             store.use(instance)
             return store
-        from .store import ShardStore  # Imported lazily: a database without shards opens faster.
+        from ..storage_engine.store import (
+            ShardStore,  # Imported lazily: a database without shards opens faster.
+        )
 
         log = None if self.wal is None else self.wal.shard_log(number)
         store = ShardStore(
@@ -453,7 +455,7 @@ class Transactions:
             transaction.sequence = max(transaction.sequence, writer.sequence)
         transaction.committed = True
         try:
-            if self.local_wal is not None:  # A node has a thread for this (`replication/replica.py`).
+            if self.local_wal is not None:  # A node has a thread for this (`cluster/replication/replica.py`).
                 for writer in writers:
                     if writer.store.is_checkpoint_due:
                         yield BLOCKING

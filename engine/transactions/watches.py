@@ -8,8 +8,8 @@ is intact is reported once. Keys that were locked but not changed are reported t
 from __future__ import annotations
 
 import threading
-from collections.abc import Hashable, Iterable, Mapping
-from contextlib import AbstractContextManager
+from collections.abc import Collection, Hashable, Iterable, Iterator, Mapping
+from contextlib import contextmanager
 from typing import cast
 
 from .snapshots import LockTarget
@@ -63,9 +63,11 @@ class Watches:
         """Return whether resharding is recording which shard keys of a table are written."""
         return any(table in watch.tables for watch in self.all)
 
-    def unchanged(self) -> AbstractContextManager[object]:
-        """Return the lock that keeps resharding from starting or stopping its tracking of writes."""
-        return self._lock
+    @contextmanager
+    def unchanged(self) -> Iterator[list[Collection[tuple[str, str]]]]:
+        """Yield the tables of each watch, and keep watches from beginning or ending meanwhile."""
+        with self._lock:
+            yield [watch.tables for watch in self.all]
 
     def begin(self, tables: Mapping[tuple[str, str], int]) -> Watch:
         """Start recording which shard keys of these tables are written, and return the recorder."""

@@ -4,7 +4,7 @@ Running the operations in order on the rows that the transaction found reproduce
 both as its WAL content and to rebuild it on a newer snapshot. Large operations go to the WAL at once, and are not kept
 in memory.
 
-`store.py` and `commit.py` perform the commit. The caller holds the locks that keep those rows unchanged.
+`storage_engine/store.py` and `commit.py` perform the commit. The caller holds the locks that keep those rows unchanged.
 """
 
 from __future__ import annotations
@@ -22,13 +22,13 @@ from ..storage.log import EntryKind
 from ..storage.operations import Operation, decode, encode, merge_operations
 from ..storage.row_writes import strip_row_marker
 from ..storage.settings import Settings
+from ..storage_engine.keyed_writes import KeyedWrites
+from ..storage_engine.staged_writes import roll_back_and_close
+from ..storage_engine.write_set import TableKey, WriteSet
 from ..types import Parameters
-from .keyed_writes import KeyedWrites
-from .staged_writes import roll_back_and_close
-from .write_set import TableKey, WriteSet
 
 if TYPE_CHECKING:
-    from .store import ShardStore
+    from ..storage_engine.store import ShardStore
 
 LARGE_BYTES = 1 << 18
 """Rows of this size are logged as they arrive, instead of with the commit."""

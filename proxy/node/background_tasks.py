@@ -11,11 +11,11 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 
 from duckraft.engine.catalog.store import NEWEST_FORMAT
+from duckraft.engine.cluster.replication.replica import Replica
 from duckraft.engine.consensus.coordination.configuration import ClusterConfiguration
 from duckraft.engine.consensus.coordination.membership import Member, MemberState
 from duckraft.engine.gateway.table_format import NodeFormats
 from duckraft.engine.parser.durations import milliseconds
-from duckraft.engine.replication.replica import Replica
 from duckraft.engine.storage import duck
 from duckraft.engine.storage.operations import VERSION_WITH_DIRECTIVES
 from duckraft.engine.version import __version__

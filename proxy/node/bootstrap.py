@@ -3,8 +3,8 @@
 All groups of a restored cluster start on this node, with new IDs. Every step can be repeated until the node is a
 member, after which the source is no longer needed.
 
-`duckraft.engine.replication.bootstrap` creates the database files, and `groups/restore_placement.py` replicates the
-groups to the nodes that join.
+`duckraft.engine.cluster.replication.bootstrap` creates the database files, and `groups/restore_placement.py` replicates
+the groups to the nodes that join.
 """
 
 from __future__ import annotations
@@ -14,13 +14,13 @@ import logging
 import shutil
 from pathlib import Path
 
+from duckraft.engine.cluster.replication import base_backup
+from duckraft.engine.cluster.replication.bootstrap import bootstrap_from, check_source
 from duckraft.engine.consensus.coordination.configuration import ClusterConfiguration
 from duckraft.engine.consensus.coordination.groups import Group, GroupRecords
 from duckraft.engine.consensus.coordination.outline import GroupOutline, Outline, group_in, home_in
 from duckraft.engine.consensus.coordination.store import Store
 from duckraft.engine.errors import ProgrammingError, StoreUnavailableError
-from duckraft.engine.replication import base_backup
-from duckraft.engine.replication.bootstrap import bootstrap_from, check_source
 from duckraft.engine.storage.directory import replace_file
 
 from .directory import COORDINATION_NAME, DATABASE_NAME, GROUPS_NAME, make_directory

@@ -6,7 +6,7 @@ Point-in-time recovery restores the metadata group and all other groups to the s
 clocks, it could restore a commit decision without its prepared parts, or rows without their table.
 
 Nothing is sent unless an archive is configured, so nodes of earlier versions never receive such a line.
-`duckraft.engine.replication.journal` timestamps commits and passes the times to replicas.
+`duckraft.engine.cluster.replication.journal` timestamps commits and passes the times to replicas.
 """
 
 from __future__ import annotations

@@ -1,7 +1,8 @@
 """This module implements `duckraft.engine.gateway.services.cluster.Cluster` for a node's sessions.
 
-Status comes from the nodes' recent reports, so it is available without a quorum. See `duckraft.engine.replication` for
-replication, `background_tasks.py` for background work, and `links` for connections.
+Status comes from the nodes' recent reports, so it is available without a quorum. See
+`duckraft.engine.cluster.replication` for replication, `background_tasks.py` for background work, and `links` for
+connections.
 """
 
 from __future__ import annotations
@@ -15,6 +16,8 @@ from dataclasses import replace
 
 from duckraft.engine import interruption
 from duckraft.engine.admin.measurements.checksums import decode, encode
+from duckraft.engine.cluster.replication.records import Kind, Record
+from duckraft.engine.cluster.replication.replica import Replica
 from duckraft.engine.consensus.coordination.cluster_settings import validate_setting
 from duckraft.engine.consensus.coordination.configuration import ClusterConfiguration
 from duckraft.engine.consensus.coordination.membership import Member, Membership, MemberState
@@ -30,8 +33,6 @@ from duckraft.engine.gateway.services.cluster import (
 )
 from duckraft.engine.gateway.services.sessions import Client
 from duckraft.engine.parser.consistency import Consistency
-from duckraft.engine.replication.records import Kind, Record
-from duckraft.engine.replication.replica import Replica
 from duckraft.engine.retry import attempts, until
 from duckraft.engine.types import Row
 

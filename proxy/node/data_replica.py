@@ -1,7 +1,7 @@
 """This module runs a node's replica of the database as a member of the database's Raft group.
 
 A node's files are replaced only once a complete copy has arrived, unless they must be deleted to make space for it.
-`duckraft.engine.replication` implements replay and promotion to primary.
+`duckraft.engine.cluster.replication` implements replay and promotion to primary.
 """
 
 from __future__ import annotations
@@ -16,15 +16,15 @@ from contextlib import closing, suppress
 from dataclasses import replace
 from pathlib import Path
 
+from duckraft.engine.cluster.replication import base_backup
+from duckraft.engine.cluster.replication.failures import BaseBackupNeededError, not_primary
+from duckraft.engine.cluster.replication.journal import SETTINGS, Journal
+from duckraft.engine.cluster.replication.replica import Replica
 from duckraft.engine.consensus.raft.disk_log import DiskLog
 from duckraft.engine.consensus.raft.membership import Change, ChangeKind, Membership
 from duckraft.engine.consensus.raft.state import Settings
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, OperationalError
-from duckraft.engine.replication import base_backup
-from duckraft.engine.replication.failures import BaseBackupNeededError, not_primary
-from duckraft.engine.replication.journal import SETTINGS, Journal
-from duckraft.engine.replication.replica import Replica
 from duckraft.engine.storage.directory import JOURNAL_NAME
 
 from .clock_propagation import CLOCK

@@ -7,9 +7,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from duckraft.engine.cluster.replication.replica import Replica
 from duckraft.engine.consensus.coordination.membership import Member
 from duckraft.engine.gateway.services.cluster import NodeState, ReplicaState
-from duckraft.engine.replication.replica import Replica
 
 from .background_tasks import IMMEDIATE, RECOVERY, BackgroundTasks
 from .reports import primary_among

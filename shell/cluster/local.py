@@ -280,7 +280,9 @@ def wait_until_ready(nodes: Sequence[LocalNode], timeout_s: float) -> None:
 
 def _check_source(source: Path, nodes: Sequence[LocalNode]) -> None:
     """Raise errors.Error unless a cluster can be initialized from `source`, or already has been."""
-    from duckraft.engine.replication.bootstrap import check_source  # Imported lazily: it is slow to load.
+    from duckraft.engine.cluster.replication.bootstrap import (
+        check_source,  # Imported lazily: it is slow to load.
+    )
 
     if not nodes:
         check_source(source)

@@ -15,7 +15,7 @@ from dataclasses import dataclass, field
 
 import psycopg
 
-from tests.engine.replication.in_process import wait_for
+from tests.engine.cluster.replication.in_process import wait_for
 
 from .processes import WAIT_TIMEOUT_S
 

@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.engine.replication.helper_nodes import FakeReadCluster
-from tests.engine.replication.in_process import Members
+from tests.engine.cluster.replication.helper_nodes import FakeReadCluster
+from tests.engine.cluster.replication.in_process import Members
 
 from .corpus import load_plain, load_sharded, statements, themes
 from .harness import connect_plain, run_plain

@@ -33,7 +33,8 @@ from duckraft.engine.errors import Error
 from duckraft.engine.gateway.instance import open_instance
 from duckraft.engine.storage import duck
 from duckraft.engine.storage.duck_errors import translated
-from tests.engine.replication.in_process import Members, others
+
+from .cluster.replication.in_process import Members, others
 
 MAX_RECOVERY_S = 10.0
 FAULTS = ("memory", "internal")

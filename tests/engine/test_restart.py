@@ -15,15 +15,16 @@ from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, OperationalError
 from duckraft.engine.gateway.services.sessions import Client
 from duckraft.engine.postgres.pg_catalog.population import refresh
-from duckraft.engine.transactions import supervisor
+from duckraft.engine.storage_engine import supervisor
+from duckraft.engine.storage_engine.store import ShardStore
 from duckraft.engine.transactions.prepared import PreparedTransactions
-from duckraft.engine.transactions.store import ShardStore
 from tests.engine import duckdb_faults
 from tests.engine.backup.standby.pair import Pair, contents
 from tests.engine.cluster.distributed.in_process import InProcess
 from tests.engine.damage import create_database, error_of, values
 from tests.engine.duckdb_faults import FAULTS, Injection, call_filter, internal_error, invalidate
-from tests.engine.replication.in_process import wait_for
+
+from .cluster.replication.in_process import wait_for
 
 
 @pytest.fixture

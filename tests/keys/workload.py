@@ -21,8 +21,9 @@ from dataclasses import replace
 from pathlib import Path
 
 from duckraft.engine.database import Database
-from duckraft.engine.transactions import key_map, transactions
-from duckraft.engine.transactions.compaction import policy, service
+from duckraft.engine.storage_engine import key_map
+from duckraft.engine.storage_engine.compaction import policy, service
+from duckraft.engine.transactions import transactions
 from duckraft.proxy.client import connect_remote
 
 from .batches import BatchGenerator, Row

@@ -26,10 +26,10 @@ from unittest.mock import patch
 from duckraft.engine.backup import relay
 from duckraft.engine.backup.relay import Relay
 from duckraft.engine.backup.sources import JournalSource
+from duckraft.engine.cluster.replication import records
+from duckraft.engine.cluster.replication.records import Kind, Record
 from duckraft.engine.consensus.raft.messages import EntryKind
 from duckraft.engine.errors import LogDamagedError, OperationalError
-from duckraft.engine.replication import records
-from duckraft.engine.replication.records import Kind, Record
 from duckraft.engine.storage.archive.changes import Changes
 from duckraft.engine.storage.archive.objects import Objects
 from duckraft.engine.storage.archive.timeline import Timeline

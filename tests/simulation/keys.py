@@ -23,11 +23,11 @@ from unittest.mock import patch
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, QueryCanceledError
 from duckraft.engine.session import Session
-from duckraft.engine.transactions import key_map
-from duckraft.engine.transactions.compaction import steps
-from duckraft.engine.transactions.compaction.policy import EAGER
-from duckraft.engine.transactions.compaction.rounds import Round, ShardHistory
-from duckraft.engine.transactions.shared_reads import SharedReads
+from duckraft.engine.storage_engine import key_map
+from duckraft.engine.storage_engine.compaction import steps
+from duckraft.engine.storage_engine.compaction.policy import EAGER
+from duckraft.engine.storage_engine.compaction.rounds import Round, ShardHistory
+from duckraft.engine.storage_engine.shared_reads import SharedReads
 
 from .events import Violation
 

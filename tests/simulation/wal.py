@@ -32,13 +32,13 @@ from duckraft.engine.errors import Error
 from duckraft.engine.storage import duck, shard
 from duckraft.engine.storage import log as shard_log
 from duckraft.engine.storage.log import EntryKind, SegmentedLog
+from duckraft.engine.storage_engine.write_set import RowLayout, WriteSet
 from duckraft.engine.tasks import BLOCKING, Signal, complete
 from duckraft.engine.transactions import commit
 from duckraft.engine.transactions.local_wal import ALL_SHARDS, LocalWal, save_checkpoints
 from duckraft.engine.transactions.transaction import Transaction
 from duckraft.engine.transactions.transactions import Transactions
 from duckraft.engine.transactions.wal_writer import WalWriter
-from duckraft.engine.transactions.write_set import RowLayout, WriteSet
 from duckraft.engine.transactions.writer import ShardWriter
 from tests.engine.crashing_disk import CrashingDisk, KilledError
 

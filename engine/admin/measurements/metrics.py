@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from ...gateway.services.server import Listener
     from ...gateway.services.standby import StandbyStatus
     from ...gateway.services.subscriptions import SubscriptionStatus
-    from ...transactions.memtable import Memtable
+    from ...storage_engine.memtable import Memtable
 
 
 def _sessions(gateway: Gateway) -> Readings:

@@ -20,6 +20,7 @@ from ... import crashpoints
 from ...catalog.model import REFERENCE_SHARD, Catalog, PendingChange, TableState
 from ...catalog.standby import ReplayPosition, Source
 from ...catalog.store import decode, encode
+from ...cluster.replication.catalog_replay import apply_catalog
 from ...commands.ddl.objects import checkpoint_before_drop
 from ...commands.ddl.shard_changes import settled_in_standby
 from ...commands.ddl.tables import replacement
@@ -33,7 +34,6 @@ from ...gateway.shards.standby_position import (
     read_standby_position,
 )
 from ...parser.lexer import first_word
-from ...replication.catalog_replay import apply_catalog
 from ...storage.archive.changes import CatalogChange, Change, Commit
 from ...storage.operations import Operation, expanded, merge_operations
 from ...transactions.locks import Mode

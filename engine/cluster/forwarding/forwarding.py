@@ -23,6 +23,7 @@ from ...admin.system_tables.population import fill_system_tables
 from ...catalog.uncommitted import changed_distributed_tables
 from ...commands import locks
 from ...commands.files.input_files import reading_files
+from ...commands.row_security.enforcement import apply_policies
 from ...errors import NotSupportedError, OperationalError
 from ...executor import prepared_statements
 from ...executor.context import Context, Handler
@@ -36,7 +37,6 @@ from ...executor.remote.failover_wait import (
     retry_during_failover,
 )
 from ...executor.remote.session import primary_changed
-from ...executor.row_security.enforcement import apply_policies
 from ...gateway.connections.uploaded_rows import NO_BATCH, UploadedRows
 from ...gateway.results.result import Result
 from ...gateway.results.row_source import BATCH_ROWS

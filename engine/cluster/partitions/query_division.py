@@ -13,11 +13,11 @@ from typing import TYPE_CHECKING
 from ... import interruption
 from ...catalog.distributed import groups_for, planner_catalog
 from ...commands.ddl.user_types import inline_user_types
+from ...commands.row_security.enforcement import apply_policies
 from ...errors import Error, Notice, ProgrammingError
 from ...executor.dml import temporary
 from ...executor.privileges import permission
 from ...executor.remote.read_consistency import catch_up
-from ...executor.row_security.enforcement import apply_policies
 from ...gateway.results.query_start import always
 from ...gateway.results.result import Result
 from ...gateway.services.access_control import EMBEDDED

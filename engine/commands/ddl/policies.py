@@ -15,7 +15,6 @@ from ...executor.context import Context
 from ...executor.dml.subtransactions import atomic_block
 from ...executor.privileges import permission
 from ...executor.remote.read_consistency import catch_up
-from ...executor.row_security.inspector import qualified_in, table_sql, without_session_values
 from ...gateway.composed import at_position
 from ...gateway.results.result import Result
 from ...parser.conjuncts import unwrapped
@@ -36,6 +35,7 @@ from ...parser.session_functions import SessionValue, with_session_values
 from ...parser.statement import Statement
 from ...storage import duck
 from ...types import fold, quote_identifier
+from ..row_security.inspector import qualified_in, table_sql, without_session_values
 from .roles import change_privileges
 
 _UNSUPPORTED = {

@@ -1,6 +1,6 @@
 """This module sets a table's replication mode, for CREATE TABLE and ALTER TABLE … SET REPLICATION.
 
-`replication/ack_policy.py` applies the mode to commits.
+`cluster/replication/ack_policy.py` applies the mode to commits.
 """
 
 from __future__ import annotations

@@ -11,7 +11,7 @@ from ...errors import NotSupportedError, ProgrammingError
 from ...gateway.gateway import Gateway
 from ...gateway.table_format import check_upgraded
 from ...parser.sort_keys import SortKey, is_sortable, usable_prefix
-from ...transactions.mapped_keys import hides_rowid
+from ...storage_engine.mapped_keys import hides_rowid
 from ...types import Column, fold
 
 if TYPE_CHECKING:

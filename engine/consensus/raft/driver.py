@@ -9,7 +9,7 @@ failure stops the driver, since its later messages could contradict earlier ones
 receives until space is available.
 
 The transport handles addresses. The application interprets entries and tracks who waits for them (`node.py` for the
-coordination store, `replication/journal.py` for the database).
+coordination store, `cluster/replication/journal.py` for the database).
 """
 
 from __future__ import annotations

@@ -14,7 +14,7 @@ from ...parser.isolation import Isolation
 from ...parser.statement import Statement
 from ...parser.value_lists import find_value_list
 from ...settings import FAST_PATH
-from ...transactions.failures import UnsupportedError
+from ...storage_engine.failures import UnsupportedError
 from ...transactions.transaction import State
 from ...types import Parameters, fold
 from .. import derived_tables

@@ -18,7 +18,7 @@ from ...gateway.gateway import Gateway
 from ...parser.classify import StatementKind
 from ...parser.statement import Statement
 from ...storage import duck
-from ...transactions.key_map import may_compute_keys
+from ...storage_engine.key_map import may_compute_keys
 from ...types import Parameters, fold, fold_sql
 from .dml import planned_change, truncated_tables
 from .insert import pinned_values

@@ -8,8 +8,5 @@
 - `memory.py`: each union branch has its own in-memory state in the sort, join or aggregation above it. If the plan
   predicts a memory shortage (`memory_estimate.py`), or the query has run out of memory, each table is read by a
   *single-stream scan*: a temporary view that merges all shards, at the cost of a copy and of join filters.
-- `result_cache.py` serves the result cache. An entry records the versions that its shards had before the query began,
-  so writers need not invalidate it. `cacheable.py` admits only an allowlist of query constructs. Rows are copied as
-  they pass to the reader (`gateway/results/cached_result.py`), so large results still stream.
 - `row_locks.py` implements `SELECT … FOR UPDATE`.
 """

@@ -10,7 +10,7 @@ from ...gateway.results.result import Result
 from ...lazy import regex
 from ...parser.filtered_tables import FilteredTable, filtered_tables
 from ...parser.fingerprint import number_parameters
-from ...transactions.key_lookups import find_candidates
+from ...storage_engine.key_lookups import find_candidates
 from ...types import Parameters, fold, quote_identifier
 from ..context import Context
 

@@ -24,7 +24,7 @@ from ...storage import duck
 from ...storage.returning import Texts
 from ...storage.row_writes import Filters, RowFilter
 from ...storage.settings import without_time
-from ...transactions.failures import MemtablePinnedError
+from ...storage_engine.failures import MemtablePinnedError
 from ...transactions.transaction import State, Transaction
 from ...types import Parameters
 from ..context import Context

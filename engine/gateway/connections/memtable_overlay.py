@@ -20,7 +20,7 @@ from ...storage.change_batches import ChangeBatch
 from ...storage.input_stream import register_batch
 from ...storage.key_values import Key
 from ...storage.row_writes import Field, Values, rows_query
-from ...transactions.write_set import WriteSet
+from ...storage_engine.write_set import WriteSet
 from ...types import Parameters, quote_identifier
 from ..shards.binding import ROWS_PREFIX, row_view_name
 from ..shards.definitions import table_ddl

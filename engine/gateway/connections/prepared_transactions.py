@@ -16,10 +16,10 @@ from ... import interruption
 from ...catalog.capture import PREPARED_TABLE
 from ...errors import Error, SerializationError
 from ...storage.operations import CAPTURED, RUN_PREPARED, Operation, decode, merge_operations
+from ...storage_engine.pinned_parts import Bodies
 from ...tasks import BLOCKING, Task
 from ...transactions import prepared as stored
 from ...transactions.distributed.names import PREFIX
-from ...transactions.pinned_parts import Bodies
 from ...transactions.prepared import Head, Owner, Prepared
 from ...transactions.transaction import State, Transaction
 from ...transactions.writer import ShardWriter

@@ -23,7 +23,7 @@ from ...catalog.model import REFERENCE_SHARD
 from ...errors import Error, SerializationError, invariant
 from ...parser.isolation import Isolation
 from ...storage import duck
-from ...transactions.failures import MemtablePinnedError
+from ...storage_engine.failures import MemtablePinnedError
 from ...transactions.locks import Mode, relation
 from ...transactions.transaction import State, Transaction
 from ...transactions.transactions import Transactions, tables_of

@@ -28,8 +28,8 @@ from ...monitoring.recorder import record_commit_phases
 from ...parser.isolation import Isolation
 from ...storage import duck
 from ...storage.settings import Settings
+from ...storage_engine import key_map
 from ...tasks import Task, complete
-from ...transactions import key_map
 from ...transactions.expression_indexes import check_new_rows
 from ...transactions.locks import Resource
 from ...transactions.transaction import State, Transaction

@@ -10,8 +10,8 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from ...storage import duck
-from ...transactions.memtable import FLUSH_BYTES
-from ...transactions.row_cache import RowCache
+from ...storage_engine.memtable import FLUSH_BYTES
+from ...storage_engine.row_cache import RowCache
 from ...transactions.transaction import State
 from ...transactions.writer import ShardWriter
 

@@ -86,7 +86,7 @@ class UniqueCheck:
         """Return the new values whose hashes repeat or are in a shard's key index, or None to check the whole table."""
         import numpy as np
 
-        from ...transactions.hash_runs import NONE, duplicates
+        from ...storage_engine.hash_runs import NONE, duplicates
 
         finder, table = self.finder, self.unique.key.table
         if (

@@ -12,14 +12,14 @@ from typing import TYPE_CHECKING, Any
 from ...catalog.model import Table, UniqueKey
 from ...lazy import dataclass
 from ...storage import duck
-from ...transactions.duckdb_hash import hash_value, is_computable
-from ...transactions.key_map import Connect, KeyMaps, TableMaps
-from ...transactions.mapped_keys import MappedKey, mapped_key
+from ...storage_engine.duckdb_hash import hash_value, is_computable
+from ...storage_engine.key_map import Connect, KeyMaps, TableMaps
+from ...storage_engine.mapped_keys import MappedKey, mapped_key
 from ..participants.unique_checks import rows_with_hashes
 from .enforced_keys import BoundUniqueKey, EnforcedKeys, Value
 
 if TYPE_CHECKING:
-    from ...transactions.hash_runs import Words
+    from ...storage_engine.hash_runs import Words
     from ..gateway import Gateway
 
 

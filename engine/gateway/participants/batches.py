@@ -13,10 +13,10 @@ import numpy as np
 import pyarrow as pa
 
 from ...storage import duck
+from ...storage_engine.hash_runs import NONE, Words
+from ...storage_engine.mapped_keys import mapped_key
 from ...transactions.batch_keys import BatchKeys
-from ...transactions.hash_runs import NONE, Words
 from ...transactions.locks import Mode
-from ...transactions.mapped_keys import mapped_key
 from ...transactions.transactions import note_append, rows_of
 from ...types import fold
 from .interface import Write

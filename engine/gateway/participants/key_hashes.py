@@ -21,11 +21,11 @@ from ...sharding.arrow_keys import TYPES, hashed_in_arrow, shard_numbers
 from ...sharding.key_types import KeyType
 from ...sharding.keys import types_of
 from ...storage.input_stream import projected
+from ...storage_engine.duckdb_hash import hash_columns, is_computable
+from ...storage_engine.hash_runs import Words
+from ...storage_engine.key_map import Connect
+from ...storage_engine.mapped_keys import MappedKey, as_uint64
 from ...transactions.batch_keys import combine_hashes, part_hash_sql, part_hashes
-from ...transactions.duckdb_hash import hash_columns, is_computable
-from ...transactions.hash_runs import Words
-from ...transactions.key_map import Connect
-from ...transactions.mapped_keys import MappedKey, as_uint64
 from ...types import fold, quote_identifier
 from .placed_rows import shard_sql
 

@@ -26,11 +26,11 @@ from ...storage.input_stream import registered_stream
 from ...storage.operations import Operation
 from ...storage.rows import ROWS_NAME, Rows, arrow_rows, bound, compact, slice_batch, split_stream
 from ...storage.settings import Settings, without_time
+from ...storage_engine.key_lookups import find_candidates
+from ...storage_engine.key_map import KeyMaps
+from ...storage_engine.mapped_keys import hides_rowid
 from ...transactions import key_locks
-from ...transactions.key_lookups import find_candidates
-from ...transactions.key_map import KeyMaps
 from ...transactions.locks import Mode
-from ...transactions.mapped_keys import hides_rowid
 from ...transactions.transactions import rows_of
 from ...types import Parameters, Row, quote_identifier
 from ..composed import ComposedSql

@@ -10,8 +10,8 @@ from ...errors import ProgrammingError
 from ...lazy import regex
 from ...parser.insert import parse_insert
 from ...storage.rows import ROWS_NAME
-from ...transactions.keyed_writes import effect_of
-from ...transactions.mapped_keys import mapped_key
+from ...storage_engine.keyed_writes import effect_of
+from ...storage_engine.mapped_keys import mapped_key
 from ...types import Parameters
 from ..composed import ComposedSql, in_statement
 from ..results.result import Result

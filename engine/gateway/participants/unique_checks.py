@@ -15,15 +15,15 @@ from ...catalog.model import KeyKind, Table, UniqueKey
 from ...errors import Error, IntegrityError, Violated
 from ...parser.reader import Reader
 from ...storage import duck, settings
-from ...transactions import key_map
-from ...transactions.mapped_keys import MappedKey, mapped_key
+from ...storage_engine import key_map
+from ...storage_engine.mapped_keys import MappedKey, mapped_key
 from ...types import quote_identifier
 from ..columns import described_columns
 from ..shards.definitions import constraints_of, unique_indexes
 from ..shards.names import table_on
 
 if TYPE_CHECKING:
-    from ...transactions.hash_runs import Words
+    from ...storage_engine.hash_runs import Words
     from ...transactions.writer import ShardWriter
     from ..gateway import Gateway
 
@@ -113,7 +113,7 @@ def _possible_duplicates(writer: ShardWriter, known: key_map.KeyMap, key: Mapped
     """Return those hashes of the writer's new rows that another row may have."""
     import numpy as np
 
-    from ...transactions.hash_runs import NONE, duplicates
+    from ...storage_engine.hash_runs import NONE, duplicates
 
     found = [NONE]
     for hashes, earlier in writer.keyed.new_hashes(known.table, key):

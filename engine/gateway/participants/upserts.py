@@ -20,7 +20,7 @@ from ...parser.insert import InsertParts
 from ...parser.reader import Reader
 from ...parser.target import find_target
 from ...storage import duck
-from ...transactions.mapped_keys import bytewise, mapped_key
+from ...storage_engine.mapped_keys import bytewise, mapped_key
 from ...types import Parameters, fold, quote_identifier
 from ..columns import TableColumns, described_columns, stand_in
 from ..composed import ComposedSql, check, numbered_from

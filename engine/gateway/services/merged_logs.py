@@ -29,7 +29,7 @@ from ...transactions import records
 
 if TYPE_CHECKING:
     from ...catalog.catalogs import Catalogs
-    from ...transactions.store import ShardStore
+    from ...storage_engine.store import ShardStore
     from ...transactions.transactions import Transactions
 
 

@@ -20,10 +20,10 @@ from duckraft.engine import interruption
 from duckraft.engine.admin.cluster_lookup import cluster_of
 from duckraft.engine.backup.companions import Companions
 from duckraft.engine.catalog.archive_settings import ArchiveSettings
+from duckraft.engine.cluster.replication.failures import not_primary
 from duckraft.engine.errors import Error, LockTimeoutError, OperationalError, ProgrammingError
 from duckraft.engine.gateway.gateway import Gateway
 from duckraft.engine.lazy import dataclass
-from duckraft.engine.replication.failures import not_primary
 
 from ..clock_propagation import CLOCK
 from ..links.links import Links

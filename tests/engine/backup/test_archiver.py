@@ -24,8 +24,8 @@ from tests.engine.backup.archive_support import (
     restored,
     rows,
 )
+from tests.engine.cluster.replication.in_process import wait_for
 from tests.engine.damage import wal_of
-from tests.engine.replication.in_process import wait_for
 
 pytestmark = pytest.mark.slow
 

@@ -9,9 +9,9 @@ import pytest
 
 from duckraft.engine.backup import relay, shipper
 from duckraft.engine.backup.point_in_time import Target
+from duckraft.engine.cluster.replication import journal, replica
 from duckraft.engine.consensus.raft.state import Settings
 from duckraft.engine.errors import Error
-from duckraft.engine.replication import journal, replica
 from duckraft.engine.storage.archive.timeline import timelines
 from duckraft.engine.storage.log_clock import now_us
 from tests.engine.backup.archive_support import (
@@ -22,7 +22,7 @@ from tests.engine.backup.archive_support import (
     restored,
     rows,
 )
-from tests.engine.replication.in_process import Members, wait_for
+from tests.engine.cluster.replication.in_process import Members, wait_for
 
 pytestmark = pytest.mark.slow
 

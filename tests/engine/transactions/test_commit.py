@@ -14,10 +14,10 @@ import pytest
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, OperationalError
 from duckraft.engine.storage import duck
-from duckraft.engine.transactions.store import ShardStore
+from duckraft.engine.storage_engine.store import ShardStore
 from duckraft.engine.transactions.transaction import State
+from tests.engine.cluster.replication.in_process import wait_for
 from tests.engine.damage import create_database, error_of, values, values_in, wal_of
-from tests.engine.replication.in_process import wait_for
 
 KEYS = range(10, 15)
 

@@ -15,12 +15,13 @@ from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, LockTimeoutError, OperationalError
 from duckraft.engine.storage import duck, operations
 from duckraft.engine.storage.log import EntryKind, SegmentedLog
-from duckraft.engine.transactions import prepared, store, writer
-from duckraft.engine.transactions.keyed_writes import KeyedWrites
+from duckraft.engine.storage_engine import store
+from duckraft.engine.storage_engine.keyed_writes import KeyedWrites
+from duckraft.engine.transactions import prepared, writer
 from tests.engine.backup.archive_support import archiver_of, open_archived, restored, rows
 from tests.engine.backup.standby.pair import Pair, run
 from tests.engine.cdc.stream import consumer
-from tests.engine.replication.in_process import Members, others, wait_for
+from tests.engine.cluster.replication.in_process import Members, others, wait_for
 
 pytestmark = pytest.mark.slow
 

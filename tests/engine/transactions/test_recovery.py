@@ -14,7 +14,8 @@ from duckraft.engine.session import Session
 from duckraft.engine.storage import duck, shard
 from duckraft.engine.storage.log import EntryKind
 from duckraft.engine.storage.operations import Operation, encode
-from duckraft.engine.transactions import records, store, transactions
+from duckraft.engine.storage_engine import store
+from duckraft.engine.transactions import records, transactions
 from duckraft.engine.types import Row
 from tests.engine.damage import wal_of
 

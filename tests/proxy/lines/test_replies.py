@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import json
 
+from duckraft.engine.cluster.replication.failures import not_primary
 from duckraft.engine.errors import OperationalError
-from duckraft.engine.replication.failures import not_primary
 from duckraft.proxy.client.login import error_of
 from duckraft.proxy.lines import replies
 

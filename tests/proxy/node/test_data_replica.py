@@ -9,8 +9,8 @@ from typing import Any, cast
 
 import pytest
 
+from duckraft.engine.cluster.replication import base_backup
 from duckraft.engine.errors import OperationalError
-from duckraft.engine.replication import base_backup
 from duckraft.proxy.node import data_replica
 
 

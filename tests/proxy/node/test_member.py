@@ -12,10 +12,10 @@ from typing import NoReturn
 
 import pytest
 
+from duckraft.engine.cluster.replication import journal, replica
 from duckraft.engine.consensus.raft.membership import Change, ChangeKind
 from duckraft.engine.consensus.raft.state import Settings
 from duckraft.engine.errors import OperationalError
-from duckraft.engine.replication import journal, replica
 from duckraft.proxy.node.coordination import RaftCoordination
 from duckraft.proxy.node.member import ClusterMember, set_files_aside
 from duckraft.proxy.node.options import MemberOptions

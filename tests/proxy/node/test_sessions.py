@@ -30,7 +30,7 @@ from duckraft.proxy.node.links.identity import Credentials, NodeIdentity
 from duckraft.proxy.node.links.links import Links
 from duckraft.proxy.node.sessions import NodeSession, NodeSessions
 from duckraft.proxy.server import Address
-from tests.engine.replication.in_process import wait_for
+from tests.engine.cluster.replication.in_process import wait_for
 from tests.proxy.server_thread import RunningServer, serving
 
 pytestmark = pytest.mark.slow

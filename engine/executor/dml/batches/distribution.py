@@ -12,10 +12,6 @@ from functools import partial
 
 import pyarrow as pa
 
-from ....gateway.batches.constraints import key_texts
-from ....gateway.batches.plans import SOURCE, BatchPlan
-from ....gateway.batches.row_lookup import distinct_prefix, values_in
-from ....gateway.batches.syntax import copies
 from ....gateway.connections.locked_rows import MAX_KEYS
 from ....gateway.constraints.enforced_keys import BoundForeignKey, Value
 from ....gateway.constraints.finder import Finder
@@ -31,10 +27,14 @@ from ....parser.insert import InsertParts
 from ....parser.parameters import parameters_in
 from ....storage.change_batches import take
 from ....storage.rows import CHUNK_BYTES
-from ....transactions.failures import UnsupportedError
+from ....storage_engine.failures import UnsupportedError
 from ....types import Column, fold, quote_identifier
 from ..write_target import WriteTarget
+from .constraints import key_texts
 from .evaluation import Evaluation, declining
+from .plans import SOURCE, BatchPlan
+from .row_lookup import distinct_prefix, values_in
+from .syntax import copies
 
 _Sql = Callable[[int, str], str]
 

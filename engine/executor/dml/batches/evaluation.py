@@ -10,9 +10,6 @@ import pyarrow as pa
 from numpy.typing import NDArray
 
 from ....errors import DataError, IntegrityError, NotSupportedError, ProgrammingError
-from ....gateway.batches.array_parameters import unnested_arrays
-from ....gateway.batches.plans import INVALID, SOURCE, BatchPlan
-from ....gateway.batches.row_lookup import values_in
 from ....gateway.connections.transport import are_plain
 from ....parser.dml import Action
 from ....parser.parameters import check_parameters, parameters_in
@@ -21,10 +18,13 @@ from ....storage import duck
 from ....storage.arrow_queries import query_batch
 from ....storage.change_batches import take
 from ....storage.rows import INPUT_ROWS, ROWS_NAME
-from ....transactions.failures import UnsupportedError
+from ....storage_engine.failures import UnsupportedError
 from ....types import Parameters
 from ... import last_value
 from ...context import Context
+from .array_parameters import unnested_arrays
+from .plans import INVALID, SOURCE, BatchPlan
+from .row_lookup import values_in
 
 MAX_ROWS, MAX_BYTES = 122_880, 16 << 20
 """A statement with more rows than this is faster as a join in DuckDB."""

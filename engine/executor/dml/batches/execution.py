@@ -19,7 +19,7 @@ from ....parser.parameters import parameters_in
 from ....parser.statement import Statement
 from ....storage.rows import INPUT_ROWS
 from ....storage.settings import without_time
-from ....transactions.failures import UnsupportedError
+from ....storage_engine.failures import UnsupportedError
 from ....types import Parameters, quote_identifier
 from ...context import Context
 from ...used_tables import reach_of

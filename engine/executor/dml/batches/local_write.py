@@ -10,11 +10,6 @@ from collections.abc import Iterator, Sequence
 import numpy as np
 import pyarrow as pa
 
-from ....gateway.batches.buffering import Changes, buffer_changes
-from ....gateway.batches.constraints import check_foreign_key, check_global_key, check_local_key
-from ....gateway.batches.plans import NO_MATCH, PROPOSED, SOURCE
-from ....gateway.batches.row_locks import lock_rows, note_writes
-from ....gateway.batches.row_lookup import KeyValues, RowLookup, distinct_prefix, values_in, without_nulls
 from ....gateway.connections.locked_rows import MAX_KEYS
 from ....gateway.constraints.enforced_keys import Value
 from ....gateway.constraints.finder import Finder
@@ -26,15 +21,20 @@ from ....storage.change_batches import take
 from ....storage.input_stream import registered_batch
 from ....storage.returning import run_returning
 from ....storage.rows import ROWS_NAME, empty_batch
-from ....transactions.failures import UnsupportedError
+from ....storage_engine.failures import UnsupportedError
 from ....transactions.locks import Mode
 from ....transactions.transactions import rows_of
 from ....types import fold
 from ..duplicate_keys import report_duplicates
 from ..returning import exact_result, wants_exact
 from ..round_robin import RoundRobin
+from .buffering import Changes, buffer_changes
+from .constraints import check_foreign_key, check_global_key, check_local_key
 from .evaluation import Evaluation, declining, verdicts_of
 from .plan_cache import BatchPlans
+from .plans import NO_MATCH, PROPOSED, SOURCE
+from .row_locks import lock_rows, note_writes
+from .row_lookup import KeyValues, RowLookup, distinct_prefix, values_in, without_nulls
 
 
 class LocalWrite:

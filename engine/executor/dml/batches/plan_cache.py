@@ -11,9 +11,6 @@ import pyarrow as pa
 from ....cache import BoundedCache
 from ....catalog.model import Table
 from ....errors import ProgrammingError
-from ....gateway.batches.plans import BatchPlan, plan_change, plan_insert
-from ....gateway.batches.syntax import may_change_columns
-from ....gateway.batches.tables import BatchTable, describe
 from ....gateway.connections.row_guard import RowGuard
 from ....gateway.gateway import Gateway
 from ....gateway.setting_macros import READER, rewrite_current_setting
@@ -25,12 +22,15 @@ from ....parser.statement import Statement
 from ....storage import duck
 from ....storage.input_stream import registered_batch
 from ....storage.rows import INPUT_ROWS
-from ....transactions.failures import UnsupportedError
+from ....storage_engine.failures import UnsupportedError
 from ....types import Parameters, fold
 from ...context import Context
 from ..events import has_triggers
 from ..input_rows import with_names
 from ..point.plans import MAX_SHAPE_LENGTH
+from .plans import BatchPlan, plan_change, plan_insert
+from .syntax import may_change_columns
+from .tables import BatchTable, describe
 
 _CAPACITY = 256
 _TEMPORARY_TABLES = "SELECT table_name, sql FROM system.main.duckdb_tables() WHERE temporary"

@@ -14,7 +14,7 @@ from typing import Any
 
 from sqlglot import exp
 
-from ....transactions.failures import UnsupportedError
+from ....storage_engine.failures import UnsupportedError
 from ....types import Row, fold
 from .expressions import NULL, Arguments, Compiler, Evaluate, Term, binary, unary
 from .functions import CONVERSIONS, PARAMETER_CHECKS, SIGNATURES, WILDCARDS, Signature

@@ -9,8 +9,8 @@ from ....catalog.capture import Capture, delta_columns, delta_id, lowered
 from ....gateway.shards.names import user_table
 from ....storage.operations import CAPTURED, Operation
 from ....storage.row_writes import type_name
+from ....storage_engine.write_set import RowLayout
 from ....transactions.transactions import note_append
-from ....transactions.write_set import RowLayout
 from ....types import Column, Row, quote_identifier
 
 if TYPE_CHECKING:

@@ -22,7 +22,7 @@ from ....lazy import dataclass
 from ....parser.fingerprint import number_parameters, with_literals
 from ....parser.reader import Reader
 from ....planner.analysis import conjuncts
-from ....transactions.failures import UnsupportedError
+from ....storage_engine.failures import UnsupportedError
 from ....types import Column, Row, fold
 from ..generated_keys import RANDOM_UUIDS
 from ..shapes import markers_of, parameter_count

@@ -22,14 +22,14 @@ from ....parser.statement import Statement
 from ....planner.tier import Tier
 from ....settings import FAST_PATH
 from ....storage.key_values import Key
+from ....storage_engine.failures import UnsupportedError
+from ....storage_engine.memtable import FLUSH_BYTES
+from ....storage_engine.row_cache import page_of
+from ....storage_engine.write_set import INEXACT, UNKNOWN
 from ....tasks import BLOCKING, Task
-from ....transactions.failures import UnsupportedError
 from ....transactions.locks import RowName
-from ....transactions.memtable import FLUSH_BYTES
-from ....transactions.row_cache import page_of
 from ....transactions.transaction import Transaction
 from ....transactions.transactions import rows_of
-from ....transactions.write_set import INEXACT, UNKNOWN
 from ....types import Parameters, Row
 from ...context import Context
 from ...queries.memory import limit_bytes

@@ -19,7 +19,7 @@ from sqlglot import exp
 from ....lazy import dataclass
 from ....parser.fingerprint import literal_value
 from ....storage.row_writes import type_name
-from ....transactions.failures import UnsupportedError
+from ....storage_engine.failures import UnsupportedError
 from ....types import Row, fold
 from .syntax import CALL_PREFIX, Verbatim
 from .values import EXACT, SIGNED, UTC, cast_to, checked, decimal_size

@@ -13,7 +13,7 @@ from functools import lru_cache
 from itertools import zip_longest
 from typing import Any, NamedTuple
 
-from ....transactions.failures import UnsupportedError
+from ....storage_engine.failures import UnsupportedError
 from . import json_functions as json
 from .values import checked, json_parameter, text_of
 

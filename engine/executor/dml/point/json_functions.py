@@ -10,7 +10,7 @@ import re
 from functools import lru_cache
 from typing import Any
 
-from ....transactions.failures import UnsupportedError
+from ....storage_engine.failures import UnsupportedError
 from .values import checked, has_lone_surrogate
 
 Step = tuple[str | None, int | None]

@@ -8,7 +8,7 @@ from ....catalog.model import Table
 from ....lazy import dataclass
 from ....parser.fingerprint import fingerprint
 from ....storage.row_writes import type_name
-from ....transactions.failures import UnsupportedError
+from ....storage_engine.failures import UnsupportedError
 from ....types import Column
 from ...context import Context
 from .plans import PointPlans

@@ -18,7 +18,7 @@ from ....lazy import dataclass
 from ....parser.fingerprint import with_literals
 from ....parser.statement import Statement
 from ....storage import duck
-from ....transactions.failures import UnsupportedError
+from ....storage_engine.failures import UnsupportedError
 from ....types import Column
 from ..events import has_triggers
 from ..keys.row_changes import change_of

@@ -16,7 +16,7 @@ from sqlglot import exp
 
 from ....lazy import dataclass
 from ....storage.row_writes import type_name
-from ....transactions.failures import UnsupportedError
+from ....storage_engine.failures import UnsupportedError
 from ....types import Row
 from .expressions import Compiler
 from .values import EXACT, SIGNED, cast_to, decimal_size

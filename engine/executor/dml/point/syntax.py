@@ -10,7 +10,7 @@ from ....parser.lexer import significant
 from ....parser.mentions import references_in
 from ....parser.references import ReferenceKind
 from ....planner.sqlglot_parser import DollarParameters, parse
-from ....transactions.failures import UnsupportedError
+from ....storage_engine.failures import UnsupportedError
 from ....types import fold
 from ..generated_keys import RANDOM_UUIDS
 from .functions import SIGNATURES

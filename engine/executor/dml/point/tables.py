@@ -24,9 +24,9 @@ from ....sharding.key_types import KeyType
 from ....sharding.keys import types_of
 from ....storage.key_values import plain_value
 from ....storage.row_writes import type_name
-from ....transactions.failures import UnsupportedError
+from ....storage_engine.failures import UnsupportedError
+from ....storage_engine.write_set import INEXACT, RowLayout
 from ....transactions.locks import RowName
-from ....transactions.write_set import INEXACT, RowLayout
 from ....types import Column, Row, fold, quote_identifier
 from ..targets import WriteTargets
 from .capture import PointCapture

@@ -17,8 +17,8 @@ from uuid import UUID
 from zoneinfo import ZoneInfo
 
 from ....storage import duck
-from ....transactions.failures import UnsupportedError
-from ....transactions.row_cache import MAX_VALUE_BYTES, is_long_sql
+from ....storage_engine.failures import UnsupportedError
+from ....storage_engine.row_cache import MAX_VALUE_BYTES, is_long_sql
 
 Cast = Callable[[Any], Any]
 """A cast converts a value that is not None."""

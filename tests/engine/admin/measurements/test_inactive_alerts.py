@@ -17,7 +17,7 @@ from duckraft.engine.monitoring.alerts.conditions import Conditions
 from duckraft.engine.session import Session
 from duckraft.engine.transactions.transaction import State
 from tests.engine.admin.fake_cluster import FakeCluster, FakeGroups
-from tests.engine.replication.in_process import wait_for
+from tests.engine.cluster.replication.in_process import wait_for
 
 Trouble = Callable[[FakeCluster], None]
 

@@ -7,7 +7,7 @@ import pytest
 from duckraft.engine.catalog.store import FORMAT_WITH_BARE_SHARDS, FORMAT_WITH_BARRIERS, _format_of
 from duckraft.engine.database import Database
 from duckraft.engine.gateway.table_format import NodeFormats
-from tests.engine.executor.row_security.support import AS_TENANT, SETUP, error_of, run
+from tests.engine.commands.row_security.support import AS_TENANT, SETUP, error_of, run
 
 pytestmark = pytest.mark.sql
 

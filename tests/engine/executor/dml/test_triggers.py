@@ -12,8 +12,8 @@ import duckraft
 from duckraft.engine.commands.describe import describe
 from duckraft.engine.database import Database
 from duckraft.engine.session import Session
+from tests.engine.cluster.replication.in_process import Members
 from tests.engine.gateway.support import contents, error_of, rows
-from tests.engine.replication.in_process import Members
 
 pytestmark = pytest.mark.sql
 

@@ -13,9 +13,9 @@ import pytest
 from duckraft.engine.errors import DataError, OperationalError, QueryCanceledError
 from duckraft.engine.planner import replica_scan_cost
 from duckraft.engine.session import Session
+from tests.engine.cluster.replication.helper_nodes import FakeReadCluster
+from tests.engine.cluster.replication.in_process import Members, wait_for
 from tests.engine.planner.distributed.estimates import JOINS, favoring
-from tests.engine.replication.helper_nodes import FakeReadCluster
-from tests.engine.replication.in_process import Members, wait_for
 
 GROUPS = "SELECT g, count(*), sum(k) FROM t GROUP BY g ORDER BY g"
 

@@ -11,6 +11,7 @@ from unittest.mock import Mock
 import duckdb
 import pytest
 
+from duckraft.engine.cluster.replication.replay import Replay
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, OperationalError
 from duckraft.engine.executor.settings import duckdb_settings, emulated_settings, paths
@@ -21,11 +22,10 @@ from duckraft.engine.executor.settings.setting_classes import (
     SESSION_ONLY,
     canonical,
 )
-from duckraft.engine.replication.replay import Replay
 from duckraft.engine.session import Session
 from duckraft.engine.storage import duck
+from tests.engine.cluster.replication.in_process import Members, others, wait_for
 from tests.engine.gateway.support import error_of, rows
-from tests.engine.replication.in_process import Members, others, wait_for
 
 LISTED = "SELECT lower(name), value, aliases FROM system.main.duckdb_settings(include_all := true)"
 HARMFUL = {

@@ -10,8 +10,8 @@ from duckraft.engine.dbapi.executemany import run_many
 from duckraft.engine.executor.dml.repeated_writes import run_repeated
 from duckraft.engine.node_requests import Call, Execute, Hint, LockReferenced
 from tests.engine.cluster.distributed import in_process
+from tests.engine.cluster.replication.in_process import wait_for
 from tests.engine.gateway.support import error_of, rows
-from tests.engine.replication.in_process import wait_for
 
 _ON = "ON GROUPS (east, west)"
 _INSERT = "INSERT INTO orders VALUES (?, ?, ?)"

@@ -14,7 +14,7 @@ import pytest
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
 from duckraft.engine.storage import duck
-from duckraft.engine.transactions.memtable import Memtable
+from duckraft.engine.storage_engine.memtable import Memtable
 
 TABLE = """CREATE TABLE t (
     tenant VARCHAR(8), id INT, n INT NOT NULL DEFAULT 0 CHECK (n >= 0), made TIMESTAMPTZ DEFAULT now(), span INTERVAL,

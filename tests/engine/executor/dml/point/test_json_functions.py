@@ -6,7 +6,7 @@ from contextlib import suppress
 import pytest
 
 from duckraft.engine.executor.dml.point import json_functions as json
-from duckraft.engine.transactions.failures import UnsupportedError
+from duckraft.engine.storage_engine.failures import UnsupportedError
 from tests.differential.json_points import document
 
 POINTERS = '$ $.a $.0 $[0] $.a[1] $."a.b" $."é" $.é $[01] $. / /a /a/a /a/ /0 /01 /-1 /- /a/0 /a~1b /~0 /~ /*'

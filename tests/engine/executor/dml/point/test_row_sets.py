@@ -8,8 +8,8 @@ from unittest.mock import patch
 import pytest
 
 from duckraft.engine.storage import duck
-from duckraft.engine.transactions import row_cache
-from duckraft.engine.transactions.memtable import Memtable
+from duckraft.engine.storage_engine import row_cache
+from duckraft.engine.storage_engine.memtable import Memtable
 
 ANSWERS = {
     "SELECT id FROM t WHERE id IN (?, ?, 3, 3, 99) ORDER BY id DESC": [(6,), (3,), (1,)],

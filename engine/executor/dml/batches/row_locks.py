@@ -1,0 +1,97 @@
+"""This module locks the rows of a change batch: a few like any statement, and many as one sorted array of hashes."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import numpy as np
+
+from ....gateway.connections.locked_rows import MAX_KEYS, LockedRows, PinnedRow, lock_order, row_order
+from ....gateway.connections.transactions import SessionTransactions
+from ....gateway.participants import batches
+from ....gateway.participants.key_hashes import shard_key_types
+from ....sharding import UNDECIDED
+from ....storage_engine.failures import UnsupportedError
+from ....transactions.batch_keys import BatchKeys
+from ....transactions.locks import NEW_ROW, Mode
+from ....transactions.transactions import note_append, rows_of
+from .row_lookup import KeyValues
+from .tables import BatchTable
+
+_MAX_NAMED_ROWS = 1 << 20
+"""Beyond this many rows, a batch blocks single writes to all rows of its shard key values, which saves memory."""
+
+
+def lock_rows(transactions: SessionTransactions, target: BatchTable, values: KeyValues) -> None:
+    """Lock the values of a key, whether or not a row has them, and refresh the transaction's snapshots.
+
+    Without a key, only the shard key values are protected. Raises UnsupportedError or errors.Error.
+    """
+    table, rows = target.table, _named_rows(target, values) if len(values.rows) <= MAX_KEYS else None
+    if rows is None:
+        _lock_hashes(transactions, target, values)
+        return
+    keys = tuple(sorted({row[:2] for row in rows}, key=lock_order))
+    is_shard_key = values.key is not None and len(values.key.positions) == len(table.shard_key)
+    named = None if is_shard_key else tuple(sorted(set(rows), key=row_order))
+    transactions.lock([LockedRows(table, tuple(sorted(values.by_shard)), keys, rows=named)])
+
+
+def _named_rows(target: BatchTable, values: KeyValues) -> list[PinnedRow] | None:
+    """Return the lock of each row, or None if Python cannot represent a shard key value."""
+    table, columns = target.table, list[list[Any]]()
+    for name, kind in zip(table.shard_key, shard_key_types(table), strict=True):
+        try:
+            typed = [
+                None if value is None else kind.coerce(value)
+                for value in values.rows.column(name).to_pylist()
+            ]
+        except (OverflowError, ValueError):
+            return None
+        if any(value is UNDECIDED for value in typed):
+            return None
+        columns.append([None if value is None else kind.canonical(value) for value in typed])
+    names = (
+        [NEW_ROW] * len(values.rows)
+        if values.key is None
+        else [(values.key.name, one) for one in values.plain]
+    )
+    numbers = [table.placements[shard] for shard in values.shards.tolist()]
+    return list(zip(numbers, zip(*columns, strict=True), names, strict=True))
+
+
+def _lock_hashes(transactions: SessionTransactions, target: BatchTable, values: KeyValues) -> None:
+    """Lock all values at once."""
+    table, key, hashes, shared = target.table, values.key, values.hashes, transactions.shared
+    transaction, timeout_s, wanted = transactions.open(), transactions.lock_timeout_s, {}
+    count = shared.locks.batch_rows(transaction.id) + len(values.rows)
+    if count > batches.MAX_LOCKED_ROWS:
+        raise UnsupportedError("the transaction has locked too many rows")
+    for number, positions in values.by_shard.items():
+        unique = {} if key is None else {key.mapped: np.sort(hashes.unique[0][positions])}
+        rows = set() if key is None or key.name else set(map(values.plain.__getitem__, positions))
+        wanted[rows_of(table, number)] = BatchKeys(
+            shard_key_types(table),
+            np.sort(hashes.shard_keys[positions]),
+            unique,
+            rows if count <= _MAX_NAMED_ROWS else None,
+        )
+    for number in sorted(values.by_shard):
+        shared.locks.acquire(
+            transaction.id, rows_of(table, number), Mode.INTENTION_EXCLUSIVE, timeout_s=timeout_s
+        )
+    if not shared.locks.acquire_batch(transaction.id, wanted, timeout_s):
+        raise UnsupportedError("other transactions keep locking its rows")
+    note_writes(transactions, target, values.by_shard)
+
+
+def note_writes(transactions: SessionTransactions, target: BatchTable, numbers: dict[int, list[int]]) -> None:
+    """Record that the transaction may write any row on these shards, whose intention locks it holds."""
+    transaction = transactions.open()
+    for number in numbers:
+        transactions.shared.stores[number].check()
+        note_append(transaction, target.table, number)
+    transaction.modes.add(target.table.replication)
+    transactions.check_layout()
+    if transaction.writers and target.keys:
+        transactions.snapshots.start_statement(numbers)

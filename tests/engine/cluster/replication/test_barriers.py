@@ -1,0 +1,85 @@
+"""When the primary may answer strong reads without asking the others."""
+
+from __future__ import annotations
+
+import time
+from pathlib import Path
+
+import pytest
+
+from duckraft.engine.cluster.replication import barriers
+from duckraft.engine.cluster.replication.journal import Journal
+from duckraft.engine.errors import ProgrammingError
+from duckraft.engine.parser.durations import milliseconds
+from duckraft.engine.settings import CLUSTER_SETTINGS
+
+from .in_process import Member, Members, wait_for
+
+
+def _sure(members: Members) -> Member:
+    """The primary, when nobody else can lead for a while."""
+    primary = members.primary()
+    known = primary.replica.journal.barriers
+    wait_for(lambda: known.index(10) and known.has_leader_lease())
+    return primary
+
+
+@pytest.mark.slow
+def test_a_primary_that_hands_over_is_not_sure_any_more(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(barriers, "LEASE_S", 60)
+    with Members(tmp_path, count=3, shards=1) as members:
+        primary = _sure(members)
+        driver = primary.replica.journal.driver
+        # Else it hands over later.
+        wait_for(lambda: driver.status().matches[2] == driver.status().last_index)
+        monkeypatch.setattr(driver, "receive", lambda _: None)  # It does not hear who leads now.
+        driver.transfer_leadership(2)
+        wait_for(lambda: members.running[2].replica.journal.driver.status().leads)
+        assert driver.status().leads
+        assert not primary.replica.journal.barriers.has_leader_lease()
+
+
+def test_a_primary_whose_machine_has_slept_is_not_sure_any_more(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """`time.monotonic` stands still meanwhile."""
+    with Members(tmp_path, count=1, shards=1) as members:
+        primary, clock = _sure(members), time.clock_gettime
+        monkeypatch.setattr(time, "clock_gettime", lambda which: clock(which) + 60)
+        assert not primary.replica.journal.barriers.has_leader_lease()
+
+
+@pytest.mark.slow
+def test_a_primary_is_sure_for_no_longer_than_others_may_wait_though_it_has_not_heard_what_they_have(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    with Members(tmp_path, count=1, shards=1) as members:
+        primary = members.primary()
+        primary.replica.journal.driver.set_timeouts(
+            0.04, 60
+        )  # The others may go by the least timeout by now.
+        _sure(members)
+        least_s = milliseconds(CLUSTER_SETTINGS["failure_timeout"].checked("100ms"), "") / 1000
+        with pytest.raises(ProgrammingError):
+            CLUSTER_SETTINGS["failure_timeout"].checked("99ms")
+        clock, asked_s = time.clock_gettime, time.clock_gettime(time.CLOCK_BOOTTIME)
+        monkeypatch.setattr(time, "clock_gettime", lambda which: max(clock(which), asked_s + least_s))
+        assert not primary.replica.journal.barriers.has_leader_lease()
+
+
+@pytest.mark.slow
+def test_a_new_primary_asks_until_it_has_applied_what_others_have_committed(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(barriers, "LEASE_S", 60)
+    with Members(tmp_path, count=1, shards=1) as members:
+        assert _sure(members).replica.journal.has_leader_lease()
+        members.stop(1)
+        with monkeypatch.context() as patch:
+            patch.setattr(Journal, "open", lambda *_: False)  # As if much were left to apply.
+            journal = members.start(1).replica.journal
+            wait_for(lambda: journal.barriers.index(10) and journal.barriers.has_leader_lease())
+            assert not journal.has_leader_lease()
+        wait_for(journal.has_leader_lease)
