@@ -5,22 +5,21 @@ from __future__ import annotations
 import itertools
 import threading
 from collections.abc import Sequence
-from contextlib import suppress
 from functools import cached_property, partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, cast
+from typing import TYPE_CHECKING, Any
 
 from .admin.measurements.metrics import DATABASE_METRICS
 from .catalog.model import Table, UniqueKey
 from .dispatch.reconnection import connect_when_up
-from .errors import InterfaceError, OperationalError, ProgrammingError
+from .errors import InterfaceError, ProgrammingError
 from .exiting import WAIT_S, delaying_exit, has_program_threads, stop_at_exit
 from .forking import guard_against_fork
 from .gateway.gateway import Gateway
 from .gateway.instance import open_instance
-from .gateway.services.access_control import EMBEDDED
 from .gateway.services.sessions import Client
 from .retry import until
+from .services import BackgroundServices
 from .session import Session
 from .startup import open_gateway
 from .storage import duck
@@ -38,12 +37,8 @@ if TYPE_CHECKING:
     from .admin.sharding import Sharding
     from .admin.subscriptions import Subscriptions
     from .admin.transactions import Transactions
-    from .backup.service import BackupService
     from .catalog.model import Catalog
-    from .cdc.mirror.service import SubscriptionService
     from .commands.describe import Descriptions
-    from .commands.jobs import Jobs
-    from .gateway.services.cluster import PrimarySession
     from .planner.cache import PlanCache
 
 
@@ -55,7 +50,6 @@ class Database:
 
     def __init__(self, gateway: Gateway, main: Database | None = None) -> None:
         self.gateway = gateway
-        self._plans: PlanCache | None = None
         self._sessions: list[Session] = []
         self._session_numbers: Iterator[int] = itertools.count(1) if main is None else main._session_numbers
         """The databases of a server share the session counter, because clients cancel statements by session number."""
@@ -63,21 +57,16 @@ class Database:
         self._closed = False
         self._lock = threading.Lock()
         guard_against_fork(self)
-        gateway.open_alerts_session = self._alerts_session
-        gateway.inactive_alerts = partial(_inactive_alerts, gateway)
+        self._services = BackgroundServices(gateway, self.session)
+        gateway.attach_services(self._services)
         gateway.monitor.watch(DATABASE_METRICS, gateway)
-        gateway.open_session = self._internal_session
         gateway.statistics.locate = partial(_locate, gateway)
-        gateway.open_backups = lambda: self._backup_service
-        self._subscriber: SubscriptionService | None = None
-        gateway.open_subscriptions = self._subscription_service
-        self._jobs: Jobs | None = None
         gateway.transactions.on_changed = gateway.compactor.wake
         gateway.catalogs.on_tables = gateway.compactor.wake_for_sorted
-        gateway.catalogs.on_options = self._wake_jobs
-        gateway.catalogs.on_archive = self._apply_archive_settings
+        gateway.catalogs.on_options = self._services.wake_jobs
+        gateway.catalogs.on_archive = self._services.follow_archive_settings
         if gateway.catalog.archive.location:
-            self._apply_archive_settings()
+            self._services.follow_archive_settings()
         self._resume()
         if gateway.catalog.standby is not None:
             from .backup.standby.standby import Standby  # Imported lazily: few databases are standbys.
@@ -134,18 +123,16 @@ class Database:
     @property
     def plans(self) -> PlanCache:
         """Return the plan cache that the sessions share."""
-        if self._plans is None:
-            from .planner.cache import PlanCache
+        from .executor.queries.plan_cache import shared_plans  # Imported lazily: it needs sqlglot.
 
-            self._plans = PlanCache()
-        return self._plans
+        return shared_plans(self.gateway)
 
-    @cached_property
+    @property
     def descriptions(self) -> Descriptions:
         """Return the shared cache of statements' parameter types and result columns."""
-        from .commands.describe import Descriptions
+        from .commands.describe import shared_descriptions
 
-        return Descriptions()
+        return shared_descriptions(self.gateway)
 
     def session(self, client: Client | None = None) -> Session:
         """Open a session for `client`. None stands for the program that embeds the database."""
@@ -177,49 +164,15 @@ class Database:
     def resume_tasks(self) -> None:
         """Resume resharding, subscriptions and jobs, if this is the primary. Raises errors.Error."""
         if self.catalog.options or self.catalog.has_incremental_views:
-            self._wake_jobs()
+            self._services.wake_jobs()
         if self.catalog.subscriptions:
-            self.gateway.subscriptions.wake()
+            self.gateway.services.subscriptions.wake()
         if self.catalog.resharding.unfinished:
-            from .cluster.resharding.runner import Runners  # Imported lazily: rarely needed.
-
-            self.gateway.shared(Runners).wake()
+            self._services.wake_resharding()
 
     def close_tasks(self) -> None:
         """End the threads of resharding, subscriptions, jobs and compaction, before the database is closed."""
-        for service in (self._subscriber, self._jobs, self.gateway.compactor):
-            if service is not None:
-                service.close()
-        self.gateway.close_tasks()
-
-    def _wake_jobs(self) -> None:
-        """Start or wake the thread of background jobs, unless this node does not know its cluster yet."""
-        from .commands.jobs import Jobs  # Imported lazily: few databases have jobs.
-
-        if self.gateway.transactions.cluster_log is not None and self.gateway.cluster is None:
-            return  # A node that does not know its cluster yet would assume that it is the primary.
-        self._jobs = self.gateway.shared(Jobs)
-        with suppress(OperationalError):  # The thread cannot be started; the next call retries.
-            self._jobs.wake()
-
-    def _subscription_service(self) -> SubscriptionService:
-        """Return the service that mirrors PostgreSQL publications, creating it on first use."""
-        # This must not take the lock: `close` holds it while waiting for statements, which may call this method.
-        self._subscriber = self.gateway.shared(self._new_subscription_service)
-        return self._subscriber
-
-    def _new_subscription_service(self, gateway: Gateway) -> SubscriptionService:
-        """Create the service that mirrors PostgreSQL publications through this database's sessions."""
-        # Imported lazily: it needs Arrow and the planner.
-        from .cdc.mirror.service import SubscriptionService
-
-        return SubscriptionService(gateway, self.session)
-
-    def _apply_archive_settings(self) -> None:
-        """Start or stop WAL archiving to match the catalog's archive settings."""
-        from .backup.archiver import Archiver  # Imported lazily: few databases have an archive.
-
-        self.gateway.shared(Archiver).follow()
+        self._services.close_tasks()
 
     # These properties form the admin API, whose methods the administrative statements call.
 
@@ -293,28 +246,6 @@ class Database:
 
         return Subscriptions(self.session)
 
-    @cached_property
-    def _backup_service(self) -> BackupService:
-        """Return the service that executes the backup statements, creating it on first use."""
-        from .backup.service import BackupService  # Imported lazily: few databases have an archive.
-
-        return BackupService(self.gateway, self.session)
-
-    def _alerts_session(self, owner: str) -> Session:
-        """Open a session that evaluates alert conditions with the privileges of their owner."""
-        session = self.session(Client(owner, "alerts" if owner else EMBEDDED, application="alerts"))
-        session.is_counted = False
-        return session
-
-    def _internal_session(self, client: Client) -> PrimarySession:
-        """Open a session that works for another one, and is left out of the statement statistics.
-
-        No rows are uploaded to it.
-        """
-        session = self.session(client)
-        session.is_counted = False
-        return cast("PrimarySession", session)
-
     def close(self) -> None:
         """Close the sessions, checkpoint the shard files and release the directory. This is idempotent."""
         self._close_services()
@@ -323,7 +254,7 @@ class Database:
         with self._lock:
             if not self._closed:
                 self._close_sessions()
-                self.gateway.close_archiver()
+                self._services.close_archiver()
                 # No key map is used any more, and a database that is only opened briefly is never compacted.
                 duck.enable_vacuum(self.gateway.instance_in_any_state)
                 self.gateway.close()
@@ -339,7 +270,7 @@ class Database:
                 return
             if is_shared := has_program_threads():
                 self._close_sessions()
-            self.gateway.close_archiver()
+            self._services.close_archiver()
             self.gateway.transactions.supervisor.close()
             if (
                 is_shared
@@ -372,14 +303,6 @@ class Database:
 
     def __exit__(self, *_: object) -> None:
         self.close()
-
-
-def _inactive_alerts(gateway: Gateway) -> set[str]:
-    """Return the keys of the built-in alerts whose conditions cannot be true now."""
-    # Imported lazily: most programs never evaluate alerts.
-    from .admin.measurements.inactive_alerts import inactive_alert_keys
-
-    return inactive_alert_keys(gateway)
 
 
 def _locate(

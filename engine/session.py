@@ -37,6 +37,7 @@ from .executor.privileges import permission
 from .executor.queries import fragments, queries
 from .executor.remote.read_consistency import catch_up
 from .executor.settings import emulated_settings, invalidation, on_commit, paths, profiling
+from .gateway.global_settings import Value
 from .gateway.results.query_start import AlwaysArrow, WantsArrow
 from .gateway.results.result import Result
 from .gateway.services.sessions import Client
@@ -387,9 +388,9 @@ class Session(StatementLifecycle, DeprecatedLookups):
 
         The list is empty after `SET python_enable_replacements = false`, and in a failed transaction.
         """
-        is_off = self.context.emulated_settings.get(
-            emulated_settings.REPLACEMENTS
-        ) == emulated_settings.Value("false", "BOOLEAN")
+        is_off = self.context.emulated_settings.get(emulated_settings.REPLACEMENTS) == Value(
+            "false", "BOOLEAN"
+        )
         if is_off or self.transaction_state == "failed":
             return []
         self.set_aside()

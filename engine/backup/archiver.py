@@ -27,6 +27,7 @@ from ..errors import Error, InterfaceError, LockTimeoutError, NotSupportedError,
 from ..forking import guard_against_fork
 from ..gateway.connections.table_locks import DdlScope
 from ..gateway.gateway import Gateway
+from ..gateway.services.backups import Status
 from ..gateway.services.merged_logs import MergedLogs
 from ..interruption import CancellableLock
 from ..lazy import dataclass
@@ -39,7 +40,7 @@ from ..storage.log_clock import CLOCK_LEAD_US, now_us
 from ..threads import start_thread
 from ..transactions.transactions import DDL_WAIT_S
 from .base_backups import Backup
-from .companions import Companions
+from .companions import combined_status, max_lag_s
 from .error_tracker import ErrorTracker, log
 from .relay import Relay
 from .shipper import Shipper
@@ -61,27 +62,6 @@ _COPIED_DIRECTORY_MESSAGE = (
 
 
 @dataclass(frozen=True, slots=True)
-class Status:
-    """This is the state of an archive as one node knows it.
-
-    `position` and `until_us` mark the end of the archived WAL, and `lag_s` is how long it may have been incomplete.
-    `waiting_bytes` is the size of this node's spool. `backup_us` is when the last base backup ended, or 0, and `gaps`
-    counts the WAL gaps since that backup. `error` is empty if nothing is failing.
-    """
-
-    location: str = ""
-    timeline: str = ""
-    is_sending: bool = False
-    position: int = 0
-    until_us: int = 0
-    lag_s: float = 0.0
-    waiting_bytes: int = 0
-    backup_us: int = 0
-    gaps: int = 0
-    error: str = ""
-
-
-@dataclass(frozen=True, slots=True)
 class _Run:
     """A run holds the archiving state for one timeline."""
 
@@ -99,7 +79,7 @@ class _Run:
 
 
 class Archiver:
-    """Each database has one thread-safe archiver, obtained with `gateway.shared(Archiver)`.
+    """Each database has one thread-safe archiver, which `service.archiver_of` returns.
 
     `hooks` are callbacks that archive additional data. The primary calls them every few seconds and before each base
     backup.
@@ -116,7 +96,13 @@ class Archiver:
         self._thread: threading.Thread | None = None
         self._lock = threading.RLock()
         self._backup_lock = CancellableLock()
-        gateway.close_archiver = self.close
+        self.private_copies: list[object] = []
+        """A change stream has an entry here while it has a private copy of the database."""
+
+    def _back_up_companions(self, *, is_whole: bool) -> None:
+        """Take base backups in the additional archives, such as the replication groups'. Raises errors.Error."""
+        for companion in self._gateway.archive_companions:
+            companion.back_up(is_whole=is_whole)
 
     def configure(self, **fields: Any) -> None:
         """Change the archive settings, on the primary. Raises errors.Error.
@@ -147,7 +133,7 @@ class Archiver:
                 if run.relay.base is None:
                     self._back_up(run)
             with suppress(Error):  # The replication groups' archivers report their own errors.
-                self._gateway.shared(Companions).back_up(is_whole=False)
+                self._back_up_companions(is_whole=False)
 
     def capture(self, changed: Callable[[str], str]) -> None:
         """Change which tables' row changes are captured, on the primary, while no open transaction has written.
@@ -173,7 +159,7 @@ class Archiver:
 
         This runs on the primary.
         """
-        for companion in self._gateway.shared(Companions):
+        for companion in self._gateway.archive_companions:
             companion.flush()
 
     def follow(self) -> None:
@@ -222,7 +208,7 @@ class Archiver:
         self._fork_if_diverged(run)
         with self._backup_lock:
             base = self._back_up(self._active_run(), is_whole=is_whole)
-        self._gateway.shared(Companions).back_up(is_whole=is_whole)
+        self._back_up_companions(is_whole=is_whole)
         return base
 
     def commits_paused(self) -> AbstractContextManager[int]:
@@ -236,7 +222,7 @@ class Archiver:
 
         The object store is not contacted.
         """
-        return self._gateway.shared(Companions).combined_status(self.own_status())
+        return combined_status(self._gateway.archive_companions, self.own_status())
 
     def own_status(self) -> Status:
         """Return the archive's position, lag, last backup and errors, without the replication groups' archives."""
@@ -361,7 +347,7 @@ class Archiver:
             state = run.relay.base, retention_s, time.monotonic() // _EXPIRY_S
             if state != expired and run.source.sends:
                 with run.troubles.track("retention"):
-                    behind_s = self._gateway.shared(Companions).max_lag_s(now_us())
+                    behind_s = max_lag_s(self._gateway.archive_companions, now_us())
                     expire(run.timeline(), retention_s + behind_s, now_us())
                     expired = state
 

@@ -7,6 +7,7 @@ and ensure that this node is the primary.
 from __future__ import annotations
 
 from collections.abc import Callable
+from typing import cast
 
 from ..gateway.gateway import Gateway
 from ..gateway.services.backups import ArchiveStatus, BackupInfo, CommitInfo, RestoredTable, Verification
@@ -28,16 +29,16 @@ class BackupService:
     def __init__(self, gateway: Gateway, open_session: Callable[[Client], OwnSession]) -> None:
         self._gateway = gateway
         self._open_session = open_session
-        self._archiver = gateway.shared(Archiver)
+        self.archiver = Archiver(gateway)
         self._restore_lock = CancellableLock()
 
     def configure(self, **fields: str | float) -> None:
         """Change the archive settings."""
-        self._archiver.configure(**fields)
+        self.archiver.configure(**fields)
 
     def status(self) -> ArchiveStatus:
         """Return the archive's status as this node knows it."""
-        found = self._archiver.status()
+        found = self.archiver.status()
         due_us = found.backup_us + round(self._gateway.catalog.archive.backup_interval_s * 1e6)
         return ArchiveStatus(
             location=found.location,
@@ -59,33 +60,33 @@ class BackupService:
 
     def back_up(self, *, is_full: bool) -> BackupInfo:
         """Take a base backup, and return its description. With `is_full`, it reuses no earlier pieces."""
-        base = self._archiver.back_up(is_whole=is_full)
-        return _info(self._archiver.timeline(), base)
+        base = self.archiver.back_up(is_whole=is_full)
+        return _info(self.archiver.timeline(), base)
 
     def commits(
         self, since_us: int, until_us: int | None, table: tuple[str, str] | None, limit: int
     ) -> list[CommitInfo]:
         """Return the last `limit` commits in a time range, optionally only those of one table."""
-        self._archiver.flush()
+        self.archiver.flush()
         return last_commits(self._timelines(), since_us, until_us, table, limit, self._gateway.scratch.path)
 
     def verify(self, backup: str | None) -> Verification:
         """Restore a base backup, and compare it with the running database."""
         with self._restore_lock:
-            return verify(self._gateway, self._archiver, self._timelines(), backup)
+            return verify(self._gateway, self.archiver, self._timelines(), backup)
 
     def restore_table(
         self, table: tuple[str, str], name: tuple[str, str] | None, time_us: int | None, position: int | None
     ) -> RestoredTable:
         """Restore a table as of a time or position, optionally under another name."""
         with self._restore_lock:
-            self._archiver.flush()
+            self.archiver.flush()
             target = Target(time_us, position)
             return restore_table(self._gateway, self._open_session, self._timelines(), target, table, name)
 
     def _timelines(self) -> list[Timeline]:
         """Return the archive's timelines that belong to this database, from the oldest to the current one."""
-        return own_timelines(self._archiver.timeline(), self._gateway.catalog.database_id)
+        return own_timelines(self.archiver.timeline(), self._gateway.catalog.database_id)
 
 
 def _info(timeline: Timeline, base: BaseBackup) -> BackupInfo:
@@ -101,3 +102,8 @@ def _info(timeline: Timeline, base: BaseBackup) -> BackupInfo:
         version=base.version,
         timeline=timeline.name,
     )
+
+
+def archiver_of(gateway: Gateway) -> Archiver:
+    """Return the one archiver of a database."""
+    return cast("BackupService", gateway.services.backups).archiver

@@ -22,6 +22,8 @@ from ..executor.dml.keys.bindable_sql import bindable
 from ..executor.prepared_statements import shard_of_target
 from ..executor.privileges import permission
 from ..executor.queries.row_numbers import with_rowids
+from ..gateway.derived import per_catalog_version
+from ..gateway.gateway import Gateway
 from ..lazy import dataclass
 from ..parser.classify import ROW_WRITES, StatementKind
 from ..parser.edits import with_parameters_replaced
@@ -519,3 +521,9 @@ def _columns(
         return None
     rows = duck.rows(connection, f"DESCRIBE {text}")
     return tuple(Column(str(row[0]), str(row[1])) for row in rows)
+
+
+@per_catalog_version
+def shared_descriptions(_gateway: Gateway) -> Descriptions:
+    """Return the descriptions that a database's sessions share."""
+    return Descriptions()

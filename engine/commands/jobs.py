@@ -20,7 +20,7 @@ from ..catalog.capture import SCHEMA
 from ..catalog.model import Table
 from ..catalog.table_options import TableOptions
 from ..catalog.uncommitted import committed_options
-from ..errors import DataError, InternalError, as_error
+from ..errors import DataError, as_error
 from ..executor.derived_tables import TTL_JOB, owner_of
 from ..gateway.services.jobs import JobStatus
 from ..gateway.services.sessions import YIELDING_JOB, Client
@@ -238,11 +238,9 @@ class _Worker:
     @contextmanager
     def _session_for(self, key: _Key, client: Client) -> Iterator[PrimarySession]:
         """Yield a session for one run, which insists on its locks the more often the job has failed to get them."""
-        if self._gateway.open_session is None:
-            raise InternalError("cannot open a session for a job")
         contention = self._contention.get(key, Contention())
         client = replace(client, application=YIELDING_JOB if contention.yields else f"{YIELDING_JOB} (late)")
-        with closing(self._gateway.open_session(client)) as session:
+        with closing(self._gateway.services.open_session(client)) as session:
             self._session = session
             session.execute(f"SET lock_timeout = '{round(1000 * contention.lock_timeout_s)}ms'")
             yield session

@@ -164,7 +164,7 @@ def _maintain(context: Context, key: Key, *, is_at_primary: bool) -> None:
     check_owns(context, key)
     if permission.may_have_policies(context):
         _check_reads_all_rows(context, key)
-    if context.connections.transactions.explicit is not None or gateway.open_session is None:
+    if context.connections.transactions.explicit is not None:
         return
     if not is_at_primary:
         context.run(f"REFRESH INCREMENTAL MATERIALIZED VIEW {'.'.join(map(quote_identifier, key))}").close()
@@ -176,7 +176,7 @@ def _maintain(context: Context, key: Key, *, is_at_primary: bool) -> None:
         transaction.is_counted = False
         transaction.check_may_write("REFRESH MATERIALIZED VIEW")
     interruption.allow_cancel()
-    session = gateway.open_session(Client(application="refresh"))
+    session = gateway.services.open_session(Client(application="refresh"))
     with closing(session), interruption.wake_on_cancel(session.cancel):
         own = context.connections.transactions
         # No deadlock detector knows that this session waits for the other one, whose blocker may want its locks.

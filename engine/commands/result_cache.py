@@ -11,19 +11,18 @@ checked earlier (`dispatch/pipeline.py`), and `cacheable.py` decides which queri
 from __future__ import annotations
 
 import struct
-import weakref
 from collections.abc import Callable, Hashable, Mapping
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
 from functools import partial
 from uuid import UUID
 
-from ..cache import BoundedCache
 from ..catalog.model import REFERENCE_SHARD
 from ..errors import Error, QueryCanceledError
 from ..executor.context import Context
 from ..executor.queries.queries import cached_shard
 from ..executor.used_tables import lock_queried
+from ..gateway.derived import ShapePart
 from ..gateway.gateway import Gateway
 from ..gateway.results.cache import Entry, Key, ResultCache
 from ..gateway.results.cached_result import CachedResult, ResultCopy
@@ -32,10 +31,9 @@ from ..gateway.results.result import Result
 from ..gateway.results.row_source import BATCH_ROWS
 from ..lazy import dataclass
 from ..parser.consistency import Consistency
-from ..parser.fingerprint import fingerprint
 from ..parser.statement import Statement
 from ..parser.text_cache import MAX_CACHED_LENGTH
-from ..storage import duck, settings
+from ..storage import duck
 from ..transactions.transaction import State
 from ..types import Parameters, fold
 from .cacheable import Reads, reads_of
@@ -44,7 +42,6 @@ _QUERY_VERBS = frozenset({"SELECT", "WITH", "FROM", "TABLE", "VALUES", "PIVOT", 
 """A query in parentheses has no verb."""
 _PLAIN = (type(None), bool, int, str, bytes, Decimal, UUID, date, datetime, time, timedelta)
 """The `repr` of these parameter types identifies a value completely. That of a subclass may not."""
-_ANALYSIS_CACHE_CAPACITY = 1024
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,12 +57,8 @@ class _CacheableQuery:
     settings: int
 
 
-class _AnalysisCache:
-    """This caches analyses for all sessions of a database. `reads` is keyed by catalog version and statement shape."""
-
-    def __init__(self, _gateway: Gateway) -> None:
-        self.reads: BoundedCache[tuple[int, bool, str], Reads] = BoundedCache(_ANALYSIS_CACHE_CAPACITY)
-        self.settings: weakref.WeakKeyDictionary[Context, tuple[int, str]] = weakref.WeakKeyDictionary()
+_READS = ShapePart[tuple[bool, Reads]]()
+"""This has what a query depends on, and whether the database had foreign functions when that was found."""
 
 
 def run_cached(
@@ -107,7 +100,7 @@ def run_cached(
     result = run()
     needed = _needed(context, statement.written, parameters, table_shards) if table_shards else table_shards
     shards = tuple((shard, changes) for shard in needed if (changes := before[shard]) is not None)
-    if len(shards) < len(needed) or gateway.settings_changes.count != query.settings:
+    if len(shards) < len(needed) or gateway.settings.changes.count != query.settings:
         return result
     if _schema_version(gateway) != query.definitions or not result.streaming:
         return result
@@ -152,7 +145,7 @@ def _cacheable_query(context: Context, sql: str, parameters: Parameters) -> _Cac
     gateway = context.gateway
     if why_not := _bypass_reason(context):
         return why_not
-    definitions, changes = _schema_version(gateway), gateway.settings_changes.count
+    definitions, changes = _schema_version(gateway), gateway.settings.changes.count
     if definitions is None or changes is None:
         return "a schema or settings change is in progress"
     values = _text_of(dict(parameters) if isinstance(parameters, Mapping) else parameters)
@@ -175,7 +168,9 @@ def _cacheable_query(context: Context, sql: str, parameters: Parameters) -> _Cac
         return "a parameter has no value and may refer to a variable"
     if not context.temporaries.isdisjoint(reads.names):
         return "it may read a temporary table"
-    return _CacheableQuery(f"{_settings(context, changes)}\0{values}\0{sql}", reads, definitions, changes)
+    return _CacheableQuery(
+        f"{context.connections.settings_digest(changes)}\0{values}\0{sql}", reads, definitions, changes
+    )
 
 
 def _bypass_reason(context: Context) -> str:
@@ -208,29 +203,14 @@ def _schema_version(gateway: Gateway) -> Hashable | None:
 def _reads(context: Context, sql: str, definitions: Hashable) -> Reads:
     """Return the tables and parameters that a query's result depends on, or why it is uncacheable. This is cached."""
     gateway = context.gateway
-    cached, catalog, has_foreign = (
-        gateway.shared(_AnalysisCache).reads,
-        gateway.catalog,
-        gateway.has_foreign_functions,
-    )
-    shape = fingerprint(sql)
-    key = catalog.version, has_foreign, sql if shape is None else shape[0]
-    reads = cached.get(key)
-    if reads is None:
-        with gateway.internal_connection(about_rows=False) as connection:
-            reads = reads_of(connection, catalog, sql, has_foreign=has_foreign)
-        if _schema_version(gateway) == definitions:
-            cached[key] = reads
+    catalog, has_foreign = gateway.catalog, gateway.has_foreign_functions
+    if (found := _READS.find(gateway, sql)) is not None and found[0][0] == has_foreign:
+        return found[0][1]
+    with gateway.internal_connection(about_rows=False) as connection:
+        reads = reads_of(connection, catalog, sql, has_foreign=has_foreign)
+    if _schema_version(gateway) == definitions:
+        _READS.keep(gateway, sql, (has_foreign, reads), catalog.version)
     return reads
-
-
-def _settings(context: Context, changes: int) -> str:
-    """Return a digest of the session's settings. `changes` counts the setting changes of all sessions."""
-    cached = context.gateway.shared(_AnalysisCache).settings
-    found = cached.get(context)
-    if found is None or found[0] != changes:
-        found = cached[context] = changes, settings.digest(context.connections.gateway)
-    return found[1]
 
 
 def _text_of(value: object) -> str | None:

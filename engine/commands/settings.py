@@ -48,8 +48,8 @@ def setting(context: Context, statement: Statement, parameters: Parameters) -> R
         return moved
     fill_system_tables(context.gateway, sql)
     if parsed.verb == "LOAD":
-        context.gateway.has_foreign_functions = True
-    with context.gateway.settings_changes:
+        context.gateway.note_foreign_functions()
+    with context.gateway.settings.changes:
         result = apply_setting(context.gateway, context.connections, parsed)
     if parsed.scope == "VARIABLE" and "." in parsed.name:
         context.security.read_variable(parsed.name)
@@ -91,7 +91,7 @@ def show_setting(context: Context, statement: Statement) -> Result | None:
     # SHOW ARCHIVE lists a system table instead.
     if len(words) == 1 and words[0] in READABLE and words[0] != "archive":
         one = READABLE[words[0]]
-        values = context.gateway.own_settings if one.is_global else context.own_settings
+        values = context.gateway.settings.own if one.is_global else context.own_settings
         return _row(one.name, values.get(one.name, one.default))
     value = context.security.get(name) if is_security_setting(name := "".join(words)) else None
     if value is not None and context.gateway.find_listed(tuple(name.split("."))) is None:

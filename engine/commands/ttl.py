@@ -14,6 +14,7 @@ from ..catalog.model import Table
 from ..catalog.table_options import TableOptions
 from ..errors import OperationalError, ProgrammingError
 from ..executor.derived_tables import ROLLUP_ALIAS, check_expiry_is_counted
+from ..gateway.derived import while_unchanged
 from ..gateway.shards.names import user_table
 from ..parser.edits import Edit, edited
 from ..parser.mentions import references_in
@@ -115,8 +116,9 @@ def _check_owner(gateway: Gateway, table: Table, rollup: Key) -> None:
         )
 
 
+@while_unchanged(lambda gateway: gateway.instance_in_any_state)
 def _merged_sizes(_gateway: Gateway) -> dict[Key, int]:
-    """Create a database's record of how many rows each rollup table had after its last merge."""
+    """Return the database's record of how many rows each rollup table had after its last merge."""
     return {}
 
 
@@ -125,7 +127,7 @@ def _merge_if_doubled(gateway: Gateway, session: PrimarySession, key: Key, rollu
 
     The amortized cost for each row is constant.
     """
-    name, sizes = _name(key), gateway.shared(_merged_sizes)
+    name, sizes = _name(key), _merged_sizes(gateway)
     ((size,),) = session.execute(f"SELECT count(*) FROM {name}").fetchall()
     if size < 2 * sizes.get(key, 0) + _MIN_UNMERGED_ROWS:
         return

@@ -30,7 +30,7 @@ def gateway_statement(context: Context, statement: Statement, parameters: Parame
     fill_system_tables(context.gateway, sql)
     if statement.kind is StatementKind.ATTACHMENT:
         paths.check_is_not_current(context, statement)
-        context.gateway.has_foreign_functions = True
+        context.gateway.note_foreign_functions()
     if statement.kind is StatementKind.COPY_TO:
         from .files.parquet_output import copy_losslessly  # Imported lazily: most sessions write no files.
 

@@ -91,7 +91,7 @@ class CachedPlans:
             gateway.catalog,
             gateway.names_epoch,
             self._context.search_path,
-            gateway.settings_version,
+            gateway.settings.version,
             self._context.client.role,
         )
 
@@ -203,7 +203,7 @@ class CachedPlans:
             gateway.catalog is epoch.catalog
             and gateway.names_epoch is epoch.names
             and context.search_path is epoch.search_path
-            and gateway.settings_version == epoch.settings_version
+            and gateway.settings.version == epoch.settings_version
             and context.catalog_version in (None, epoch.catalog.version)
             and context.client.role == epoch.role
             and context.security.local_in in (None, context.connections.transactions.current)

@@ -106,7 +106,7 @@ def _invalidate_names(context: Context) -> None:
 
     An object outside the catalog may have been created, dropped or rolled back.
     """
-    context.gateway.names_epoch = object()
+    context.gateway.invalidate_names()
     context.has_changed_names = context.connections.transactions.explicit is not None
 
 

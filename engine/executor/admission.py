@@ -10,9 +10,9 @@ import math
 from functools import partial
 
 from .. import interruption
-from ..cache import BoundedCache
 from ..catalog.model import Table
-from ..gateway.admission.policy import MAX_SHAPES, Scan
+from ..gateway.admission.policy import Scan
+from ..gateway.derived import ShapePart
 from ..gateway.gateway import Gateway
 from ..gateway.participants.markers import is_coordinator
 from ..gateway.services.access_control import EMBEDDED
@@ -51,9 +51,7 @@ _HEAD_CHARS = 2048
 _INSERTS_VALUES = regex(r"(?i)\s*insert\s[^()]*?(?:\([^()]*\)\s*)?\bvalues\s*\(")
 
 
-def _multiplier_cache(_gateway: Gateway) -> BoundedCache[tuple[int, int], int]:
-    """Create the cache of admission slot multipliers (0 for no scan), by catalog version and SQL fingerprint."""
-    return BoundedCache(MAX_SHAPES)
+_MULTIPLIER = ShapePart[int]()
 
 
 def _is_internal(context: Context) -> bool:
@@ -104,11 +102,9 @@ def _classify(context: Context, statement: Statement) -> tuple[int, int]:
     sql, gateway = statement.written, context.gateway
     if _is_internal(context) or _INSERTS_VALUES.match(sql, 0, _HEAD_CHARS) or not _HAS_SOURCE.search(sql):
         return 0, 0
-    shape = hash((gateway.name, _shape(sql)))
-    known, key = gateway.shared(_multiplier_cache), (gateway.catalog.version, shape)
-    if (multiplier := known.get(key)) is None:
-        multiplier = known[key] = _slot_multiplier(context, statement)
-    return shape, multiplier
+    shape = _shape(sql)
+    multiplier = _MULTIPLIER.cached(gateway, shape, lambda: _slot_multiplier(context, statement))
+    return hash((gateway.name, shape)), multiplier
 
 
 def _shape(sql: str) -> str:

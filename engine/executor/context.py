@@ -32,6 +32,7 @@ from .settings.security_settings import SecuritySettings
 
 if TYPE_CHECKING:
     from ..catalog.model import Table
+    from ..gateway.global_settings import Value
     from ..gateway.results.query_start import WantsArrow
     from ..gateway.results.result import Result
     from ..parser.search_path import SearchPath
@@ -44,7 +45,6 @@ if TYPE_CHECKING:
     from ..types import Parameters
     from .prepared_statements import Prepared
     from .remote.group_sessions import GroupSessions
-    from .settings.emulated_settings import Value
     from .translations import Translated
 
 
@@ -134,7 +134,7 @@ class Context:
             gateway.transactions,
             session,
             before_commit=gateway.sequences.settle,
-            settings_version=lambda: gateway.settings_version,
+            settings_version=lambda: gateway.settings.version,
         )
         self.at_primary = PrimaryConnection()
         self.group_sessions: GroupSessions | None = None

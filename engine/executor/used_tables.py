@@ -17,6 +17,7 @@ from ..catalog.triggers import triggers_of
 from ..catalog.uncommitted import Key
 from ..gateway.connections.referenced_names import name_matcher, reachable_tables
 from ..gateway.connections.table_locks import Uses
+from ..gateway.derived import per_catalog_version
 from ..gateway.home import HOME
 from ..gateway.participants.markers import NUMBERED
 from ..lazy import dataclass, regex
@@ -85,19 +86,18 @@ class _Objects:
         )
 
 
-class _Index:
-    """An `_Index` caches the `_Objects` of a database's current catalog."""
+@per_catalog_version
+def _latest_objects(gateway: Gateway) -> list[_Objects]:
+    """Return a list whose only element is the most recent index of the catalog's objects."""
+    return [_Objects(gateway.catalog)]
 
-    def __init__(self, gateway: Gateway) -> None:
-        self._gateway = gateway
-        self._objects = _Objects(gateway.catalog)
 
-    def current(self) -> _Objects:
-        """Return the index of the current catalog's objects, rebuilding it if they have changed."""
-        objects, catalog = self._objects, self._gateway.catalog
-        if not objects.is_valid_for(catalog):
-            objects = self._objects = _Objects(catalog)
-        return objects
+def _current_objects(gateway: Gateway) -> _Objects:
+    """Return the index of the current catalog's objects, rebuilding it if they have changed."""
+    latest, catalog = _latest_objects(gateway), gateway.catalog
+    if not (objects := latest[0]).is_valid_for(catalog):
+        objects = latest[0] = _Objects(catalog)
+    return objects
 
 
 def lock_used(context: Context, statement: Statement, *, reads: bool = False) -> None:
@@ -128,7 +128,7 @@ def uses_of(context: Context, statement: Statement) -> Uses:
 
 def read_by(context: Context, sql: str) -> Uses:
     """Return the tables, views and other objects that SQL reads or calls, also through views and macros."""
-    objects = context.gateway.shared(_Index).current()
+    objects = _current_objects(context.gateway)
     own = context.connections.transactions.definitions.temporary_texts
     if NUMBERED in sql or context.gateway.has_foreign_functions:
         # Neither the argument of that function nor the views of attached databases are known here by name.
@@ -168,7 +168,7 @@ def key_of(gateway: Gateway, name: Name) -> Key:
 
 def reach_of(gateway: Gateway, key: Key) -> Reach:
     """Return the objects that a write to a table may use through foreign keys and triggers, from a cache."""
-    objects = gateway.shared(_Index).current()
+    objects = _current_objects(gateway)
     if key not in objects.tables:
         return Reach(Uses(written={key}), has_steps=False)
     if key not in objects.reaches:

@@ -10,6 +10,7 @@ from ..cache import BoundedCache
 from ..catalog.model import Catalog, Sequence, Table
 from ..parser.sequences import sequence_names, unmask_nextval
 from ..types import fold
+from .derived import while_unchanged
 from .gateway import Gateway
 from .shards.definitions import defaults_and_generated
 from .shards.stub_tables import defining_table
@@ -18,38 +19,38 @@ _NEXTVAL_CALL = re.compile(r"nextval\('(?:[^']|'')*'\)")
 _CACHE_CAPACITY = 4096
 
 
-class _SequenceNameCache:
-    """This class caches the sequence names of each table's columns until the table changes. It is thread-safe."""
+@while_unchanged(lambda gateway: gateway.instance_in_any_state)
+def _known_names(
+    _gateway: Gateway,
+) -> BoundedCache[tuple[str, str], tuple[Table, dict[str, tuple[str, ...]]]]:
+    """Return the cached sequence names of each table's columns, with the definition that they were read for."""
+    return BoundedCache(_CACHE_CAPACITY)
 
-    def __init__(self, gateway: Gateway) -> None:
-        self._gateway = gateway
-        self._cache: BoundedCache[tuple[str, str], tuple[Table, dict[str, tuple[str, ...]]]] = BoundedCache(
-            _CACHE_CAPACITY
-        )
 
-    def of(self, table: Table) -> dict[str, tuple[str, ...]]:
-        """Return the cached sequence name of each auto-increment column, by folded column name."""
-        known = self._cache.get(table.key)
-        if known is None or known[0] is not table:
-            known = self._cache[table.key] = (table, self._read(table))
-        return known[1]
+def _sequence_names(gateway: Gateway, table: Table) -> dict[str, tuple[str, ...]]:
+    """Return the sequence name of each auto-increment column by folded column name, cached until the table changes."""
+    cache = _known_names(gateway)
+    if (known := cache.get(table.key)) is None or known[0] is not table:
+        known = cache[table.key] = (table, _read(gateway, table))
+    return known[1]
 
-    def _read(self, table: Table) -> dict[str, tuple[str, ...]]:
-        """Ask DuckDB which columns have `nextval(…)` as their whole default, and map them to the sequence names."""
-        with self._gateway.internal_connection(about_rows=False) as connection:
-            defaults, _ = defaults_and_generated(connection, defining_table(table))
-        texts = {fold(column): unmask_nextval(default or "") for column, default in defaults.items()}
-        return {
-            column: name
-            for column, text in texts.items()
-            if _NEXTVAL_CALL.fullmatch(text)
-            for name in sequence_names(text)
-        }
+
+def _read(gateway: Gateway, table: Table) -> dict[str, tuple[str, ...]]:
+    """Ask DuckDB which columns have `nextval(…)` as their whole default, and map them to the sequence names."""
+    with gateway.internal_connection(about_rows=False) as connection:
+        defaults, _ = defaults_and_generated(connection, defining_table(table))
+    texts = {fold(column): unmask_nextval(default or "") for column, default in defaults.items()}
+    return {
+        column: name
+        for column, text in texts.items()
+        if _NEXTVAL_CALL.fullmatch(text)
+        for name in sequence_names(text)
+    }
 
 
 def column_sequences(gateway: Gateway, table: Table) -> dict[str, Sequence]:
     """Return the sequence of each auto-increment column, by folded column name. Raises errors.Error."""
-    names = gateway.shared(_SequenceNameCache).of(table)
+    names = _sequence_names(gateway, table)
     found = {
         column: gateway.catalog.sequence(*gateway.schema_and_name(name)) for column, name in names.items()
     }

@@ -18,6 +18,7 @@ from ..parser.sequences import may_use_sequence, unmask_nextval
 from ..storage import duck
 from ..storage.table_info import generated_columns, unstable_columns
 from ..types import Column, fold, quote_identifier
+from .derived import while_unchanged
 from .gateway import Gateway
 from .shards.aggregate_states import has_states
 from .shards.stub_tables import defining_table
@@ -71,10 +72,7 @@ def described_columns(gateway: Gateway, table: Table) -> TableColumns:
         or catalog.tables.get(table.key) is not table
     ):
         return _read_columns(gateway, table)
-    cache = gateway.shared(_ColumnCache)
-    if cache.known[0] is not catalog.tables:
-        cache.known = (catalog.tables, {})
-    tables, known = cache.known
+    tables, known = _known_columns(gateway)
     found = known.get(table.key) if tables is catalog.tables else None
     if found is None:
         found = _read_columns(gateway, table)
@@ -83,11 +81,10 @@ def described_columns(gateway: Gateway, table: Table) -> TableColumns:
     return found
 
 
-class _ColumnCache:
-    """This caches the descriptions for one catalog. An INSERT asks four times, at a millisecond each if uncached."""
-
-    def __init__(self, _gateway: Gateway) -> None:
-        self.known: tuple[object, dict[tuple[str, str], TableColumns]] = (None, {})
+@while_unchanged(lambda gateway: gateway.placed.tables)
+def _known_columns(gateway: Gateway) -> tuple[object, dict[tuple[str, str], TableColumns]]:
+    """Return the definitions, and their cached columns. An INSERT asks four times, at a millisecond each."""
+    return gateway.placed.tables, {}
 
 
 def _read_columns(gateway: Gateway, table: Table) -> TableColumns:

@@ -10,11 +10,11 @@ from __future__ import annotations
 
 import threading
 import time
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import closing, contextmanager, suppress
 from dataclasses import replace
 from functools import cached_property
-from typing import TYPE_CHECKING, TypeVar, cast
+from typing import TYPE_CHECKING, Any
 
 from ..catalog.archive_settings import ArchiveSettings
 from ..catalog.catalogs import Catalogs
@@ -38,35 +38,34 @@ from . import user_catalog
 from .admission.scheduler import Scheduler
 from .archive_settings import texts_of
 from .connections.transactions import SessionTransactions
+from .global_settings import GlobalSettings
 from .home import HOME
 from .instance import open_instance, restore_settings
+from .round_robin import RoundRobin
 from .sequence_blocks import SequenceBlocks
+from .services.coordinator import CoordinatorState
 from .services.databases import MAIN, Databases
 from .services.jobs import JobBoard
-from .services.sessions import Client, Sessions
+from .services.sessions import Sessions
 from .shard_files import ShardFiles
 from .statistics import ShardStatistics
-from .versions import ChangeCounter, ShardVersions, WriteLock
+from .versions import ShardVersions, WriteLock
 from .views import GatewayViews
 
 if TYPE_CHECKING:
     from ..access.certificates import Certificate
-    from ..access.permission_cache import PermissionCache
     from ..consensus.coordination.store import Store
-    from ..monitoring.alerts.conditions import AlertSession
     from ..monitoring.alerts.watch import AlertWatch
     from ..storage_engine.commit_log import ClusterLog
     from .results.cache import ResultCache
     from .services.access_control import AccessControl
-    from .services.backups import Backups
-    from .services.cluster import Cluster, PrimarySession
+    from .services.background import Services
+    from .services.backups import Companion
+    from .services.cluster import Cluster
     from .services.groups import Groups
     from .services.merged_logs import MergedLogs
     from .services.server import ServerControl
     from .services.standby import StandbyControl
-    from .services.subscriptions import SubscriptionControl
-
-T = TypeVar("T")
 
 DEFAULT_SHARDS = 4
 
@@ -109,46 +108,33 @@ class Gateway:
         self.catalogs.on_roles = lambda: self.access.abort_revoked_sessions()
         self.sequences = SequenceBlocks(self)
         self.compactor = Compactor(self.transactions, lambda: self.catalog)
-        self.open_alerts_session: Callable[[str], AlertSession] | None = None
-        """This opens a role's session for evaluating alert conditions. A higher layer sets it."""
-        self.inactive_alerts: Callable[[], Collection[str]] = tuple
-        """This returns the built-in alert rules that cannot fire now. A higher layer sets it."""
-        self.open_session: Callable[[Client], PrimarySession] | None = None
-        """This opens another session on this database. A higher layer sets it."""
-        self.open_backups: Callable[[], Backups] | None = None
-        """This returns the backup service. A higher layer sets it."""
-        self.open_subscriptions: Callable[[], SubscriptionControl] | None = None
-        """This returns the service that runs subscriptions. A higher layer sets it."""
+        self._services: Services | None = None
+        self._are_alerts_closed = False
+        self.round_robin = RoundRobin(self.internal_connection)
+        self.coordinator = CoordinatorState()
+        self.node_formats: Callable[[], Mapping[str, int | None]] = dict
+        """This returns the newest catalog format that each other node can read, or None if it has not reported."""
+        self.archive_companions: list[Companion] = []
         self.certificates: dict[str, tuple[Certificate, ...]] = {}
         """These certificates are in use for `clients` and for other `nodes`. The code that loads them sets this."""
-        self.close_tasks: Callable[[], None] = lambda: None
-        """This stops the resharding threads. Their owner sets it."""
         self.job_board = JobBoard()
         """The job runner records the status for each table here, while this node is the primary."""
         self.standby: StandbyControl | None = None
         """This service follows the source database, if this one was a standby when it was opened."""
         self.merged_logs: MergedLogs | None = None
         """An embedded database has merged logs while it has an archive."""
-        self.close_archiver: Callable[[], None] = lambda: None
-        """This stops the archiver threads. Their owner sets it."""
         self._alerts: AlertWatch | None = None
         self._alerts_lock = threading.Lock()
         self.has_foreign_functions = False
         """This is true once a user has loaded an extension or attached a database, which may add functions."""
         self.names_epoch = object()
         """This token is replaced whenever the names of attached or temporary objects may have changed."""
-        self._shared: dict[Callable[[Gateway], object], object] = {}
-        self.own_settings: dict[str, str] = {}
-        """These are duckraft's global settings that differ from their defaults."""
+        self.derived: dict[object, tuple[object, Any]] = {}
+        """Only `derived.py` uses these cached values, each with what it was derived from."""
+        self.settings = GlobalSettings()
         self._published_archive = ArchiveSettings()
-        self.settings_version = 0
-        """This counts how often any session has changed a DuckDB setting."""
-        self.settings_changes = ChangeCounter()
-        """This also counts setting changes, and detects one that is in progress."""
         self.result_cache: ResultCache | None = None
         """The cache exists once its size has been set."""
-        self.global_settings: dict[str, str] = {}
-        """These DuckDB settings were set globally, in this order. A restart applies them again."""
         self.restart_hooks: list[Callable[[], None]] = []
         """A restart calls these hooks to recreate the objects that other modules keep in DuckDB."""
         self.scratch = Scratch.open(directory)
@@ -177,12 +163,12 @@ class Gateway:
         """Open an instance without shards in place of the closed one, with its settings. Raises errors.Error."""
         threads, _ = duck.options_of(self.instance_in_any_state)
         self._adopt_instance(instance := open_instance(threads, self.transactions.memory.setting))
-        restore_settings(instance, self.global_settings)
+        restore_settings(instance, self.settings.duckdb)
         self.threads = duck.thread_count(instance)
-        if self.own_settings:
-            user_catalog.publish_settings(instance, self.own_settings)
-        self.names_epoch = object()
-        self.settings_version += 1
+        if self.settings.own:
+            user_catalog.publish_settings(instance, self.settings.own)
+        self.invalidate_names()
+        self.settings.note_change()
         self.versions.all_changed()
 
     def check_instance(self, error: Error) -> None:
@@ -328,34 +314,33 @@ class Gateway:
                 from ..monitoring.alerts.builtin import standby_rules
                 from ..monitoring.alerts.watch import AlertWatch
 
+                services = None if self._are_alerts_closed else self._services
                 self._alerts = AlertWatch(
                     lambda: (
                         standby_rules(self.catalog.alerts) if self.catalog.standby else self.catalog.alerts
                     ),
-                    self.open_alerts_session,
+                    None if services is None else services.open_alerts_session,
                     has_cluster=lambda: self.cluster is not None,
                 )
-                self._alerts.inactive_rules = self.inactive_alerts
+                if self._services is not None:
+                    self._alerts.inactive_rules = self._services.inactive_alerts
             return self._alerts
 
-    @property
-    def backups(self) -> Backups:
-        """Return the backup service, which manages the archive."""
-        if self.open_backups is None:
-            raise InternalError("archive requested from a database without sessions")
-        return self.open_backups()
+    def attach_services(self, services: Services) -> None:
+        """Connect the background services, once the database can open sessions."""
+        self._services = services
 
     @property
-    def subscriptions(self) -> SubscriptionControl:
-        """Return the service that mirrors PostgreSQL publications."""
-        if self.open_subscriptions is None:
-            raise InternalError("subscriptions requested from a database without sessions")
-        return self.open_subscriptions()
+    def services(self) -> Services:
+        """Return the background services."""
+        if self._services is None:
+            raise InternalError("a database without sessions has no background services")
+        return self._services
 
     def close_alerts(self) -> None:
         """Stop evaluating alert rules, even if `alerts` is accessed later."""
         with self._alerts_lock:
-            self.open_alerts_session = None
+            self._are_alerts_closed = True
         if self._alerts is not None:
             self._alerts.close()
 
@@ -381,28 +366,19 @@ class Gateway:
 
         return AccessControl(self)
 
-    @cached_property
-    def permissions(self) -> PermissionCache:
-        """Return the cache of successful privilege checks."""
-        from ..access.permission_cache import PermissionCache
+    def invalidate_names(self) -> None:
+        """Outdate all that sessions have resolved, because an object outside the catalog may have changed."""
+        self.names_epoch = object()
 
-        return PermissionCache()
-
-    def shared(self, make: Callable[[Gateway], T]) -> T:
-        """Return this database's single result of `make`, created on first use.
-
-        Higher layers use this for state that all sessions share.
-        """
-        found = self._shared.get(make)
-        if found is None:
-            found = self._shared.setdefault(make, make(self))
-        return cast("T", found)
+    def note_foreign_functions(self) -> None:
+        """Record that a user loads an extension or attaches a database, which may add functions."""
+        self.has_foreign_functions = True
 
     def publish_setting(self, name: str, value: str) -> None:
         """Make `current_setting()` and `duckdb_settings()` show a new value of a global setting in all sessions."""
         with self.system_lock, self.internal_connection(about_rows=False) as connection:
-            self.own_settings = {**self.own_settings, name: value}
-            user_catalog.publish_settings(connection, self.own_settings)
+            self.settings.store_own({name: value})
+            user_catalog.publish_settings(connection, self.settings.own)
 
     def publish_archive_settings(self) -> None:
         """Update `current_setting()` and `duckdb_settings()` for all sessions if the archive settings have changed."""
@@ -410,8 +386,8 @@ class Gateway:
             return
         with self.system_lock, self.internal_connection(about_rows=False) as connection:
             settings = self.catalog.archive
-            self.own_settings = {**self.own_settings, **texts_of(settings)}
-            user_catalog.publish_settings(connection, self.own_settings)
+            self.settings.store_own(texts_of(settings))
+            user_catalog.publish_settings(connection, self.settings.own)
             self._published_archive = settings
 
     def internal_connection(self, *, about_rows: bool = True) -> closing[duck.Connection]:

@@ -16,18 +16,15 @@ from ..errors import OperationalError
 from .gateway import Gateway
 
 
-class NodeFormats:
-    """This class tracks the newest catalog format that each other node of a database can read."""
-
-    def __init__(self, gateway: Gateway) -> None:
-        gateway.catalogs.check = partial(_check_case_variants, gateway)
-        self.reported: Callable[[], Mapping[str, int | None]] = dict
-        """This returns the formats by node name, with None for a node that has never reported to this process."""
+def track_formats(gateway: Gateway, reported: Callable[[], Mapping[str, int | None]]) -> None:
+    """Have a database ask `reported` for the formats of the other nodes, and refuse what they could not read."""
+    gateway.node_formats = reported
+    gateway.catalogs.check = partial(_check_case_variants, gateway)
 
 
 def outdated_nodes(gateway: Gateway, needed: int = FORMAT_WITH_BARE_SHARDS) -> list[str]:
     """Return the names of the nodes whose release may be too old to read the catalog format `needed`."""
-    formats = gateway.shared(NodeFormats).reported()
+    formats = gateway.node_formats()
     # Such a table proves that all nodes have reached its format, including those that are down now.
     if None in formats.values() and any(table.has_bare_shards for table in gateway.catalog.tables.values()):
         formats = {

@@ -10,11 +10,12 @@ import sys
 import threading
 import time
 from collections import Counter, deque
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, TypeVar
 
+from ..sharding.rebalancing.trends import History
 from .execution import Execution
 from .metric import Metric, exposition, families
 from .samples import Samples
@@ -48,6 +49,8 @@ class Monitor:
         self.traces: Traces | None = None
         """If tracing is enabled, this also receives every statement."""
         self.samples = Samples()
+        self._history = History()
+        self._history_lock = threading.Lock()
         self._finished: deque[Execution] = deque()
         """These executions are not aggregated yet."""
         self._lock = threading.Lock()
@@ -135,6 +138,13 @@ class Monitor:
     def close(self) -> None:
         """Close the slow query log."""
         self.slow_queries.close()
+
+    def trends(self, amounts: Mapping[str, float | None] | None = None) -> Mapping[str, float]:
+        """Return the change per second of each size, load and free space, after recording any new measurements."""
+        with self._history_lock:
+            if amounts is not None:
+                self._history.note(time.monotonic(), amounts)
+            return self._history.trends()
 
     def watch(self, metrics: Sequence[Metric[S]], measured: S) -> None:
         """Register metrics to be read from `measured` at each collection."""

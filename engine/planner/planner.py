@@ -16,13 +16,14 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from sqlglot import exp
 
-from ..catalog.model import Catalog, UniqueKey
+from ..catalog.model import Catalog, Table, UniqueKey
 from ..lazy import dataclass
 from ..parser.fingerprint import number_parameters
+from ..storage.row_writes import RowFilter
 from ..types import Parameters
 from .analysis import Analysis, TableRef, analyse
 from .binder import Binder
@@ -40,7 +41,7 @@ from .split import split
 from .statistics import Statistics
 from .subquery_pushdown import push_subqueries
 from .tier import Tier
-from .unique_keys import matched_unique_key
+from .unique_keys import lookup_values, matched_unique_key
 
 if TYPE_CHECKING:
     from .distributed.environment import ExchangeContext
@@ -82,6 +83,21 @@ class RoutedShape:
         if self.unique is not None:
             return None
         return single_shard([(router.table, router.shards(parameters, literals)) for router in self.routers])
+
+    def bind(self, parameters: Parameters, literals: Sequence[str]) -> tuple[int, list[RowFilter]] | None:
+        """Return the single shard for these values and the row filter of each table, or None without such a shard."""
+        if (shard := self.shard(parameters, literals)) is None:
+            return None
+        return shard, [one.filter.bind(parameters, literals) for one in self.routers]
+
+    def unique_values(
+        self, parameters: Parameters, literals: Sequence[str]
+    ) -> tuple[Table, UniqueKey, list[tuple[Any, ...]]] | None:
+        """Return the table, unique key and key values that select the statement's rows, or None if there are none."""
+        if self.unique is None:
+            return None
+        values = lookup_values(self.routers[0].comparisons, parameters, literals)
+        return None if values is None else (self.routers[0].table, self.unique, values)
 
 
 @dataclass(frozen=True, slots=True)

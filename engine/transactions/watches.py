@@ -9,8 +9,8 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Collection, Hashable, Iterable, Iterator, Mapping
-from contextlib import contextmanager
-from typing import cast
+from contextlib import AbstractContextManager, contextmanager
+from typing import Any, cast
 
 from .snapshots import LockTarget
 
@@ -57,7 +57,14 @@ class Watches:
 
     def __init__(self) -> None:
         self.all: tuple[Watch, ...] = ()
+        self.claims: dict[int, Any] = {}
+        """Each resharding task keeps its claim on this database here, which has its watch."""
+        self._turns: dict[int, threading.RLock] = {}
         self._lock = threading.Lock()
+
+    def turn(self, task: int) -> AbstractContextManager[object]:
+        """Return the lock under which the requests of a resharding task run one at a time."""
+        return self._turns.setdefault(task, threading.RLock())
 
     def covers(self, table: tuple[str, str]) -> bool:
         """Return whether resharding is recording which shard keys of a table are written."""

@@ -159,7 +159,9 @@ def _subscriptions(gateway: Gateway) -> Sequence[SubscriptionStatus]:
     """Return the status of the subscriptions, from the primary if it responds."""
     if not gateway.catalog.subscriptions:
         return ()
-    by_node = _rows_by_node(gateway, "subscriptions", gateway.subscriptions.statuses(), SubscriptionStatus)
+    by_node = _rows_by_node(
+        gateway, "subscriptions", gateway.services.subscriptions.statuses(), SubscriptionStatus
+    )
     return next(iter(by_node.values()))
 
 

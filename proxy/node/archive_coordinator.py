@@ -19,7 +19,6 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from duckraft.engine.admin.cluster_lookup import cluster_of
-from duckraft.engine.backup.companions import Companions
 from duckraft.engine.consensus.coordination.outline import GroupOutline, Outline
 from duckraft.engine.errors import Error, OperationalError, QueryCanceledError
 from duckraft.engine.gateway.gateway import Gateway
@@ -34,7 +33,7 @@ from .groups.groups import NodeGroups
 from .periodic_task import PeriodicTask
 
 if TYPE_CHECKING:
-    from duckraft.engine.backup.archiver import Status
+    from duckraft.engine.gateway.services.backups import Status
     from duckraft.engine.storage.archive.timeline import Timeline
 
 _POLL_S = 1.0
@@ -76,7 +75,7 @@ class ArchiveCoordinator:
         self._unsent: list[tuple[int, Outline]] = []
         self._failure = ""
         self._expires_at_s = 0.0
-        gateway.shared(Companions).append(self)
+        gateway.archive_companions.append(self)
         self._task = PeriodicTask("cluster's archive", self.tick, _POLL_S)
 
     def close(self) -> None:

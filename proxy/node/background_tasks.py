@@ -14,7 +14,7 @@ from duckraft.engine.catalog.store import NEWEST_FORMAT
 from duckraft.engine.cluster.replication.replica import Replica
 from duckraft.engine.consensus.coordination.configuration import ClusterConfiguration
 from duckraft.engine.consensus.coordination.membership import Member, MemberState
-from duckraft.engine.gateway.table_format import NodeFormats
+from duckraft.engine.gateway.table_format import track_formats
 from duckraft.engine.parser.durations import milliseconds
 from duckraft.engine.storage import duck
 from duckraft.engine.storage.operations import VERSION_WITH_DIRECTIVES
@@ -79,7 +79,7 @@ class BackgroundTasks:
         self.primary_monitor = PrimaryMonitor(replica, self.state, self.reports, self.detector)
         self.freshness = Freshness(links, replica, self.state, self.detector)
         self.leadership = Leadership(links, replica, self.state, self.reports, self.detector)
-        replica.gateway.shared(NodeFormats).reported = self._catalog_formats
+        track_formats(replica.gateway, self._catalog_formats)
         self._replicas_keep_up = True
         self._report_task: PeriodicTask | None = None
         self._periodic_tasks: list[PeriodicTask] = []

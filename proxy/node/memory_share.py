@@ -35,9 +35,9 @@ class MemoryShare:
         if divisor == self._divisor or self._whole_bytes is None:
             return
         try:
-            with gateway.settings_changes:
+            with gateway.settings.changes:
                 gateway.transactions.memory.set_limit(f"{self._whole_bytes // divisor} bytes")
-                gateway.settings_version += 1
+                gateway.settings.note_change()
         except OperationalError as error:
             if error.sqlstate != OUT_OF_MEMORY:
                 raise

@@ -10,6 +10,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import TYPE_CHECKING
 
+from duckraft.engine.admin.measurements.meter import take_reading
 from duckraft.engine.admin.system_tables.cluster_wide import PER_NODE_TABLES
 from duckraft.engine.admin.system_tables.registry import LOCAL_TABLES
 from duckraft.engine.errors import Error, OperationalError, ProgrammingError
@@ -81,11 +82,10 @@ class PeerQueries:
     def _answer_measured(self, _: Peer, _request: bytes) -> Iterable[bytes]:
         """Reply to another node with this node's encoded load measurements."""
         from duckraft.engine.admin.measurements.meter import (
-            Meter,
             encode,
         )  # Imported lazily: a node starts faster without the parser.
 
-        return [encode(self._gateway.shared(Meter).read())]
+        return [encode(take_reading(self._gateway))]
 
     def _answer(self, _: Peer, request: bytes) -> Iterable[bytes]:
         """Reply to another node with the rows of a local system table. Raises ProgrammingError if unknown."""

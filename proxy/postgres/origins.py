@@ -13,11 +13,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from duckraft.engine.cache import BoundedCache
 from duckraft.engine.errors import Error
 from duckraft.engine.executor.context import Context
-from duckraft.engine.gateway.gateway import Gateway
-from duckraft.engine.parser.fingerprint import fingerprint
+from duckraft.engine.gateway.derived import ShapePart
 from duckraft.engine.postgres.dialect.column_names import column_names
 from duckraft.engine.postgres.pg_catalog.layout import INFORMATION, SCHEMA, relations
 from duckraft.engine.storage import duck
@@ -26,25 +24,15 @@ from duckraft.engine.types import Column, fold, fold_sql
 if TYPE_CHECKING:
     from .origin_resolver import Columns, Origin
 
-_MAX_CACHED_SHAPES = 2048
 
-
-def _new_cache(_gateway: Gateway) -> BoundedCache[tuple[int, str], tuple[Origin, ...]]:
-    """Create a database's cache of result column origins, keyed by catalog version and statement shape."""
-    return BoundedCache(_MAX_CACHED_SHAPES)
+_ORIGINS = ShapePart[tuple["Origin", ...]]()
 
 
 def origins(context: Context, sql: str) -> tuple[Origin, ...]:
     """Return the source table and column of each result column of DuckDB SQL, or () if they are unknown."""
-    gateway = context.gateway
-    known = gateway.shared(_new_cache)
-    key = gateway.catalog.version, (fingerprint(sql) or (sql,))[0]
-    found = None if context.temporaries else known.get(key)
-    if found is None:
-        found = _resolve_uncached(context, sql)
-        if not context.temporaries:
-            known[key] = found
-    return found
+    if context.temporaries:
+        return _resolve_uncached(context, sql)
+    return _ORIGINS.cached(context.gateway, sql, lambda: _resolve_uncached(context, sql))
 
 
 def client_columns(columns: Sequence[Column], found: Sequence[Origin], query: str) -> list[Column]:

@@ -12,10 +12,10 @@ from itertools import islice, repeat, takewhile
 from typing import Any
 
 from duckraft.engine.errors import DataError, Error, IntegrityError
-from duckraft.engine.executor.dml.events import TableTriggers
+from duckraft.engine.executor.dml.events import triggers_by_table
 from duckraft.engine.executor.dml.insert_batches import multirow_inserts
 from duckraft.engine.executor.dml.repeated_writes import MAX_SETS, MIN_SETS
-from duckraft.engine.executor.dml.round_robin import MAX_ROWS
+from duckraft.engine.gateway.round_robin import MAX_ROWS
 from duckraft.engine.parser.classify import StatementKind
 from duckraft.engine.parser.value_rows import parse_value_rows
 from duckraft.engine.postgres.insert_types import Destination, destination_of
@@ -127,7 +127,7 @@ def _destination(
     into = destination_of(state.session, rows, in_duckdb)
     if into is None or any(key.parent_key == into.table.key for key in into.table.foreign_keys):
         return None
-    return None if into.table.key in state.session.context.gateway.shared(TableTriggers).by_table() else into
+    return None if into.table.key in triggers_by_table(state.session.context.gateway) else into
 
 
 def _queued_executions(

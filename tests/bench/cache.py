@@ -71,7 +71,7 @@ def _plan_variants(session: Session, sql: str) -> dict[str, Callable[[], None]]:
 
     def planned_with(estimates: Callable[[], Estimates]) -> None:
         known.estimates = estimates()
-        session.database.plans.clear()
+        session.database.gateway.derived.clear()
         with session.database.session() as new_session:
             new_session.context.binding = session.context.binding
             _rows(new_session, sql)

@@ -34,7 +34,7 @@ def _times(session: Session, iterations: int) -> Times:
         times["cached, new parameter"].append(_plan_s(session, accounts.SELECT, [number]))
         times["cached, new literal"].append(_plan_s(session, literal.format(number), None))
     for number in range(iterations):
-        session.database.plans.clear()
+        session.database.gateway.derived.clear()
         times["not cached"].append(_plan_s(session, accounts.SELECT, [number]))
     return times
 

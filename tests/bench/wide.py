@@ -88,7 +88,7 @@ def _fill(place: Path, shards: int, rows: int, threads: int) -> tuple[Database, 
 
 def _plans(session: Session) -> dict[str, Callable[[], object]]:
     def anew() -> object:
-        session.database.plans.clear()
+        session.database.gateway.derived.clear()
         return session.plan(POINT.format(77))
 
     return {

@@ -13,10 +13,8 @@ from dataclasses import replace
 from enum import StrEnum
 
 from duckraft.engine.catalog.model import Catalog
-from duckraft.engine.cluster.distributed.remote import RoundRobin
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
-from duckraft.engine.executor.dml import round_robin
 from duckraft.engine.session import Session
 from duckraft.engine.storage import duck
 from duckraft.engine.types import Row, quote_identifier
@@ -133,9 +131,9 @@ class Deployment:
 
 def _restart_round_robin(database: Database) -> None:
     """Its counters outlive tables, and decide which group and which shard get the rows of a table without a key."""
-    database.gateway.shared(RoundRobin).turns = itertools.count()
+    database.gateway.round_robin._loads = itertools.count()
     for one in with_groups(database):
-        one.gateway.shared(round_robin.RoundRobin)._counts.clear()
+        one.gateway.round_robin._counts.clear()
 
 
 def _drop_all(session: Session) -> None:
@@ -157,7 +155,7 @@ def _schema(database: Database) -> tuple[object, ...]:
     """All that statements can change for later sessions, except rows. The default shards outlive their tables."""
     gateway, catalog = database.gateway, database.catalog
     extra_shards = tuple(shard for shard in catalog.shards if shard.number >= catalog.default_shards)
-    settings = gateway.settings_version, gateway.own_settings, gateway.has_foreign_functions
+    settings = gateway.settings.version, gateway.settings.own, gateway.has_foreign_functions
     return replace(catalog, version=0, shards=extra_shards), settings
 
 

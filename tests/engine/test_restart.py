@@ -148,7 +148,7 @@ def test_settings_that_cannot_be_repeated_keep_nothing_down(database, tmp_path):
     ):
         session.execute(f"SET {setting}")
     session.execute("SET enable_external_access = false")
-    database.gateway.global_settings["s3_region"] = "of an extension"
+    database.gateway.settings.duckdb["s3_region"] = "of an extension"
     fail(database)
     assert rows(
         session, "SELECT current_setting('external_threads'), current_setting('enable_external_access')"

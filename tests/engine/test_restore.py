@@ -15,6 +15,7 @@ from duckraft.engine.backup.outlines import (
     group_location,
     outlines_from,
 )
+from duckraft.engine.backup.service import archiver_of
 from duckraft.engine.cluster.distributed.connections.step_requests import DECISIONS
 from duckraft.engine.consensus.coordination.outline import GroupOutline, Outline
 from duckraft.engine.database import Database
@@ -50,7 +51,7 @@ class Played:
         self.archiver(id_).configure(location=location)
 
     def archiver(self, id_: str) -> Archiver:
-        return self.parts[id_].gateway.shared(Archiver)
+        return archiver_of(self.parts[id_].gateway)
 
     def run(self, id_: str, *statements: str) -> int:
         """Gives a time behind them."""

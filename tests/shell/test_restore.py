@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 import duckraft
-from duckraft.engine.backup.archiver import Archiver
+from duckraft.engine.backup.service import archiver_of
 from duckraft.engine.database import Database
 from duckraft.engine.storage.archive.changes import Changes, Commit
 from duckraft.shell import cli, exit_codes
@@ -31,7 +31,7 @@ def story(tmp_path_factory: pytest.TempPathFactory) -> Story:
     folder = tmp_path_factory.mktemp("story")
     with Database.open(folder / "shop", shards=1) as database, database.session() as session:
         session.execute("CREATE TABLE t (id INTEGER)")
-        archiver = database.gateway.shared(Archiver)
+        archiver = archiver_of(database.gateway)
         archiver.configure(location=str(folder / "archive"))
         session.execute("INSERT INTO t VALUES (1), (2)")
         then = datetime.now(UTC)

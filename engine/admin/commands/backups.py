@@ -56,7 +56,7 @@ def _backups(call: Call, what: str) -> Backups:
             sqlstate="25001",
             hint="COMMIT or ROLLBACK first.",
         )
-    return call.gateway.backups
+    return call.gateway.services.backups
 
 
 def _configure(setting: ArchiveSetting, call: Call) -> Result:
@@ -128,7 +128,7 @@ def _commits(call: Call) -> Result:
     else:
         since_us = parse_timestamp_us(_SINCE, now_us=until_us)
     table = _schema_and_name(call, given.names["table"]) if "table" in given.names else None
-    found = call.gateway.backups.commits(since_us, until_us, table, limit)
+    found = call.gateway.services.backups.commits(since_us, until_us, table, limit)
     return rows_result(_COMMITS, [astuple(one) for one in found], "SHOW")
 
 

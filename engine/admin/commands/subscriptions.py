@@ -36,7 +36,7 @@ def _control(call: Call) -> SubscriptionControl:
         )
     if call.is_read_only:
         raise ProgrammingError(f"cannot execute {verb} in a read-only transaction", sqlstate="25006")
-    return call.gateway.subscriptions
+    return call.gateway.services.subscriptions
 
 
 def _name(call: Call) -> str:

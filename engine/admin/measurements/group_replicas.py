@@ -10,6 +10,7 @@ import time
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
+from ...gateway.derived import per_catalog_version
 from ...gateway.services.group_queries import query_available_groups
 
 if TYPE_CHECKING:
@@ -64,3 +65,9 @@ class RecentReplicas:
             self._known = group_replicas(self._gateway)
             self._until_s = time.monotonic() + _CACHE_TTL_S
         return self._known
+
+
+@per_catalog_version
+def recent_replicas(gateway: Gateway) -> RecentReplicas:
+    """Return the database's cache of the state of its groups' replicas."""
+    return RecentReplicas(gateway)

@@ -15,8 +15,8 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from ...errors import Error
+from ...gateway.derived import per_catalog_version
 from ...lazy import dataclass
-from ...sharding.rebalancing.trends import History
 from ...storage.value_codec import read_value, write_value
 from .accesses import AccessAnalyzer, TableAccess
 
@@ -37,37 +37,27 @@ class Reading:
     trends: Mapping[str, float]
 
 
-class Meter:
-    """Each database has one thread-safe meter, obtained with `gateway.shared(Meter)`."""
+@per_catalog_version
+def _analyzer(gateway: Gateway) -> tuple[AccessAnalyzer, threading.Lock]:
+    """Return the analyzer of the current catalog's statements, and the lock that its user must hold."""
+    return AccessAnalyzer(gateway.catalog), threading.Lock()
 
-    def __init__(self, gateway: Gateway) -> None:
-        self._gateway = gateway
-        self._lock = threading.Lock()
-        self._analyzer = AccessAnalyzer(gateway.catalog)
-        self._history = History()
 
-    def read(self) -> Reading:
-        """Return this node's sampled table accesses, disk space and trends."""
-        catalog, samples = self._gateway.catalog, self._gateway.monitor.samples.taken(time.time())
-        with self._lock:
-            if self._analyzer.version != catalog.version:
-                self._analyzer = AccessAnalyzer(catalog)
-            uses = [use for sample in samples for use in self._analyzer.of(sample)]
-            return Reading(uses, *self._disk(), self._history.trends())
+def take_reading(gateway: Gateway) -> Reading:
+    """Return this node's sampled table accesses, disk space and trends."""
+    (analyzer, lock), samples = _analyzer(gateway), gateway.monitor.samples.taken(time.time())
+    with lock:
+        uses = [use for sample in samples for use in analyzer.of(sample)]
+    return Reading(uses, *_disk(gateway), gateway.monitor.trends())
 
-    def note(self, amounts: Mapping[str, float | None]) -> Mapping[str, float]:
-        """Add measured sizes, loads and free space to the history, and return each one's change per second."""
-        with self._lock:
-            self._history.note(time.monotonic(), amounts)
-            return self._history.trends()
 
-    def _disk(self) -> tuple[int | None, int | None]:
-        """Return the free and total bytes of the data directory's disk, or (None, None) if unknown."""
-        if self._gateway.directory is not None:
-            with suppress(OSError):
-                found = os.statvfs(self._gateway.directory.path)
-                return found.f_bavail * found.f_frsize, found.f_blocks * found.f_frsize
-        return None, None
+def _disk(gateway: Gateway) -> tuple[int | None, int | None]:
+    """Return the free and total bytes of the data directory's disk, or (None, None) if unknown."""
+    if gateway.directory is not None:
+        with suppress(OSError):
+            found = os.statvfs(gateway.directory.path)
+            return found.f_bavail * found.f_frsize, found.f_blocks * found.f_frsize
+    return None, None
 
 
 def encode(reading: Reading) -> bytes:

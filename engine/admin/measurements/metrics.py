@@ -11,7 +11,7 @@ from ...catalog.alert_rules import Level
 from ...gateway.services.sessions import session_state
 from ...monitoring.metric import Metric, MetricKind, Readings, unlabeled
 from ...transactions.transaction import State
-from .group_replicas import GroupReplica, RecentReplicas
+from .group_replicas import GroupReplica, recent_replicas
 
 if TYPE_CHECKING:
     from ...gateway.gateway import Gateway
@@ -134,7 +134,7 @@ def _group_replica_metric(value_of: Callable[[GroupReplica], float | None]) -> C
     """Return a metric callback that applies `value_of` to each replication group's replicas, omitting None."""
 
     def read(gateway: Gateway) -> Readings:
-        found = [((one.group, one.node), value_of(one)) for one in gateway.shared(RecentReplicas).read()]
+        found = [((one.group, one.node), value_of(one)) for one in recent_replicas(gateway).read()]
         return [(labels, value) for labels, value in found if value is not None]
 
     return read
@@ -144,7 +144,7 @@ def _archive_metric(value_of: Callable[[ArchiveStatus], float | None]) -> Callab
     """Return a metric reader for a value of the archive, reported only by the node that writes to it."""
 
     def read(gateway: Gateway) -> Readings:
-        status = gateway.backups.status() if gateway.catalog.archive.location else None
+        status = gateway.services.backups.status() if gateway.catalog.archive.location else None
         value = None if status is None or status.state == "standing by" else value_of(status)
         return [] if value is None else unlabeled(value)
 
@@ -169,7 +169,7 @@ def _subscription_metric(
 
     def read(gateway: Gateway) -> Readings:
         has_some = gateway.catalog.subscriptions and gateway.accepts_writes
-        statuses = gateway.subscriptions.statuses() if has_some else ()
+        statuses = gateway.services.subscriptions.statuses() if has_some else ()
         return [((one.name,), value) for one in statuses if (value := value_of(one)) is not None]
 
     return read

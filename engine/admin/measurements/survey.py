@@ -25,7 +25,7 @@ from ...sharding.rebalancing.state import HOME, Group, Limits, Node, Shard, Stat
 from ...types import fold, fold_sql, quote_identifier
 from .accesses import TableAccess
 from .loads import shard_loads
-from .meter import Meter, Reading, decode
+from .meter import Reading, decode, take_reading
 
 if TYPE_CHECKING:
     from ...gateway.gateway import Gateway
@@ -100,7 +100,7 @@ def _limits(gateway: Gateway) -> Limits:
 
 def _readings(gateway: Gateway) -> dict[str, Reading]:
     """Collect the sampled table accesses, disk space and trends of each node that answers, by node name."""
-    cluster, own = gateway.cluster, gateway.shared(Meter).read()
+    cluster, own = gateway.cluster, take_reading(gateway)
     if cluster is None:
         return {model.LOCAL_NODE: own}
     replies = {node: decode(one) for node, one in cluster.peer_measurements(_REQUEST_TIMEOUT_S).items()}
@@ -272,7 +272,7 @@ def _with_trends(gateway: Gateway, found: Survey, readings: Mapping[str, Reading
                 None if shard.group in unavailable else shard.bytes
             )
             amounts[f"load {_history_key(table, shard)}"] = shard.load
-    trends = gateway.shared(Meter).note(amounts)
+    trends = gateway.monitor.trends(amounts)
     primary = _primary(gateway) or ""
     if gateway.cluster is not None and primary != gateway.cluster.node and primary in readings:
         trends = readings[primary].trends

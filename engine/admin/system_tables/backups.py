@@ -15,12 +15,16 @@ if TYPE_CHECKING:
 
 def _archive(gateway: Gateway) -> Sequence[Row]:
     """Return the archive's status as the one row of `duckraft.archive`, or no row without an archive."""
-    return [astuple(gateway.backups.status())] if gateway.catalog.archive.location else []
+    return [astuple(gateway.services.backups.status())] if gateway.catalog.archive.location else []
 
 
 def _backups(gateway: Gateway) -> Sequence[Row]:
     """Return the rows of `duckraft.backups`, one per base backup, or none without an archive."""
-    return [astuple(one) for one in gateway.backups.backups()] if gateway.catalog.archive.location else []
+    return (
+        [astuple(one) for one in gateway.services.backups.backups()]
+        if gateway.catalog.archive.location
+        else []
+    )
 
 
 ARCHIVE = SystemTable(

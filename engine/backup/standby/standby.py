@@ -272,7 +272,7 @@ def _promote(gateway: Gateway) -> None:
     for sequence in catalog.sequences:
         gateway.sequences.skip_block(sequence)
     if catalog.uncommitted is not None:
-        transactions.definitions = gateway.shared(CatalogUndo)
+        transactions.definitions = CatalogUndo(gateway)
     try:
         if catalog.prepares:
             transactions.prepared.load(gateway.instance)

@@ -40,7 +40,6 @@ from ...storage import duck
 from ...storage.archive.timeline import Timeline
 from ...types import Parameters, fold, quote_identifier
 from ..clusters import ClusterArchive
-from ..companions import Companions
 from ..lineage import base_for
 from ..outlines import outlines_from
 from ..point_in_time import Restored, Target, just_before
@@ -124,7 +123,7 @@ def _restore_groups(
     All are needed, since any may have decided a commit that the table's groups have only prepared.
     """
     time_us = target.time_us or just_before(timeline, (target.position or 0) + 1).time_us or 0
-    for one in gateway.shared(Companions):
+    for one in gateway.archive_companions:
         if one.reached_us() < time_us:
             one.flush()
     archive = ClusterArchive(timeline, gateway.catalog.archive.key_file or None)

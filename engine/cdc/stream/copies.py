@@ -7,7 +7,6 @@ interprets the log.
 from __future__ import annotations
 
 import shutil
-import threading
 import time
 import uuid
 from collections.abc import Iterator
@@ -16,6 +15,7 @@ from functools import partial
 
 from ... import interruption
 from ...backup.replay import ArchiveReplayer
+from ...backup.service import archiver_of
 from ...catalog.model import Catalog, Table
 from ...catalog.uncommitted import Key
 from ...errors import OperationalError, ProgrammingError
@@ -35,26 +35,22 @@ MAX_COPIES = 8
 """A database may have this many copies at a time on each node."""
 
 
-class _CopySlots:
-    """This limits the number of a database's concurrent copies."""
-
-    def __init__(self, _gateway: Gateway) -> None:
-        self._free = threading.BoundedSemaphore(MAX_COPIES)
-
-    @contextmanager
-    def taken(self) -> Iterator[None]:
-        """Reserve one of the `MAX_COPIES` private database copies for the block. Raises OperationalError if none."""
-        if not self._free.acquire(blocking=False):
+@contextmanager
+def _copy_slot(gateway: Gateway) -> Iterator[None]:
+    """Reserve one of the `MAX_COPIES` private database copies for the block. Raises OperationalError if none."""
+    copies, own = archiver_of(gateway).private_copies, object()
+    copies.append(own)
+    try:
+        if copies.index(own) >= MAX_COPIES:
             raise OperationalError(
                 f"too many subscriptions need a copy of the database: the limit is {MAX_COPIES}",
                 sqlstate="53400",
                 hint="Retry when they have read their snapshots and caught up, or connect to another node.",
                 retryable=True,
             )
-        try:
-            yield
-        finally:
-            self._free.release()
+        yield
+    finally:
+        copies.remove(own)
 
 
 class ReplayFeed:
@@ -68,7 +64,7 @@ class ReplayFeed:
         self._beginning = beginning
         self._memory_bytes = memory_bytes
         with ExitStack() as stack:
-            stack.enter_context(subscriber.gateway.shared(_CopySlots).taken())
+            stack.enter_context(_copy_slot(subscriber.gateway))
             self.decoder = self._replay_to_start(stack)
             self.start = max(beginning.after, self.decoder.applied)
             self.tables = self._tables_at_start()

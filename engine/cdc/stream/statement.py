@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from contextlib import closing, suppress
 from functools import partial
 
-from ...backup.archiver import Archiver
+from ...backup.service import archiver_of
 from ...catalog.capture import capture_setting, is_streamed, streamed_keys
 from ...catalog.uncommitted import Key
 from ...errors import Error, LockTimeoutError, NotSupportedError, ProgrammingError
@@ -47,7 +47,7 @@ def subscribe(context: Context, statement: Statement, parameters: Parameters) ->
             hint="Connect with the `duckraft` shell or `duckraft.connect()`.",
         )
     if statement.object_kind == "POSITION" and len(statement.operands) < 2:
-        archiver = gateway.shared(Archiver)
+        archiver = archiver_of(gateway)
         name = archiver.timeline().name
         return Result(
             METADATA_COLUMNS[:1], "SELECT", rows=[(position_text(name, archiver.flush().last),)], rowcount=1
@@ -65,7 +65,7 @@ def subscribe(context: Context, statement: Statement, parameters: Parameters) ->
         raise ProgrammingError("table specified more than once in SUBSCRIBE", sqlstate="42712")
     subscriber = Subscriber(gateway, context.client, keys)
     subscriber.check()
-    timeline = gateway.shared(Archiver).timeline()
+    timeline = archiver_of(gateway).timeline()
     beginning, until = _bounds(context, request, keys, timeline)
     ask_capture = partial(_request_capture, gateway, keys)
     source = Subscription(
@@ -108,15 +108,18 @@ def _position_request(gateway: Gateway, keys: Sequence[Key]) -> str:
 
 def _request_capture(gateway: Gateway, keys: Sequence[Key]) -> None:
     """Ask the primary to log these tables' changed rows, unless it already does. Errors are ignored."""
-    if gateway.open_session is not None and not all(is_streamed(gateway.catalog, key) for key in keys):
-        with suppress(Error), closing(gateway.open_session(Client(application="subscribe"))) as session:
+    if not all(is_streamed(gateway.catalog, key) for key in keys):
+        with (
+            suppress(Error),
+            closing(gateway.services.open_session(Client(application="subscribe"))) as session,
+        ):
             session.execute(_position_request(gateway, keys)).close()
 
 
 def _positions_of(context: Context, names: Sequence[tuple[str, ...]]) -> Result:
     """Run SUBSCRIBE POSITION OF: enable capture, flush the archive, and return its end position and time."""
     gateway = context.gateway
-    archiver = gateway.shared(Archiver)
+    archiver = archiver_of(gateway)
     name = archiver.timeline().name
     keys = [_key(context, one, is_past=False) for one in names]
     Subscriber(gateway, context.client, keys).check()
@@ -148,11 +151,11 @@ def _enable_capture(gateway: Gateway, keys: Sequence[Key], *, is_needed: bool) -
     )
     while can_capture and not all(is_streamed(gateway.catalog, key) for key in keys):
         try:
-            gateway.shared(Archiver).capture(with_them)
+            archiver_of(gateway).capture(with_them)
         except LockTimeoutError:
             if not is_needed:
                 return
-            wait_for_archive(gateway, gateway.shared(Archiver).timeline())
+            wait_for_archive(gateway, archiver_of(gateway).timeline())
 
 
 def _key(context: Context, name: tuple[str, ...], *, is_past: bool) -> Key:

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 from ...catalog.uncommitted import Key
 from ...executor.dml.events import needs_several_statements
-from ...executor.dml.shapes import WriteShapes
+from ...executor.dml.shapes import write_shape
 from ...executor.used_tables import nested_writes, reach_of, targets_of
 from ...lazy import dataclass
 from ...parser.classify import DML, StatementKind
@@ -47,7 +47,7 @@ def footprint_of(context: Context, statement: Statement) -> Footprint | None:
     """
     gateway, catalog = context.gateway, context.gateway.catalog
     is_plain = not context.temporaries and not context.has_own_macros
-    if is_plain and (known := gateway.shared(WriteShapes).shape_of(statement.written)) is not None:
+    if is_plain and (known := write_shape(gateway, statement.written)) is not None:
         one = catalog.grouped.get(known[0].table.key)
         links = () if one is None or known[0].keys is None else known[0].keys.parents
         used = {table.key for table in (known[0].table, *(link.parent.table for link, _ in links))}

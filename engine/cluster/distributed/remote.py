@@ -9,7 +9,6 @@ in two-phase commit. A single statement for a single group needs one round trip.
 
 from __future__ import annotations
 
-import itertools
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
 from dataclasses import astuple, replace
@@ -64,17 +63,9 @@ if TYPE_CHECKING:
     from ...catalog.model import Table
     from ...executor.context import Context
     from ...gateway.connections.locked_rows import Key, LockedRows
-    from ...gateway.gateway import Gateway
     from ...parser.statement import Statement
     from ...transactions.key_locks import ValueLock
     from ...transactions.lock_manager import WaitPolicy
-
-
-class RoundRobin:
-    """This counter, shared by all sessions, selects the first shard for a load into a table without a shard key."""
-
-    def __init__(self, _gateway: Gateway) -> None:
-        self.turns = itertools.count()
 
 
 class RemoteParticipant:
@@ -388,7 +379,7 @@ class RemoteParticipant:
     def turn(self, table: Table) -> int:
         """Return the next value of the counter that spreads loads without a shard key by round robin."""
         del table
-        return next(self._context.gateway.shared(RoundRobin).turns)
+        return self._context.gateway.round_robin.next_load()
 
     def written(self, table: Table) -> Sequence[int]:
         """Return the shards of a table in whose groups the transaction has written or locked rows."""

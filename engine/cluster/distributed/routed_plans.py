@@ -18,7 +18,7 @@ from ...executor import derived_tables
 from ...executor.admission import is_scan
 from ...executor.context import Context
 from ...executor.dml.pinned_keys import PinnedRows
-from ...executor.dml.shapes import WriteShape, WriteShapes
+from ...executor.dml.shapes import WriteShape, write_shape
 from ...executor.remote.group_sessions import GroupSessions, sessions_of
 from ...executor.used_tables import reach_of
 from ...gateway.results.result import Result
@@ -54,7 +54,7 @@ def routed_plan(
     if statement.kind is StatementKind.QUERY:
         keys = cached_shard_keys(context, gateway.placed.tables[tables[0].table.key], sql)
         return keys and partial(_read, context, catalog, tables, statement, *keys, tuple(columns))
-    shape, literals = gateway.shared(WriteShapes).shape_of(sql) or (None, ())
+    shape, literals = write_shape(gateway, sql) or (None, ())
     if shape is None or shape.returning or shape.updates_several:
         return None
     if (

@@ -19,19 +19,11 @@ from ...storage.row_files import RowFiles, spool_closed_error
 
 if TYPE_CHECKING:
     from ...executor.context import Context
-    from ...gateway.gateway import Gateway
 
 Published = TypeVar("Published")
 
 MAX_OPEN = 64
 """A session may have this many partition sets and sinks open. More than that indicates a leak."""
-
-
-class Registry:
-    """This thread-safe registry holds the published objects of one database."""
-
-    def __init__(self, _gateway: Gateway) -> None:
-        self.kept: dict[str, object] = {}
 
 
 def new_name() -> str:
@@ -72,14 +64,14 @@ def close(context: Context, name: str) -> None:
 
 def publish(context: Context, stack: ExitStack, name: str, entry: object) -> None:
     """Make an object available to the user's sessions until `stack` is closed."""
-    known, key = context.gateway.shared(Registry).kept, user_scoped_name(context, name)
+    known, key = context.gateway.sessions.published, user_scoped_name(context, name)
     known[key] = entry
     stack.callback(known.pop, key, None)
 
 
 def find(context: Context, name: str, kind: type[Published]) -> Published:
     """Return an object that a session of this user has published. Raises OperationalError (55000)."""
-    entry = context.gateway.shared(Registry).kept.get(user_scoped_name(context, name))
+    entry = context.gateway.sessions.published.get(user_scoped_name(context, name))
     if not isinstance(entry, kind):
         raise spool_closed_error()
     return entry

@@ -12,7 +12,7 @@ from ...catalog.model import Catalog, DistributedTable, Table
 from ...catalog.resharding import Layout, TableKey
 from ...commands.ddl.foreign_keys import foreign_keys_to
 from ...errors import NotSupportedError, ProgrammingError
-from ...executor.dml.targets import WriteTargets
+from ...executor.dml.targets import related_tables
 from ...transactions.distributed.steps import HOME
 from ...types import quote_identifier
 
@@ -46,7 +46,7 @@ def linked_layout(gateway: Gateway, names: Sequence[TableKey]) -> Layout:
     linked = list(names)
     for name in linked:
         table = gateway.catalog.table(*name)
-        related = () if table is None else gateway.shared(WriteTargets).related(table)
+        related = () if table is None else related_tables(gateway, table)
         linked += [other.key for other in related if other.key not in linked]
     return layout_of(gateway.catalog, linked)
 

@@ -45,7 +45,6 @@ class Runners:
         self._threads: dict[int, tuple[threading.Thread, _Runner]] = {}
         self._lock = threading.Lock()
         self._closing = threading.Event()
-        gateway.close_tasks = self.close
 
     def wake(self) -> None:
         """Start a thread for each unfinished resharding task without one, if this is the primary.
@@ -74,8 +73,6 @@ class _Runner:
     """A `_Runner` takes one resharding task through its stages, in its own thread and session."""
 
     def __init__(self, gateway: Gateway, number: int, closing: threading.Event) -> None:
-        if gateway.open_session is None:
-            raise InternalError("cannot open a session for a resharding task")
         self._gateway = gateway
         self._number = number
         self._closing = closing
@@ -84,7 +81,7 @@ class _Runner:
         self._faults = 0
         # The session poses as another node's, so that its statements are never forwarded.
         node = "" if gateway.cluster is None else gateway.cluster.node
-        self._session = cast("Any", gateway.open_session(Client(node=node, application="task")))
+        self._session = cast("Any", gateway.services.open_session(Client(node=node, application="task")))
         self._sites = Sites(self._session.context, self._session.execute, number)
 
     def cancel(self) -> None:

@@ -32,7 +32,6 @@ from ...executor.remote.read_consistency import catch_up
 from ...parser.resharding import ALTER_VERBS, TASK_VERBS, Request, Verb
 from ...types import fold
 from . import clauses, layouts, legacy_tables, planner, preparation, requested_layouts, tasks
-from .runner import Runners
 from .site.requests import serve
 from .site.shadows import changing_catalog
 from .sites import Sites
@@ -104,7 +103,7 @@ def _start_tasks(context: Context, request: Request) -> list[Row]:
         else:
             rows.append(_row(tasks.register(gateway, wanted, reversible_s)))
             _warn_of_lost_colocation(context, wanted)
-            gateway.shared(Runners).wake()
+            gateway.services.wake_resharding()
     return rows
 
 

@@ -49,7 +49,7 @@ def resolve_uncommitted_ddl(gateway: Gateway) -> None:
     uncommitted = gateway.catalog.uncommitted
     if uncommitted is None or gateway.catalog.standby is not None:
         return
-    gateway.transactions.definitions = definitions = gateway.shared(CatalogUndo)
+    gateway.transactions.definitions = definitions = CatalogUndo(gateway)
     transaction = gateway.transactions.active.get(uncommitted.transaction)
     if transaction is not None and transaction.state in (State.PREPARED, State.COMMITTING):
         return  # A transaction that is committing during a DuckDB restart may be about to become prepared.

@@ -47,7 +47,7 @@ def change_shards(
     before = gateway.catalog
     number = before.version + 1
     recorded: Catalog | None = None
-    settings = connections.nondefault_settings(gateway.settings_version)
+    settings = connections.nondefault_settings(gateway.settings.version)
     writers: Writers = {}
     try:
         with connections.transactions.atomic(sorted(statements)) as writers:

@@ -11,6 +11,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING
 
+from ...gateway.derived import per_catalog_version
 from ...parser.alter import Action, parse_alter
 from ...parser.enums import type_body
 from ...parser.names import name_at
@@ -24,25 +25,15 @@ _CASTS = frozenset({"CAST", "TRY_CAST"})
 _Types = Mapping[tuple[str, str], str]
 
 
-class _TypeCache:
-    """This class caches the SQL of one database's user-defined types, by case-folded schema and name."""
-
-    def __init__(self, gateway: Gateway) -> None:
-        self._gateway = gateway
-        self._known: tuple[int, _Types] = (-1, {})
-
-    def types(self) -> _Types:
-        """Return the SQL of each user-defined type by (schema, name), cached for each catalog version."""
-        catalog, (version, types) = self._gateway.catalog, self._known
-        if version != catalog.version:
-            types = {one.key[1:]: type_body(one.sql) for one in catalog.definitions if one.kind == "TYPE"}
-            self._known = catalog.version, types
-        return types
+@per_catalog_version
+def _user_types(gateway: Gateway) -> _Types:
+    """Return the SQL of each user-defined type, by case-folded schema and name."""
+    return {one.key[1:]: type_body(one.sql) for one in gateway.catalog.definitions if one.kind == "TYPE"}
 
 
 def inline_user_types(gateway: Gateway, text: str, *, is_columns: bool = False) -> str:
     """Inline the user-defined types in a statement or, with `is_columns`, in a CREATE TABLE column list."""
-    return with_types_replaced(gateway, text, gateway.shared(_TypeCache).types(), is_columns=is_columns)
+    return with_types_replaced(gateway, text, _user_types(gateway), is_columns=is_columns)
 
 
 def with_types_replaced(

@@ -16,7 +16,7 @@ from ...parser.sort_keys import SortKey, sort_clause
 from ...storage import settings
 from ...types import Column, quote_identifier, quote_string
 from .delta_merge import DELTA_ID, DeltaMerge
-from .storage import CoreStorage, IncrementalViews, full_name, stored_tables
+from .storage import CoreStorage, full_name, incremental_views, stored_tables
 
 if TYPE_CHECKING:
     from ...catalog.model import Table
@@ -33,7 +33,7 @@ def maintain(gateway: Gateway, session: PrimarySession, key: Key) -> int:
 
     Return the number of deltas removed.
     """
-    views = gateway.shared(IncrementalViews)
+    views = incremental_views(gateway)
     count = sum(_compact(gateway, session, one) for one in views.get(key).cores if one.version is not None)
     for slot in [one.slot for one in views.get(key).cores]:
         try:
@@ -67,7 +67,7 @@ def obsolete_tables(gateway: Gateway) -> list[Table]:
     needed = set[str]()
     # A view that is analyzed during DDL may seem to be invalid, and would lose its tables.
     with gateway.write_lock, gateway.versions.changing(()):
-        catalog, views = gateway.catalog, gateway.shared(IncrementalViews).all()
+        catalog, views = gateway.catalog, incremental_views(gateway).all()
     for view in views.values():
         for storage in view.cores:
             needed.update(
@@ -104,7 +104,7 @@ def _apply_settings(gateway: Gateway, session: PrimarySession, storage: CoreStor
 
 def _unbuilt_storage(gateway: Gateway, key: Key, slot: str) -> CoreStorage | None:
     """Return the storage of one of a view's stored subqueries if it still has to be built, else None."""
-    cores = gateway.shared(IncrementalViews).get(key).cores
+    cores = incremental_views(gateway).get(key).cores
     return next((one for one in cores if one.slot == slot and one.version is None), None)
 
 

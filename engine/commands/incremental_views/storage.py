@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING
 from ...cache import BoundedCache
 from ...catalog.capture import SCHEMA, Key, delta_name, digest
 from ...errors import NotSupportedError, ProgrammingError
+from ...gateway.derived import while_unchanged
 from ...lazy import dataclass
 from ...parser.mentions import identifiers
 from ...parser.sort_keys import SortKey
@@ -102,7 +103,7 @@ class StoredView:
 
 
 class IncrementalViews:
-    """This caches the analysis of a database's views: `gateway.shared(IncrementalViews)`. It is thread-safe."""
+    """This caches the analysis of a database's views, across DDL that does not affect them. It is thread-safe."""
 
     def __init__(self, gateway: Gateway) -> None:
         self.matches: BoundedCache[Hashable, ViewDefinition | None] = BoundedCache(_CACHED_MATCHES)
@@ -162,6 +163,12 @@ class IncrementalViews:
             for at, one in enumerate(definition.cores)
         )
         return StoredView(definition, tuple(cores))
+
+
+@while_unchanged(lambda gateway: gateway.instance_in_any_state)
+def incremental_views(gateway: Gateway) -> IncrementalViews:
+    """Return the analyses that a database's sessions share."""
+    return IncrementalViews(gateway)
 
 
 def full_name(name: str) -> str:

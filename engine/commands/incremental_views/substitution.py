@@ -26,7 +26,7 @@ from ...types import Parameters, fold, quote_identifier
 from .analysis import match
 from .definition import ViewDefinition
 from .inlining import view_of
-from .storage import CoreStorage, IncrementalViews
+from .storage import CoreStorage, incremental_views
 
 if TYPE_CHECKING:
     from ...executor.context import Context
@@ -53,7 +53,7 @@ class Substitution:
         self.views: set[Key] = set()
         self._context = context
         self._catalog = context.gateway.catalog
-        self._shared = context.gateway.shared(IncrementalViews)
+        self._shared = incremental_views(context.gateway)
         self._expansions = 0
 
     def with_matches(self, query: str, parameters: Parameters) -> str:

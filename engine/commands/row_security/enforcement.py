@@ -57,6 +57,7 @@ class _Rewrite:
     numbered: Statement | None
     count: int
     session_parameters: Sequence[str]
+    source: SessionParameters
     tables: frozenset[Object]
     assumptions: frozenset[tuple[str, str]]
     guards: Mapping[Object, RowGuard]
@@ -123,7 +124,7 @@ def _rewrite(
     statement, gateway = statement.numbered, context.gateway
     if _reads_no_rows(statement) or not (trace := inspector.trace(statement)).protected:
         return None
-    rewriter = Rewriter(inspector, gateway.shared(SessionParameters), trusts_parameters=trusts_parameters)
+    rewriter = Rewriter(inspector, inspector.parameters, trusts_parameters=trusts_parameters)
     sql = rewriter.statement(statement, trace)
     guards = guards_of(gateway, rewriter, statement, trace)
     own = parameter_names(statement.text)
@@ -135,6 +136,7 @@ def _rewrite(
         Statement(with_parameters_replaced(sql, numbers.get)) if is_numbered else None,
         len(own),
         added,
+        inspector.parameters,
         frozenset(table for table in trace.protected if inspector.access.row_security[table].is_enabled),
         frozenset(rewriter.assumptions),
         guards,
@@ -157,7 +159,7 @@ def _bind(context: Context, rewrite: _Rewrite, original: Statement, parameters: 
     The checks on written rows are dropped if an INSERT's VALUES already pass. Raises ProgrammingError (42501) if
     `row_security` is off.
     """
-    session, setting = context.gateway.shared(SessionParameters), context.security.get
+    session, setting = rewrite.source, context.security.get
     if rewrite.tables and setting(ROW_SECURITY) == "off":
         raise ProgrammingError(
             f'query would be affected by row-level security policy for table "{min(rewrite.tables)[2]}"',

@@ -22,6 +22,7 @@ from ...executor.privileges.object_checks import ObjectChecker
 from ...executor.privileges.permission import shape_of
 from ...executor.privileges.uses import Name, Trace, uses_of_query
 from ...gateway.columns import described_columns
+from ...gateway.derived import per_catalog_version
 from ...gateway.gateway import Gateway
 from ...parser.bodies import qualified, view_query
 from ...parser.edits import with_parameters_replaced
@@ -32,17 +33,25 @@ from ...parser.statement import Statement
 from ...storage import duck
 from ...types import fold, quote_identifier
 from . import clauses
+from .conditions import SessionParameters
 
 _T = TypeVar("_T")
 _CACHE_CAPACITY = 8192
 _MAX_KEY_LENGTH = 20_000
 
 
-class _InspectorCache(BoundedCache[Hashable, Any]):
-    """This cache holds the results of `Inspector.cached`, by function, key, role and catalog version."""
+class _Findings(BoundedCache[Hashable, Any]):
+    """This has the results of `Inspector.cached` by function, key and role, and the parameters that they name."""
 
-    def __init__(self, _gateway: Gateway) -> None:
+    def __init__(self, gateway: Gateway) -> None:
         super().__init__(_CACHE_CAPACITY)
+        self.parameters = SessionParameters(gateway)
+
+
+@per_catalog_version
+def _shared_findings(gateway: Gateway) -> _Findings:
+    """Return the findings that all sessions without names of their own share."""
+    return _Findings(gateway)
 
 
 def table_sql(table: Object) -> str:
@@ -73,7 +82,8 @@ class Inspector:
         self.access = self._catalog.access
         self.role = role
         has_own_names = context.temporaries or context.has_own_macros
-        self._cache = _InspectorCache(gateway) if has_own_names else gateway.shared(_InspectorCache)
+        self._cache = _Findings(gateway) if has_own_names else _shared_findings(gateway)
+        self.parameters = self._cache.parameters
         self._ctes: set[str] = set()
 
     def cached(self, key: Hashable, compute: Callable[..., _T], *arguments: Any) -> _T:

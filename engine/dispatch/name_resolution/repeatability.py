@@ -34,7 +34,7 @@ class VersionStamp:
 
 def version_stamp(gateway: Gateway) -> VersionStamp:
     """Return the counters that change with the database's rows, catalog and settings. This is very cheap."""
-    return VersionStamp(gateway.versions.total, gateway.catalog.version, gateway.settings_version)
+    return VersionStamp(gateway.versions.total, gateway.catalog.version, gateway.settings.version)
 
 
 def is_repeatable(context: Context, sql: str, since: VersionStamp) -> bool:

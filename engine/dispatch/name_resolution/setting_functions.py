@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
-from ...executor.settings.emulated_settings import Value
+from ...gateway.global_settings import Value
 from ...gateway.home import HOME
 from ...parser.edits import Edit, folded_at, text_at
 from ...parser.lexer import Lexeme, matching_parenthesis

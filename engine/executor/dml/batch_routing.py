@@ -20,8 +20,8 @@ from ...types import Parameters, fold
 from .. import derived_tables
 from ..context import Context
 from .point.execution import accept_shape, point_obstacle
-from .point.plans import MAX_SHAPE_LENGTH, PointPlans
-from .shapes import WriteShapes
+from .point.plans import MAX_SHAPE_LENGTH, is_accepted
+from .shapes import bound_write, learn_write
 
 _SEVERAL_ROWS = regex(
     r"(?i)\)\s*,\s*\(|\b(?:select|using|any|merge)\b|\bin\s*\(|\b(?:set|into)\b[\s\S]*\bfrom\b"
@@ -42,7 +42,7 @@ def try_batch(
         or _is_one_off(context, table, without_terminator(statement.written))
     ):
         return None
-    if table.is_distributed and context.gateway.shared(WriteShapes).find(statement.written, parameters):
+    if table.is_distributed and bound_write(context.gateway, statement.written, parameters):
         return None  # One group gets the statement as it is.
     from .batches.execution import run_batch  # Imported lazily: it needs Arrow.
 
@@ -58,7 +58,7 @@ def try_batch(
     ):
         accept_shape(context, sql)  # Python is faster for a few rows, if it can evaluate them.
         if table.foreign_keys or table.global_keys:
-            context.gateway.shared(WriteShapes).learn(sql, parameters)
+            learn_write(context.gateway, sql, parameters)
     return result
 
 
@@ -130,4 +130,4 @@ def _is_one_off(context: Context, table: Table, sql: str) -> bool:
         or (table.foreign_keys and naming_columns(table))
     ):
         return False
-    return (found := fingerprint(sql)) is not None and not context.gateway.shared(PointPlans).knows(found[0])
+    return fingerprint(sql) is not None and not is_accepted(context.gateway, sql)

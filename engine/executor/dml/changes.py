@@ -22,6 +22,8 @@ from ..context import Context
 from ..queries.own_writes import own_writes_overlay
 from ..queries.row_numbers import with_rowids
 from ..used_tables import lock_used
+from .shapes import learn_write
+from .targets import write_targets
 from .temporary import record_native_write, targets_temporary
 
 if TYPE_CHECKING:
@@ -40,7 +42,6 @@ def run_write(context: Context, statement: Statement, parameters: Parameters) ->
         with_generated_keys,
     )  # Imported lazily, like the following: they need the planner.
     from .point.execution import accept_shape
-    from .shapes import WriteShapes
 
     sql = statement.text
     fill_system_tables(context.gateway, sql)
@@ -56,7 +57,7 @@ def run_write(context: Context, statement: Statement, parameters: Parameters) ->
                 context, sql, draws_keys=keyed is not statement and not context.gateway.catalog.grouped
             )
             if not context.has_own_macros:
-                context.gateway.shared(WriteShapes).learn(sql, parameters)
+                learn_write(context.gateway, sql, parameters)
             return result
         if transaction.implicit:
             transaction.is_counted = False  # Another transaction replaces this one.
@@ -141,13 +142,12 @@ def _run(
     from .keys.enforcement import enforce_constraints
     from .keys.lock_scope import narrow_targets
     from .returning import exact_result, wants_exact
-    from .targets import WriteTargets
 
     sql, gateway, connections = statement.text, context.gateway, context.connections
     with connections.transactions.changing(sql) as transaction, ExitStack() as stack:
         transaction.check_may_write(statement.kind.value.upper())
         last_value.before_write(context, statement)
-        targets = context.gateway.shared(WriteTargets).of(statement, parameters)
+        targets = write_targets(context.gateway, statement, parameters)
         for target in targets:
             derived_tables.check_write(context, target.table, sql)
             context.security.prepare_for(

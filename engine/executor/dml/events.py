@@ -5,11 +5,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 
 from ...catalog.model import Table
 from ...catalog.triggers import Trigger, triggers_of
 from ...errors import NotSupportedError
+from ...gateway.derived import while_unchanged
 from ...gateway.gateway import Gateway
 from ...gateway.participants.lookup import participant_of
 from ...lazy import dataclass
@@ -33,23 +34,13 @@ _EVENTS = {
 """This maps each statement kind to its trigger event and the start of its command tag."""
 
 
-class TableTriggers:
-    """`TableTriggers` indexes the current catalog's triggers by table, for all sessions. It is thread-safe."""
-
-    def __init__(self, gateway: Gateway) -> None:
-        self._gateway = gateway
-        self._known: tuple[object, dict[tuple[str, str], list[Trigger]]] = (None, {})
-
-    def by_table(self) -> dict[tuple[str, str], list[Trigger]]:
-        """Return the triggers of each table that has any, in firing order."""
-        catalog = self._gateway.catalog
-        known, found = self._known
-        if known is not catalog:
-            found = {}
-            for trigger in sorted(triggers_of(catalog), key=lambda one: fold(one.parts.name)):
-                found.setdefault(trigger.table[1:], []).append(trigger)
-            self._known = (catalog, found)
-        return found
+@while_unchanged(lambda gateway: gateway.catalog)
+def triggers_by_table(gateway: Gateway) -> Mapping[tuple[str, str], list[Trigger]]:
+    """Return the triggers of each table that has any, in firing order."""
+    found: dict[tuple[str, str], list[Trigger]] = {}
+    for trigger in sorted(triggers_of(gateway.catalog), key=lambda one: fold(one.parts.name)):
+        found.setdefault(trigger.table[1:], []).append(trigger)
+    return found
 
 
 @dataclass(frozen=True, slots=True)
@@ -164,7 +155,7 @@ def sequence_texts(context: Context, sql: str) -> list[str]:
 
 def has_triggers(gateway: Gateway, statement: Statement) -> bool:
     """Return whether a write fires any trigger."""
-    known = gateway.shared(TableTriggers).by_table()
+    known = triggers_by_table(gateway)
     if not known or not any(table.key in known for table in _tables(gateway, statement)):
         return False
     return any(event.triggers for event in events_of(gateway, statement))
@@ -176,7 +167,7 @@ def events_of(gateway: Gateway, statement: Statement) -> list[Event]:
     head, listed = statement.numbered.head_and_returning
     parts = statement.numbered.change if name in ("UPDATE", "DELETE") else None
     columns = {fold(column) for column in parts.clauses[0].columns or ()} if parts else set()
-    known = gateway.shared(TableTriggers).by_table()
+    known = triggers_by_table(gateway)
     return [
         Event(
             table,

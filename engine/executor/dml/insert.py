@@ -29,6 +29,7 @@ from ...gateway.participants.lookup import participant_of
 from ...gateway.participants.statements import run_on_connection
 from ...gateway.participants.upserts import listed_values
 from ...gateway.results.result import Result
+from ...gateway.round_robin import MAX_ROWS
 from ...parser.fingerprint import number_parameters
 from ...parser.insert import InsertParts, parse_conflict, parse_insert
 from ...parser.parameters import check_parameters
@@ -55,10 +56,9 @@ from .input_rows import STAGING, cast_query, given_columns, staging, with_names
 from .job import Load
 from .keys.conflicts import arbiter_keys, delete_duplicates, without_conflicts
 from .load import load
-from .pinned_keys import PinnedRows
+from .pinned_keys import PinnedRows, RoundRobinRows
 from .policy_checks import policy_checks
 from .replayability import may_run_on_one_shard, volatile_defaults
-from .round_robin import MAX_ROWS, RoundRobin, RoundRobinRows
 from .write_target import WriteTarget
 
 if TYPE_CHECKING:
@@ -240,7 +240,7 @@ def pinned_values(
     if isinstance(table.strategy, SpreadStrategy):
         count = len(values.expressions)
         fits_one_shard = count <= MAX_ROWS and may_run_on_one_shard(gateway, table, sql)
-        return RoundRobinRows(table, gateway.shared(RoundRobin), count) if fits_one_shard else None
+        return RoundRobinRows(table, gateway.round_robin, count) if fits_one_shard else None
     names = parts.columns or tuple(one.column.name for one in insertable_columns(gateway, table))
     return keys_of_values(table, names, values)
 

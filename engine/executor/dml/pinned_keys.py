@@ -27,6 +27,7 @@ from ...gateway.connections.locked_rows import (
     row_name,
     row_order,
 )
+from ...gateway.round_robin import RoundRobin
 from ...lazy import dataclass
 from ...planner.comparison import Comparison, Constant, Operator, is_comparable
 from ...sharding import UNDECIDED
@@ -219,3 +220,20 @@ def _choice(comparison: Comparison, key_type: str) -> Choice | None:
     if not all(is_comparable(constant.as_type, key_type) for constant in comparison.constants):
         return None
     return Choice(comparison.constants, takes_null=False)  # `k = NULL` is never true.
+
+
+@dataclass(frozen=True, slots=True)
+class RoundRobinRows:
+    """`RoundRobinRows` routes the `count` rows of a statement, or of each statement of its shape, by round robin."""
+
+    table: Table
+    turns: RoundRobin
+    count: int
+
+    def keys(
+        self,
+        parameters: Parameters = None,  # noqa: ARG002
+        literals: Sequence[str] | None = None,  # noqa: ARG002
+    ) -> tuple[PinnedKey, ...]:
+        """Advance the round robin, and return one (shard, unique lock key) pair for the INSERT's rows."""
+        return (self.turns.next(self.table, self.count),)

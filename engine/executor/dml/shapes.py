@@ -3,21 +3,21 @@
 It records the target table and the positions of the shard key values, so the next statement's shard and lock are found
 in microseconds, without parsing.
 
-The cache is bounded, an entry is valid for one catalog version, and its results equal those of `targets.py`. The caller
-runs the statement, and checks that no session-specific names or settings change its meaning.
+Its results equal those of `targets.py`. The caller runs the statement, and checks that no session-specific names or
+settings change its meaning.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
-from functools import partial
+from itertools import islice
 
-from ...cache import BoundedCache
 from ...catalog.model import Table
 from ...gateway.columns import insertable_columns, user_defined_names
 from ...gateway.connections.locked_rows import PinnedKey, PinnedRow
-from ...gateway.constraints.enforced_keys import EnforcedKeys, TableKeys
+from ...gateway.constraints.enforced_keys import TableKeys, enforced_keys
+from ...gateway.derived import ShapePart
 from ...gateway.gateway import Gateway
 from ...lazy import dataclass
 from ...parser.classify import StatementKind, begins_as_write
@@ -25,7 +25,7 @@ from ...parser.determinism import is_replayable, without_clock_calls
 from ...parser.fingerprint import fingerprint, with_literals
 from ...parser.lexer import Kind, significant
 from ...parser.statement import Statement
-from ...planner.comparison import Constant
+from ...planner.literal_slots import markers_of, with_slots
 from ...types import Parameters
 from .dml import planned_change
 from .events import has_triggers
@@ -33,11 +33,9 @@ from .insert import pinned_values, reorders_returning
 from .keys.known_inserts import InsertedKeys
 from .keys.listed_keys import ListedRows
 from .keys.row_changes import change_of
-from .pinned_keys import Choice, PinnedRows
-from .round_robin import RoundRobinRows
-from .targets import WriteTargets, locks_single_rows
+from .pinned_keys import Choice, PinnedRows, RoundRobinRows
+from .targets import locks_single_rows, related_tables
 
-CAPACITY = 1024
 MAX_SQL_CHARS = 4096
 """Statements with more characters than this are seldom repeated."""
 
@@ -104,221 +102,161 @@ class BoundWrite:
         return self.shape.updates_several and count < given and len(self.keys) < given
 
 
-class WriteShapes:
-    """`WriteShapes` is a database's thread-safe cache of write shapes. It evicts the oldest entry first."""
-
-    def __init__(self, gateway: Gateway, capacity: int = CAPACITY) -> None:
-        self._gateway = gateway
-        self._targets = gateway.shared(WriteTargets)
-        self._shapes: BoundedCache[str, tuple[int, WriteShape | None]] = BoundedCache(capacity)
-
-    def __len__(self) -> int:
-        return len(self._shapes)
-
-    def find(self, text: str, parameters: Parameters) -> BoundWrite | None:
-        """Return a write's shard and lock keys from its cached plan, or None without a plan or a single shard."""
-        found = self.shape_of(text)
-        return None if found is None else found[0].known(parameters, found[1])
-
-    def shape_of(self, text: str) -> tuple[WriteShape, Sequence[str]] | None:
-        """Return the write plan cached for this SQL apart from its literals, and those literals, or else None."""
-        if not self._shapes or len(text) > MAX_SQL_CHARS or not begins_as_write(text):
-            return None
-        if text[-1:] == ";":
-            text = text[:-1]
-        found = fingerprint(text)
-        if found is None:
-            return None
-        version, shape = self._shapes.get(found[0], (0, None))
-        if shape is None or version != self._gateway.catalog.version:
-            return None
-        return shape, found[1]
-
-    def learn(self, text: str, parameters: Parameters) -> None:
-        """Analyze a write that has run, and cache how to route statements that differ from it only in their values.
-
-        Raises errors.Error if the columns cannot be read from DuckDB.
-        """
-        found = fingerprint(text) if len(text) <= MAX_SQL_CHARS and begins_as_write(text) else None
-        if found is None:
-            return
-        version = self._gateway.catalog.version
-        if self._shapes.get(found[0], (0, None))[0] == version:
-            return
-        shape = self._shape(*found, parameters)
-        self._shapes[found[0]] = (version, shape)
-
-    def _shape(self, shape: str, literals: Sequence[str], parameters: Parameters) -> WriteShape | None:
-        """Build a reusable routing plan from a write's SQL without literals, or return None if it cannot have one.
-
-        It must name its shard keys or go round robin, and fire no triggers.
-        """
-        markers = markers_of(shape, literals)
-        if markers is None:
-            return None
-        statement = Statement(with_literals(shape, markers)).numbered
-        kind = statement.kind
-        if kind is StatementKind.INSERT:
-            found = self._insert(statement)
-        elif kind in (StatementKind.UPDATE, StatementKind.DELETE):
-            found = self._change(statement, parameters)
-        else:
-            return None
-        if found is None or self._targets.related(found.table) or has_triggers(self._gateway, statement):
-            return None
-        breaks = (
-            self._gateway.shared(EnforcedKeys).of(found.table).violable_by(change := change_of(statement))
-        )
-        if breaks:
-            if found.table.is_distributed:
-                is_known = not (breaks.uniques or breaks.children or found.table.is_reference) and all(
-                    one.parent.table.is_distributed and not change.may_set(one.child)
-                    for one in breaks.parents
-                )
-            else:
-                linked = self._gateway.catalog.linked_with(found.table)
-                is_known = change.only_inserts and not any(one.is_distributed for one in linked)
-            keys = self._inserted_keys(found, statement, breaks, markers) if is_known else None
-            if keys is None:
-                return None
-            found = replace(found, keys=keys)
-        pinned: PinnedRows | RoundRobinRows | None = found.pinned
-        if isinstance(pinned, PinnedRows):
-            pinned = with_slots(pinned, markers)
-        locks_rows = locks_single_rows(found.table, change, breaks) and (
-            change.inserts or bool(found.table.local_keys)
-        )
-        return None if pinned is None else replace(found, pinned=pinned, locks_rows=locks_rows)
-
-    def _inserted_keys(
-        self, shape: WriteShape, statement: Statement, breaks: TableKeys, markers: Sequence[str]
-    ) -> InsertedKeys | None:
-        """Return the reusable unique and foreign key checks for a one-row INSERT, or None for other writes."""
-        parts = statement.insert if shape.verb == "INSERT" else None
-        if (
-            parts is None
-            or (parts.handles_conflicts and not shape.table.is_distributed)
-            or shape.pinned.count != 1
-        ):
-            return None
-        rows = ListedRows(self._gateway, shape.table, parts, statement.text)
-        return InsertedKeys.of(breaks, rows, partial(_with_slot, slots=_slots(markers)))
-
-    def _insert(self, statement: Statement) -> WriteShape | None:
-        """Return the reusable routing plan for an INSERT … VALUES that a shard can run as written, or None."""
-        text = statement.text
-        parts = statement.insert
-        table = None if parts is None else self._gateway.find_placed(parts.name)
-        if parts is None or table is None:
-            return None
-        pinned = pinned_values(self._gateway, table, parts, text)
-        if pinned is None or reorders_returning(parts, pinned.count):
-            return None
-        return WriteShape(
-            table,
-            self._gateway.catalog.version,
-            "INSERT",
-            "INSERT 0",
-            parameter_count(text),
-            self._is_replayable(table, text),
-            parts.returning,
-            parts.is_multirow_upsert,
-            pinned,
-        )
-
-    def _change(self, statement: Statement, parameters: Parameters) -> WriteShape | None:
-        """Return the reusable routing plan for an UPDATE or DELETE by shard key that moves no rows, or None."""
-        text = statement.text
-        planned = planned_change(self._gateway, statement, parameters)
-        if planned is None or planned.pinned is None or planned.places_rows:
-            return None
-        parts = planned.parts
-        return WriteShape(
-            planned.table,
-            self._gateway.catalog.version,
-            parts.verb,
-            parts.verb,
-            parameter_count(text),
-            self._is_replayable(planned.table, text),
-            parts.returning is not None,
-            False,
-            planned.pinned,
-        )
-
-    def _is_replayable(self, table: Table, text: str) -> bool:
-        """Return whether a write is deterministic, apart from `now()`, so that the WAL may store its SQL.
-
-        This is always true for a distributed table, whose replication group decides for itself.
-        """
-        if table.is_distributed:
-            return True
-        defaults = [
-            one.default for one in insertable_columns(self._gateway, table) if one.default is not None
-        ]
-        return is_replayable(without_clock_calls(text), defaults, user_defined_names(self._gateway))
+_WRITE = ShapePart["WriteShape | None"]()
 
 
-_MARK = "7305119"
-"""These digits identify a marker literal, and are followed by its slot number."""
+def bound_write(gateway: Gateway, text: str, parameters: Parameters) -> BoundWrite | None:
+    """Return a write's shard and lock keys from its cached plan, or None without a plan or a single shard."""
+    found = write_shape(gateway, text)
+    return None if found is None else found[0].known(parameters, found[1])
 
 
-def markers_of(shape: str, literals: Sequence[str]) -> list[str] | None:
-    """Return a placeholder string or number for each literal that encodes its position, to trace it in parsing.
-
-    Return None if the SQL already contains the digits that identify such placeholders.
-    """
-    if _MARK in shape:
+def write_shape(gateway: Gateway, text: str) -> tuple[WriteShape, Sequence[str]] | None:
+    """Return the write plan cached for this SQL apart from its literals, and those literals, or else None."""
+    if len(text) > MAX_SQL_CHARS or not begins_as_write(text):
         return None
-    return [
-        f"'{_MARK}{slot}'" if literal[0] == "'" else f"{_MARK}{slot}" for slot, literal in enumerate(literals)
-    ]
+    shape, literals = _WRITE.find(gateway, text) or (None, ())
+    return None if shape is None else (shape, literals)
 
 
-def _marked_value(marker: str) -> str | int:
-    """Return the value that a placeholder literal parses to: a string without its quotes, or an integer."""
-    return marker[1:-1] if marker[0] == "'" else int(marker)
+def learn_write(gateway: Gateway, text: str, parameters: Parameters) -> None:
+    """Analyze a write that has run, and cache how to route statements that differ from it only in their values.
 
-
-def _slots(markers: Sequence[str]) -> dict[str | int, int]:
-    """Map each placeholder literal's value to its position among the statement's literals."""
-    return {_marked_value(marker): slot for slot, marker in enumerate(markers)}
-
-
-def with_slots(pinned: PinnedRows, markers: Sequence[str]) -> PinnedRows | None:
-    """Return a write's shard keys with each placeholder linked to the position of the literal it stands for.
-
-    A cached plan can then take its keys from another statement. Return None if a literal is not one of `markers`.
+    Raises errors.Error if the columns cannot be read from DuckDB.
     """
-    slots = _slots(markers)
-    rows = _with_slots(pinned.rows, slots)
-    return replace(pinned, rows=rows, named=_with_slots(pinned.named, slots)) if rows else None
+    if len(text) <= MAX_SQL_CHARS and begins_as_write(text) and (found := fingerprint(text)) is not None:
+        _WRITE.cached(gateway, text, lambda: _shape(gateway, *found, parameters))
 
 
-def _with_slots(
-    rows: Sequence[Sequence[Choice]], slots: Mapping[str | int, int]
-) -> tuple[tuple[Choice, ...], ...]:
-    """Return choices whose placeholders have the positions of their literals, or none if one is unknown."""
-    found: list[tuple[Choice, ...]] = []
-    for row in rows:
-        choices: list[Choice] = []
-        for choice in row:
-            constants = [_with_slot(constant, slots) for constant in choice.constants]
-            if None in constants:
-                return ()
-            choices.append(replace(choice, constants=tuple(filter(None, constants))))
-        found.append(tuple(choices))
-    return tuple(found)
+def _shape(
+    gateway: Gateway, shape: str, literals: Sequence[str], parameters: Parameters
+) -> WriteShape | None:
+    """Build a reusable routing plan from a write's SQL without literals, or return None if it cannot have one.
 
-
-def _with_slot(constant: Constant, slots: Mapping[str | int, int]) -> Constant | None:
-    """Return a placeholder constant with the position of the literal it stands for, or None if it is unknown.
-
-    Parameters, Booleans and NULL are returned unchanged.
+    It must name its shard keys or go round robin, and fire no triggers.
     """
-    if constant.parameter is not None or isinstance(constant.literal, bool | None):
-        return constant
-    slot = slots.get(constant.literal)
-    return None if slot is None else replace(constant, slot=slot)
+    markers = markers_of(shape, literals)
+    if markers is None:
+        return None
+    statement = Statement(with_literals(shape, markers)).numbered
+    kind = statement.kind
+    if kind is StatementKind.INSERT:
+        found = _insert(gateway, statement)
+    elif kind in (StatementKind.UPDATE, StatementKind.DELETE):
+        found = _change(gateway, statement, parameters)
+    else:
+        return None
+    if found is None or related_tables(gateway, found.table) or has_triggers(gateway, statement):
+        return None
+    breaks = enforced_keys(gateway, found.table).violable_by(change := change_of(statement))
+    if breaks:
+        if found.table.is_distributed:
+            is_known = not (breaks.uniques or breaks.children or found.table.is_reference) and all(
+                one.parent.table.is_distributed and not change.may_set(one.child) for one in breaks.parents
+            )
+        else:
+            linked = gateway.catalog.linked_with(found.table)
+            is_known = change.only_inserts and not any(one.is_distributed for one in linked)
+        keys = _inserted_keys(gateway, found, statement, breaks, markers) if is_known else None
+        if keys is None:
+            return None
+        found = replace(found, keys=keys)
+    pinned: PinnedRows | RoundRobinRows | None = found.pinned
+    if isinstance(pinned, PinnedRows):
+        pinned = _pinned_by_slot(pinned, markers)
+    locks_rows = locks_single_rows(found.table, change, breaks) and (
+        change.inserts or bool(found.table.local_keys)
+    )
+    return None if pinned is None else replace(found, pinned=pinned, locks_rows=locks_rows)
+
+
+def _inserted_keys(
+    gateway: Gateway, shape: WriteShape, statement: Statement, breaks: TableKeys, markers: Sequence[str]
+) -> InsertedKeys | None:
+    """Return the reusable unique and foreign key checks for a one-row INSERT, or None for other writes."""
+    parts = statement.insert if shape.verb == "INSERT" else None
+    if (
+        parts is None
+        or (parts.handles_conflicts and not shape.table.is_distributed)
+        or shape.pinned.count != 1
+    ):
+        return None
+    rows = ListedRows(gateway, shape.table, parts, statement.text)
+    return InsertedKeys.of(
+        breaks, rows, lambda constant: next(iter(with_slots([constant], markers) or ()), None)
+    )
+
+
+def _insert(gateway: Gateway, statement: Statement) -> WriteShape | None:
+    """Return the reusable routing plan for an INSERT … VALUES that a shard can run as written, or None."""
+    text = statement.text
+    parts = statement.insert
+    table = None if parts is None else gateway.find_placed(parts.name)
+    if parts is None or table is None:
+        return None
+    pinned = pinned_values(gateway, table, parts, text)
+    if pinned is None or reorders_returning(parts, pinned.count):
+        return None
+    return WriteShape(
+        table,
+        gateway.catalog.version,
+        "INSERT",
+        "INSERT 0",
+        parameter_count(text),
+        _is_replayable(gateway, table, text),
+        parts.returning,
+        parts.is_multirow_upsert,
+        pinned,
+    )
+
+
+def _change(gateway: Gateway, statement: Statement, parameters: Parameters) -> WriteShape | None:
+    """Return the reusable routing plan for an UPDATE or DELETE by shard key that moves no rows, or None."""
+    text = statement.text
+    planned = planned_change(gateway, statement, parameters)
+    if planned is None or planned.pinned is None or planned.places_rows:
+        return None
+    parts = planned.parts
+    return WriteShape(
+        planned.table,
+        gateway.catalog.version,
+        parts.verb,
+        parts.verb,
+        parameter_count(text),
+        _is_replayable(gateway, planned.table, text),
+        parts.returning is not None,
+        False,
+        planned.pinned,
+    )
+
+
+def _is_replayable(gateway: Gateway, table: Table, text: str) -> bool:
+    """Return whether a write is deterministic, apart from `now()`, so that the WAL may store its SQL.
+
+    This is always true for a distributed table, whose replication group decides for itself.
+    """
+    if table.is_distributed:
+        return True
+    defaults = [one.default for one in insertable_columns(gateway, table) if one.default is not None]
+    return is_replayable(without_clock_calls(text), defaults, user_defined_names(gateway))
+
+
+def _pinned_by_slot(pinned: PinnedRows, markers: Sequence[str]) -> PinnedRows | None:
+    """Return a write's shard keys in terms of the positions of its literals, or None if one is not among `markers`."""
+    rows = _rows_by_slot(pinned.rows, markers)
+    return replace(pinned, rows=rows, named=_rows_by_slot(pinned.named, markers)) if rows else None
+
+
+def _rows_by_slot(rows: Sequence[Sequence[Choice]], markers: Sequence[str]) -> tuple[tuple[Choice, ...], ...]:
+    """Return choices whose constants have the positions of their literals, or none if one is unknown."""
+    choices = [choice for row in rows for choice in row]
+    if (placed := with_slots([one for choice in choices for one in choice.constants], markers)) is None:
+        return ()
+    left = iter(placed)
+    return tuple(
+        tuple(replace(choice, constants=tuple(islice(left, len(choice.constants)))) for choice in row)
+        for row in rows
+    )
 
 
 def parameter_count(text: str) -> int:

@@ -25,7 +25,7 @@ from ..used_tables import reach_of
 from .insert import check_values_duplicates
 from .keys.known_inserts import InsertedKeys
 from .returning import exact_result, wants_exact
-from .shapes import BoundWrite, WriteShapes
+from .shapes import BoundWrite, bound_write
 from .write_target import WriteTarget
 
 
@@ -51,7 +51,7 @@ def _cached_write(context: Context, sql: str, parameters: Parameters) -> BoundWr
         parts = parse_insert(sql)
         if parts is None or parts.is_multirow_upsert:
             return None
-    known = context.gateway.shared(WriteShapes).find(sql, parameters)
+    known = bound_write(context.gateway, sql, parameters)
     return known if known is not None and known.shape.is_replayable else None
 
 

@@ -7,13 +7,12 @@ and `dml.py` runs the statement.
 
 from __future__ import annotations
 
-import threading
-from collections.abc import Mapping
 from dataclasses import replace
 
 from ...catalog.model import Table
 from ...errors import NotSupportedError
-from ...gateway.constraints.enforced_keys import EnforcedKeys, RowChange, TableKeys
+from ...gateway.constraints.enforced_keys import RowChange, TableKeys, enforced_keys
+from ...gateway.derived import per_catalog_version
 from ...gateway.gateway import Gateway
 from ...parser.classify import StatementKind
 from ...parser.statement import Statement
@@ -24,91 +23,81 @@ from .dml import planned_change, truncated_tables
 from .insert import pinned_values
 from .keys.differences import shard_key_condition
 from .keys.row_changes import change_of
-from .round_robin import RoundRobinRows
+from .pinned_keys import RoundRobinRows
 from .write_target import WriteTarget
 
 
-class WriteTargets:
-    """`WriteTargets` finds the targets of writes for all sessions of a database. It is thread-safe."""
+def write_targets(gateway: Gateway, statement: Statement, parameters: Parameters) -> tuple[WriteTarget, ...]:
+    """Return the tables, shards and keys that a write must lock, its own table first; () for a non-catalog table.
 
-    def __init__(self, gateway: Gateway) -> None:
-        self._gateway = gateway
-        self._lock = threading.Lock()
-        self._relations: tuple[int, Mapping[tuple[str, str], frozenset[tuple[str, str]]]] = (-1, {})
-        self._enforced_keys = gateway.shared(EnforcedKeys)
+    The caller must block concurrent DDL. Raises errors.Error if the statement is invalid.
+    """
+    if statement.kind is StatementKind.TRUNCATE:
+        found = [_whole(table) for table in truncated_tables(gateway, statement)]
+    else:
+        target = _target(gateway, statement, parameters)
+        found = [] if target is None else [target]
+    targets = [_with_related(gateway, _with_keys(gateway, target, statement)) for target in found]
+    return tuple(target for several in targets for target in several)
 
-    def of(self, statement: Statement, parameters: Parameters) -> tuple[WriteTarget, ...]:
-        """Return the tables, shards and keys that a write must lock, its own table first; () for a non-catalog table.
 
-        The caller must block concurrent DDL. Raises errors.Error if the statement is invalid.
-        """
-        if statement.kind is StatementKind.TRUNCATE:
-            found = [_whole(table) for table in truncated_tables(self._gateway, statement)]
-        else:
-            target = self._target(statement, parameters)
-            found = [] if target is None else [target]
-        targets = [self._with_related(self._with_keys(target, statement)) for target in found]
-        return tuple(target for several in targets for target in several)
+def _with_keys(gateway: Gateway, target: WriteTarget, statement: Statement) -> WriteTarget:
+    """Return a write target with the unique and foreign keys that duckraft must check for the statement.
 
-    def _with_keys(self, target: WriteTarget, statement: Statement) -> WriteTarget:
-        """Return a write target with the unique and foreign keys that duckraft must check for the statement.
+    Its key locks widen to whole shards if the rows to compare cannot be selected by those keys.
+    """
+    enforced = enforced_keys(gateway, target.table)
+    if not enforced and target.rows is None:
+        return target
+    change = change_of(statement)
+    breaks = enforced.violable_by(change)
+    if not locks_single_rows(target.table, change, breaks):
+        target = replace(target, rows=None)
+    if not enforced:
+        return target
+    if (
+        breaks
+        and not change.only_inserts
+        and target.keys
+        and shard_key_condition(target.table, target.keys) is None
+    ):
+        target = replace(target, keys=None)  # The rows that are compared must be locked.
+    return replace(target, breaks=breaks, change=change)
 
-        Its key locks widen to whole shards if the rows to compare cannot be selected by those keys.
-        """
-        enforced = self._enforced_keys.of(target.table)
-        if not enforced and target.rows is None:
-            return target
-        change = change_of(statement)
-        breaks = enforced.violable_by(change)
-        if not locks_single_rows(target.table, change, breaks):
-            target = replace(target, rows=None)
-        if not enforced:
-            return target
-        if (
-            breaks
-            and not change.only_inserts
-            and target.keys
-            and shard_key_condition(target.table, target.keys) is None
-        ):
-            target = replace(target, keys=None)  # The rows that are compared must be locked.
-        return replace(target, breaks=breaks, change=change)
 
-    def _with_related(self, target: WriteTarget) -> tuple[WriteTarget, ...]:
-        """Return the lock targets for a write's table and those linked to it by DuckDB's own foreign keys.
+def _with_related(gateway: Gateway, target: WriteTarget) -> tuple[WriteTarget, ...]:
+    """Return the lock targets for a write's table and those linked to it by DuckDB's own foreign keys.
 
-        If there are any, whole shards are locked instead of keys.
-        """
-        related = self.related(target.table)
-        if not related:
-            return (target,)
-        whole = replace(target, keys=None)
-        return (whole, *(_colocated_target(table, target.shards) for table in related))
+    If there are any, whole shards are locked instead of keys.
+    """
+    related = related_tables(gateway, target.table)
+    if not related:
+        return (target,)
+    whole = replace(target, keys=None)
+    return (whole, *(_colocated_target(table, target.shards) for table in related))
 
-    def related(self, table: Table) -> list[Table]:
-        """Return the other tables that a native DuckDB foreign key links to `table`, in either direction."""
-        if table.is_distributed:
-            return []
-        catalog = self._gateway.catalog
-        version, found = self._relations
-        if version != catalog.version:
-            with self._lock:
-                found = _relations(self._gateway)
-                self._relations = (catalog.version, found)
-        return [catalog.tables[key] for key in sorted(found.get(table.key, ())) if key in catalog.tables]
 
-    def _target(self, statement: Statement, parameters: Parameters) -> WriteTarget | None:
-        """Return the shards and keys that a statement can write in its table, or None for a non-catalog table."""
-        match statement.kind:
-            case StatementKind.INSERT:
-                return _insert_target(self._gateway, statement.numbered, parameters)
-            case StatementKind.UPDATE | StatementKind.DELETE | StatementKind.MERGE:
-                return _modify_target(self._gateway, statement, parameters)
-            case StatementKind.COPY_FROM:
-                copied = statement.numbered.copy_from
-                table = None if copied is None else self._gateway.find_placed(copied.name)
-            case _:
-                raise NotSupportedError(f"{statement.kind.value.upper()} does not modify rows")
-        return None if table is None else _whole(table)
+def related_tables(gateway: Gateway, table: Table) -> list[Table]:
+    """Return the other tables that a native DuckDB foreign key links to `table`, in either direction."""
+    if table.is_distributed:
+        return []
+    catalog, found = gateway.catalog, _relations(gateway)
+    return [catalog.tables[key] for key in sorted(found.get(table.key, ())) if key in catalog.tables]
+
+
+def _target(gateway: Gateway, statement: Statement, parameters: Parameters) -> WriteTarget | None:
+    """Return the shards and keys that a statement can write in its table, or None for a non-catalog table."""
+    match statement.kind:
+        case StatementKind.INSERT:
+            return _insert_target(gateway, statement.numbered, parameters)
+        case StatementKind.UPDATE | StatementKind.DELETE | StatementKind.MERGE:
+            return _modify_target(gateway, statement, parameters)
+        case StatementKind.COPY_FROM:
+            copied = statement.numbered.copy_from
+            table = None if copied is None else gateway.find_placed(copied.name)
+        case _:
+            raise NotSupportedError(f"{statement.kind.value.upper()} does not modify rows")
+    return None if table is None else _whole(table)
 
 
 def _insert_target(gateway: Gateway, statement: Statement, parameters: Parameters) -> WriteTarget | None:
@@ -176,6 +165,7 @@ def _colocated_target(table: Table, shards: tuple[int, ...]) -> WriteTarget:
     return WriteTarget(table, tuple(shard for shard in shards if shard in table.placements))
 
 
+@per_catalog_version
 def _relations(gateway: Gateway) -> dict[tuple[str, str], frozenset[tuple[str, str]]]:
     """Map each table's catalog key to those of the tables that native foreign keys link it to, in either direction."""
     if sum(not table.has_bare_shards for table in gateway.catalog.tables.values()) < 2:

@@ -31,6 +31,7 @@ from ...parser.table_lists import split_by_table
 from ...parser.value_rows import without_rows
 from ...settings import SESSION_SETTINGS
 from ..settings.security_settings import is_security_setting
+from .passed_checks import passed_checks
 from .uses import unanalyzable_error
 
 if TYPE_CHECKING:
@@ -108,17 +109,16 @@ def check(context: Context, statement: Statement) -> None:
         return
     if _needs_no_privilege(statement, has_role=bool(client.role)):
         return
-    permissions = context.gateway.permissions
-    catalog = context.gateway.catalog
+    passed = passed_checks(context.gateway)
     principal = _principal(context)
     context.may_read_files = principal.may(Privilege.READ_FILES)
     is_shared = not context.temporaries and not context.has_own_macros
-    if is_shared and permissions.knows(principal.identity, sql, catalog.version):
+    if is_shared and (principal.identity, sql) in passed:
         return
     if "$" in sql and _UNICODE_SPACES.search(sql) and not _is_unambiguous(sql):
         raise unanalyzable_error()  # In a possible dollar quote, DuckDB treats these spaces as letters.
     shape = shape_of(sql)
-    if is_shared and permissions.knows(principal.identity, shape, catalog.version):
+    if is_shared and (principal.identity, shape) in passed:
         return
     from .kinds import check_statement  # Imported lazily: the embedding program is not checked.
 
@@ -132,8 +132,8 @@ def check(context: Context, statement: Statement) -> None:
         raise
     if is_cacheable and is_shared:
         # Cache the exact text as well, because prepared statements repeat it.
-        permissions.learn(principal.identity, shape, catalog.version)
-        permissions.learn(principal.identity, sql, catalog.version)
+        passed.add(principal.identity, shape)
+        passed.add(principal.identity, sql)
 
 
 def _needs_no_privilege(statement: Statement, *, has_role: bool) -> bool:
@@ -248,22 +248,22 @@ def _affects_other_sessions(parsed: Configuration) -> bool:
 def _has_no_external_access(context: Context, statement: Statement) -> bool:
     """Return whether a statement accesses no files, secrets or other external resources. True is cached."""
     sql = statement.text
-    permissions, version = context.gateway.permissions, context.gateway.catalog.version
+    passed = passed_checks(context.gateway)
     is_shared = not context.temporaries and not context.has_own_macros
     if statement.kind is StatementKind.INSERT:
         sql = without_rows(sql)
-    if is_shared and permissions.knows(_INSIDE, sql, version):
+    if is_shared and (_INSIDE, sql) in passed:
         return True
     shape = shape_of(sql)
-    if is_shared and permissions.knows(_INSIDE, shape, version):
+    if is_shared and (_INSIDE, shape) in passed:
         return True
     from .external_access import has_external_access  # Imported lazily: the embedding program is not checked.
 
     if has_external_access(context, statement.with_text(sql)):
         return False
     if is_shared:
-        permissions.learn(_INSIDE, shape, version)
-        permissions.learn(_INSIDE, sql, version)
+        passed.add(_INSIDE, shape)
+        passed.add(_INSIDE, sql)
     return True
 
 

@@ -22,6 +22,7 @@ from ...storage import duck
 from ...types import fold
 from .checker import Checker
 from .object_checks import ObjectChecker
+from .passed_checks import passed_checks
 from .refusals import denied
 from .uses import Uses, unanalyzable_error, uses_of_dml, uses_of_merge
 
@@ -64,13 +65,13 @@ def check_may_fire(context: Context, trigger: Trigger) -> None:
     """
     _check_not_shadowed(context, trigger)
     gateway = context.gateway
-    catalog = gateway.catalog
+    passed, catalog = passed_checks(gateway), gateway.catalog
     owner = catalog.access.owners.get(trigger.definition.key, "")
     if not owner or catalog.access.is_superuser(owner):
         return
     text = f"\0{trigger.definition.sql}"  # No statement begins with NUL, so this cache key is distinct.
     principal = RolePrincipal(catalog.access, owner)
-    if gateway.permissions.knows(principal.identity, text, catalog.version):
+    if (principal.identity, text) in passed:
         return
     with gateway.internal_connection(about_rows=False) as connection:
         object_checker = ObjectChecker(
@@ -89,7 +90,7 @@ def check_may_fire(context: Context, trigger: Trigger) -> None:
             f' whose policies apply to its owner, "{owner}"',
             hint="Give the owner BYPASSRLS, or create the trigger as a superuser.",
         )
-    gateway.permissions.learn(principal.identity, text, catalog.version)
+    passed.add(principal.identity, text)
 
 
 def _uses(connection: duck.Connection, parts: TriggerParts) -> Uses:

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 from ...gateway.results.result import Result
 from ...planner.estimates import CardinalitySource, Estimate
 from ..context import Context
+from .plan_cache import shared_plans
 
 if TYPE_CHECKING:
     from ...planner.costs import Costs
@@ -48,4 +49,4 @@ def learn_from_costs(context: Context, plan: Plan, costs: Costs) -> None:
 def _learn(context: Context, estimate: Estimate, rows: int | None) -> None:
     """Record the actual row count for an estimate, and evict the plans based on it if they need replanning."""
     if rows is not None and context.gateway.statistics.estimates.learn(estimate, rows):
-        context.plans.forget(estimate.question)
+        shared_plans(context.gateway).forget(estimate.question)

@@ -20,6 +20,7 @@ from typing import TYPE_CHECKING
 from ...cache import BoundedCache
 from ...errors import Error, OperationalError, ProgrammingError, QueryCanceledError
 from ...gateway.connections.referenced_names import reachable_tables
+from ...gateway.derived import per_catalog_version
 from ...gateway.results.query_start import QueryStart
 from ...gateway.shards.binding import row_view_name
 from ...node_requests import Hint
@@ -83,7 +84,7 @@ def run_within_memory(
         or bool(context.borrowed)
         or (bool(gateway.catalog.sequences) and may_advance_sequence(sql))
     )
-    if not gateway.shared(_ShortagePredictor).predicts_shortage(
+    if not _predictor(gateway).predicts_shortage(
         connections, sql, parameters, input_bytes, is_final=is_final
     ):
         try:
@@ -110,9 +111,7 @@ def needs_single_stream(context: Context, sql: str) -> bool:
     input_bytes = (
         0 if _reads_moved_rows(context, sql) else _total_bytes(gateway, _sharded_tables(gateway, sql))
     )
-    return gateway.shared(_ShortagePredictor).predicts_shortage(
-        context.connections, sql, None, input_bytes, is_final=True
-    )
+    return _predictor(gateway).predicts_shortage(context.connections, sql, None, input_bytes, is_final=True)
 
 
 @contextmanager
@@ -128,7 +127,7 @@ def single_stream_scans_for(
         return
     with closing(_SingleStreamViews(connections.gateway, tables)) as views:
         text, input_bytes = number_parameters(query), _total_bytes(gateway, tables)
-        if gateway.shared(_ShortagePredictor).predicts_shortage(
+        if _predictor(gateway).predicts_shortage(
             connections, text, parameters_in(text, parameters), input_bytes, is_final=True
         ):
             views.open()
@@ -237,6 +236,12 @@ class _ShortagePredictor:
             return True
         self._fitting[key] = None
         return False
+
+
+@per_catalog_version
+def _predictor(gateway: Gateway) -> _ShortagePredictor:
+    """Return the predictor that the database's sessions share."""
+    return _ShortagePredictor(gateway)
 
 
 class _SingleStreamViews:

@@ -14,6 +14,7 @@ from ...cache import BoundedCache
 from ...catalog.model import Catalog, Table
 from ...errors import Error, QueryCanceledError
 from ...gateway.connections.referenced_names import name_matcher, reachable_tables
+from ...gateway.derived import per_catalog_version
 from ...gateway.gateway import Gateway
 from ...gateway.shards import stub_tables
 from ...gateway.shards.binding import view_name
@@ -42,8 +43,9 @@ _SESSION_DEPENDENT = (
 """DuckDB may replace these keywords, macros and date literals by their values when it binds a query."""
 
 
+@per_catalog_version
 def _type_cache(_gateway: Gateway) -> BoundedCache[str, Sequence[str]]:
-    """Create a database's cache for the column types of queries that read no relation."""
+    """Return the database's cache for the column types of queries that read no relation."""
     return BoundedCache(_TYPE_CACHE_CAPACITY)
 
 
@@ -116,7 +118,7 @@ class SessionEnvironment:
 
     def types(self, query: str, *, is_constant: bool = True) -> Sequence[str]:
         """Ask DuckDB for a query's column types, and cache them for all sessions if `is_constant`."""
-        known = self._context.gateway.shared(_type_cache)
+        known = _type_cache(self._context.gateway)
         if (types := known.get(query)) is None:
             with self._binding_connection() as connection:
                 types = [str(row[1]) for row in duck.rows(connection, f"DESCRIBE {query}")]

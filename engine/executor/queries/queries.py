@@ -33,6 +33,7 @@ from .cardinality_feedback import learn_from_run
 from .index_scans import run_index_scan
 from .memory import run_within_memory
 from .own_writes import run_with_own_writes
+from .plan_cache import ROUTE, keep_route, shared_plans
 from .readers import choose_readers
 from .row_numbers import with_rowids
 
@@ -279,10 +280,9 @@ def run_routed(context: Context, sql: str, parameters: Parameters) -> Result | N
 
 def _run_by_unique_key(context: Context, sql: str, parameters: Parameters) -> Result | None:
     """Run a query that selects rows by a unique key if one shard has them all. Return None otherwise."""
-    transactions, catalog = context.connections.transactions, context.gateway.catalog
-    if not catalog.tables or not context.plans_are_shared:
-        return None
-    named = context.plans.by_unique_key(sql, parameters, catalog.version)
+    transactions = context.connections.transactions
+    route, literals = (context.plans_are_shared and ROUTE.find(context.gateway, sql)) or (None, ())
+    named = None if route is None else route.unique_values(parameters, literals)
     if named is None or transactions.keys.work is not None:
         return None
     if (transaction := transactions.explicit) is not None:
@@ -363,10 +363,8 @@ def route_or_plan(context: Context, sql: str, parameters: Parameters) -> Plan:
 
 def _cached_route(context: Context, sql: str, parameters: Parameters) -> tuple[int, Filters] | None:
     """Return the shard and row filters that the plan cache has for a query's shape, or None."""
-    catalog = context.gateway.catalog
-    if not catalog.tables or not context.plans_are_shared:
-        return None
-    return context.plans.route(sql, parameters, catalog.version)
+    route, literals = (context.plans_are_shared and ROUTE.find(context.gateway, sql)) or (None, ())
+    return None if route is None else route.bind(parameters, literals)
 
 
 def cache_key(context: Context, sql: str, parameters: Parameters) -> str | None:
@@ -374,9 +372,9 @@ def cache_key(context: Context, sql: str, parameters: Parameters) -> str | None:
     from ...planner.cache import plan_key
 
     key = plan_key(sql, parameters) if context.plans_are_shared else None
-    if key is not None and context.gateway.settings_version:
+    if key is not None and context.gateway.settings.version:
         # A plan contains types, which depend on settings such as `integer_division`.
-        deviating = context.connections.nondefault_settings(context.gateway.settings_version)
+        deviating = context.connections.nondefault_settings(context.gateway.settings.version)
         key += "".join(f"\0{name}={value}" for name, value in without_time(deviating))
     return key
 
@@ -384,13 +382,17 @@ def cache_key(context: Context, sql: str, parameters: Parameters) -> str | None:
 def plan(context: Context, sql: str, parameters: Parameters) -> Plan:
     """Return the plan of a query, from the cache if possible."""
     key = cache_key(context, sql, parameters)
-    cached = None if key is None else context.plans.plan(key, parameters, context.gateway.catalog.version)
+    cached = (
+        None
+        if key is None
+        else shared_plans(context.gateway).plan(key, parameters, context.gateway.catalog.version)
+    )
     if cached is not None and context.gateway.versions.unchanged(cached.left_out):
         context.execution.was_known = True
         return cached
     planned = _run_planner(context, sql, parameters)
     if key is not None and not planned.plan.provisional:
-        context.plans.store_plan(key, parameters, planned)
+        shared_plans(context.gateway).store_plan(key, parameters, planned)
     return planned.plan
 
 
@@ -437,7 +439,7 @@ def _run_planner(
         shards = Shards(gateway.catalog, binder, allow, statistics, copies_rows, exchanges)
         planned = binder.with_estimate(plan_query(sql, parameters, shards))
     if planned.shape is not None and context.plans_are_shared:
-        context.plans.keep(sql, planned.shape)
+        keep_route(gateway, ROUTE, sql, planned.shape)
     return planned
 
 

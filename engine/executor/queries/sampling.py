@@ -10,6 +10,7 @@ from collections.abc import Callable, Hashable, Iterable, Sequence
 from typing import TYPE_CHECKING
 
 from ...cache import BoundedCache
+from ...gateway.derived import while_unchanged
 from ...gateway.gateway import Gateway
 from ...gateway.shards.names import shard_table
 from ...types import quote_identifier
@@ -31,8 +32,9 @@ SampleQuery = Callable[[int, str], str]
 """This function returns the sampling query for a shard, given its number and the table's name there."""
 
 
+@while_unchanged(lambda gateway: gateway.instance_in_any_state)
 def _sample_cache(_gateway: Gateway) -> BoundedCache[Hashable, list[Counts] | None]:
-    """Create a database's cache of sample counts."""
+    """Return the database's cache of sample counts."""
     return BoundedCache(_CAPACITY)
 
 
@@ -99,7 +101,7 @@ class Samples:
             sample = f" TABLESAMPLE {percent:.6f}% (system, 1)" if percent < 50 else ""
             return f"SELECT system.main.count(*), system.main.{measure} FROM {name}{sample}"
 
-        cache = self._context.gateway.shared(_sample_cache)
+        cache = _sample_cache(self._context.gateway)
         key = (
             table.key,
             table.version,

@@ -13,7 +13,7 @@ from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, Any, cast
 
 from ... import interruption
-from ...errors import Error, InternalError, NotSupportedError, OperationalError
+from ...errors import Error, NotSupportedError, OperationalError
 from ...gateway.results.result import Result
 from ...gateway.services.sessions import Client
 from ...node_requests import MISSING_REFERENCE, Begin, End, Execute, Hint, Prepare, Request, Snapshot
@@ -28,7 +28,7 @@ from ..queries.fragment_schemas import FragmentSchemaCache
 from .failover_wait import ATTEMPT_WAIT_S, is_no_primary_error, retry_during_failover
 from .forwarded_settings import Setting, settings, statement
 from .session import RemoteSession, labelled, primary_changed, unknown_outcome
-from .stale_plans import ConfirmedVersions, PlannedTables, confirm_catalog_version
+from .stale_plans import PlannedTables, confirm_catalog_version
 
 if TYPE_CHECKING:
     from ...gateway.results.query_start import WantsArrow
@@ -207,7 +207,7 @@ class GroupSessions:
         """Return as SQL the catalog version expected of a group's primary, or the range of layouts for a replica."""
         gateway = self._context.gateway
         if self._node is None:
-            return str(gateway.shared(ConfirmedVersions).get(group, 0))
+            return str(gateway.coordinator.confirmed_versions.get(group, 0))
         catalog = gateway.catalog
         first = max((one.table.layout for one in catalog.grouped.values() if group in one.groups), default=0)
         return f"'{first}-{catalog.resharding.layout}'"
@@ -530,9 +530,7 @@ def sessions_of(context: Context) -> GroupSessions:
 
 def open_metadata_session(context: Context, timeout_s: float) -> PrimarySession:
     """Open a session on the metadata group's primary. It rejects requests after a failover. Raises errors.Error."""
-    cluster, open_here = context.gateway.cluster, context.gateway.open_session
-    if open_here is None:
-        raise InternalError("cannot open a session on the metadata group")
+    cluster, open_here = context.gateway.cluster, context.gateway.services.open_session
     if cluster is None:
         return open_here(labelled(context, Client()))
     client = labelled(context, Client(node=cluster.node))

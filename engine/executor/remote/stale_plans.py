@@ -21,7 +21,6 @@ from .failover_wait import ATTEMPT_WAIT_S, retry_during_failover
 
 if TYPE_CHECKING:
     from ...catalog.model import DistributedTable
-    from ...gateway.gateway import Gateway
     from ..context import Context
 
 
@@ -31,13 +30,6 @@ class OutdatedPlanError(SerializationError):
 
 class MovedPlanError(OutdatedPlanError):
     """The table was resharded or altered but not recreated, so a transaction that has not used it can continue."""
-
-
-class ConfirmedVersions(dict[str, int]):
-    """This maps each group to the version of its catalog at which this node was last up to date."""
-
-    def __init__(self, _gateway: Gateway) -> None:
-        super().__init__()
 
 
 class PlannedTables:
@@ -119,4 +111,4 @@ def confirm_catalog_version(context: Context, group: str, version: int) -> None:
     if cluster is not None:
         wait = partial(cluster.wait_readable, Consistency.STRONG, ATTEMPT_WAIT_S, only_definitions=True)
         retry_during_failover(wait, context.at_primary.failover_timeout_s, cluster)
-    context.gateway.shared(ConfirmedVersions)[group] = version
+    context.gateway.coordinator.confirmed_versions[group] = version

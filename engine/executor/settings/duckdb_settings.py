@@ -64,7 +64,7 @@ def apply_setting(gateway: Gateway, connections: SessionConnections, parsed: Con
         or (verb == "PRAGMA" and not parsed.assigns)
     ):
         connections.apply_to_shards(f"VARIABLE {name}" if scope == "VARIABLE" else f" {name}", sql)
-    gateway.settings_version += 1
+    gateway.settings.note_change()
     return Result((), verb)
 
 
@@ -73,8 +73,7 @@ def _record_global(gateway: Gateway, name: str, value: str | None) -> None:
     if name == "max_memory":
         gateway.transactions.memory.set_limit(value)
         return
-    others = {known: kept for known, kept in gateway.global_settings.items() if known != name}
-    gateway.global_settings = others if value is None else {**others, name: value}
+    gateway.settings.store_duckdb(name, value)
 
 
 def assigned_value(connection: duck.Connection, parsed: Configuration) -> str | None:

@@ -10,9 +10,8 @@ from collections.abc import Iterator, Mapping
 from contextlib import closing, contextmanager
 
 from ...errors import DataError, Notice
-from ...gateway.gateway import Gateway
+from ...gateway.global_settings import Value
 from ...gateway.user_catalog import EMULATED_SETTINGS_VARIABLE, SEARCHED
-from ...lazy import dataclass
 from ...parser.search_path import SearchPath, names_in_path
 from ...storage import duck
 from ...types import fold, quote_string
@@ -32,19 +31,6 @@ NAMES = frozenset(
 _NEVER_LOCKED = ("schema", "search_path")
 
 
-@dataclass(frozen=True, slots=True)
-class Value:
-    """This is the value of a setting as DuckDB formats it, with its type."""
-
-    text: str
-    type: str = "VARCHAR"
-
-    @property
-    def sql(self) -> str:
-        """Return the value as an SQL expression."""
-        return f"CAST({quote_string(self.text)} AS {self.type})"
-
-
 def emulated_name(name: str) -> str | None:
     """Return the canonical name of an emulated setting, or None if the setting is not emulated."""
     name = canonical(name)
@@ -53,13 +39,13 @@ def emulated_name(name: str) -> str | None:
 
 def values(context: Context) -> Mapping[str, Value]:
     """Return the emulated settings that are set for a session, under their names and aliases."""
-    found = {**context.gateway.shared(_node_values), **context.emulated_settings}
+    found = {**context.gateway.settings.emulated, **context.emulated_settings}
     return found | {alias: found[name] for alias, name in ALIASES.items() if name in found}
 
 
 def is_on(context: Context, name: str) -> bool:
     """Return whether a node-wide Boolean setting is true."""
-    return context.gateway.shared(_node_values).get(name) == Value("true", "BOOLEAN")
+    return context.gateway.settings.emulated.get(name) == Value("true", "BOOLEAN")
 
 
 def apply(context: Context, name: str, sql: str, *, resets: bool) -> None:
@@ -92,11 +78,7 @@ def _value_of(connection: duck.Connection, name: str) -> Value | None:
 
 def store(context: Context, name: str, value: Value | None) -> None:
     """Store the validated value of a setting, or reset it for None. Raises errors.Error."""
-    found = context.gateway.shared(_node_values) if name in _NODE_WIDE else context.emulated_settings
-    if value is None:
-        found.pop(name, None)
-    else:
-        found[name] = value
+    (context.gateway.settings if name in _NODE_WIDE else context.settings).store_emulated(name, value)
     publish(context)
 
 
@@ -127,8 +109,3 @@ def check_unlocked(context: Context, name: str) -> None:
             sqlstate="22023",
             hint="The configuration stays locked until the database is reopened.",
         )
-
-
-def _node_values(_: Gateway) -> dict[str, Value]:
-    """Create the empty map of the emulated settings that all sessions of a node share."""
-    return {}

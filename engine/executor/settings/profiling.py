@@ -16,6 +16,7 @@ from typing import Any
 
 from ...errors import Error, Notice
 from ...gateway.connections.session_connections import PROFILING
+from ...gateway.global_settings import Value
 from ...gateway.results.result import Result
 from ...gateway.results.row_source import BATCH_ROWS
 from ...parser.classify import StatementKind
@@ -78,8 +79,8 @@ def configure(context: Context, parsed: Configuration) -> None:
     silently = f"RESET {FORMAT}" if form is None else f"SET {FORMAT} = '{_SILENT}'"
     duck.execute(context.connections.gateway, silently)
     context.connections.apply_to_shards(PROFILING, silently)
-    emulated_settings.store(context, FORMAT, None if form is None else emulated_settings.Value(form))
-    emulated_settings.store(context, OUTPUT, emulated_settings.Value(output) if output else None)
+    emulated_settings.store(context, FORMAT, None if form is None else Value(form))
+    emulated_settings.store(context, OUTPUT, Value(output) if output else None)
 
 
 def call(context: Context, sql: str, parsed: Call) -> Result:

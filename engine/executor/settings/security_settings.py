@@ -179,7 +179,7 @@ class SecuritySettings:
                 duck.execute(connections.gateway, sql := variable_sql(name, value))
                 connections.apply_to_shards(f"VARIABLE {name}", sql)
                 self.variables[name] = value
-                self._context.gateway.settings_version += 1
+                self._context.gateway.settings.note_change()
 
     def _locked(self) -> dict[str, str]:
         """Return the settings whose values are fixed for the session's user and role, by name."""

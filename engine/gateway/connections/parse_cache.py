@@ -25,7 +25,7 @@ class ParseCache:
     def __init__(self, gateway: Gateway, capacity: int = CAPACITY) -> None:
         self._gateway = gateway
         self._capacity = capacity
-        self._version = gateway.settings_version
+        self._version = gateway.settings.version
         self._characters = 0
         self._statements: OrderedDict[str, duck.Statement | None] = OrderedDict()
 
@@ -34,7 +34,7 @@ class ParseCache:
 
     def statement(self, connection: duck.Connection, text: str) -> duck.Statement | None:
         """Return DuckDB's parse of SQL from an LRU cache, or None if it has several statements. Raises errors.Error."""
-        version = self._gateway.settings_version
+        version = self._gateway.settings.version
         if version != self._version:
             self._statements.clear()
             self._characters = 0

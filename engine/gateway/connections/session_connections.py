@@ -67,6 +67,7 @@ class SessionConnections:
         self._shards: dict[int, duck.Connection] = {}
         self._settings: dict[str, tuple[str, Parameters]] = {}
         self._deviating: tuple[int, settings.Settings] | None = None
+        self._digest: tuple[int, str] | None = None
         self.on_interrupt: set[Callable[[], None]] = set()
         """These callbacks pass an interrupt on to other parts of the running statement, such as its streams."""
         self.notices: deque[Notice] = deque(maxlen=_NOTICES_MAX)
@@ -229,6 +230,12 @@ class SessionConnections:
         if self._deviating is None or self._deviating[0] != version:
             self._deviating = version, settings.current_overrides(self.gateway)
         return self._deviating[1]
+
+    def settings_digest(self, changes: int) -> str:
+        """Return a digest of the session's DuckDB settings. `changes` counts the setting changes of all sessions."""
+        if self._digest is None or self._digest[0] != changes:
+            self._digest = changes, settings.digest(self.gateway)
+        return self._digest[1]
 
     @property
     def settings(self) -> Mapping[str, tuple[str, Parameters]]:

@@ -23,7 +23,14 @@ from ...lazy import dataclass
 from ...transactions.key_locks import Purpose, ValueLock
 from ..participants.interface import ValueWait
 from ..participants.unique_checks import duplicate_error
-from .enforced_keys import MAX_LISTED_VALUES, BoundForeignKey, BoundUniqueKey, EnforcedKeys, Key, Value
+from .enforced_keys import (
+    MAX_LISTED_VALUES,
+    BoundForeignKey,
+    BoundUniqueKey,
+    Key,
+    Value,
+    enforced_keys,
+)
 from .finder import Finder, all_shards, numbered, scans_for, shards_of
 from .locator import maps_of, shards_with
 from .references import uncached_values
@@ -233,7 +240,7 @@ def full_table_checks(finder: Finder, names: Collection[str]) -> list[UniqueChec
     """Return full-table checks for the constraints of distributed tables that have these names."""
     checks: list[UniqueCheck | ForeignKeyCheck] = []
     for one in finder.gateway.catalog.grouped.values() if names else ():
-        keys = finder.gateway.shared(EnforcedKeys).of(one.table)
+        keys = enforced_keys(finder.gateway, one.table)
         checks += [UniqueCheck(finder, unique, None) for unique in keys.uniques]
         checks += [
             ForeignKeyCheck(finder, link, None, are_gone=False, is_anywhere=True) for link in keys.parents

@@ -22,6 +22,7 @@ from ...sharding.keys import coerce
 from ...storage import duck
 from ...types import INTEGER_TYPES, fold, quote_identifier
 from ..collations import Collations
+from ..derived import while_unchanged
 from ..shards.definitions import defaults_and_generated
 from ..shards.stub_tables import defining_table
 
@@ -239,41 +240,36 @@ class TableKeys:
 _NONE = TableKeys()
 
 
-class EnforcedKeys:
-    """This class computes the `TableKeys` of a database's tables on first use, and caches them. It is thread-safe."""
+@while_unchanged(lambda gateway: gateway.placed.tables)
+def _known_keys(_gateway: Gateway) -> dict[tuple[str, str], TableKeys]:
+    """Return the cache of each table's `TableKeys`."""
+    return {}
 
-    def __init__(self, gateway: Gateway) -> None:
-        self._gateway = gateway
-        self._cache: tuple[Mapping[tuple[str, str], Table], dict[tuple[str, str], TableKeys]] = ({}, {})
 
-    def of(self, table: Table) -> TableKeys:
-        """Return a table's cross-shard unique keys and the foreign keys from and to it, cached per catalog.
+def enforced_keys(gateway: Gateway, table: Table) -> TableKeys:
+    """Return a table's cross-shard unique keys and the foreign keys from and to it, cached per catalog.
 
-        Raises errors.Error if DuckDB cannot provide the types.
-        """
-        catalog = self._gateway.placed
-        tables, known = self._cache
-        if tables is not catalog.tables:
-            known = {}
-            self._cache = (catalog.tables, known)
-        found = known.get(table.key)
-        if found is None:
-            table = (
-                catalog.tables.get(table.key, table) if table.is_distributed else table
-            )  # DDL on a distributed table takes no lock here.
-            uniques = tuple(bind_unique_key(self._gateway, table, key) for key in table.global_keys)
-            parents = tuple(
-                bind_foreign_key(self._gateway, table, key, catalog.tables[key.parent_key])
-                for key in table.foreign_keys
-            )
-            children = tuple(
-                bind_foreign_key(self._gateway, child, key, table)
-                for child in catalog.ready_tables()
-                for key in child.foreign_keys
-                if key.parent_key == table.key
-            )
-            found = known.setdefault(table.key, TableKeys(uniques, parents, children) or _NONE)
-        return found
+    Raises errors.Error if DuckDB cannot provide the types.
+    """
+    known, catalog = _known_keys(gateway), gateway.placed
+    found = known.get(table.key)
+    if found is None:
+        table = (
+            catalog.tables.get(table.key, table) if table.is_distributed else table
+        )  # DDL on a distributed table takes no lock here.
+        uniques = tuple(bind_unique_key(gateway, table, key) for key in table.global_keys)
+        parents = tuple(
+            bind_foreign_key(gateway, table, key, catalog.tables[key.parent_key])
+            for key in table.foreign_keys
+        )
+        children = tuple(
+            bind_foreign_key(gateway, child, key, table)
+            for child in catalog.ready_tables()
+            for key in child.foreign_keys
+            if key.parent_key == table.key
+        )
+        found = known.setdefault(table.key, TableKeys(uniques, parents, children) or _NONE)
+    return found
 
 
 def bind_unique_key(

@@ -15,6 +15,7 @@ from ...catalog.capture import lowered
 from ...catalog.stored_keys import table_key
 from ...node_requests import MISSING_REFERENCE
 from ..connections.table_locks import Uses
+from ..derived import per_catalog_version
 from ..participants.interface import decoded, encoded
 from ..results.result import Result
 from .checks import ForeignKeyCheck
@@ -87,7 +88,7 @@ def answer_request(finder: Finder, data: bytes, *, may_block: bool) -> Result | 
         transactions.is_in_memory and transactions.try_lock_tables(uses, lambda: gateway.catalog is catalog)
     ):
         return None
-    parent = gateway.shared(_ParentKeys).find(tuple(name), tuple(columns), tuple(types), may_block=may_block)
+    parent = _parent_key(gateway, tuple(name), tuple(columns), tuple(types), may_block=may_block)
     if parent is not None and (
         wait is None
         or lock_referenced(transactions, parent, values, wait if may_block else "skip", is_brief=is_brief)
@@ -109,24 +110,26 @@ def answer_request(finder: Finder, data: bytes, *, may_block: bool) -> Result | 
     return Result((), MISSING_REFERENCE) if may_block else None
 
 
-class _ParentKeys:
-    """This thread-safe cache has the keys that coordinators have asked for in one version of the catalog."""
+@per_catalog_version
+def _known_keys(_gateway: Gateway) -> dict[Hashable, Key]:
+    """Return the cache of the keys that coordinators have asked for."""
+    return {}
 
-    def __init__(self, gateway: Gateway) -> None:
-        self._gateway = gateway
-        self._known: tuple[int, dict[Hashable, Key]] = -1, {}
 
-    def find(
-        self, name: tuple[str, str], columns: tuple[str, ...], types: tuple[str, ...], *, may_block: bool
-    ) -> Key | None:
-        """Return a key whose values have these types, or None if it is not cached or its table is gone."""
-        catalog, (version, keys) = self._gateway.catalog, self._known
-        if version != catalog.version:
-            _, keys = self._known = catalog.version, {}
-        if (
-            (name, columns, types) not in keys
-            and may_block
-            and (table := catalog.table(*table_key(catalog, *name)))
-        ):
-            keys[name, columns, types] = replace(key_of(self._gateway, table, columns), types=types)
-        return keys.get((name, columns, types))
+def _parent_key(
+    gateway: Gateway,
+    name: tuple[str, str],
+    columns: tuple[str, ...],
+    types: tuple[str, ...],
+    *,
+    may_block: bool,
+) -> Key | None:
+    """Return a key whose values have these types, or None if it is not cached or its table is gone."""
+    keys, catalog = _known_keys(gateway), gateway.catalog
+    if (
+        (name, columns, types) not in keys
+        and may_block
+        and (table := catalog.table(*table_key(catalog, *name)))
+    ):
+        keys[name, columns, types] = replace(key_of(gateway, table, columns), types=types)
+    return keys.get((name, columns, types))

@@ -16,7 +16,7 @@ from ...storage_engine.duckdb_hash import hash_value, is_computable
 from ...storage_engine.key_map import Connect, KeyMaps, TableMaps
 from ...storage_engine.mapped_keys import MappedKey, mapped_key
 from ..participants.unique_checks import rows_with_hashes
-from .enforced_keys import BoundUniqueKey, EnforcedKeys, Value
+from .enforced_keys import BoundUniqueKey, Value, enforced_keys
 
 if TYPE_CHECKING:
     from ...storage_engine.hash_runs import Words
@@ -88,7 +88,7 @@ def locate(gateway: Gateway, table: Table, key: UniqueKey, given: Sequence[Seque
     """
     if gateway.catalog.tables.get(table.key) is not table:
         return None
-    unique, changes = gateway.shared(EnforcedKeys).of(table).unique(key), gateway.versions.changes
+    unique, changes = enforced_keys(gateway, table).unique(key), gateway.versions.changes
     before = list(map(changes, table.placements))
     if (shards := shards_with(gateway, unique, unique.key.values_of(given) or ())) is None:
         return None

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 
 from ...lazy import dataclass
 from ...storage import duck
+from ..derived import per_catalog_version
 from ..shards.names import shard_table
 from .enforced_keys import Key, Value
 
@@ -36,7 +37,7 @@ class _Known:
 
 
 class ReferencedValues:
-    """This cache is thread-safe. Use `gateway.shared(ReferencedValues)`."""
+    """This cache is thread-safe."""
 
     def __init__(self, gateway: Gateway) -> None:
         self._gateway = gateway
@@ -81,3 +82,9 @@ class ReferencedValues:
             return frozenset(
                 duck.rows(connection, f"FROM ({' UNION ALL '.join(queries)}) LIMIT {MAX_VALUES}")
             )
+
+
+@per_catalog_version
+def referenced_values(gateway: Gateway) -> ReferencedValues:
+    """Return the database's cache of the values that foreign keys may refer to."""
+    return ReferencedValues(gateway)

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 from ...transactions import key_locks
 from .enforced_keys import MAX_LISTED_VALUES, Key, Value
 from .finder import Finder, scans_for, shards_of
-from .referenced_values import ReferencedValues
+from .referenced_values import referenced_values
 
 if TYPE_CHECKING:
     from ...transactions.lock_manager import WaitPolicy
@@ -43,7 +43,7 @@ def uncached_values(finder: Finder, parent: Key, values: Set[Value], *, may_bloc
     """Return those locked values that only a query can show to exist. Raises errors.Error if it may block."""
     if finder.transactions.open().writers:
         return values
-    cache = finder.gateway.shared(ReferencedValues)
+    cache = referenced_values(finder.gateway)
     return cache.unknown(parent, values) if may_block else values - cache.known(parent)
 
 

@@ -19,6 +19,7 @@ from ...storage.rows import ROWS_NAME, Rows, arrow_batches, arrow_rows, chunked,
 from ...threads import run_in_background
 from ...transactions.transactions import note_append
 from ..columns import without_generated_columns
+from ..derived import while_unchanged
 from ..shards.names import table_on
 from .logged_rows import logged_rows
 from .row_changes import RowChanges
@@ -33,21 +34,17 @@ if TYPE_CHECKING:
 _OVERLAPPED_BYTES = 256 << 10
 
 
-class Captures:
-    """This thread-safe cache has the `Capture` of each table of a database. Use `gateway.shared(Captures)`."""
+@while_unchanged(lambda gateway: gateway.catalog)
+def _known_captures(_gateway: Gateway) -> dict[tuple[str, str], Capture | None]:
+    """Return the cache of each table's `Capture`."""
+    return {}
 
-    def __init__(self, gateway: Gateway) -> None:
-        self._gateway = gateway
-        self._cache: tuple[object, dict[tuple[str, str], Capture | None]] = (None, {})
 
-    def of(self, table: Table) -> Capture | None:
-        """Return how a table's changes are captured for subscribers and incremental views, or None if they are not."""
-        catalog, (seen, known) = self._gateway.catalog, self._cache
-        if seen is not catalog:
-            self._cache = _, known = catalog, {}
-        if table.key not in known:
-            known[table.key] = capture_of(catalog, table)
-        return known[table.key]
+def cached_capture(gateway: Gateway, table: Table) -> Capture | None:
+    """Return how a table's changes are captured for subscribers and incremental views, or None if they are not."""
+    if table.key not in (known := _known_captures(gateway)):
+        known[table.key] = capture_of(gateway.catalog, table)
+    return known[table.key]
 
 
 class ShardCapture:

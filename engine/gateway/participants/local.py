@@ -39,7 +39,7 @@ from ..results.result import Result
 from ..shards.definitions import indexes_of, row_counts, unique_keys
 from ..shards.names import shard_table
 from .affected_rows import only_inserts
-from .capture import Captures, ShardCapture
+from .capture import ShardCapture, cached_capture
 from .interface import ROW, SHARD, Loader, Mark, Scan, Scans, ValueWait, Write, combined
 from .logged_rows import logged_rows
 from .row_changes import BEFORE_NEW_ROWS
@@ -199,7 +199,7 @@ class LocalParticipant:
     def prepare_load(self, table: Table) -> None:
         """Read the settings to log with a load now, before its query occupies the gateway connection."""
         del table
-        self._load_settings = self._connections.nondefault_settings(self._gateway.settings_version)
+        self._load_settings = self._connections.nondefault_settings(self._gateway.settings.version)
 
     @contextmanager
     def loader(self, write: Write, chunk_bytes: int) -> Iterator[Loader]:
@@ -286,7 +286,7 @@ class LocalParticipant:
 
     def _capture(self, table: Table, writer: ShardWriter) -> ShardCapture | None:
         """Start capturing a statement's changes on a shard. Return None during DDL, or if the table is not captured."""
-        capture = self._gateway.shared(Captures).of(table) if self._altering is None else None
+        capture = cached_capture(self._gateway, table) if self._altering is None else None
         return None if capture is None else ShardCapture(self._gateway, table, capture, writer)
 
     def _statement(self, write: Write, shard: int, rows: str = ROWS_NAME) -> ShardStatement:
@@ -305,7 +305,7 @@ class LocalParticipant:
         """Return the settings with which a statement must be replayed."""
         found = self._load_settings
         if found is None:
-            found = self._connections.nondefault_settings(self._gateway.settings_version)
+            found = self._connections.nondefault_settings(self._gateway.settings.version)
         if found and not mentions_time_zone(sql, (column.type for column in table.columns), parameters):
             return without_time(found)
         return found

@@ -20,6 +20,7 @@ from ...storage.operations import Operation, apply
 from ...types import Column, fold, quote_identifier
 from ..columns import equal_is_same, insertable_columns
 from ..composed import at_position
+from ..derived import per_catalog_version
 from ..shards.definitions import unique_keys
 from ..shards.names import table_on
 from . import affected_rows
@@ -148,7 +149,7 @@ class RowChanges:
     def _conflicts(self) -> affected_rows.Conflicts:
         """Return the keys on which an upsert can conflict, with an empty trial table for its input if one can serve."""
         insertable = {fold(one.column.name): one for one in insertable_columns(self._gateway, self._table)}
-        keys = self._gateway.shared(_UniqueKeys).of(self._connection, self._table)
+        keys = _unique_keys(self._gateway, self._connection, self._table)
         keyed = {fold(name) for key in keys for name in key}
         if not keyed <= insertable.keys():
             return affected_rows.Conflicts(keys, frozenset(), None)
@@ -159,24 +160,18 @@ class RowChanges:
         )
 
 
-class _UniqueKeys:
-    """This caches the keys that DuckDB enforces per catalog version, since listing them takes longer than an upsert."""
+@per_catalog_version
+def _known_keys(_gateway: Gateway) -> dict[tuple[str, str], list[tuple[str, ...]]]:
+    """Return the cache of the keys that DuckDB enforces, since listing them takes longer than an upsert."""
+    return {}
 
-    def __init__(self, gateway: Gateway) -> None:
-        self._gateway = gateway
-        self._cache: tuple[int, dict[tuple[str, str], list[tuple[str, ...]]]] = (-1, {})
 
-    def of(self, connection: duck.Connection, table: Table) -> list[tuple[str, ...]]:
-        """Return the columns of each unique key that DuckDB enforces on a table, cached unless DDL is pending."""
-        catalog = self._gateway.catalog
-        if catalog.pending is not None:
-            return unique_keys(connection, table)
-        version, known = self._cache
-        if version != catalog.version:
-            self._cache = _, known = catalog.version, {}
-        if table.key not in known:
-            known[table.key] = unique_keys(connection, table)
-        return known[table.key]
+def _unique_keys(gateway: Gateway, connection: duck.Connection, table: Table) -> list[tuple[str, ...]]:
+    """Return the columns of each unique key that DuckDB enforces on a table, cached unless DDL is pending."""
+    known = {} if gateway.catalog.pending is not None else _known_keys(gateway)
+    if table.key not in known:
+        known[table.key] = unique_keys(connection, table)
+    return known[table.key]
 
 
 def _names(columns: Sequence[Column]) -> list[str]:

@@ -1,12 +1,12 @@
 """This module defines the interface through which statements inspect and control the backup archive.
 
-`Gateway.backups` loads the implementation, from `backup`, on first use. `admin` defines the commands and their
+`Services.backups` loads the implementation, from `backup`, on first use. `admin` defines the commands and their
 privileges. The caller must run them on the primary.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from datetime import datetime
 from typing import Protocol
 
@@ -123,3 +123,43 @@ class Backups(Protocol):
     ) -> RestoredTable:
         """Restore a table as of a time or WAL position, optionally under a new (schema, name)."""
         ...
+
+
+@dataclass(frozen=True, slots=True)
+class Status:
+    """This is the state of an archive as one node knows it.
+
+    `position` and `until_us` mark the end of the archived WAL, and `lag_s` is how long it may have been incomplete.
+    `waiting_bytes` is the size of this node's spool. `backup_us` is when the last base backup ended, or 0, and `gaps`
+    counts the WAL gaps since that backup. `error` is empty if nothing is failing.
+    """
+
+    location: str = ""
+    timeline: str = ""
+    is_sending: bool = False
+    position: int = 0
+    until_us: int = 0
+    lag_s: float = 0.0
+    waiting_bytes: int = 0
+    backup_us: int = 0
+    gaps: int = 0
+    error: str = ""
+
+
+class Companion(Protocol):
+    """A companion controls a set of additional archives. Any thread on the primary may use it."""
+
+    def back_up(self, *, is_whole: bool) -> None:
+        """Take a base backup of each replication group, and wait until all can be restored to a time after them.
+
+        Raises errors.Error.
+        """
+
+    def flush(self) -> None:
+        """Wait until all replication groups have archived the commits acknowledged so far. Raises errors.Error."""
+
+    def statuses(self, own: Status) -> Mapping[str, Status]:
+        """Return each replication group's cached archive status by display name. `own` is the database's."""
+
+    def reached_us(self) -> float:
+        """Return the latest time to which all replication groups can be restored: 0 if unknown, infinity if none."""

@@ -133,6 +133,8 @@ class Sessions:
     """`Sessions` is the thread-safe registry of open sessions."""
 
     def __init__(self) -> None:
+        self.published: dict[str, object] = {}
+        """Sessions have made these partitions and sinks available to other sessions of their users, by name."""
         self._members: dict[str, SessionHandle] = {}
         self._lock = threading.Lock()
 

@@ -18,7 +18,6 @@ from typing import TYPE_CHECKING, Any
 
 from duckraft.engine import interruption
 from duckraft.engine.admin.cluster_lookup import cluster_of
-from duckraft.engine.backup.companions import Companions
 from duckraft.engine.catalog.archive_settings import ArchiveSettings
 from duckraft.engine.cluster.replication.failures import not_primary
 from duckraft.engine.errors import Error, LockTimeoutError, OperationalError, ProgrammingError
@@ -31,7 +30,8 @@ from ..links.services import Peer
 from .group_client import GroupClient
 
 if TYPE_CHECKING:
-    from duckraft.engine.backup.archiver import Archiver, Status
+    from duckraft.engine.backup.archiver import Archiver
+    from duckraft.engine.gateway.services.backups import Status
 
 _SERVICE = "archive"
 _REQUEST_TIMEOUT_S, _KEEPALIVE_S = 2.0, 0.25
@@ -56,14 +56,14 @@ class ArchiveRequest:
 
 def archiver_of(gateway: Gateway) -> Archiver:
     """Return the archiver of a database that has an archive or is about to get one."""
-    from duckraft.engine.backup.archiver import Archiver  # Imported lazily: few clusters have an archive.
+    from duckraft.engine.backup import service  # Imported lazily: few clusters have an archive.
 
-    return gateway.shared(Archiver)
+    return service.archiver_of(gateway)
 
 
 def request_archive(group_client: GroupClient, archive_request: ArchiveRequest) -> Status:
     """Send a request to a group's primary, and return the resulting archive status. Raises errors.Error."""
-    from duckraft.engine.backup.archiver import Status
+    from duckraft.engine.gateway.services.backups import Status
 
     return Status(**_ask(group_client, archive_request))
 
@@ -110,7 +110,7 @@ class ArchiveService:
 
     def know(self, gateway: Gateway) -> None:
         """Give the service the group's newly opened database, so that it can answer archive requests."""
-        gateway.shared(Companions).append(self)
+        gateway.archive_companions.append(self)
         self._gateway = gateway
 
     def back_up(self, *, is_whole: bool) -> None:

@@ -12,7 +12,6 @@ from duckraft.engine.consensus.coordination import locks as leased
 from duckraft.engine.consensus.coordination.store import Put, Transaction
 from duckraft.engine.database import Database
 from duckraft.engine.gateway.services.sessions import Client
-from duckraft.engine.gateway.table_format import NodeFormats
 from duckraft.engine.session import Session
 from duckraft.engine.transactions import lock_manager
 from tests.engine.access.conftest import SessionFactory, refused
@@ -151,7 +150,7 @@ def test_a_role_cannot_raise_its_own_quota(session: Session, as_user: SessionFac
 def test_quotas_need_all_nodes_to_be_upgraded(
     database: Database, session: Session, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(database.gateway.shared(NodeFormats), "reported", lambda: {"n2": 14})
+    monkeypatch.setattr(database.gateway, "node_formats", lambda: {"n2": 14})
     assert refused(session, "ALTER ROLE staff PRIORITY LOW") == "55000"
     assert refused(session, "CREATE USER ada CONCURRENCY LIMIT 1") == "55000"
     assert refused(session, "ALTER ROLE staff PRIORITY NULL") == ""

@@ -109,8 +109,7 @@ def test_a_rule_of_a_client_without_a_user_reads_no_files(database: Database) ->
         remote.execute("CREATE ALERT a WHEN counted() > 5")
     database.session().execute("CREATE OR REPLACE MACRO counted() AS (SELECT count(*) FROM glob('/*'))")
     (rule,) = database.catalog.alerts.defined
-    assert database.gateway.open_alerts_session is not None
-    looking = Conditions(database.gateway.open_alerts_session)
+    looking = Conditions(database.gateway.services.open_alerts_session)
     assert "glob" in looking.evaluate(rule).error
     looking.close()
 

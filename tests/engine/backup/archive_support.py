@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+from duckraft.engine.backup import service
 from duckraft.engine.backup.archiver import Archiver
 from duckraft.engine.backup.point_in_time import LATEST, Target, choose_base_backup, restore
 from duckraft.engine.database import Database
@@ -15,7 +16,7 @@ from duckraft.engine.storage.archive.objects import Objects
 
 
 def archiver_of(database: Database) -> Archiver:
-    return database.gateway.shared(Archiver)
+    return service.archiver_of(database.gateway)
 
 
 def open_archived(path: Path, *statements: str, shards: int = 2) -> Database:

@@ -22,6 +22,7 @@ import pytest
 from duckraft.engine.backup import archiver, shipper
 from duckraft.engine.backup.archiver import Archiver
 from duckraft.engine.backup.point_in_time import LATEST, Target, choose_base_backup, restore
+from duckraft.engine.backup.service import archiver_of
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
 from duckraft.engine.storage.archive.directory_store import DirectoryStore
@@ -56,7 +57,7 @@ class Shop:
 
     @property
     def archiver(self) -> Archiver:
-        return self.database.gateway.shared(Archiver)
+        return archiver_of(self.database.gateway)
 
     def ask(self, sql: str) -> list[tuple[object, ...]]:
         with self.database.session() as session:

@@ -5,7 +5,7 @@ import json
 from duckraft.engine.catalog.store import FORMAT_WITH_CASE_VARIANTS
 from duckraft.engine.catalog.stored_keys import table_key
 from duckraft.engine.database import Database
-from duckraft.engine.gateway.table_format import NodeFormats
+from duckraft.engine.gateway.table_format import track_formats
 from tests.engine.gateway.support import error_of, rows
 
 
@@ -23,7 +23,7 @@ def test_case_variants_stay_apart_after_reopening(tmp_path):
 
 
 def test_a_node_of_an_earlier_release_is_understood_and_gets_no_case_variants(database, session):
-    database.gateway.shared(NodeFormats).reported = lambda: {"n2": 15}
+    track_formats(database.gateway, lambda: {"n2": 15})
     session.execute('CREATE TABLE "é" ("Ö" INT)')
     session.execute('ALTER TABLE "é" RENAME TO "É"')
     assert table_key(database.catalog, "main", "é") == ("main", "É")

@@ -315,7 +315,7 @@ def test_they_end_with_their_connection_but_not_with_the_last_mention_of_it():
         gc.collect()
         assert rows_of([part, whole]) == Counter({(1,): 2})
         part._connection.close()
-    assert database.gateway.shared(registry.Registry).kept == {}
+    assert database.gateway.sessions.published == {}
 
 
 @pytest.mark.quick

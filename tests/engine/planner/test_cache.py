@@ -12,6 +12,7 @@ import pytest
 
 from duckraft.engine.database import Database
 from duckraft.engine.executor.queries import queries
+from duckraft.engine.executor.queries.plan_cache import ROUTE, keep_route
 from duckraft.engine.planner.cache import PlanCache, plan_key
 from duckraft.engine.planner.planner import Planned
 from duckraft.engine.planner.tier import Tier
@@ -30,7 +31,7 @@ def session() -> Iterator[Session]:
 
 def shape_of(session: Session, sql: str) -> int | None:
     """The shard that the cache knows for a statement."""
-    return session.database.plans.shard(sql, None, session.database.catalog.version)
+    return queries.cached_shard(session.context, sql, None)
 
 
 @pytest.mark.slow
@@ -149,7 +150,7 @@ def test_a_plan_that_is_kept_late_leads_no_query_of_a_newer_layout_to_another_sh
     for key in range(ROWS):
         assert session.execute(sql, [0]).fetchall() == [("v0",)]
         # As a session does that has begun to plan before the switch.
-        plans.keep(sql, late.shape)
+        keep_route(session.database.gateway, ROUTE, sql, late.shape)
         plans.store_plan(plan_key(sql, [0]), [0], late)
         assert session.execute(sql, [key]).fetchall() == [(f"v{key}",)]
 

@@ -13,7 +13,6 @@ check that it is up to date.
 
 from __future__ import annotations
 
-import itertools
 import time
 import zlib
 from collections.abc import Callable, Collection, Sequence
@@ -22,6 +21,7 @@ from typing import TYPE_CHECKING, TypeVar
 
 from ....errors import Error
 from ....executor.remote.group_sessions import GroupSessions, is_node_unavailable
+from ....gateway.derived import per_catalog_version
 from ....node_requests import Begin, Execute, Hint
 from ....parser.consistency import Consistency
 from ....parser.isolation import Isolation
@@ -42,17 +42,6 @@ _ZONE_CACHE_S = 5.0
 """The list of nodes in this node's zone is cached for this long."""
 
 
-class ReadRoundRobin:
-    """This class keeps a database's round-robin position among the nodes of each group."""
-
-    def __init__(self, _gateway: Gateway) -> None:
-        self._turns: dict[str, itertools.count[int]] = {}
-
-    def next(self, group: str, count: int) -> int:
-        """Return the index of the group's next node, out of `count`."""
-        return next(self._turns.setdefault(group, itertools.count())) % count
-
-
 class OwnZone:
     """This class caches, per database, the nodes in this node's zone. There are none if it has no zone."""
 
@@ -71,18 +60,21 @@ class OwnZone:
         return [node for node in nodes if node in self._nodes] or nodes
 
 
+@per_catalog_version
+def _own_zone(gateway: Gateway) -> OwnZone:
+    """Return the database's cache of the nodes in this zone."""
+    return OwnZone(gateway)
+
+
 def choose_round_robin(context: Context, sessions: GroupSessions, groups: Collection[str]) -> dict[str, str]:
     """Choose each group's node for a large query by round robin, omitting groups where it is the primary."""
     chosen, cluster = {}, context.gateway.cluster
     for group in groups:
         nodes = sessions.replicas(group)
-        near = context.gateway.shared(OwnZone).preferred(nodes)
+        near = _own_zone(context.gateway).preferred(nodes)
         # This node also merges the results, so it gets half as many turns.
         turns = [*near, *(node for node in near if cluster is None or node != cluster.node)]
-        if (
-            turns
-            and (node := turns[context.gateway.shared(ReadRoundRobin).next(group, len(turns))]) != nodes[0]
-        ):
+        if turns and (node := turns[context.gateway.coordinator.next_reader(group, len(turns))]) != nodes[0]:
             chosen[group] = node
     return chosen
 
@@ -92,7 +84,7 @@ def nearest(context: Context, sessions: GroupSessions, group: str) -> str | None
     nodes, cluster = sorted(sessions.replicas(group)), context.gateway.cluster
     if cluster is not None and cluster.node in nodes:
         return cluster.node
-    near = context.gateway.shared(OwnZone).preferred(nodes)
+    near = _own_zone(context.gateway).preferred(nodes)
     session = context.connections.transactions.session
     return near[zlib.crc32(session.encode()) % len(near)] if near else None
 

@@ -16,9 +16,11 @@ from ....commands.ddl.user_types import inline_user_types
 from ....commands.explain import check_binds
 from ....executor.context import Context
 from ....executor.dml.pinned_keys import PinnedRows
+from ....executor.queries.plan_cache import GROUP_ROUTE, keep_route
 from ....executor.queries.planner_environment import SessionEnvironment, has_stable_binding
 from ....executor.remote.group_sessions import GroupSessions
 from ....gateway.connections.transport import are_plain
+from ....gateway.derived import per_catalog_version
 from ....gateway.gateway import Gateway
 from ....gateway.shards.stub_tables import rowid_view_name, with_rowid
 from ....lazy import dataclass
@@ -39,8 +41,6 @@ if TYPE_CHECKING:
 
 _NOT_ROUTED = re.compile("rowid|current_setting", re.IGNORECASE)
 """A group has row numbers and global settings of its own."""
-_CACHE_KEY_PREFIX = "OVER GROUPS "
-"""This prefix separates these shapes in the plan cache, because their placements are groups and not local shards."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,8 +76,9 @@ class GroupPlan:
         return {self.group_of(place) for place in self.plan.places()} - {""}
 
 
+@per_catalog_version
 def _bound_plans(_gateway: Gateway) -> BoundedCache[Hashable, tuple[tuple[int, ...], Plan]]:
-    """Create a database's cache of bound plans, which stores each with the size classes of its tables."""
+    """Return the database's cache of bound plans, which stores each with the size classes of its tables."""
     return BoundedCache(CAPACITY)
 
 
@@ -122,7 +123,7 @@ def _plan(
     is_explained: bool,
 ) -> GroupPlan:
     """Plan a query with groups as shards, reusing a cached plan while its tables keep their size classes."""
-    groups, known = groups_for(tables), context.gateway.shared(_bound_plans)
+    groups, known = groups_for(tables), _bound_plans(context.gateway)
     key = None if is_explained else _key(context, tables, sql, parameters)
     sizes, plan = known.get(key, ((), None))
     if (
@@ -152,7 +153,7 @@ def _plan(
         planned = plan_query(sql, parameters, shards)
     plan = planned.plan
     if planned.shape is not None and _may_share_plan(context, tables):
-        context.plans.keep(_CACHE_KEY_PREFIX + sql, planned.shape)
+        keep_route(context.gateway, GROUP_ROUTE, sql, planned.shape)
     if (
         key is not None
         and plan.is_bound
@@ -220,7 +221,7 @@ def _key(context: Context, tables: Sequence[DistributedTable], sql: str, paramet
     ):
         return None
     settings = (
-        context.connections.nondefault_settings(gateway.settings_version) if gateway.settings_version else ()
+        context.connections.nondefault_settings(gateway.settings.version) if gateway.settings.version else ()
     )
     return typed, values, gateway.catalog.version, settings
 
@@ -236,15 +237,14 @@ def cached_group(
     """Return the single group to which the plan cache routes this query, or None if there is no such route."""
     if context.temporaries or not context.plans_are_shared:
         return None
-    place = context.plans.shard(_CACHE_KEY_PREFIX + sql, parameters, context.gateway.catalog.version)
+    route, literals = GROUP_ROUTE.find(context.gateway, sql) or (None, ())
+    place = None if route is None else route.shard(parameters, literals)
     return None if place is None else groups_for(tables)[0 if place == REFERENCE_SHARD else place]
 
 
 def cached_shard_keys(context: Context, table: Table, sql: str) -> tuple[PinnedRows, Sequence[str]] | None:
     """Return the shard keys to which a routed query of one table is limited, and the literals that they may need."""
-    shape, literals = context.plans.routed_shape(
-        _CACHE_KEY_PREFIX + sql, context.gateway.catalog.version
-    ) or (None, ())
+    shape, literals = GROUP_ROUTE.find(context.gateway, sql) or (None, ())
     if shape is None or shape.unique is not None or len(shape.routers) != 1:
         return None
     pinned = PinnedRows.of_conditions(
@@ -255,7 +255,7 @@ def cached_shard_keys(context: Context, table: Table, sql: str) -> tuple[PinnedR
 
 def _group_plan(context: Context, sessions: GroupSessions, plan: Plan, groups: Sequence[str]) -> GroupPlan:
     """Wrap a plan with its groups, whether it reads local data, and its cached fragment schemas."""
-    forms = sessions.fragment_schemas.of(plan, context.gateway.settings_version)
+    forms = sessions.fragment_schemas.of(plan, context.gateway.settings.version)
     return GroupPlan(plan, groups, _reads_here(groups, plan), forms)
 
 

@@ -11,6 +11,7 @@ from .... import interruption
 from ....errors import Error
 from ....executor.queries.sampling import Counts, SampleQuery, Samples
 from ....executor.remote.group_sessions import is_node_unavailable
+from ....gateway.derived import per_catalog_version
 from ....gateway.gateway import Gateway
 from ....gateway.shards.binding import view_name
 from ....types import fold, quote_identifier
@@ -33,7 +34,7 @@ Sizes = Mapping[tuple[str, str], tuple[int, int]]
 class SizeCache:
     """This thread-safe cache holds the table sizes that the groups last reported, for all sessions of a database."""
 
-    def __init__(self, _gateway: Gateway) -> None:
+    def __init__(self) -> None:
         self._lock = threading.Lock()
         self._reported: dict[str, tuple[float, int, Sizes]] = {}
 
@@ -61,6 +62,12 @@ class SizeCache:
         return sizes
 
 
+@per_catalog_version
+def _size_cache(_gateway: Gateway) -> SizeCache:
+    """Return the database's cache of table sizes."""
+    return SizeCache()
+
+
 class GroupStatistics(Samples):
     """This class provides sizes and samples for one query. `groups` is indexed by placement; local tables come last."""
 
@@ -69,7 +76,7 @@ class GroupStatistics(Samples):
     ) -> None:
         super().__init__(context, tables)
         self._gateway = context.gateway
-        self._known = self._gateway.shared(SizeCache)
+        self._known = _size_cache(self._gateway)
         self._version = self._gateway.catalog.version
         self._sessions = sessions
         self._groups = groups

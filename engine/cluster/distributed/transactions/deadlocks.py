@@ -70,18 +70,13 @@ class SessionWaits:
     """This has an edge for each session that it waits for, by label."""
 
 
-def _first_seen_s(_gateway: Gateway) -> dict[Running, float]:
-    """Create a node's record of when each of its statements was first seen in a cycle."""
-    return {}
-
-
 def break_deadlocks(context: Context) -> int:
     """Abort this node's sessions that are in a deadlock and whose turn has come, and return their number.
 
     Raises errors.Error.
     """
     gateway, now_s = context.gateway, time.monotonic()
-    first_seen_s = gateway.shared(_first_seen_s)
+    first_seen_s = gateway.coordinator.in_cycle_since_s
     waiters, waits = _long_statements(gateway), {}
     is_spread = bool(gateway.catalog.grouped) or any(running.awaited_ddl for _, _, running in waiters)
     if waiters and is_spread:

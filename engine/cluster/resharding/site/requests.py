@@ -10,7 +10,6 @@ It provides the guarantees in `protocol/steps.py`, and serves each task's reques
 from __future__ import annotations
 
 import re
-import threading
 import time
 from collections.abc import Callable, Hashable, Mapping, Sequence
 from contextlib import suppress
@@ -68,14 +67,6 @@ class _Claim:
     versions: tuple[int, ...]
 
 
-class Claims:
-    """This class holds a database's claims in this process, by task."""
-
-    def __init__(self, _gateway: Gateway) -> None:
-        self.by_task: dict[int, _Claim] = {}
-        self.turns: dict[int, threading.RLock] = {}
-
-
 def packed(value: Any) -> bytes:
     """Serialize plain values to bytes."""
     parts: list[bytes] = []
@@ -97,7 +88,7 @@ def serve(context: Context, parameters: Parameters) -> Result:
     if client.protocol != EMBEDDED and name not in _FOR_CLIENTS:
         raise _not_for_clients()
     site, begun_s = Site(context, task, epoch), time.thread_time()
-    with context.gateway.shared(Claims).turns.setdefault(task, threading.RLock()):
+    with context.gateway.transactions.watches.turn(task):
         answer = getattr(site, name)(*arguments)
     load = _has_active_clients(gateway), _CPU_HEADROOM.idle_share()
     rows = [(packed((answer, time.thread_time() - begun_s, *load)),)]
@@ -133,7 +124,7 @@ class Site:
     def __init__(self, context: Context, task: int, epoch: int) -> None:
         self._context = context
         self._gateway = context.gateway
-        self._claims = context.gateway.shared(Claims).by_task
+        self._claims: dict[int, _Claim] = context.gateway.transactions.watches.claims
         self._task = task
         self._epoch = epoch
 

@@ -36,7 +36,7 @@ def in_transaction(context: Context, transaction: Transaction, statement: Statem
     Raises errors.Error.
     """
     gateway, defining = context.gateway, context.connections.transactions.definitions
-    gateway.transactions.definitions = gateway.shared(CatalogUndo)
+    gateway.transactions.definitions = CatalogUndo(gateway)
     defining.prepare(transaction, keys_affected_by(gateway, statement))
     check_not_redefined(transaction, partial(read_by, context, statement.text))
     if transaction.unseen:

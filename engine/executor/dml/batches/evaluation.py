@@ -155,7 +155,7 @@ class Evaluation:
                 connections.gateway, query, parameters, max_rows + 1, plain_texts=True, is_plain=is_plain
             )
         else:
-            settings = connections.nondefault_settings(self.context.gateway.settings_version)
+            settings = connections.nondefault_settings(self.context.gateway.settings.version)
             stream = query_batch(
                 connections.gateway,
                 query,

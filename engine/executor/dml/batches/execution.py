@@ -27,7 +27,7 @@ from ..uploaded_rows import with_uploaded_rows
 from .distribution import distribute
 from .evaluation import MAX_BYTES, Evaluation, declining, max_rows_of
 from .local_write import LocalWrite
-from .plan_cache import BatchPlans
+from .plan_cache import batch_plans
 
 Rerun = Callable[[Statement, Parameters], Result]
 
@@ -86,8 +86,8 @@ def planned(context: Context, table: Table, statement: Statement, parameters: Pa
     if uploaded is not None and rows is None:
         raise UnsupportedError("it has too many rows")
     with declining():
-        plan = context.gateway.shared(BatchPlans).find(context, table, statement, parameters, rows)
-    target, settings = plan.target, connections.nondefault_settings(context.gateway.settings_version)
+        plan = batch_plans(context.gateway).find(context, table, statement, parameters, rows)
+    target, settings = plan.target, connections.nondefault_settings(context.gateway.settings.version)
     if (without_time(settings) and (target.checks or target.generated)) or (settings and target.is_zoned):
         raise UnsupportedError("a flush would check its rows under other settings")
     if any(name == "default_collation" for name, _ in settings):

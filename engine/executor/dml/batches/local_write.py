@@ -27,11 +27,10 @@ from ....transactions.transactions import rows_of
 from ....types import fold
 from ..duplicate_keys import report_duplicates
 from ..returning import exact_result, wants_exact
-from ..round_robin import RoundRobin
 from .buffering import Changes, buffer_changes
 from .constraints import check_foreign_key, check_global_key, check_local_key
 from .evaluation import Evaluation, declining, verdicts_of
-from .plan_cache import BatchPlans
+from .plan_cache import batch_plans
 from .plans import NO_MATCH, PROPOSED, SOURCE
 from .row_locks import lock_rows, note_writes
 from .row_lookup import KeyValues, RowLookup, distinct_prefix, values_in, without_nulls
@@ -111,9 +110,7 @@ class LocalWrite:
         """Lock the rows of the source once their memtables have room, and return the shard of each."""
         context, transactions, table = self._context, self._transactions, self._target.table
         if not table.shard_key:
-            values.shards = np.array(
-                context.gateway.shared(RoundRobin).spread(table, len(values.rows)), np.uint16
-            )
+            values.shards = np.array(context.gateway.round_robin.spread(table, len(values.rows)), np.uint16)
         context.execution.shards = tuple(sorted(values.by_shard))
         deltas = () if self._target.capture is None else self._target.capture.deltas
         for number in (*values.by_shard, *(delta.placements[0] for delta in deltas)):
@@ -238,7 +235,7 @@ class LocalWrite:
                     finder,
                     link,
                     pa.concat_batches([one.new for one in some]),
-                    gateway.shared(BatchPlans).table,
+                    batch_plans(gateway).table,
                 )
         return added
 

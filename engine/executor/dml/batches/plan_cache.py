@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Hashable
 from contextlib import nullcontext
-from dataclasses import field, replace
+from dataclasses import replace
 
 import pyarrow as pa
 
@@ -12,9 +12,10 @@ from ....cache import BoundedCache
 from ....catalog.model import Table
 from ....errors import ProgrammingError
 from ....gateway.connections.row_guard import RowGuard
+from ....gateway.derived import per_catalog_version
 from ....gateway.gateway import Gateway
 from ....gateway.setting_macros import READER, rewrite_current_setting
-from ....lazy import dataclass, regex
+from ....lazy import regex
 from ....parser.classify import StatementKind
 from ....parser.mentions import identifiers, keywords, references_in
 from ....parser.references import ReferenceKind
@@ -41,25 +42,17 @@ _BLOCKING = frozenset(
 )
 
 
-@dataclass(slots=True)
-class _Entries:
-    """These are the cache entries of one catalog version. A string is the reason why there is no plan."""
-
-    version: int
-    plans: dict[Hashable, BatchPlan | str] = field(default_factory=lambda: BoundedCache(_CAPACITY))
-    tables: dict[tuple[str, str], BatchTable | str] = field(default_factory=dict)
-
-
 class BatchPlans:
-    """This thread-safe cache has the plans of one database. Use `gateway.shared(BatchPlans)`."""
+    """This thread-safe cache has the plans of one catalog version. A string is the reason why there is no plan."""
 
     def __init__(self, gateway: Gateway) -> None:
         self._gateway = gateway
-        self._entries = _Entries(-1)
+        self._plans: dict[Hashable, BatchPlan | str] = BoundedCache(_CAPACITY)
+        self._tables: dict[tuple[str, str], BatchTable | str] = {}
 
     def table(self, table: Table) -> BatchTable | None:
         """Return the description of a table, or None if a batch cannot look up its rows. Raises errors.Error."""
-        found = self._table(self._current(), table)
+        found = self._table(table)
         return None if isinstance(found, str) else found
 
     def find(
@@ -71,13 +64,13 @@ class BatchPlans:
         rows: pa.RecordBatch | None,
     ) -> BatchPlan:
         """Return the plan of a write to a table, given any uploaded rows. Raises UnsupportedError or errors.Error."""
-        entries, guard = self._current(), context.connections.row_guards.get(table.key)
+        guard = context.connections.row_guards.get(table.key)
         columns = None if rows is None else (*rows.schema.names, *rows.schema.types)
         name = statement.text, columns, guard and repr(guard)
         is_stable = not may_change_columns(statement, parameters)
-        if not is_stable or (plan := entries.plans.get(name)) is None:
+        if not is_stable or (plan := self._plans.get(name)) is None:
             try:
-                if isinstance(target := self._table(entries, table), str):
+                if isinstance(target := self._table(table), str):
                     raise UnsupportedError(target)
                 connection = context.connections.gateway
                 with nullcontext() if rows is None else registered_batch(connection, INPUT_ROWS, rows):
@@ -86,28 +79,27 @@ class BatchPlans:
                 plan = str(error)
             is_of_session = any(one in fold(statement.text) for one in context.temporaries)
             if len(statement.text) <= MAX_SHAPE_LENGTH and is_stable and not is_of_session:
-                entries.plans[name] = plan
+                self._plans[name] = plan
         if isinstance(plan, str):
             raise UnsupportedError(plan)
         return plan
 
-    def _current(self) -> _Entries:
-        """Return the cache entries, after discarding them if the catalog version has changed."""
-        entries, version = self._entries, self._gateway.catalog.version
-        if entries.version != version:
-            entries = self._entries = _Entries(version)
-        return entries
-
-    def _table(self, entries: _Entries, table: Table) -> BatchTable | str:
+    def _table(self, table: Table) -> BatchTable | str:
         """Return the cached description of a table, or why it has none."""
-        if table.key not in entries.tables:
+        if table.key not in self._tables:
             try:
-                entries.tables[table.key] = describe(self._gateway, table)
+                self._tables[table.key] = describe(self._gateway, table)
             except UnsupportedError as error:
-                entries.tables[table.key] = str(error)
+                self._tables[table.key] = str(error)
             except ProgrammingError as error:  # DDL may be changing the table.
                 return error.message
-        return entries.tables[table.key]
+        return self._tables[table.key]
+
+
+@per_catalog_version
+def batch_plans(gateway: Gateway) -> BatchPlans:
+    """Return the batch plans that a database's sessions share."""
+    return BatchPlans(gateway)
 
 
 def _plan(

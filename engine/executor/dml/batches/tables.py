@@ -11,7 +11,7 @@ from ....catalog.capture import Capture, capture_of
 from ....catalog.model import KeyKind, Table, UniqueKey
 from ....gateway.columns import described_columns, user_defined_names
 from ....gateway.connections.transport import are_plain
-from ....gateway.constraints.enforced_keys import EnforcedKeys, TableKeys
+from ....gateway.constraints.enforced_keys import TableKeys, enforced_keys
 from ....gateway.gateway import Gateway
 from ....gateway.participants.unique_checks import keys_on_shards
 from ....gateway.shards.definitions import constraints_of, nullable_columns, table_ddl
@@ -140,7 +140,7 @@ def describe(gateway: Gateway, table: Table) -> BatchTable:
         checks,
         _is_zoned(gateway, table, [*checks, *described.generated.values()]),
         tuple(_local_key(table, list(known), key, is_first=not at) for at, key in enumerate(keys)),
-        gateway.shared(EnforcedKeys).of(table),
+        enforced_keys(gateway, table),
         capture_of(gateway.catalog, table),
     )
 

@@ -16,7 +16,7 @@ from ....catalog.model import Table, UniqueKey
 from ....errors import ProgrammingError
 from ....gateway.composed import ComposedSql
 from ....gateway.connections import SessionConnections
-from ....gateway.constraints.enforced_keys import EnforcedKeys, Key, bind_unique_key, key_of
+from ....gateway.constraints.enforced_keys import Key, bind_unique_key, enforced_keys, key_of
 from ....gateway.constraints.finder import numbered
 from ....gateway.gateway import Gateway
 from ....gateway.participants.interface import Participant
@@ -47,7 +47,7 @@ def arbiter_keys(gateway: Gateway, table: Table, parts: InsertParts) -> Sequence
     """
     if not parts.handles_conflicts or not (table.global_keys or _NOT_ONLY_COLUMNS.search(parts.tail)):
         return ()
-    uniques = gateway.shared(EnforcedKeys).of(table).uniques
+    uniques = enforced_keys(gateway, table).uniques
     lexemes = significant(parts.tail)
     words = [lexeme.upper for lexeme in lexemes]
     named = lexemes[2 : words.index("DO")] if words[:1] == ["ON"] and "DO" in words else []

@@ -23,7 +23,7 @@ from ....parser.statement import Statement
 from ....types import Parameters
 from ...context import Context
 from ..policy_checks import without_row_security
-from ..targets import WriteTargets
+from ..targets import write_targets
 from ..write_target import WriteTarget
 from .actions import Action
 from .differences import Difference
@@ -155,7 +155,7 @@ class _Enforcer:
     def _run_action(self, action: Action) -> None:
         """Run a foreign key action on the child table, if any row references the changed keys."""
         context = self._context
-        found = action.statement(self._finder, context.gateway.shared(WriteTargets).of)
+        found = action.statement(self._finder, partial(write_targets, context.gateway))
         if found is not None:
             wants_exact, shards = context.connections.wants_exact, context.execution.shards
             with without_row_security(context.connections):

@@ -14,7 +14,12 @@ from dataclasses import replace
 
 from ....gateway.connections.locked_rows import PinnedKey, lock_order
 from ....gateway.constraints.checks import ForeignKeyCheck, lock_unique
-from ....gateway.constraints.enforced_keys import BoundUniqueKey, EnforcedKeys, Value, shard_key_of
+from ....gateway.constraints.enforced_keys import (
+    BoundUniqueKey,
+    Value,
+    enforced_keys,
+    shard_key_of,
+)
 from ....gateway.constraints.finder import Finder, all_shards
 from ....gateway.participants.interface import Scan
 from ....parser.classify import StatementKind
@@ -114,7 +119,7 @@ def _narrow_upsert(
     if own is None or parts.verb == "INSERT OR REPLACE INTO":
         return None
     named: list[tuple[BoundUniqueKey, Collection[Value]]] = []
-    for unique in finder.gateway.shared(EnforcedKeys).of(table).uniques:
+    for unique in enforced_keys(finder.gateway, table).uniques:
         if unique.key in keys:
             given = rows.given(unique.key)
             values = None if given is None else given.values(parameters)
@@ -135,7 +140,7 @@ def _narrow_modify(
     if planned is None or planned.by_unique is None or planned.places_rows or not target.table.shard_key:
         return target
     key, comparisons = planned.by_unique
-    unique = finder.gateway.shared(EnforcedKeys).of(target.table).unique(key)
+    unique = enforced_keys(finder.gateway, target.table).unique(key)
     values = unique.key.values_of(lookup_values(comparisons, parameters))
     return target if values is None else _lock_matching_rows(finder, target, [(unique, values)], ()) or target
 

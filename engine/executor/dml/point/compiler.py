@@ -22,10 +22,11 @@ from ....lazy import dataclass
 from ....parser.fingerprint import number_parameters, with_literals
 from ....parser.reader import Reader
 from ....planner.analysis import conjuncts
+from ....planner.literal_slots import markers_of
 from ....storage_engine.failures import UnsupportedError
 from ....types import Column, Row, fold
 from ..generated_keys import RANDOM_UUIDS
-from ..shapes import markers_of, parameter_count
+from ..shapes import parameter_count
 from .calls import StatementCompiler
 from .expressions import IS_UTC, NULL, Arguments, Compiler, Evaluate
 from .row_sets import RowSet, aggregate_of, comparable

@@ -17,6 +17,7 @@ from ....gateway.connections.locked_rows import MAX_KEYS, LockedRows, PinnedKey,
 from ....gateway.connections.table_locks import Uses
 from ....gateway.constraints.finder import Finder
 from ....gateway.results.result import Result
+from ....gateway.round_robin import MAX_ROWS
 from ....parser.fingerprint import fingerprint, literal_value
 from ....parser.statement import Statement
 from ....planner.tier import Tier
@@ -35,14 +36,13 @@ from ...context import Context
 from ...queries.memory import limit_bytes
 from ...used_tables import reach_of
 from ..generated_keys import with_generated_keys
-from ..round_robin import MAX_ROWS, RoundRobin
-from ..shapes import WriteShapes
+from ..shapes import write_shape
 from ..write_target import WriteTarget
+from . import plans
 from .compiler import PointPlan
 from .expressions import Arguments
 from .foreign_keys import has_parents
 from .obstacles import fallback_reason, is_utc
-from .plans import MAX_SHAPE_LENGTH, PointPlans
 
 _CACHE_SHARE = 8
 _CACHE_BYTES_MAX = 1 << 30
@@ -61,17 +61,11 @@ def run_point(context: Context, sql: str, parameters: Parameters) -> Result | No
 
     Raises errors.Error.
     """
-    if (found := fingerprint(sql)) is None:
-        return None
-    catalog, plans, (shape, literals) = context.gateway.catalog, context.gateway.shared(PointPlans), found
+    catalog, given = context.gateway.catalog, parameters or ()
     if catalog.pending is not None or isinstance(parameters, Mapping):
         return None
-    given, plan = parameters or (), plans.find(shape, literals)
-    if plan is None or len(given) != plan.parameter_count:
-        return None
-    if plan.fixed and any(literals[at] != text for at, text in plan.fixed.items()):
-        return None
-    if fallback_reason(context, plan, sql):
+    plan, literals = plans.find_plan(context.gateway, sql) or (None, ())
+    if plan is None or len(given) != plan.parameter_count or fallback_reason(context, plan, sql):
         return None
     execution, arguments = _Execution(context, catalog, plan), [*given, *map(literal_value, literals)]
     try:
@@ -84,22 +78,10 @@ def run_point(context: Context, sql: str, parameters: Parameters) -> Result | No
         return None
 
 
-def find_point(context: Context, sql: str) -> tuple[PointPlan, list[Any]] | None:
-    """Return the fast path plan and the literal values of a statement by primary key, for running it without blocking.
-
-    None means that it has no such plan. Raises errors.Error.
-    """
-    found = fingerprint(sql)
-    plan = found and context.gateway.shared(PointPlans).find(*found)
-    if (
-        not found
-        or not plan
-        or plan.checks_keys
-        or len(plan.rows) > MAX_KEYS
-        or any(found[1][at] != text for at, text in plan.fixed.items())
-    ):
-        return None
-    return plan, [*map(literal_value, found[1])]
+def find_point(context: Context, sql: str) -> PointPlan | None:
+    """Return the plan of a statement by primary key if it can run without blocking. Raises errors.Error."""
+    plan, _ = plans.find_plan(context.gateway, sql) or (None, ())
+    return None if plan is None or plan.checks_keys or len(plan.rows) > MAX_KEYS else plan
 
 
 def try_point(
@@ -143,8 +125,8 @@ def write_task(
 
 def accept_shape(context: Context, sql: str, *, draws_keys: bool = False) -> None:
     """Record that DuckDB has run this statement, so that the next one of its shape may take the fast path."""
-    if not context.has_own_macros and (found := fingerprint(sql)) is not None:
-        context.gateway.shared(PointPlans).accept(found[0], draws_keys=draws_keys)
+    if not context.has_own_macros:
+        plans.accept(context.gateway, sql, draws_keys=draws_keys)
 
 
 def accept_query(context: Context, sql: str) -> None:
@@ -152,7 +134,7 @@ def accept_query(context: Context, sql: str) -> None:
 
     Other queries would only evict candidates.
     """
-    if len(sql) <= MAX_SHAPE_LENGTH and _KEY_SET_OR_JSON.search(sql) and not _COMPLEX_QUERY.search(sql):
+    if len(sql) <= plans.MAX_SHAPE_LENGTH and _KEY_SET_OR_JSON.search(sql) and not _COMPLEX_QUERY.search(sql):
         accept_shape(context, sql)
 
 
@@ -163,8 +145,8 @@ def run_with_generated_keys(
 
     Return its result, or None if its shape is not known to generate keys or they cannot be inlined.
     """
-    found, transactions = fingerprint(statement.written), context.connections.transactions
-    if found is None or context.has_own_macros or not context.gateway.shared(PointPlans).draws_keys(found[0]):
+    transactions = context.connections.transactions
+    if context.has_own_macros or not plans.draws_keys(context.gateway, statement.written):
         return None
     transactions.check_usable()
     if transactions.current.read_only if transactions.current else transactions.default_read_only:
@@ -175,8 +157,7 @@ def run_with_generated_keys(
 
 def point_obstacle(context: Context, sql: str) -> str:
     """Return why a statement does not run here when it is repeated, or "" if it does. Raises errors.Error."""
-    found = fingerprint(sql.strip())
-    plan = context.gateway.shared(PointPlans).compile(*found) if found else "its text has no cacheable shape"
+    found, plan = fingerprint(sql.strip()), plans.compile_plan(context.gateway, sql.strip())
     if isinstance(plan, str) or found is None:
         return str(plan)
     if obstacle := fallback_reason(context, plan, sql):
@@ -493,7 +474,7 @@ class _Execution:
         if table.shard_key:
             places = [*map(table.place, rows)]
         elif len(rows) <= MAX_ROWS:
-            places = [context.gateway.shared(RoundRobin).next(table.table, len(rows))] * len(rows)
+            places = [context.gateway.round_robin.next(table.table, len(rows))] * len(rows)
         else:
             raise UnsupportedError
         keys = tuple(sorted(set(places), key=lock_order) if self._is_list else places)
@@ -505,7 +486,7 @@ class _Execution:
             named = tuple(sorted(found, key=row_order) if self._is_list else found)
         if self._plan.checks_keys:
             target = WriteTarget(table.table, shards, locked, rows=named)
-            shape, literals = context.gateway.shared(WriteShapes).shape_of(sql) or (None, ())
+            shape, literals = write_shape(context.gateway, sql) or (None, ())
             if (
                 shape is None
                 or shape.keys is None

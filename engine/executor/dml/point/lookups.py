@@ -11,7 +11,7 @@ from ....storage.row_writes import type_name
 from ....storage_engine.failures import UnsupportedError
 from ....types import Column
 from ...context import Context
-from .plans import PointPlans
+from .plans import compile_plan
 from .tables import PointTable
 from .values import cast_to
 
@@ -41,7 +41,7 @@ def find_lookup(context: Context, sql: str) -> Lookup | None:
     Raises errors.Error.
     """
     version, found = context.gateway.catalog.version, fingerprint(sql)
-    plan = found and context.gateway.shared(PointPlans).compile(*found)
+    plan = found and compile_plan(context.gateway, sql)
     if not plan or isinstance(plan, str) or plan.verb != "SELECT" or plan.parameter_count != 1:
         return None
     if plan.filters or plan.computed or plan.key_set is not None or len(plan.table.layout.key) != 1:

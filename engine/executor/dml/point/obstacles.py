@@ -18,7 +18,7 @@ def fallback_reason(context: Context, plan: PointPlan, sql: str) -> str:
     """Return why the session cannot run a plan on the primary key fast path now, or "" if it can."""
     if context.own_settings.get(FAST_PATH) == "off":
         return f"{FAST_PATH} is off"
-    settings = context.connections.nondefault_settings(context.gateway.settings_version)
+    settings = context.connections.nondefault_settings(context.gateway.settings.version)
     if not context.plans_are_shared or (settings and (plan.is_zoned or without_time(settings))):
         return "the session has macros or settings that may change its meaning"
     if plan.columns and (context.emulated_settings or _needs_arrow(context, plan, sql)):
@@ -46,7 +46,7 @@ def fallback_reason(context: Context, plan: PointPlan, sql: str) -> str:
 
 def is_utc(context: Context) -> bool:
     """Return whether a session that may use the fast path has the time zone UTC."""
-    return not context.connections.nondefault_settings(context.gateway.settings_version)
+    return not context.connections.nondefault_settings(context.gateway.settings.version)
 
 
 def _needs_arrow(context: Context, plan: PointPlan, sql: str) -> bool:

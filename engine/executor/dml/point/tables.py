@@ -28,7 +28,7 @@ from ....storage_engine.failures import UnsupportedError
 from ....storage_engine.write_set import INEXACT, RowLayout
 from ....transactions.locks import RowName
 from ....types import Column, Row, fold, quote_identifier
-from ..targets import WriteTargets
+from ..targets import related_tables
 from .capture import PointCapture
 from .expressions import Compiler, Evaluate
 from .syntax import FUNCTIONS, parsed
@@ -113,7 +113,7 @@ def describe(gateway: Gateway, table: Table) -> PointTable:
         "a collation": " COLLATE " in text,
         "a UNIQUE constraint on its shards": any(one.kind is not KeyKind.PRIMARY for one in keys),
         "a legacy foreign key": any(one.kind == "FOREIGN KEY" for one in constraints)
-        or gateway.shared(WriteTargets).related(table),
+        or related_tables(gateway, table),
         "an index on an expression": any("" in indexed_columns(one.sql) for one in indexes),
         "a type that only DuckDB can hold or compare": described.like
         or not supported

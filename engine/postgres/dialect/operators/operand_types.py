@@ -21,6 +21,7 @@ from ....commands.describe import binder_errors
 from ....errors import Error, QueryCanceledError
 from ....executor.context import Context
 from ....executor.remote.read_consistency import catch_up
+from ....gateway.derived import per_catalog_version
 from ....gateway.gateway import Gateway
 from ....lazy import dataclass
 from ....parser.classify import StatementKind, classify
@@ -186,8 +187,9 @@ class Shape:
         self.remember(self)
 
 
+@per_catalog_version
 def _shapes(_gateway: Gateway) -> BoundedCache[Hashable, Shape]:
-    """Create a database's cache of operand types, keyed by statement shape."""
+    """Return the database's cache of operand types, keyed by statement shape."""
     return BoundedCache(_CACHE_SIZE)
 
 
@@ -210,7 +212,7 @@ def shape_of(context: Context, sql: str, types: Mapping[str, str]) -> Shape:
         context.gateway.catalog.version,
         *types.items(),
     )
-    known = context.gateway.shared(_shapes)
+    known = _shapes(context.gateway)
     return known.get(key) or Shape(lambda shape: known.__setitem__(key, shape))
 
 

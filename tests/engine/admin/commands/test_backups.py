@@ -167,7 +167,7 @@ def test_an_archive_that_is_behind_has_a_gap_or_no_recent_backup_alarms(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     with archived_in(tmp_path) as db:
-        service = db.database.gateway.backups
+        service = db.database.gateway.services.backups
         well = service.status()
         for changes, expected in (
             ({"lag_s": 61.0}, {"archive_stale"}),

@@ -9,6 +9,7 @@ from pathlib import Path
 
 from duckraft.engine.admin.measurements.checksums import ChecksumSnapshot
 from duckraft.engine.backup.archiver import Archiver
+from duckraft.engine.backup.service import archiver_of
 from duckraft.engine.backup.standby.bootstrap import make_standby
 from duckraft.engine.catalog.archive_settings import ArchiveSettings
 from duckraft.engine.database import Database
@@ -32,7 +33,7 @@ class Pair:
 
     @property
     def archiver(self) -> Archiver:
-        return self.source.gateway.shared(Archiver)
+        return archiver_of(self.source.gateway)
 
     @property
     def standby(self) -> Database:

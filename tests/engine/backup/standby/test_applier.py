@@ -55,7 +55,7 @@ def test_the_sum_is_right_at_every_read_and_all_is_equal_in_the_end(pair: Pair) 
             for step in workload.statements(seed=2):
                 run(pair.source, *step)
                 pair.archiver.flush()
-            pair.source.gateway.close_tasks()
+            pair.source.close_tasks()
             pair.change()
         finally:
             is_over.set()
@@ -71,7 +71,7 @@ def test_a_standby_that_is_killed_again_and_again_does_nothing_twice_and_leaves_
     for step in workload.statements(seed=1):
         run(pair.source, *step)
     run(pair.source, "CREATE MACRO late() AS 1", "DROP MACRO late")
-    pair.source.gateway.close_tasks()
+    pair.source.close_tasks()
     pair.archiver.flush()
     for armed in CRASHES:
         child = subprocess.run(

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from duckraft.engine import crashpoints
-from duckraft.engine.backup.archiver import Archiver
+from duckraft.engine.backup.service import archiver_of
 from duckraft.engine.backup.standby import standby
 from duckraft.engine.backup.standby.bootstrap import make_standby
 from duckraft.engine.database import Database
@@ -169,7 +169,7 @@ def test_a_prepared_transaction_has_its_locks_behind_promoting(pair: Pair) -> No
 def test_a_task_of_the_source_goes_on_behind_promoting(pair: Pair) -> None:
     pair.follow(*TABLE)
     run(pair.source, "ALTER TABLE t SHARDS 3 REVERSIBLE FOR '1h'")
-    pair.source.gateway.close_tasks()
+    pair.source.close_tasks()
     pair.change()
     assert refusal(pair.standby, "REVERSE TASK 1") == "25006"
     run(pair.standby, "PROMOTE", "INSERT INTO t VALUES (3, 3)", "REVERSE TASK 1")
@@ -278,5 +278,5 @@ def test_a_standby_has_an_archive_of_its_own_and_the_way_back_goes_by_it(pair: P
         assert run(pair.standby, "VERIFY BACKUP")[0][1] == "same"
         assert refusal(pair.standby, "RESTORE TABLE t AS OF 'now' AS before") == "25006"
         run(pair.standby, "PROMOTE", "UPDATE t SET n = n + m")
-        pair.standby.gateway.shared(Archiver).flush()
+        archiver_of(pair.standby.gateway).flush()
         assert run(back, "PROMOTE", "SELECT sum(n) FROM t") == [(12,)]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from duckraft.engine.gateway.table_format import NodeFormats
+from duckraft.engine.gateway.table_format import track_formats
 from tests.engine.cluster.resharding.support import (
     RANGES,
     check_row_placement,
@@ -75,7 +75,7 @@ def test_a_legacy_table_that_keeps_a_shard_stays_legacy(home):
 
 def test_tables_are_legacy_until_every_node_was_seen_upgraded(home):
     formats, session = {"n2": 15}, home.session()
-    home.gateway.shared(NodeFormats).reported = lambda: formats
+    track_formats(home.gateway, lambda: formats)
     for reported, is_bare in [(0, False), (None, False), (15, True), (None, True)]:
         formats["n3"] = reported
         session.execute("CREATE OR REPLACE TABLE t (id INTEGER PRIMARY KEY) ON ALL NODES")

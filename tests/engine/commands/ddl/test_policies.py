@@ -6,7 +6,7 @@ import pytest
 
 from duckraft.engine.catalog.store import FORMAT_WITH_BARE_SHARDS, FORMAT_WITH_BARRIERS, _format_of
 from duckraft.engine.database import Database
-from duckraft.engine.gateway.table_format import NodeFormats
+from duckraft.engine.gateway.table_format import track_formats
 from tests.engine.commands.row_security.support import AS_TENANT, SETUP, error_of, run
 
 pytestmark = pytest.mark.sql
@@ -70,7 +70,7 @@ def test_they_survive_a_restart_in_a_format_that_earlier_releases_refuse(tmp_pat
 @pytest.mark.internals
 def test_they_need_all_nodes_to_be_upgraded(database, session, monkeypatch):
     run(session, *SETUP[:4])
-    monkeypatch.setattr(database.gateway.shared(NodeFormats), "reported", lambda: {"n2": 14})
+    monkeypatch.setattr(database.gateway, "node_formats", lambda: {"n2": 14})
     for sql in (*SETUP[4:], "GRANT SELECT (id) ON t TO app", "ALTER ROLE app NOINHERIT"):
         assert error_of(session, sql).sqlstate == "55000"
 
@@ -79,6 +79,6 @@ def test_they_need_all_nodes_to_be_upgraded(database, session, monkeypatch):
 def test_a_barrier_is_refused_while_a_node_may_not_enforce_it(reported):
     with Database.open(shards=1) as database, database.session() as session:
         run(session, SETUP[0])
-        database.gateway.shared(NodeFormats).reported = lambda: {"n2": reported}
+        track_formats(database.gateway, lambda: {"n2": reported})
         assert error_of(session, "CREATE VIEW v WITH (security_barrier) AS FROM t").sqlstate == "55000"
         assert error_of(session, "FROM v").sqlstate == "42P01"

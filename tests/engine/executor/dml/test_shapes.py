@@ -11,8 +11,9 @@ import duckdb
 import pytest
 
 from duckraft.engine.database import Database
-from duckraft.engine.executor.dml.shapes import BoundWrite, WriteShapes
+from duckraft.engine.executor.dml.shapes import BoundWrite, bound_write, learn_write
 from duckraft.engine.executor.dml.targets import WriteTargets
+from duckraft.engine.gateway.gateway import Gateway
 from duckraft.engine.parser.statement import Statement
 from duckraft.engine.session import Session
 from duckraft.engine.types import Parameters
@@ -30,13 +31,14 @@ def database(database_with) -> Database:
 
 
 @pytest.fixture
-def shapes(database: Database) -> WriteShapes:
+def gateway(database: Database) -> Gateway:
     """Nothing is known yet."""
-    return WriteShapes(database.gateway)
+    database.gateway.derived.clear()
+    return database.gateway
 
 
-def known(shapes: WriteShapes, sql: str, parameters: Parameters = None) -> BoundWrite:
-    found = shapes.find(sql, parameters)
+def known(gateway: Gateway, sql: str, parameters: Parameters = None) -> BoundWrite:
+    found = bound_write(gateway, sql, parameters)
     assert found is not None
     return found
 
@@ -59,15 +61,15 @@ def known(shapes: WriteShapes, sql: str, parameters: Parameters = None) -> Bound
 )  # fmt: skip
 def test_a_known_shape_tells_what_parsing_tells(
     database: Database,
-    shapes: WriteShapes,
+    gateway: Gateway,
     first: str,
     first_values: Parameters,
     then: str,
     values: Parameters,
 ) -> None:
-    assert shapes.find(then, values) is None
-    shapes.learn(first, first_values)
-    found = known(shapes, then, values)
+    assert bound_write(gateway, then, values) is None
+    learn_write(gateway, first, first_values)
+    found = known(gateway, then, values)
     (target,) = WriteTargets(database.gateway).of(Statement(then), values)
     assert (found.shard,) == target.shards
     assert found.keys == target.keys
@@ -92,37 +94,37 @@ def test_a_known_shape_tells_what_parsing_tells(
         ("INSERT INTO t VALUES (1, 'x', 1) -- x", None),
     ],
 )
-def test_other_statements_are_not_known(shapes: WriteShapes, sql: str, parameters: Parameters) -> None:
-    shapes.learn(sql, parameters)
-    assert shapes.find(sql, parameters) is None
+def test_other_statements_are_not_known(gateway: Gateway, sql: str, parameters: Parameters) -> None:
+    learn_write(gateway, sql, parameters)
+    assert bound_write(gateway, sql, parameters) is None
 
 
-def test_keys_on_several_shards_are_not_for_the_fast_path(database: Database, shapes: WriteShapes) -> None:
+def test_keys_on_several_shards_are_not_for_the_fast_path(database: Database, gateway: Gateway) -> None:
     sql = "DELETE FROM t WHERE k IN (?, ?)"
-    shapes.learn(sql, [1, 1])
+    learn_write(gateway, sql, [1, 1])
     table = database.catalog.tables["main", "t"]
     found = {k: table.strategy.shard_of([k]) for k in range(20)}
     for other in range(20):
         together = found[0] == found[other]
-        assert (shapes.find(sql, [0, other]) is not None) is together
+        assert (bound_write(gateway, sql, [0, other]) is not None) is together
     assert len(set(found.values())) > 1
 
 
-def test_a_shape_is_forgotten_when_definitions_change(session: Session, shapes: WriteShapes) -> None:
+def test_a_shape_is_forgotten_when_definitions_change(session: Session, gateway: Gateway) -> None:
     sql = "INSERT INTO t (k) VALUES (?)"
-    shapes.learn(sql, [1])
-    before = known(shapes, sql, [1])
+    learn_write(gateway, sql, [1])
+    before = known(gateway, sql, [1])
     assert before.shape.is_replayable
     session.execute("ALTER TABLE t ALTER n SET DEFAULT random() * 10")
-    assert shapes.find(sql, [1]) is None
-    shapes.learn(sql, [1])
-    after = known(shapes, sql, [1])
+    assert bound_write(gateway, sql, [1]) is None
+    learn_write(gateway, sql, [1])
+    after = known(gateway, sql, [1])
     assert not after.shape.is_replayable
     assert not after.shape.is_replayable
 
 
 def test_of_changes_that_can_break_a_key_only_inserts_of_constants_are_known(
-    session: Session, shapes: WriteShapes
+    session: Session, gateway: Gateway
 ) -> None:
     session.execute("CREATE TABLE child (k BIGINT REFERENCES t (k)) SHARD BY HASH (k) COLOCATE WITH t")
     for sql, is_known in (
@@ -131,16 +133,8 @@ def test_of_changes_that_can_break_a_key_only_inserts_of_constants_are_known(
         ("INSERT INTO child VALUES (?), (1)", False),
         ("DELETE FROM t WHERE k = ?", False),
     ):
-        shapes.learn(sql, [1])
-        assert (shapes.find(sql, [1]) is not None) == is_known
-
-
-def test_only_so_many_shapes_are_kept(database: Database) -> None:
-    shapes = WriteShapes(database.gateway, capacity=2)
-    texts = [f"INSERT INTO t (k, n) VALUES (?, n{number})" for number in range(3)]
-    for text in texts:
-        shapes.learn(text, [1])
-    assert len(shapes) == 2
+        learn_write(gateway, sql, [1])
+        assert (bound_write(gateway, sql, [1]) is not None) == is_known
 
 
 @pytest.mark.parametrize(
@@ -157,9 +151,9 @@ def test_only_so_many_shapes_are_kept(database: Database) -> None:
         ("DELETE FROM t WHERE k = ? AND (n > 1 OR v IS NULL)", True),
     ],
 )
-def test_replayable(shapes: WriteShapes, sql: str, replayable: bool) -> None:
-    shapes.learn(sql, [1])
-    assert known(shapes, sql, [1]).shape.is_replayable is replayable
+def test_replayable(gateway: Gateway, sql: str, replayable: bool) -> None:
+    learn_write(gateway, sql, [1])
+    assert known(gateway, sql, [1]).shape.is_replayable is replayable
 
 
 @pytest.mark.parametrize(
@@ -171,9 +165,9 @@ def test_replayable(shapes: WriteShapes, sql: str, replayable: bool) -> None:
         ("DELETE FROM t WHERE k = ?", "DELETE", False),
     ],
 )
-def test_what_a_shape_gives(shapes: WriteShapes, sql: str, tag: str, returning: bool) -> None:
-    shapes.learn(sql, [1])
-    shape = known(shapes, sql, [1]).shape
+def test_what_a_shape_gives(gateway: Gateway, sql: str, tag: str, returning: bool) -> None:
+    learn_write(gateway, sql, [1])
+    shape = known(gateway, sql, [1]).shape
     assert (shape.tag, shape.returning) == (tag, returning)
 
 

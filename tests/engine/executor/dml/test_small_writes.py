@@ -11,7 +11,6 @@ import pytest
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, IntegrityError
 from duckraft.engine.executor.dml import dml
-from duckraft.engine.executor.dml.shapes import WriteShapes
 from duckraft.engine.session import Session
 from duckraft.engine.types import Parameters
 from tests.engine.gateway.support import contents, error_of, rows
@@ -78,7 +77,7 @@ def test_errors_are_those_of_the_other_path(
     database: Database, session: Session, sql: str, parameters: Parameters
 ) -> None:
     found = error_of(session, sql, parameters)
-    database.gateway.shared(WriteShapes)._shapes.clear()
+    database.gateway.derived.clear()
     expected = error_of(session, sql, parameters)
     assert (found.sqlstate, found.message, found.position) == (
         expected.sqlstate,

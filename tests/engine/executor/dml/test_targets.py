@@ -8,8 +8,8 @@ from decimal import Decimal
 import pytest
 
 from duckraft.engine.database import Database
-from duckraft.engine.executor.dml.round_robin import MAX_ROWS
 from duckraft.engine.executor.dml.targets import WriteTarget, WriteTargets
+from duckraft.engine.gateway.round_robin import MAX_ROWS
 from duckraft.engine.parser.statement import Statement
 from duckraft.engine.session import Session
 from duckraft.engine.types import Parameters

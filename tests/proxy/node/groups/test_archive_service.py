@@ -11,10 +11,10 @@ from typing import Any
 import pytest
 
 from duckraft.engine.backup import archiver
-from duckraft.engine.backup.archiver import Status
 from duckraft.engine.catalog.archive_settings import ArchiveSettings
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
+from duckraft.engine.gateway.services.backups import Status
 from duckraft.engine.storage.archive.objects import Objects
 from duckraft.engine.storage.log_clock import LogClock, now_us
 from duckraft.proxy.node.groups import archive_service

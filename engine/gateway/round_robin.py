@@ -1,35 +1,34 @@
-"""This module sends a short VALUES list for a table without a shard key to the shard that has received the fewest rows.
+"""This module chooses the shards for new rows of tables without a shard key, so that they stay evenly filled.
 
-The insert locks a unique number in place of a key, so it waits for a lock on the whole shard but never for another
-insert. The rotation is shared by all sessions, and is thread-safe. `load.py` distributes long lists and queries row by
-row.
+A short insert goes to the shard that has received the fewest rows. It locks a unique number in place of a key, so it
+waits for a lock on the whole shard but never for another insert.
 """
 
 from __future__ import annotations
 
 import threading
-from collections.abc import Sequence
+from collections.abc import Callable
+from contextlib import AbstractContextManager
 from itertools import count
-from typing import TYPE_CHECKING
 
-from ...catalog.model import Table
-from ...gateway.connections.locked_rows import PinnedKey
-from ...gateway.shards.definitions import row_counts
-from ...lazy import dataclass
-from ...types import Parameters
-
-if TYPE_CHECKING:
-    from ...gateway.gateway import Gateway
+from ..catalog.model import Table
+from ..storage import duck
+from .connections.locked_rows import PinnedKey
+from .shards.definitions import row_counts
 
 MAX_ROWS = 16
 """A longer list is worth distributing across the shards."""
 
 
 class RoundRobin:
-    """`RoundRobin` counts, in memory, the rows that small inserts have sent to each shard of each table."""
+    """`RoundRobin` counts, in memory, the rows that small inserts have sent to each shard of each table.
 
-    def __init__(self, gateway: Gateway) -> None:
-        self._gateway = gateway
+    All sessions share it, and it is thread-safe.
+    """
+
+    def __init__(self, connect: Callable[[], AbstractContextManager[duck.Connection]]) -> None:
+        self._connect = connect
+        self._loads = count()
         self._counts: dict[tuple[str, str], list[int]] = {}
         self._rows = count()
         self._lock = threading.Lock()
@@ -41,6 +40,10 @@ class RoundRobin:
             shard = counts.index(min(counts))
             counts[shard] += rows
             return table.placements[shard], (next(self._rows),)
+
+    def next_load(self) -> int:
+        """Return a number that selects the first shard of a load into a distributed table."""
+        return next(self._loads)
 
     def spread(self, table: Table, rows: int) -> list[int]:
         """Return a shard for each of `rows` rows. A few stay together, and many are divided evenly."""
@@ -59,24 +62,7 @@ class RoundRobin:
         shards, counts = table.strategy.shard_count, self._counts.get(table.key)
         if counts is None or len(counts) != shards:
             # Resume from the table's row count, so that it stays balanced even if it is reopened often.
-            with self._gateway.internal_connection() as connection:
+            with self._connect() as connection:
                 first = 0 if table.is_distributed else sum(row_counts(connection, table)) % shards
             counts = self._counts[table.key] = [int(shard < first) for shard in range(shards)]
         return counts
-
-
-@dataclass(frozen=True, slots=True)
-class RoundRobinRows:
-    """`RoundRobinRows` routes the `count` rows of a statement, or of each statement of its shape, by round robin."""
-
-    table: Table
-    turns: RoundRobin
-    count: int
-
-    def keys(
-        self,
-        parameters: Parameters = None,  # noqa: ARG002
-        literals: Sequence[str] | None = None,  # noqa: ARG002
-    ) -> tuple[PinnedKey, ...]:
-        """Advance the round robin, and return one (shard, unique lock key) pair for the INSERT's rows."""
-        return (self.turns.next(self.table, self.count),)
