@@ -257,7 +257,7 @@ class Connection(asyncio.Protocol, WireProtocol[M]):
 
     def expire(self) -> None:
         """Time out an idle connection in the event loop, unless other clients may use its parallel reads or loads."""
-        if self._session is not None and self._session.context.partitions:
+        if self._session is not None and self._session.context.session.partitions:
             return
         self._end(OperationalError("terminating connection due to idle timeout", sqlstate="57P05"))
 

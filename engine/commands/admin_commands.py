@@ -36,7 +36,9 @@ def administer(context: Context, statement: Statement, parameters: Parameters) -
             "syntax error", sqlstate="42601", position=error.position, hint=error.hint
         ) from None
     own = context.connections.transactions
-    context.wants_arrow = None  # The command's internal queries and its own result use Python values.
+    context = context.with_format(
+        None
+    )  # The command's internal queries and its own result use Python values.
     call = Call(
         context.gateway,
         own.session,

@@ -224,7 +224,7 @@ def _utility_columns(context: Context, statement: Statement) -> tuple[Column, ..
 
 def _prepared_columns(context: Context, statement: Statement) -> tuple[Column, ...] | None:
     """Return the columns of the statement that EXECUTE runs. PREPARE and DEALLOCATE have none."""
-    prepared = context.prepared.get(statement.executed_name)
+    prepared = context.session.prepared.get(statement.executed_name)
     if prepared is None:
         return ()
     return describe(context, _with_numbers(prepared.sql, prepared.parameters)).columns
@@ -273,11 +273,11 @@ def binding_connection(
     An error on the session's own connection would abort a transaction, so it is used only if session state is needed.
     """
     shard = shard_of_target(context, sql) if kind in ROW_WRITES else None
-    may_read_files = context.may_read_files or permission.may_read_files(context)
+    may_read_files = context.security.may_read_files or permission.may_read_files(context)
     if not may_read_files:
         context.gateway.access.enable_file_restrictions()  # This may be the first such client that the server sees.
         file_guard.check(sql)
-    if shard is None and context.has_own_state:
+    if shard is None and context.temporaries.has_state:
         context.connections.permit_files(is_permitted=may_read_files)
         return nullcontext(context.connections.gateway)
     return context.connections.reader(shard, may_read_files=may_read_files, about_rows=False)

@@ -157,7 +157,7 @@ def _run_query(
     if plan.tier is Tier.ROUTE and plan.shard is not None:
         connection, shard = context.connections.shard(plan.shard), plan.shard
     elif plan.tier is not Tier.LOCAL:
-        if context.binding == "streamed" or spread is not None:
+        if context.settings.binding == "streamed" or spread is not None:
             return _run_streamed(context, plan, body, parameters, planning_ms, spread)
         text = attached_sql(plan)
     context.gateway.transactions.show()
@@ -190,7 +190,7 @@ def _run_streamed(
     start = time.perf_counter()
     with recording() as recorder, counting_scans() as runs, at_position(None):
         context.execution.steps = recorder.steps
-        numbers, stays = shards_read(context, plan, body), context.collations.has
+        numbers, stays = shards_read(context, plan, body), context.session.collations.has
         result = streamed_binding.start(context.connections, plan, parameters, stays, numbers, spread=spread)
         count = discard_rows(result)
     spent_ms = (time.perf_counter() - start) * 1000

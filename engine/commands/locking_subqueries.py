@@ -62,7 +62,7 @@ def run_locking_subquery(context: Context, statement: Statement, parameters: Par
     )
     is_autocommit = context.connections.transactions.explicit is None
     with own_transaction(context) if is_autocommit else nullcontext(), at_position(None):
-        locked = context.run_with_format(None, query, parameters_in(query, parameters))
+        locked = context.with_format(None).run(query, parameters_in(query, parameters))
         rows = _Rows(locked.columns, locked.fetchall())
         rest = reader.text
         for start, end, text in sorted(_edits(reader, opening, closing, rows), reverse=True):

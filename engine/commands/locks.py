@@ -53,12 +53,12 @@ def lock(context: Context, statement: Statement, parameters: Parameters) -> Resu
         case LockResource():
             token = _lock_resource(context, command)
             if token is not None:
-                context.lock_tokens[command.name] = token
+                context.session.lock_tokens[command.name] = token
                 return Result((TOKEN,), "LOCK", rows=[(token,)], rowcount=1)
         case UnlockResource():
             _unlock_resource(context, command)
-        case LockTable() if Hint.FOR_DDL in context.request.hints:
-            tables, is_frozen = uses_of(context, statement).written, Hint.FROZEN in context.request.hints
+        case LockTable() if Hint.FOR_DDL in context.call.request.hints:
+            tables, is_frozen = uses_of(context, statement).written, Hint.FROZEN in context.call.request.hints
             _lock_for_ddl(context, DdlScope(frozen=tables) if is_frozen else DdlScope(tables))
         case LockTable():
             _lock_table(context, command, partial(uses_of, context, statement))
@@ -73,7 +73,7 @@ def with_token(context: Context, sql: str) -> str:
     statement = parse_lock(sql)
     if isinstance(statement, LockTable) or statement.token is not None:
         return sql
-    token = context.lock_tokens.get(statement.name)
+    token = context.session.lock_tokens.get(statement.name)
     if token is None:
         return sql
     name = quote_string(statement.name)
@@ -112,7 +112,7 @@ def release_after_failover(context: Context) -> None:
     locks.kill(transactions.session, no_primary_error("this node is no longer the primary"))
     if locks.held(transactions.session):
         locks.release_all(transactions.session)
-        context.at_primary.has_lost_locks = True
+        context.nodes.at_primary.has_lost_locks = True
 
 
 def _lock_resource(context: Context, statement: LockResource) -> int | None:
@@ -123,7 +123,7 @@ def _lock_resource(context: Context, statement: LockResource) -> int | None:
     timeout_s = transactions.lock_timeout_s
     if statement.timeout_ms is not None:
         timeout_s = statement.timeout_ms / 1000 or None
-    known = context.lock_tokens.get(statement.name)
+    known = context.session.lock_tokens.get(statement.name)
     taken = ResourceLocks(context.gateway, context.client).acquire(
         statement.name,
         timeout_s=0 if statement.nowait else timeout_s,
@@ -139,7 +139,7 @@ def _unlock_resource(context: Context, statement: UnlockResource) -> None:
     """Run UNLOCK RESOURCE, with the statement's token or else the one that the session remembers."""
     from ..admin.coordination import ResourceLocks
 
-    known = context.lock_tokens.pop(statement.name, None)
+    known = context.session.lock_tokens.pop(statement.name, None)
     ResourceLocks(context.gateway, context.client).release(
         statement.name,
         owner=context.connections.transactions.session,

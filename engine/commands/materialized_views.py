@@ -19,7 +19,6 @@ from ..executor.context import Context
 from ..executor.derived_tables import REFRESH_ALIAS, check_owns, owner_of
 from ..executor.dml.subtransactions import atomic_block
 from ..executor.privileges import permission
-from ..executor.remote.read_consistency import catch_up
 from ..executor.uncommitted_ddl import used_names
 from ..gateway.composed import at_position
 from ..gateway.results.result import Result
@@ -40,7 +39,7 @@ def run(context: Context, statement: Statement, parameters: Parameters) -> Resul
     parsed = statement.materialized_view
     if parameters:
         raise NotSupportedError("materialized views may not be defined using bound parameters")
-    catch_up(context)
+    context.nodes.catch_up()
     tag, rowcount = "COMMENT" if parsed.verb == "COMMENT" else f"{parsed.verb} MATERIALIZED VIEW", -1
     if parsed.verb == "CREATE":
         _create(context, parsed)
@@ -145,7 +144,7 @@ def _keep_expired(context: Context, view: Definition) -> None:
     # Imported lazily: few views keep expired rows.
     from .incremental_views.rollups import statements_to_keep_expired
 
-    catch_up(context)
+    context.nodes.catch_up()
     with at_position(None):
         for sql in list(
             statements_to_keep_expired(
@@ -224,11 +223,8 @@ def _refresh(context: Context, table: Table, *, has_data: bool) -> int:
     _check_uses_no_temporary(context, options.query)
     insert = f"INSERT INTO {target} AS {REFRESH_ALIAS} SELECT * FROM ({options.query}\n)"
     # Its owner must not get to see more by having a superuser refresh it.
-    caller, context.client = context.client, owner_of(context.gateway, table, options)
-    try:
+    with context.security.as_client(owner_of(context.gateway, table, options)):
         permission.check(context, Statement(insert))
-    finally:
-        context.client = caller
     if options.is_populated != has_data:  # Do this first: DDL after a write would have to copy the table.
         context.run(f"ALTER TABLE {target} SET (populated = {has_data})").close()
     access = context.gateway.catalog.access
@@ -257,7 +253,11 @@ def _find(context: Context, name: tuple[str, ...]) -> Table:
 
 def _check_uses_no_temporary(context: Context, query: str) -> None:
     """Reject a materialized view's query if it names a temporary table or view of the session."""
-    if names := used_names(context, Statement(query), context.temporaries) if context.temporaries else ():
+    if (
+        names := used_names(context, Statement(query), context.temporaries.names)
+        if context.temporaries.names
+        else ()
+    ):
         raise NotSupportedError(
             f'a materialized view cannot use "{names[0]}", which is temporary in this session',
             hint="Drop the temporary table or view first.",

@@ -20,7 +20,7 @@ from uuid import UUID
 from ..catalog.model import REFERENCE_SHARD
 from ..errors import Error, QueryCanceledError
 from ..executor.context import Context
-from ..executor.queries.queries import cached_shard
+from ..executor.queries.routed_queries import cached_shard
 from ..executor.used_tables import lock_queried
 from ..gateway.derived import ShapePart
 from ..gateway.gateway import Gateway
@@ -79,7 +79,7 @@ def run_cached(
     if isinstance(query, str) or (groups := group_versions() if query.reads.is_distributed else ()) is None:
         cache.count("bypass")
         return run()
-    gateway, wants = context.gateway, context.wants_arrow
+    gateway, wants = context.gateway, context.call.wants_arrow
     key = Key(query.query, _format_key(wants))
     cached = cache.get(key, query.definitions)
     if (
@@ -159,14 +159,14 @@ def _cacheable_query(context: Context, sql: str, parameters: Parameters) -> _Cac
     reads = _reads(context, sql, definitions)
     if reads.why_not:
         return reads.why_not
-    if reads.is_distributed and context.reads.consistency is not Consistency.STRONG:
+    if reads.is_distributed and context.nodes.reads.consistency is not Consistency.STRONG:
         return "replicas of the groups may answer it"
-    if (sessions := context.group_sessions) is not None and (sessions.begun or sessions.reads_to_write):
+    if (sessions := context.nodes.groups) is not None and (sessions.begun or sessions.reads_to_write):
         return "the transaction is open in replication groups"
     given = parameters if isinstance(parameters, Mapping) else range(1, len(parameters or ()) + 1)
     if not reads.parameters <= {fold(str(name)) for name in given}:
         return "a parameter has no value and may refer to a variable"
-    if not context.temporaries.isdisjoint(reads.names):
+    if not context.temporaries.names.isdisjoint(reads.names):
         return "it may read a temporary table"
     return _CacheableQuery(
         f"{context.connections.settings_digest(changes)}\0{values}\0{sql}", reads, definitions, changes
@@ -176,11 +176,11 @@ def _cacheable_query(context: Context, sql: str, parameters: Parameters) -> _Cac
 def _bypass_reason(context: Context) -> str:
     """Return why the session's current state requires bypassing the cache, or "" if it does not."""
     transaction = context.connections.transactions.current
-    if context.own_settings.get("result_cache") == "off":
+    if context.settings.own.get("result_cache") == "off":
         return "result_cache is off"
-    if context.has_own_macros:
+    if context.temporaries.has_macros:
         return "the session has temporary views, macros or functions"
-    if not context.plans_are_shared or "enable_profiling" in context.emulated_settings:
+    if not context.plans_are_shared or "enable_profiling" in context.settings.emulated:
         return "the session overrides query execution settings or has profiling enabled"
     if transaction is not None:
         if transaction.implicit or transaction.has_written or transaction.defines:

@@ -19,7 +19,6 @@ from ..parser.configuration import Configuration
 from ..parser.consistency import Consistency
 from ..parser.dialect import Dialect
 from ..parser.durations import milliseconds
-from ..parser.isolation import Isolation
 from ..parser.setting_values import size_bytes
 from ..parser.statement import Statement
 from ..settings import SESSION_SETTINGS
@@ -62,10 +61,10 @@ def _try_own_setting(context: Context, parsed: Configuration) -> bool:
     if parsed.scope == "VARIABLE" and "." in name:
         context.security.check_unlocked(name)
         if len(parsed.value) == 1 and parsed.value[0].string is not None:
-            context.security.run(parsed)
+            context.security.run(parsed, context.nodes.catch_up)
             return True
     elif parsed.assigns and parsed.scope != "VARIABLE" and is_security_setting(name):
-        context.security.run(parsed)
+        context.security.run(parsed, context.nodes.catch_up)
         return True
     if parsed.scope == "VARIABLE" or parsed.verb in ("INSTALL", "LOAD"):
         return False
@@ -91,7 +90,7 @@ def show_setting(context: Context, statement: Statement) -> Result | None:
     # SHOW ARCHIVE lists a system table instead.
     if len(words) == 1 and words[0] in READABLE and words[0] != "archive":
         one = READABLE[words[0]]
-        values = context.gateway.settings.own if one.is_global else context.own_settings
+        values = context.gateway.settings.own if one.is_global else context.settings.own
         return _row(one.name, values.get(one.name, one.default))
     value = context.security.get(name) if is_security_setting(name := "".join(words)) else None
     if value is not None and context.gateway.find_listed(tuple(name.split("."))) is None:
@@ -103,7 +102,7 @@ def _show_transaction_setting(context: Context, words: list[str]) -> Result | No
     """Answer `SHOW transaction_isolation` and the like for the open transaction, or else for the next one."""
     transaction = context.connections.transactions.explicit
     if words in (["transaction_isolation"], ["transaction", "isolation", "level"]):
-        level = context.default_isolation if transaction is None else transaction.isolation
+        level = context.settings.default_isolation if transaction is None else transaction.isolation
         return _row("transaction_isolation", level)
     if words == ["transaction_read_only"]:
         read_only = (
@@ -137,7 +136,7 @@ def _set_own(context: Context, parsed: Configuration) -> None:
         raise NotSupportedError(
             f'"{name}" can only be set for a session', hint=f"Use SET {name} = … in each session."
         )
-    default = context.initial_settings.get(name, SESSION_SETTINGS[name].default)
+    default = context.settings.initial.get(name, SESSION_SETTINGS[name].default)
     if parsed.verb != "RESET" and (parsed.constant is None or not parsed.has_operator):
         raise ProgrammingError(f"SET {name} takes one value", sqlstate="42601", hint=f"SET {name} = 'value'")
     assign_setting(
@@ -153,7 +152,7 @@ def set_initial(context: Context, name: str, value: str) -> bool:
         context.security.assign(name, value)
     else:
         return False
-    context.initial_settings[name] = value
+    context.settings.store_initial(name, value)
     return True
 
 
@@ -163,11 +162,11 @@ def assign_setting(context: Context, name: str, value: str) -> None:
     if SESSION_SETTINGS[name].is_global:
         context.gateway.publish_setting(name, value)
         return
-    context.own_settings = {**context.own_settings, name: value}
+    context.settings.assign(name, value)
     repeated = f"SET VARIABLE {VARIABLE} = CAST($1 AS MAP(VARCHAR, VARCHAR))"
     with uninterruptible():  # Else a statement_timeout that is too short could not be lengthened again.
-        duck.execute(context.connections.gateway, repeated, [context.own_settings])
-        context.connections.apply_to_shards(VARIABLE, repeated, [context.own_settings])
+        duck.execute(context.connections.gateway, repeated, [context.settings.own])
+        context.connections.apply_to_shards(VARIABLE, repeated, [context.settings.own])
 
 
 def _seconds(name: str, value: str) -> float | None:
@@ -187,41 +186,24 @@ def _set_result_cache_size(context: Context, value: str) -> None:
 
 
 def _apply(context: Context, name: str, value: str) -> None:
-    """Parse a duckraft setting's value into the session or database field that it controls, if it has one.
-
-    The other settings are read as text when they are needed.
-    """
+    """Parse a duckraft setting's value into the field of a lower layer that it controls, if it has one."""
     match name:
-        case "duckraft_binding":
-            context.binding = value
-        case "duckraft_catalog_version":
-            context.catalog_version = int(value) if value.isdigit() else None
-        case "duckraft_switches":
-            first, _, last = value.partition("-")
-            context.switches = range(int(first), int(last) + 1) if last else None
-        case "statement_timeout":
-            context.statement_timeout_s = _seconds(name, value)
         case "lock_timeout":
             context.connections.transactions.lock_timeout_s = _seconds(name, value)
         case "transaction_timeout":
             context.limits.transaction_timeout_s = _seconds(name, value)
         case "idle_in_transaction_session_timeout":
             context.limits.idle_timeout_s = _seconds(name, value)
-        case "default_transaction_isolation":
-            context.default_isolation = Isolation(value)
         case "default_transaction_read_only":
             context.connections.transactions.default_read_only = value == "on"
         case "default_table_strategy":
             context.connections.prefers_reference = value == "reference"
         case "dialect":
-            context.dialect = Dialect(value)
-            context.connections.refuses_repeated_keys = context.dialect is Dialect.POSTGRESQL
+            context.connections.refuses_repeated_keys = Dialect(value) is Dialect.POSTGRESQL
         case "consistency":
-            context.reads.consistency = Consistency(value)
+            context.nodes.reads.consistency = Consistency(value)
         case "max_staleness":
-            context.reads.max_staleness_s = milliseconds(value, name) / 1000
-        case "failover_timeout":
-            context.at_primary.failover_timeout_s = milliseconds(value, name) / 1000
+            context.nodes.reads.max_staleness_s = milliseconds(value, name) / 1000
         case "slow_query_threshold":
             slow_queries = context.gateway.monitor.slow_queries
             slow_queries.threshold_s = math.inf if value == "off" else milliseconds(value, "") / 1000

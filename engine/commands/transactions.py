@@ -75,7 +75,7 @@ def transact(context: Context, statement: Statement, parameters: Parameters) -> 
             return _hold_commits(context, duration_ms / 1000) if duration_ms else release_commits(context)
         case HoldSnapshot(is_on):
             return _hold_snapshot(
-                context, is_on=is_on, is_for_fragments=Hint.PLANNED in context.request.hints
+                context, is_on=is_on, is_for_fragments=Hint.PLANNED in context.call.request.hints
             )
 
 
@@ -95,7 +95,7 @@ def _begin(context: Context, modes: Modes, *, waits: bool = True) -> Result:
             sqlstate="25001",
             hint="COMMIT or ROLLBACK it first.",
         )
-    isolation = modes.isolation or context.default_isolation
+    isolation = modes.isolation or context.settings.default_isolation
     read_only = transactions.default_read_only if modes.read_only is None else modes.read_only
     transactions.begin(isolation, read_only=read_only, waits=waits)
     return Result((), "BEGIN")
@@ -203,7 +203,7 @@ def _savepoint(context: Context, statement: Savepoint | Release | RollbackTo) ->
     match statement:
         case RollbackTo(name):
             transactions.roll_back_to(name)
-            if context.temporaries:
+            if context.temporaries.names:
                 record_temporaries(context)
             return Result((), "ROLLBACK")
         case Savepoint(name):
@@ -219,7 +219,7 @@ def _savepoint(context: Context, statement: Savepoint | Release | RollbackTo) ->
 
 def _check_savepoint_allowed(context: Context, transaction: Transaction) -> None:
     """Reject a savepoint if ROLLBACK TO would lose temporary rows, as it replaces REPEATABLE READ snapshots."""
-    if transaction.isolation is Isolation.REPEATABLE_READ and context.temporaries:
+    if transaction.isolation is Isolation.REPEATABLE_READ and context.temporaries.names:
         raise NotSupportedError(
             "savepoints are not supported at REPEATABLE READ when temporary tables exist",
             hint="Use READ COMMITTED or SERIALIZABLE.",
@@ -298,7 +298,7 @@ def data_version(context: Context) -> Result:
 
 def release_commits(context: Context) -> Result:
     """End the session's HOLD COMMITS pause, and return a row that says whether no commit has begun during it."""
-    held, context.commit_pause = context.commit_pause, None
+    held = context.transaction.replace_pause(None)
     is_whole = held is not None and context.gateway.transactions.holds.release_held(held)
     return Result((Column("is_whole", "BOOLEAN"),), "HOLD COMMITS", rows=[(is_whole,)])
 
@@ -308,7 +308,7 @@ def _hold_commits(context: Context, duration_s: float) -> Result:
 
     The result lists the prepared transactions, which may end at any time. Raises errors.Error.
     """
-    transactions, held = context.connections.transactions, context.commit_pause
+    transactions, held = context.connections.transactions, context.transaction.commit_pause
     holds = transactions.shared.holds
     access = context.gateway.access
     if access.has_users and not access.is_unrestricted(context.client):
@@ -323,15 +323,15 @@ def _hold_commits(context: Context, duration_s: float) -> Result:
             sqlstate="25001",
             hint="HOLD COMMITS starts its own transaction. COMMIT or ROLLBACK first.",
         )
-    if isinstance(context.request, Snapshot) and not context.request.pause_ms:
+    if isinstance(context.call.request, Snapshot) and not context.call.request.pause_ms:
         release_commits(context)
-        context.commit_pause = holds.watch()
+        context.transaction.replace_pause(holds.watch())
     elif held is None:
-        context.commit_pause = holds.hold(duration_s)
-    elif not holds.renew(held, duration_s) and isinstance(context.request, Snapshot):
+        context.transaction.replace_pause(holds.hold(duration_s))
+    elif not holds.renew(held, duration_s) and isinstance(context.call.request, Snapshot):
         raise LockTimeoutError("could not take a snapshot before the pause of commits ended")
-    is_for_fragments = Hint.PLANNED in context.request.hints
-    is_over_views = Hint.OVER_VIEWS in context.request.hints
+    is_for_fragments = Hint.PLANNED in context.call.request.hints
+    is_over_views = Hint.OVER_VIEWS in context.call.request.hints
     if context.client.node and not is_over_views and transactions.shared.is_flush_blocked():
         # The coordinator must not wait here, since it may have paused other groups, too.
         raise OperationalError(

@@ -31,9 +31,9 @@ def authorize(proceed: Handler, context: Context, statement: Statement, paramete
     Other nodes' requests are answered here, and a write with a long list of values gets them as Arrow instead.
     """
     sql = statement.written
-    if is_outdated(context, statement):
+    if is_outdated(context.call.translated, context.gateway.catalog, statement):
         raise layout_changes.OutdatedTranslationError
-    if sql == context.request.sql and (answer := _serve_node_request(context)) is not None:
+    if sql == context.call.request.sql and (answer := _serve_node_request(context)) is not None:
         return answer
     if len(sql) >= MIN_LIST_CHARS:
 
@@ -58,7 +58,7 @@ def apply_policies(
         and uncommitted_access(context, catalog)
     ):
         raise layout_changes.MovedError
-    if not catalog.access.row_security or context.is_secured:
+    if not catalog.access.row_security or context.call.is_secured:
         return proceed(context, statement, parameters)
     # Imported lazily: few databases have policies.
     from ..commands.row_security import dependencies, enforcement
@@ -85,7 +85,7 @@ def _check(context: Context, statement: Statement) -> None:
 
 def _serve_node_request(context: Context) -> Result | None:
     """Execute another node's request and return its result, or None if it runs like a client's statement."""
-    match context.request:
+    match context.call.request:
         case Call(data):
             # Imported lazily: few databases are replication groups.
             from ..gateway.participants.requests import answer

@@ -1,219 +1,141 @@
-"""A session caches plans for the short statements that it repeats, by their exact text.
-
-`pipeline.py` classifies, routes and authorizes every statement from scratch, which takes longer than a point statement
-itself. A cached plan records the outcome together with everything that it depends on. It does what the pipeline would,
-or declines without an effect. It has one or both of two forms, and an event loop can run either:
-
-- A function that never waits, raises or calls DuckDB.
-- A task (`engine/tasks.py`) that may wait for a key's lock, for its commit or for a replication group.
-"""
+"""This module makes the cached plans of a session's handles, and decides when they are valid."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, Any
 
-from .. import interruption, node_requests
+from .. import node_requests
 from ..cache import BoundedCache
 from ..commands import transactions
 from ..errors import Error
-from ..executor.layout_changes import MovedError
-from ..executor.remote.failover_wait import is_no_primary_error
-from ..executor.remote.session import primary_changed
+from ..executor.context import Context, parsed_statement
+from ..executor.handles import CachedPlan, Handle, Stamp
+from ..executor.privileges import permission
 from ..executor.used_tables import reach_of
+from ..gateway.derived import ShapePart
 from ..gateway.results.result import Result
-from ..lazy import dataclass
-from ..monitoring.recorder import recording
-from ..parser.statement import Statement
 from ..parser.transaction import Commit
-from ..tasks import BLOCKING, Task
-from ..types import Column, Parameters
+from ..tasks import Task
+from ..types import Parameters
+from .frontend import may_need_resolution
 from .referencing_writes import answer_lock_referenced
-from .transaction_scope import abort_for
 
 if TYPE_CHECKING:
     from ..catalog.model import Catalog
-    from ..executor.context import Context
-    from ..parser.search_path import SearchPath
 
-_CAPACITY = 128
-_MAX_SQL_CHARS = 16_384
-_RETRIED_SQLSTATES = frozenset({"40001", "25P02", "57P03"})
-"""A failover or DuckDB restart ends an autocommit write with these SQLSTATEs. The pipeline then reroutes it."""
-
-
-class Epoch(NamedTuple):
-    """An `Epoch` is the state on which a statement's meaning and privileges depend. Objects compare by identity."""
-
-    catalog: Catalog
-    names: object
-    search_path: SearchPath | None
-    settings_version: int
-    role: str
-
-
-@dataclass(slots=True)
-class CachedPlan:
-    """A `CachedPlan` runs one statement without the pipeline.
-
-    `shown` is the text for monitoring. `run` and `task` take the parameters followed by `literals`, and return None to
-    decline. `columns` describes the result. `is_exact` says that converting its values to Arrow gives the same as
-    DuckDB would. `is_routed` says that a group runs it, so this node need not be the primary.
-    """
-
-    epoch: Epoch
-    sql: str
-    shown: str
-    run: Callable[[list[Any]], Result | None] | None = None
-    task: Callable[[list[Any]], Task[Result | None]] | None = None
-    parameter_count: int = 0
-    literals: Sequence[Any] = ()
-    is_query: bool = False
-    columns: Sequence[Column] = ()
-    is_exact: bool = True
-    is_routed: bool = False
+_CAPACITY = 256
+_NAMING_STRINGS = ShapePart[list[int]]()
 
 
 class CachedPlans:
-    """`CachedPlans` is the plan cache of one session. Only one thread may use it at a time."""
+    """`CachedPlans` has the plans of one session, by shape and role. Only one thread may use it at a time."""
 
     def __init__(self, context: Context) -> None:
         self._context = context
-        self._plans: BoundedCache[str, CachedPlan] = BoundedCache(_CAPACITY)
-        self.get = self._plans.get
+        self._plans: BoundedCache[tuple[str, str], CachedPlan] = BoundedCache(_CAPACITY)
+        self._stamp = Stamp(context.gateway.catalog, None, 0, 0)
 
-    def epoch(self) -> Epoch:
-        """Return the state that cached plans depend on: catalog, object names, search path, settings and role."""
-        gateway = self._context.gateway
-        return Epoch(
-            gateway.catalog,
-            gateway.names_epoch,
-            self._context.search_path,
-            gateway.settings.version,
-            self._context.client.role,
-        )
+    def stamp(self) -> Stamp:
+        """Return the current stamp. It is the same object until anything that it covers has changed."""
+        stamp, gateway, revision = self._stamp, self._context.gateway, self._context.settings.revision
+        if (
+            stamp.catalog is not gateway.catalogs.active_rules
+            or stamp.names is not gateway.names_epoch
+            or stamp.settings_version != gateway.settings.version
+            or stamp.settings_revision != revision
+        ):
+            stamp = self._stamp = Stamp(
+                gateway.catalog, gateway.names_epoch, gateway.settings.version, revision
+            )
+            self._plans.clear()
+        return stamp
 
-    def learn(self, sql: str, shown: str, before: Epoch, parameters: Parameters, result: Result) -> None:
-        """Cache a plan for SQL that has just run, if it is by primary key, goes to one group, or is BEGIN or COMMIT.
-
-        Nothing is cached if the catalog or session state has changed since `before`, or row-level security applied.
-        """
-        context, execution = self._context, self._context.execution
-        may_be_routed = execution.was_known and bool(parameters) and context.group_sessions is not None
-        if not (execution.is_point or may_be_routed or result.tag in ("BEGIN", "COMMIT")):
-            return
-        known = self._plans.get(sql)
-        if execution.has_policies or (known is not None and self._is_current(known.epoch)):
-            return
-        if len(sql) <= _MAX_SQL_CHARS and _allows_caching(before.catalog) and self._is_current(before):
-            with suppress(Error):
-                if (plan := _plan(context, before, sql, shown, parameters, result)) is not None:
-                    self._plans[sql] = plan
-
-    def for_request(self, request: node_requests.Request) -> CachedPlan | None:
-        """Return a fast path plan for another node's request, such as a two-phase commit step, or else None."""
-        context, sql = self._context, request.sql
-        if (plan := self._plans.get(sql)) is not None or context.gateway.groups is not None:
-            return None if request.hints else plan
-        if type(request) is node_requests.Execute or not _allows_caching((epoch := self.epoch()).catalog):
-            return None
-        match request:
-            case node_requests.Prepare(name) if (
-                context.connections.transactions.is_in_memory and not context.has_changed_names
-            ):
-                return CachedPlan(epoch, sql, sql, task=lambda _: transactions.prepare(context, name))
-            case node_requests.EndPrepared(name, commits):
-                return CachedPlan(
-                    epoch, sql, sql, task=lambda _: transactions.end_prepared(context, name, commits=commits)
-                )
-            case node_requests.LockReferenced(data):
-                return CachedPlan(
-                    epoch, sql, sql, lambda _: answer_lock_referenced(context, data, may_block=False)
-                )
-            case node_requests.Validate():
-                return CachedPlan(
-                    epoch, sql, sql, lambda _: transactions.release_commits(context), is_query=True
-                )
-            case node_requests.DataVersion():
-                return CachedPlan(
-                    epoch, sql, sql, lambda _: transactions.data_version(context), is_query=True
-                )
-        return None
-
-    def arguments(self, plan: CachedPlan, parameters: Parameters) -> list[Any] | None:
-        """Return a cached plan's arguments, its parameters and literals, or None if it is stale or cannot run now."""
-        context, given = self._context, parameters or ()
+    def find(self, handle: Handle, parameters: Parameters) -> CachedPlan | None:
+        """Return the plan by which a statement may run now, or None if it has to pass the pipeline."""
+        context, stamp, plan = self._context, self.stamp(), handle.plan
+        role = context.security.client.role
+        if plan is None or plan.stamp is not stamp or plan.role != role:
+            plan = self._plans.get((handle.shape, role))
+            if plan is None or any(handle.literals[at] != text for at, text in plan.fixed.items()):
+                return None
+            handle.plan = plan
+        given = parameters or ()
         if (
             type(given) not in (list, tuple)
             or len(given) != plan.parameter_count
-            or not self._is_current(plan.epoch)
+            or not self._is_plain(stamp)
         ):
             return None
         if (cluster := context.gateway.cluster) is not None:
-            if not context.at_primary.is_idle or context.at_primary.has_lost_locks:
+            nodes = context.nodes
+            if not nodes.at_primary.is_idle or nodes.at_primary.has_lost_locks:
                 return None
             is_autocommit_query = plan.is_query and context.connections.transactions.current is None
             if not plan.is_routed and (
                 not (is_autocommit_query or cluster.is_primary)
-                or (plan.is_query and not context.reads.is_met(cluster))
+                or (plan.is_query and not nodes.reads.is_met(cluster))
             ):
                 return None
         if plan.is_query and (cache := context.gateway.result_cache) is not None and cache.size_bytes:
             return None
-        return [*given, *plan.literals]
+        return plan
 
-    def run_guarded(self, plan: CachedPlan, task: Task[Result | None]) -> Task[Result | None]:
-        """Run a cached plan's coroutine and return its result, or None if the general path must retry the statement.
+    def learn(self, handle: Handle, stamp: Stamp, role: str, parameters: Parameters, result: Result) -> None:
+        """Make a plan from what the pipeline has just done for a statement that began under this stamp and role.
 
-        Other errors abort the transaction, and are raised in a thread rather than the event loop.
+        There are plans for BEGIN and COMMIT, statements by primary key, and those for one shard or one group.
         """
-        context, sessions = self._context, self._context.group_sessions
-        is_autocommit = context.connections.transactions.current is None
-        is_local = not plan.is_routed and not (sessions is not None and sessions.begun)
-        try:
-            if context.gateway.monitor.traces is None:
-                result = yield from task
-            else:
-                with recording(context.execution):
-                    result = yield from task
-            if result is None:
-                interruption.check()
-            return result
-        except MovedError:
-            return None
-        except Error as error:
-            if is_autocommit and is_local and error.is_undone and error.sqlstate in _RETRIED_SQLSTATES:
-                return None
-            yield BLOCKING
-            failure = primary_changed() if is_local and is_no_primary_error(error) else error
-            raise abort_for(context, Statement(plan.sql), failure) or failure from None
-        except BaseException as error:
-            abort_for(context, Statement(plan.sql), error)
-            raise
+        context, execution = self._context, self._context.execution
+        if not (execution.was_known or result.tag in ("BEGIN", "COMMIT")) or not handle.shape:
+            return
+        if handle.plan is not None and handle.plan.stamp is stamp and handle.plan.role == role:
+            return
+        if not isinstance(given := parameters or (), list | tuple) or not _allows_caching(stamp.catalog):
+            return
+        with suppress(Error):
+            plan = _plan(context, stamp, handle, given, result) if self._is_plain(stamp) else None
+            if plan is not None and self.stamp() is stamp:
+                plan.role, plan.fixed = role, {**_naming_literals(context, handle), **plan.fixed}
+                handle.plan = self._plans[handle.shape, role] = plan
 
-    def _is_current(self, epoch: Epoch) -> bool:
-        """Return whether cached plans are usable: catalog, search path, settings and role are still as in `epoch`.
+    def for_request(self, request: node_requests.Request) -> Handle:
+        """Return a handle for another node's request. A step of a snapshot or a commit has a plan at once."""
+        context, handle, stamp = self._context, Handle(request.sql), self.stamp()
+        if type(request) is node_requests.Execute or context.gateway.groups is not None:
+            return handle
+        plan = CachedPlan(stamp, context.client.role)
+        match request:
+            case node_requests.Prepare(name) if (
+                context.connections.transactions.is_in_memory and not context.transaction.has_changed_names
+            ):
+                plan.task = lambda *_: transactions.prepare(context, name)
+            case node_requests.EndPrepared(name, commits):
+                plan.task = lambda *_: transactions.end_prepared(context, name, commits=commits)
+            case node_requests.LockReferenced(data):
+                plan.run = lambda *_: answer_lock_referenced(context, data, may_block=False)
+            case node_requests.Validate():
+                plan.run, plan.is_query = lambda *_: transactions.release_commits(context), True
+            case node_requests.DataVersion():
+                plan.run, plan.is_query = lambda *_: transactions.data_version(context), True
+        if (plan.run or plan.task) and _allows_caching(stamp.catalog):
+            handle.plan = plan
+        return handle
 
-        Session state such as temporary tables also rules them out.
-        """
-        context, gateway = self._context, self._context.gateway
+    def _is_plain(self, stamp: Stamp) -> bool:
+        """Return whether the session has none of the state that only the pipeline honors, such as temporary tables."""
+        context = self._context
+        settings, security, groups = context.settings, context.security, context.nodes.groups
         return (
-            gateway.catalog is epoch.catalog
-            and gateway.names_epoch is epoch.names
-            and context.search_path is epoch.search_path
-            and gateway.settings.version == epoch.settings_version
-            and context.catalog_version in (None, epoch.catalog.version)
-            and context.client.role == epoch.role
-            and context.security.local_in in (None, context.connections.transactions.current)
-            and context.switches is None
-            and (context.group_sessions is None or not context.group_sessions.holds_snapshot)
-            and context.temporaries_recorded_in is None
+            settings.catalog_version in (None, stamp.catalog.version)
+            and settings.switches is None
+            and security.local_in in (None, context.connections.transactions.current)
+            and (groups is None or not groups.holds_snapshot)
             and not (
-                context.emulated_settings or context.temporaries or context.on_commit or context.has_own_state
+                settings.emulated or security.client.is_reader or context.temporaries.may_affect_statements
             )
-            and not context.client.is_reader
         )
 
 
@@ -231,25 +153,87 @@ def _allows_caching(catalog: Catalog) -> bool:
     )
 
 
+def _naming_literals(context: Context, handle: Handle) -> dict[int, str]:
+    """Return the literals, by position, on which a statement's privileges or resolved names may depend."""
+    strings = [(at, text) for at, text in enumerate(handle.literals) if text[0] == "'"]
+    is_unchecked = context.gateway.access.is_unrestricted(context.client)
+    if not strings or (is_unchecked and not may_need_resolution(context, handle.sql)):
+        return {}
+    naming = _NAMING_STRINGS.cached(
+        context.gateway, handle.sql, partial(permission.naming_strings, handle.shape)
+    )
+    return dict(strings[at] for at in naming)
+
+
 def _plan(
-    context: Context, epoch: Epoch, sql: str, shown: str, parameters: Parameters, result: Result
+    context: Context, stamp: Stamp, handle: Handle, parameters: Sequence[Any], result: Result
 ) -> CachedPlan | None:
-    """Build a reusable plan for BEGIN, COMMIT, or a statement by primary key or for one group; else None."""
-    if context.execution.is_point and result.tag != "COMMIT":
-        return _point_plan(context, epoch, sql, shown, has_parameters=bool(parameters))
-    statement, make = Statement(sql), partial(CachedPlan, epoch, sql, shown)
-    if result.tag == "BEGIN":
-        return make(lambda _: transactions.try_begin(context, statement))
-    if result.tag == "COMMIT":
-        return make(task=lambda _: _commit(context)) if statement.control == Commit(chain=False) else None
+    """Build the plan for a statement that has just run, or return None if it has none. Raises errors.Error."""
+    execution = context.execution
+    if result.tag in ("BEGIN", "COMMIT"):
+        return _transaction_plan(stamp, handle, result.tag)
+    if execution.routed_sql:
+        from .query_plans import query_plan  # Imported lazily: it needs sqlglot.
+
+        return query_plan(context, stamp, handle, parameters)
+    if execution.has_policies:
+        return None
+    if execution.is_point:
+        return _point_plan(context, stamp, handle)
+    return None if context.nodes.groups is None else _group_plan(context, stamp, handle, parameters, result)
+
+
+def _transaction_plan(stamp: Stamp, handle: Handle, tag: str) -> CachedPlan | None:
+    """Build the plan for a BEGIN or a plain COMMIT."""
+    statement, fixed = parsed_statement(handle.sql), dict(enumerate(handle.literals))
+    if tag == "BEGIN":
+        return CachedPlan(
+            stamp, run=lambda context, *_: transactions.try_begin(context, statement), fixed=fixed
+        )
+    return CachedPlan(stamp, task=_commit) if statement.control == Commit(chain=False) else None
+
+
+def _point_plan(context: Context, stamp: Stamp, handle: Handle) -> CachedPlan | None:
+    """Build the plan for a statement by primary key, or return None if it may have to block."""
+    # Imported lazily: it needs sqlglot.
+    from ..executor.dml.point.execution import find_point, try_point, write_task
+
+    if (point := find_point(context, handle.sql)) is None:
+        return None
+    uses, is_query = reach_of(context.gateway, point.table.table.key).uses, point.verb == "SELECT"
+
+    def bound(run: Callable[..., Any]) -> Callable[[Context, Handle, Sequence[Any]], Any]:
+        return lambda context, handle, parameters: run(
+            context, stamp.catalog, point, uses, handle.sql, [*parameters, *handle.literal_values]
+        )
+
+    return CachedPlan(
+        stamp,
+        run=bound(try_point),
+        task=None if is_query else bound(write_task),
+        parameter_count=point.parameter_count,
+        fixed=point.fixed,
+        is_query=is_query,
+        columns=point.columns,
+        is_exact=point.has_plain_output,
+    )
+
+
+def _group_plan(
+    context: Context, stamp: Stamp, handle: Handle, parameters: Sequence[Any], result: Result
+) -> CachedPlan | None:
+    """Build the plan that sends a statement by key straight to its replication group, or return None."""
     from ..cluster.distributed.routed_plans import routed_plan  # Imported lazily: few databases have groups.
 
-    if (task := routed_plan(context, epoch.catalog, statement, result.columns)) is None:
+    if (send := routed_plan(context, stamp.catalog, parsed_statement(handle.sql), result.columns)) is None:
         return None
     is_query = bool(result.columns)
-    return make(
-        task=task,
-        parameter_count=len(parameters or ()),
+    return CachedPlan(
+        stamp,
+        task=lambda context, handle, parameters: send(
+            context, parsed_statement(handle.sql), handle.literals, list(parameters)
+        ),
+        parameter_count=len(parameters),
         is_query=is_query,
         columns=result.columns,
         is_exact=not is_query,
@@ -257,36 +241,10 @@ def _plan(
     )
 
 
-def _point_plan(
-    context: Context, epoch: Epoch, sql: str, shown: str, *, has_parameters: bool
-) -> CachedPlan | None:
-    """Build the cached plan for a statement by primary key, or return None if its text cannot be reused."""
-    # Imported lazily: it needs sqlglot.
-    from ..executor.dml.point.execution import find_point, try_point, write_task
-
-    point, literals = find_point(context, sql) or (None, ())
-    if point is None or (literals and not has_parameters):  # The next text will have other literals.
-        return None
-    bound = context, epoch.catalog, point, reach_of(context.gateway, point.table.table.key).uses, sql
-    is_query = point.verb == "SELECT"
-    return CachedPlan(
-        epoch,
-        sql,
-        shown,
-        partial(try_point, *bound),
-        None if is_query else partial(write_task, *bound),
-        point.parameter_count,
-        literals,
-        is_query,
-        point.columns,
-        point.has_plain_output,
-    )
-
-
-def _commit(context: Context) -> Task[Result | None]:
+def _commit(context: Context, *_: object) -> Task[Result | None]:
     """Commit a transaction whose local writes are all in memory, or return None to leave it to the pipeline."""
-    own, sessions = context.connections.transactions, context.group_sessions
-    if not own.is_in_memory or context.has_changed_names:
+    own, sessions = context.connections.transactions, context.nodes.groups
+    if not own.is_in_memory or context.transaction.has_changed_names:
         return None
     if sessions is not None and sessions.begun:
         # Imported lazily: few databases have groups.

@@ -12,10 +12,11 @@ from ..commands import settings, utility
 from ..commands.transactions import transact
 from ..errors import Error
 from ..executor import admission
+from ..executor.catalog_names import catalog_names
 from ..executor.context import Context, Handler
 from ..executor.dml import changes, listed_rows, temporary
 from ..executor.privileges import permission
-from ..executor.queries import queries
+from ..executor.queries import routed_queries
 from ..executor.queries.own_writes import run_with_own_writes
 from ..executor.settings import on_commit
 from ..gateway.results.result import Result
@@ -69,7 +70,7 @@ def execute(context: Context, statement: Statement, parameters: Parameters) -> R
     sql = statement.written
     if statement.verb not in _OFTEN_FAST and statement.kind is StatementKind.TRANSACTION:
         return _control_transaction(context, statement, parameters)
-    is_shadowed = bool(context.temporaries) and temporary.shadows_table(context, sql)
+    is_shadowed = bool(context.temporaries.names) and temporary.shadows_table(context, sql)
     if not is_shadowed:
         known = _fast_path(context, statement, parameters)
         if known is not None:
@@ -96,7 +97,7 @@ def _control_transaction(context: Context, statement: Statement, parameters: Par
     """Run a statement such as BEGIN or COMMIT, which names no table, file or setting."""
     with recording(context.execution):
         result = transact(context, statement, parameters)
-    if context.has_changed_names:
+    if context.transaction.has_changed_names:
         _invalidate_names(context)
     return result
 
@@ -107,7 +108,7 @@ def _invalidate_names(context: Context) -> None:
     An object outside the catalog may have been created, dropped or rolled back.
     """
     context.gateway.invalidate_names()
-    context.has_changed_names = context.connections.transactions.explicit is not None
+    context.transaction.note_changed_names(is_open=context.connections.transactions.explicit is not None)
 
 
 def _fast_path(context: Context, statement: Statement, parameters: Parameters) -> Result | None:
@@ -142,7 +143,7 @@ def _fast_path(context: Context, statement: Statement, parameters: Parameters) -
     admission.admit(context, statement)
     if (result := small_writes.run_small(context, sql, parameters)) is None:
         _spill(context)
-        result = queries.run_routed(context, sql, parameters)
+        result = routed_queries.run_routed(context, sql, parameters)
     if result is not None:
         point.accept_shape(context, sql)
     return result
@@ -170,7 +171,7 @@ def _general_path(
     check_target(statement)
     context.gateway.publish_archive_settings()
     if statement.is_temporary or "setseed" in statement.text.lower():
-        context.has_own_state = True
+        context.temporaries.note_state()
     answered = settings.show_setting(context, statement) or utility.run_special_call(context, statement)
     if answered is not None:
         return answered
@@ -181,7 +182,7 @@ def _general_path(
         )
     else:
         result = call(context, statement, parameters, is_hidden=is_hidden)
-    if statement.is_temporary or (context.temporaries and statement.kind in _DROP_OR_ALTER):
+    if statement.is_temporary or (context.temporaries.names and statement.kind in _DROP_OR_ALTER):
         temporary.record_temporaries(context)
     if statement.kind in _NAME_CHANGING_KINDS:
         _invalidate_names(context)
@@ -203,7 +204,7 @@ def _may_read_rows(context: Context, statement: Statement) -> bool:
     if statement.kind is not StatementKind.QUERY and not _copies_from_views(context, statement):
         return not statement.reads_nothing
     if system_tables_in(sql):  # Monitoring must not cause flushes.
-        return context.names.may_occur_in(sql)
+        return catalog_names(context.gateway).may_occur_in(sql)
     return changes.has_dml_ctes(context, statement)
 
 

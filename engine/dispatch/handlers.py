@@ -64,8 +64,10 @@ def _materialize(context: Context, statement: Statement, parameters: Parameters)
 
 
 def _subscribe(context: Context, statement: Statement, parameters: Parameters) -> Result:
-    """Run SUBSCRIBE, which streams changes to tables, by the handler that the session supplies."""
-    return context.subscribe(context, statement, parameters)
+    """Run SUBSCRIBE, which streams changes to tables."""
+    from ..cdc.stream.statement import subscribe  # Imported lazily: few databases have an archive.
+
+    return subscribe(context, statement, parameters)
 
 
 def _create_table(context: Context, statement: Statement, parameters: Parameters) -> Result:

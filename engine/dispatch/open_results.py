@@ -66,7 +66,7 @@ class OpenResults:
                 duck.discard_result(source)  # The result was dropped, so its rows are unreachable.
         elif result.keep(BATCH_ROWS):
             pass
-        elif context.has_own_state or context.connections.transactions.current is not None:
+        elif context.temporaries.has_state or context.connections.transactions.current is not None:
             result.move(context.gateway.scratch.path)
         else:
             result.take(context.connections.detach_connection(source))

@@ -69,6 +69,6 @@ def reads_once(context: Context, statement: Statement) -> bool:
     """Return whether a statement may consume its input: uploaded rows, a Python stream or a pipe."""
     return (
         context.connections.reads_once(statement.written)
-        or bool(context.borrowed)
+        or bool(context.temporaries.frames)
         or statement.may_read_text_files
     )

@@ -71,11 +71,8 @@ class Reconnection:
         finally:
             waiting.leave()
             waiting.end()
-        self.has_lost_temporaries |= bool(
-            context.temporaries - context.borrowed.keys() or context.has_own_macros
-        )
-        context.temporaries, context.on_commit, context.temporaries_recorded_in = frozenset(), {}, None
-        context.has_own_macros, context.moved_rows = False, None
+        self.has_lost_temporaries |= context.temporaries.lose()
+        context.transaction.drop_moved_rows()
 
     def _connect(self, generation: int) -> int:
         """Reopen the session's connections on the current DuckDB instance, and return `generation`."""

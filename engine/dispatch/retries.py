@@ -1,13 +1,18 @@
-"""This stage repeats a statement that has had no effect, after a change of layout, a deadlock or a lack of memory."""
+"""This module decides when a statement that has had no effect runs again.
+
+The stage `retry` repeats it after a change of layout, a deadlock or a lack of memory. A cached plan never retries, but
+leaves the statement to the pipeline. Only a restart of DuckDB needs a new statement, since the session must reconnect.
+"""
 
 from __future__ import annotations
 
 from functools import partial
 
 from .. import interruption
-from ..errors import DeadlockError, Error, OperationalError
+from ..errors import DeadlockError, Error, OperationalError, QueryCanceledError
 from ..executor import admission, fencing, layout_changes
 from ..executor.context import Context, Handler
+from ..executor.statement_state import Attempt
 from ..gateway.results.result import Result
 from ..interruption import RetryCost, Running
 from ..parser.classify import StatementKind
@@ -23,9 +28,10 @@ _REPEATABLE_TOO = frozenset({StatementKind.TRUNCATE, StatementKind.ROW_LOCKS, St
 
 def retry(proceed: Handler, context: Context, statement: Statement, parameters: Parameters) -> Result:
     """Run the later stages, repeating a statement that a concurrent event has ended without effect."""
-    outer, deadlocks = context.begun, 0
+    activity = context.session.activity
+    outer, deadlocks = activity.attempt, 0
     if outer is not None:
-        admission.enter_nested(context, outer[1])
+        admission.enter_nested(context, outer.statement)
     running = (
         interruption.current() if outer is None and context.connections.transactions.current is None else None
     )
@@ -47,8 +53,8 @@ def retry(proceed: Handler, context: Context, statement: Statement, parameters: 
                     and _is_silent_victim(context, statement, running, error)
                 ):
                     running.reset_cancel(DeadlockError.sqlstate)
-                    if context.group_sessions is not None:
-                        context.group_sessions.planned.forget()
+                    if context.nodes.groups is not None:
+                        context.nodes.groups.planned.forget()
                     if (deadlocks := deadlocks + 1) == _VOLUNTARY_RETRIES:
                         running.retry_cost = None
                 elif outer is not None or not out_of_memory.may_retry(context, statement, error):
@@ -56,9 +62,23 @@ def retry(proceed: Handler, context: Context, statement: Statement, parameters: 
             if outer is None and context.connections.uploaded_rows is not None:
                 context.connections.uploaded_rows.rewind()
     finally:
-        context.begun = outer
+        activity.enter(outer)
         if running is not None:
             running.retry_cost = None
+
+
+def is_left_to_pipeline(error: Error) -> bool:
+    """Return whether a failover or a restart has ended the cached plan of an autocommit statement without effect."""
+    return (
+        error.is_undone
+        and error.sqlstate in ("40001", "25P02", "57P03")
+        and not isinstance(error, QueryCanceledError)
+    )
+
+
+def may_follow_restart(context: Context, sql: str, error: QueryCanceledError) -> bool:
+    """Return whether an autocommit statement that a restart of DuckDB has canceled may run on the new instance."""
+    return error.sqlstate == "40001" and out_of_memory.is_repeatable(context, Statement(sql))
 
 
 def _retry_cost(context: Context, statement: Statement, running: Running) -> RetryCost:
@@ -89,8 +109,8 @@ def _begin_attempt(context: Context, statement: Statement) -> None:
     """
     resharding = context.gateway.catalog.resharding
     layout = layout_changes.wait(context, statement) if resharding.closed else resharding.layout
-    context.begun = layout, statement
-    if context.catalog_version is not None or context.switches is not None:
-        fencing.check(context, statement)
+    context.session.activity.enter(Attempt(layout, statement, context.call))
+    if context.settings.catalog_version is not None or context.settings.switches is not None:
+        fencing.check(context.session, statement)
     if context.client.node and context.connections.transactions.explicit is not None:
         check_is_local(context, statement)

@@ -31,7 +31,7 @@ def intercept(proceed: Handler, context: Context, statement: Statement, paramete
     PARTITIONS CLOSE and another node's check for lock waiters must work even in a failed transaction. A statement with
     a locking subquery is split up.
     """
-    if context.partitions and statement.written.startswith("PARTITIONS CLOSE"):
+    if context.session.partitions and statement.written.startswith("PARTITIONS CLOSE"):
         return HANDLERS[StatementKind.PARTITIONS](context, statement, parameters)
     if may_lock_rows(statement.written):
         from ..commands.locking_subqueries import has_locking_subquery, run_locking_subquery
@@ -39,7 +39,7 @@ def intercept(proceed: Handler, context: Context, statement: Statement, paramete
         if has_locking_subquery(statement):
             return run_locking_subquery(context, statement, parameters)
     if context.client.node:
-        if isinstance(context.request, HasWaiters):
+        if isinstance(context.call.request, HasWaiters):
             row = context.gateway.transactions.locks.has_waiters, json.dumps(report_waits(context.gateway))
             columns = [Column("has_waiters", "BOOLEAN"), Column("sessions", "VARCHAR")]
             return Result(columns, "SELECT", rows=[row], rowcount=1)
@@ -71,7 +71,7 @@ def handle_dependents(
         if dependencies.are_enforced(context)
         else run_it()
     )
-    if context.search_path is not None and statement.kind is StatementKind.DROP:
+    if context.settings.search_path is not None and statement.kind is StatementKind.DROP:
         paths.leave_dropped_schema(context, statement)
     return result
 
@@ -89,7 +89,7 @@ def rewrite(proceed: Handler, context: Context, statement: Statement, parameters
             from ..commands.incremental_views.query_rewrite import run_on_stored_rows
 
             merged = run_on_stored_rows(
-                context, statement, parameters, lambda one: proceed(context, one, parameters)
+                context, statement, parameters, lambda inner, one: proceed(inner, one, parameters)
             )
             if merged is not None:
                 derived_tables.warn_of_stale_tables(context, statement, catalog)

@@ -6,13 +6,11 @@ They import `cluster/` lazily, because an embedded database never needs it.
 from __future__ import annotations
 
 from collections.abc import Hashable
-from functools import partial
 from typing import TYPE_CHECKING
 
 from ..errors import OperationalError, ProgrammingError, Reason
 from ..executor import layout_changes
 from ..executor.context import Context, Handler
-from ..executor.remote.read_consistency import catch_up
 from ..gateway.results.result import Result
 from ..parser.classify import StatementKind
 from ..parser.statement import Statement
@@ -30,7 +28,8 @@ def route(proceed: Handler, context: Context, statement: Statement, parameters: 
     A query locks nothing, so this raises MovedError afterwards if its tables were resharded meanwhile.
     """
     gateway = context.gateway
-    layout = gateway.catalog.resharding.layout if context.begun is None else context.begun[0]
+    attempt = context.session.activity.attempt
+    layout = gateway.catalog.resharding.layout if attempt is None else attempt.layout
     try:
         if gateway.cluster is None or _is_for_groups(context, statement):
             result = proceed(context, statement, parameters)
@@ -52,10 +51,12 @@ def route(proceed: Handler, context: Context, statement: Statement, parameters: 
 def distribute(proceed: Handler, context: Context, statement: Statement, parameters: Parameters) -> Result:
     """Run a statement across replication groups if it uses distributed tables, and otherwise on this node."""
     if context.gateway.groups is not None or context.gateway.catalog.grouped:
-        from ..cluster.distributed import coordinator
+        from ..cluster.distributed import coordinator, remote
 
-        if (result := coordinator.run(context, statement, parameters, partial(proceed, context))) is not None:
-            return result
+        with remote.attach(context).serving(context):
+            return coordinator.run(context, statement, parameters, proceed) or proceed(
+                context, statement, parameters
+            )
     return proceed(context, statement, parameters)
 
 
@@ -93,14 +94,14 @@ def _route_in_cluster(
     from ..cluster.forwarding import forwarding
 
     if not cluster.is_primary:
-        context.last_drawn = None  # It would be outdated if this node became the primary again.
+        context.session.note_drawn(None)  # It would be outdated if this node became the primary again.
     if context.client.node and any(schema in statement.text for schema in _POSTGRES_CATALOG):
         from ..postgres.pg_catalog.population import refresh
 
         # The node that translated the statement has filled only its own copy.
         refresh(context.gateway, statement.text, context.connections.transactions.session)
     try:
-        if context.gateway.catalog.grouped or context.group_sessions is not None:
+        if context.gateway.catalog.grouped or context.nodes.groups is not None:
             from ..cluster.distributed.handover import hand_over_for
 
             hand_over_for(context, cluster, statement)
@@ -110,8 +111,8 @@ def _route_in_cluster(
             statement.written
         ):
             raise
-        context.at_primary.mark_schema_stale()
-        catch_up(context)
+        context.nodes.at_primary.mark_schema_stale()
+        context.nodes.catch_up()
         raise layout_changes.MovedError from None
     except ProgrammingError as error:
         is_repeatable = (
@@ -120,7 +121,7 @@ def _route_in_cluster(
         )
         if error.sqlstate != "42P01" or not is_repeatable:
             raise
-        catch_up(context)
+        context.nodes.catch_up()
         if not _is_for_groups(context, statement):
             raise
     # This node had not yet learned that the table is distributed.
@@ -129,7 +130,7 @@ def _route_in_cluster(
 
 def _is_for_groups(context: Context, statement: Statement) -> bool:
     """Return whether this node coordinates the statement itself, on distributed tables."""
-    if not context.gateway.catalog.grouped and context.group_sessions is None:
+    if not context.gateway.catalog.grouped and context.nodes.groups is None:
         return False
     from ..cluster.distributed.routing import is_coordinated_here
 

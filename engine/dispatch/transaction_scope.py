@@ -42,10 +42,15 @@ def join_transaction(
         if (clearer := abort_for(context, statement, error)) is not None:
             raise clearer from None
         raise
-    transaction = own.explicit
-    if result.streaming and transaction is not None:
-        result.on_error = lambda error: _abort(context, error) if own.explicit is transaction else None
+    abort_on_error(context, result)
     return result
+
+
+def abort_on_error(context: Context, result: Result) -> None:
+    """Have the open transaction marked as failed if fetching a statement's rows fails before it ends."""
+    own = context.connections.transactions
+    if (transaction := own.explicit) is not None and result.streaming:
+        result.on_error = lambda error: _abort(context, error) if own.explicit is transaction else None
 
 
 def abort_for(context: Context, statement: Statement, error: BaseException) -> Error | None:
@@ -62,7 +67,7 @@ def _take_group_snapshot(context: Context, statement: Statement) -> None:
     transaction, gateway = context.connections.transactions.explicit, context.gateway
     if transaction is None or not transaction.is_open:
         return
-    is_held = context.group_sessions is not None and context.group_sessions.holds_snapshot
+    is_held = context.nodes.groups is not None and context.nodes.groups.holds_snapshot
     if not (is_held or transaction.isolation is Isolation.REPEATABLE_READ) or statement.reads_nothing:
         return
     if is_held:
@@ -81,7 +86,7 @@ def _take_group_snapshot(context: Context, statement: Statement) -> None:
 def _abort(context: Context, error: BaseException) -> None:
     """Mark the open transaction as failed, and roll it back everywhere unless a savepoint can still recover it."""
     context.connections.transactions.fail(error)
-    if context.group_sessions is not None:
+    if context.nodes.groups is not None:
         from ..cluster.distributed.transactions.transaction_control import after_failure
 
         after_failure(context)

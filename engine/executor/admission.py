@@ -25,6 +25,7 @@ from ..parser.row_sources import outer_equalities, row_sources
 from ..parser.statement import Statement
 from ..storage.rows import INPUT_ROWS
 from ..types import fold
+from .catalog_names import catalog_names
 from .context import Context
 from .layout_changes import MovedError
 
@@ -65,7 +66,7 @@ def _is_internal(context: Context) -> bool:
 def enter_nested(context: Context, outer: Statement) -> None:
     """Exempt a nested statement from admission control, unless the outer one may be a scan or is an EXECUTE."""
     if outer.kind not in _MAY_SCAN and outer.kind is not StatementKind.PREPARED:
-        context.may_queue = False
+        context.session.activity.pass_admission()
 
 
 def admit(context: Context, statement: Statement) -> None:
@@ -73,28 +74,29 @@ def admit(context: Context, statement: Statement) -> None:
 
     Raises errors.Error. After MovedError the statement starts again, and keeps its slot.
     """
-    gateway = context.gateway
-    if not context.may_queue or statement.verb == "EXECUTE":
-        return
-    context.may_queue = False
-    catalog = gateway.catalog
-    shape, multiplier = _classify(context, statement)
+    if statement.verb != "EXECUTE" and context.session.activity.pass_admission():
+        wait_for_slot(context, context.gateway.catalog.version, *classify_scan(context, statement))
+
+
+def wait_for_slot(context: Context, catalog_version: int, shape: int, multiplier: int) -> None:
+    """Wait until a statement that `classify_scan` has described may start. Raises as `admit`."""
+    gateway, client = context.gateway, context.client
     if not multiplier or (running := interruption.current()) is None:
         return
     context.connections.transactions.check_usable()
     slots = max(gateway.threads, _MIN_SLOTS) * multiplier
-    scan = Scan(gateway.access.queue_of(context.client), shape, slots, gateway.access.quota(context.client))
+    scan = Scan(gateway.access.queue_of(client), shape, slots, gateway.access.quota(client))
     gateway.admission.admit(running, scan, partial(_may_block_others, context))
-    if gateway.catalog.version != catalog.version:
+    if gateway.catalog.version != catalog_version:
         raise MovedError  # Its tables or privileges may have changed while it waited.
 
 
 def is_scan(context: Context, statement: Statement) -> bool:
     """Return whether a statement counts as a scan, and so needs a slot from admission control."""
-    return _classify(context, statement)[1] > 0
+    return classify_scan(context, statement)[1] > 0
 
 
-def _classify(context: Context, statement: Statement) -> tuple[int, int]:
+def classify_scan(context: Context, statement: Statement) -> tuple[int, int]:
     """Return the hash of a statement's SQL without literals, and a cached multiplier for its concurrency limit.
 
     The multiplier is 0 if the statement is not a scan, and so needs no admission control.
@@ -128,7 +130,7 @@ def _slot_multiplier(context: Context, statement: Statement) -> int:
     if kind in _LOADS or len(names) < len(
         sources
     ):  # Files, frames and the CTEs of catalog queries do not count.
-        names = [name for name in names if fold(name[-1]) in context.names.relations]
+        names = [name for name in names if fold(name[-1]) in catalog_names(context.gateway).relations]
     table = context.gateway.find_placed(names[0]) if len(names) == 1 else None
     if table is None:
         return int(bool(names))
@@ -157,11 +159,11 @@ def _count_values(key: tuple[str, ...], equal: Equalities) -> int:
 def _may_block_others(context: Context) -> bool:
     """Return whether another session may be waiting for this one, which must then not wait in the queue."""
     gateway, transaction = context.gateway, context.connections.transactions.current
-    if context.commit_pause is not None or gateway.write_lock.is_held_by_me:
+    if context.transaction.commit_pause is not None or gateway.write_lock.is_held_by_me:
         return True
     if transaction is None:
         return False
-    groups = context.group_sessions
+    groups = context.nodes.groups
     # This node cannot see the lock waiters in a group.
     is_serializable = transaction.isolation is Isolation.SERIALIZABLE
     if transaction.defines or (groups is not None and (groups.changed or (groups.begun and is_serializable))):

@@ -5,6 +5,8 @@ from __future__ import annotations
 import re
 
 from ..catalog.model import Catalog
+from ..gateway.derived import per_catalog_version
+from ..gateway.gateway import Gateway
 from ..lazy import dataclass
 from ..parser.sequences import may_advance_sequence
 from ..parser.text_cache import cached_by_text
@@ -65,3 +67,9 @@ class CatalogNames:
 def words_of(text: str) -> frozenset[str]:
     """Return the set of lowercase words in a text, including those in strings and comments."""
     return frozenset(_WORD.findall(fold(text)))
+
+
+@per_catalog_version
+def catalog_names(gateway: Gateway) -> CatalogNames:
+    """Return the names of the current catalog's tables, views and macros."""
+    return CatalogNames.of(gateway.catalog)

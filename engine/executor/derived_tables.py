@@ -267,5 +267,5 @@ def _ddl_target_keys(context: Context, statement: Statement) -> list[tuple[str, 
         names = [name or ("",)]
     else:
         names = [name] if name and kind is StatementKind.CREATE_TABLE and statement.or_replace else []
-    visible = (one for one in names if one[1:] or fold(one[0]) not in context.temporaries)
+    visible = (one for one in names if one[1:] or fold(one[0]) not in context.temporaries.names)
     return [table.key for one in visible if (table := context.gateway.find_listed(one)) is not None]

@@ -8,21 +8,21 @@ from __future__ import annotations
 
 from ..errors import Reason, SerializationError
 from ..parser.statement import Statement
-from .context import Context
 from .layout_changes import ROW_STATEMENTS
+from .session_state import SessionState
 
 SETTING = "duckraft_catalog_version"
 SWITCHES = "duckraft_switches"
 """Replicas get this setting instead of the catalog version, since they may lag in everything but the layout."""
 
 
-def check(context: Context, statement: Statement) -> None:
+def check(state: SessionState, statement: Statement) -> None:
     """Raise SerializationError if the requesting node expects another catalog version or shard layout.
 
     Only statements that access rows or begin a transaction are checked.
     """
-    catalog = context.gateway.catalog
-    version, switches = catalog.version, context.switches
+    catalog = state.gateway.catalog
+    version, switches = catalog.version, state.settings.switches
     if (
         switches is not None
         and catalog.resharding.switch not in switches
@@ -32,11 +32,9 @@ def check(context: Context, statement: Statement) -> None:
             "this replica and the requesting node have different table layouts",
             hint="Retry the statement.",
         )
-    if context.catalog_version in (None, version):
+    if state.settings.catalog_version in (None, version):
         return
-    begins = context.connections.transactions.explicit is None and statement.text.startswith(
-        ("BEGIN", "HOLD")
-    )
+    begins = state.connections.transactions.explicit is None and statement.text.startswith(("BEGIN", "HOLD"))
     if begins or statement.kind in ROW_STATEMENTS:
         raise SerializationError(
             "definitions have changed",

@@ -45,9 +45,13 @@ def with_value(context: Context, sql: str) -> str:
             "lastval() is only supported in a query or a write that does not advance a sequence itself",
             hint="Run SELECT lastval() as a separate statement, or use INSERT … RETURNING.",
         )
-    value, cluster = context.last_drawn, context.gateway.cluster
+    value, cluster = context.session.last_drawn, context.gateway.cluster
     if cluster is not None and not cluster.is_primary:
-        ((value,),) = context.at_primary.open(context, cluster).execute(f"SELECT {PLACEHOLDER}").fetchall()
+        ((value,),) = (
+            context.nodes.at_primary.open(context.session, cluster)
+            .execute(f"SELECT {PLACEHOLDER}")
+            .fetchall()
+        )
     if value is None:
         raise OperationalError(
             "lastval is not yet defined in this session",
@@ -61,19 +65,19 @@ def with_value(context: Context, sql: str) -> str:
 def record(context: Context, values: Sequence[object]) -> None:
     """Record the last of some newly generated sequence values as the session's `lastval()`."""
     text = str(values[-1]) if values else ""
-    context.last_drawn = int(text) if _INTEGER.fullmatch(text) else None
+    context.session.note_drawn(int(text) if _INTEGER.fullmatch(text) else None)
 
 
 def before_statement(context: Context, sql: str) -> None:
     """Make `lastval()` undefined if the statement that is about to run may advance a sequence."""
-    if context.last_drawn is not None and _calls_sequence(context, sql):
-        context.last_drawn = None
+    if context.session.last_drawn is not None and _calls_sequence(context, sql):
+        context.session.note_drawn(None)
 
 
 def before_write(context: Context, statement: Statement) -> None:
     """Make `lastval()` undefined if the column defaults of a write may advance a sequence."""
-    if context.last_drawn is not None and _uses_defaults(context, statement):
-        context.last_drawn = None
+    if context.session.last_drawn is not None and _uses_defaults(context, statement):
+        context.session.note_drawn(None)
 
 
 def after_statement(context: Context, sql: str, result: Result) -> Result:
@@ -87,10 +91,10 @@ def after_statement(context: Context, sql: str, result: Result) -> Result:
 
 def _calls_sequence(context: Context, sql: str) -> bool:
     """Return whether SQL may advance a sequence, also through a view, a macro or an opaque temporary object."""
-    if not (context.has_own_state or context.gateway.sequences.may_advance(sql)):
+    if not (context.temporaries.has_state or context.gateway.sequences.may_advance(sql)):
         return False
     mentions = name_matcher(sql, context.gateway.catalog)
-    return mentions("nextval") or mentions("setval") or any(map(mentions, context.temporaries))
+    return mentions("nextval") or mentions("setval") or any(map(mentions, context.temporaries.names))
 
 
 def _uses_defaults(context: Context, statement: Statement) -> bool:

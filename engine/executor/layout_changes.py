@@ -1,6 +1,6 @@
 """This module makes statements wait while a table switches to a new layout, and then replans them.
 
-A statement records the layout number when it begins (`Context.begun`). A write checks it again once it holds the
+A statement records the layout number when it begins (`Attempt.layout`). A write checks it again once it holds the
 catalog lock, which excludes switches. A query checks it once it has its snapshot.
 
 No statement reads or writes with a stale layout, and a restarted statement has had no effect. A snapshot from before a
@@ -79,15 +79,15 @@ def wait(context: Context, statement: Statement) -> int:
 
 def check(context: Context) -> None:
     """Raise MovedError, which restarts the running statement, if resharding since its start may affect it."""
-    catalog = context.gateway.catalog
-    if context.begun is None or context.begun[0] == catalog.resharding.layout:
+    catalog, attempt = context.gateway.catalog, context.session.activity.attempt
+    if attempt is None or attempt.layout == catalog.resharding.layout:
         return
-    layout, statement = context.begun
+    layout, statement, context = attempt.layout, attempt.statement, context.with_call(attempt.call)
     if statement.kind in _USES_NO_TABLE:
         return
     # Another node's statement may be about a table that has left this group.
-    is_fenced = context.catalog_version not in (None, catalog.version) or (
-        context.switches is not None and catalog.resharding.switch not in context.switches
+    is_fenced = context.settings.catalog_version not in (None, catalog.version) or (
+        context.settings.switches is not None and catalog.resharding.switch not in context.settings.switches
     )
     changed = [
         *_tables_in_cutover(context, catalog),
@@ -96,8 +96,8 @@ def check(context: Context) -> None:
     # A trigger may write a table that is distributed by now, which takes another kind of transaction.
     may_fire = statement.kind in DML and bool(triggers_of(catalog))
     if is_fenced or may_fire or _used_tables(context, statement, catalog, changed):
-        if context.group_sessions is not None:
-            context.group_sessions.planned.forget()
+        if context.nodes.groups is not None:
+            context.nodes.groups.planned.forget()
         raise MovedError
 
 
@@ -106,12 +106,15 @@ def check_version(context: Context) -> None:
 
     The next attempt is then refused.
     """
-    if context.begun is not None and is_outdated(context, context.begun[1]):
+    if (attempt := context.session.activity.attempt) is None:
+        return
+    statement, catalog = attempt.statement, context.gateway.catalog
+    if is_outdated(attempt.call.translated, catalog, statement) or (
+        context.settings.catalog_version not in (None, catalog.version)
+        and statement.kind in ROW_STATEMENTS
+        and not context.connections.reads_once(statement.written)
+    ):
         raise MovedError
-    if context.begun is not None and context.catalog_version not in (None, context.gateway.catalog.version):
-        statement = context.begun[1]
-        if statement.kind in ROW_STATEMENTS and not context.connections.reads_once(statement.written):
-            raise MovedError
 
 
 def check_snapshot(context: Context, statement: Statement) -> None:
@@ -133,7 +136,7 @@ def _tables_in_cutover(context: Context, catalog: Catalog) -> list[Table]:
     A transaction that has written in replication groups proceeds to their own fences, which cannot be set until it
     ends.
     """
-    has_begun = context.group_sessions is not None and bool(context.group_sessions.changed)
+    has_begun = context.nodes.groups is not None and bool(context.nodes.groups.changed)
     tables = [*(catalog.ready_tables() if has_begun else catalog.listed_tables())]
     if not has_begun:  # A group may have only the shadow table so far.
         tables += [table for shadow in catalog.resharding.shadows for table in shadow.tables]
@@ -146,9 +149,9 @@ def _used_tables(
     """Return the `tables` that a statement may use."""
     if not tables or statement.kind in _USES_NO_TABLE:
         return []
-    if statement.kind in _MAY_USE_ANY_TABLE or context.has_own_macros or context.temporaries:
+    if statement.kind in _MAY_USE_ANY_TABLE or context.temporaries.has_macros or context.temporaries.names:
         return tables
-    if isinstance(context.request, Call):  # The request's text does not name its table.
+    if isinstance(context.call.request, Call):  # The request's text does not name its table.
         return tables
     if statement.kind in DML:  # Foreign keys make DML read and write other tables.
         return [

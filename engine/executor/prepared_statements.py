@@ -17,9 +17,7 @@ from ..catalog.model import Catalog
 from ..errors import ProgrammingError
 from ..gateway.composed import ComposedSql, at_position, execute
 from ..gateway.results.result import Result
-from ..lazy import dataclass
 from ..parser.classify import StatementKind
-from ..parser.dialect import Dialect
 from ..parser.fingerprint import number_parameters
 from ..parser.lexer import Kind, Lexeme, first_word, scan, significant
 from ..parser.locks import without_row_locks
@@ -32,7 +30,8 @@ from ..types import Parameters, fold, quote_string
 from .context import Context
 from .dml.keys.bindable_sql import bindable
 from .queries.row_numbers import with_rowids
-from .translations import has_same_definitions, in_dialect
+from .session_state import Prepared
+from .translations import has_same_definitions
 
 VARIABLE = "duckraft_prepared"
 """`duckdb_prepared_statements()` reads this variable of the session's gateway connection."""
@@ -70,23 +69,6 @@ _INTEGER_DIGITS = 10
 """A number with fewer digits is an INTEGER, both as a literal and as a Python parameter."""
 
 
-@dataclass(frozen=True, slots=True)
-class Prepared:
-    """A `Prepared` is a statement with numbered or named parameters. `result_types` is None if it has no result."""
-
-    name: str
-    sql: str
-    parameters: tuple[str, ...]
-    result_types: tuple[str, ...] | None
-    written: str = ""
-    """This is `sql` before the search path was applied, or empty if none was."""
-    source: str = ""
-    """This is the PREPARE statement as the client wrote it."""
-    dialect: Dialect = Dialect.DUCKDB
-    catalog: Catalog | None = None
-    """`source` was translated for this catalog."""
-
-
 def prepare(context: Context, command: PreparedCommand) -> Result:
     """Run `PREPARE name AS statement`. Raises errors.Error if the statement is invalid."""
     body, start = command.body, command.body_start
@@ -103,7 +85,7 @@ def prepare(context: Context, command: PreparedCommand) -> Result:
     )
     found = (lexeme.text[1:] for lexeme in scan(numbered) if lexeme.kind is Kind.PARAMETER)
     made = Prepared(command.name, numbered, tuple(dict.fromkeys(found)), types)
-    context.prepared = {**context.prepared, command.key: made}
+    context.session.prepared[command.key] = made
     _publish(context)
     return Result((), "PREPARE")
 
@@ -111,16 +93,16 @@ def prepare(context: Context, command: PreparedCommand) -> Result:
 def record_source(context: Context, source: str, catalog: Catalog) -> None:
     """Record the client's text of the PREPARE that has just run, and the catalog from before its translation."""
     name = fold(significant(source)[1].identifier)
-    if name in context.prepared:
-        context.prepared[name] = replace(
-            context.prepared[name], source=source, dialect=context.dialect, catalog=catalog
+    if name in context.session.prepared:
+        context.session.prepared[name] = replace(
+            context.session.prepared[name], source=source, dialect=context.settings.dialect, catalog=catalog
         )
 
 
 def executed_by(context: Context, sql: str) -> Prepared | None:
     """Return the prepared statement that an EXECUTE or EXPLAIN EXECUTE names, or None for other SQL."""
     statement = Statement(sql)
-    return context.prepared.get(
+    return context.session.prepared.get(
         (statement.explained if statement.verb == "EXPLAIN" else statement).executed_name
     )
 
@@ -130,15 +112,15 @@ def translate_again(context: Context, sql: str) -> None:
     known, catalog = executed_by(context, sql), context.gateway.catalog
     if known is None or known.catalog is None or has_same_definitions(known.catalog, catalog):
         return
-    with in_dialect(context, known.dialect):
-        body = number_parameters(Statement(context.in_duckdb(known.source)).prepared.body)
-    context.prepared[fold(known.name)] = replace(known, sql=body, written="", catalog=catalog)
+    with context.settings.in_dialect(known.dialect):
+        body = number_parameters(Statement(context.frontend.in_duckdb(known.source)).prepared.body)
+    context.session.prepared[fold(known.name)] = replace(known, sql=body, written="", catalog=catalog)
 
 
 def run_prepared(context: Context, command: PreparedCommand, parameters: Parameters) -> Result:
     """Run `EXECUTE name [(arguments)]`. Raises errors.Error."""
     statement, values, arguments = _bind(context, command, parameters)
-    prepared = context.prepared[command.key]
+    prepared = context.session.prepared[command.key]
     # Get the names first, because the result will occupy the same connection.
     names = _names(context, prepared, arguments) if statement != prepared.sql else None
     with at_position(None):
@@ -164,7 +146,7 @@ def _bind(
 
     Values that Python would alter are inlined as literals instead of being parameters. Raises errors.Error.
     """
-    name, prepared = command.name, context.prepared.get(command.key)
+    name, prepared = command.name, context.session.prepared.get(command.key)
     if prepared is None:
         raise ProgrammingError(
             f'Prepared statement "{name}" does not exist',
@@ -252,11 +234,9 @@ def expand_explained_execute(
 def deallocate(context: Context, command: PreparedCommand) -> Result:
     """Run `DEALLOCATE [PREPARE] name` or `DEALLOCATE ALL`. As in DuckDB, an unknown name is not an error."""
     if not command.name:
-        context.prepared = {}
+        context.session.prepared.clear()
     else:
-        context.prepared = {
-            known: stored for known, stored in context.prepared.items() if known != command.key
-        }
+        context.session.prepared.pop(command.key, None)
     _publish(context)
     return Result((), "DEALLOCATE")
 
@@ -303,7 +283,7 @@ def _publish(context: Context) -> None:
             "statement": stored.sql,
             "result_types": None if stored.result_types is None else list(stored.result_types),
         }
-        for stored in context.prepared.values()
+        for stored in context.session.prepared.values()
     ]
     shape = "STRUCT(name VARCHAR, statement VARCHAR, result_types VARCHAR[])[]"
     sql = f"SET VARIABLE {VARIABLE} = CAST($1 AS {shape})"

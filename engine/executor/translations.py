@@ -7,24 +7,14 @@ rejected before it has any effect, and the caller translates it again.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from contextlib import contextmanager
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING
 
 from ..gateway.connections.referenced_names import reachable_tables
 
 if TYPE_CHECKING:
     from ..catalog.model import Catalog
-    from ..parser.dialect import Dialect
     from ..parser.statement import Statement
-    from .context import Context
-
-
-class Translated(NamedTuple):
-    """A `Translated` pairs a statement in DuckDB's SQL with the catalog that it was translated for."""
-
-    text: str
-    catalog: Catalog
+    from .statement_state import Translated
 
 
 def has_same_definitions(before: Catalog, now: Catalog) -> bool:
@@ -32,9 +22,8 @@ def has_same_definitions(before: Catalog, now: Catalog) -> bool:
     return before is now or (before.version == now.version and _identities(before) == _identities(now))
 
 
-def is_outdated(context: Context, statement: Statement) -> bool:
+def is_outdated(translated: Translated | None, now: Catalog, statement: Statement) -> bool:
     """Return whether DDL has changed a statement's tables since it was translated from PostgreSQL's dialect."""
-    translated, now = context.translated, context.gateway.catalog
     if translated is None or has_same_definitions(translated.catalog, now):
         return False
     before = translated.catalog
@@ -43,16 +32,6 @@ def is_outdated(context: Context, statement: Statement) -> bool:
         one for one in now.listed_tables() if one.key in owners or one != before.listed_table(*one.key)
     ]
     return statement.written == translated.text and bool(reachable_tables(translated.text, now, changed))
-
-
-@contextmanager
-def in_dialect(context: Context, dialect: Dialect) -> Iterator[None]:
-    """Set the session's dialect for a block. A prepared statement keeps the dialect that it was written in."""
-    current, context.dialect = context.dialect, dialect
-    try:
-        yield
-    finally:
-        context.dialect = current
 
 
 def _identities(catalog: Catalog) -> set[tuple[object, ...]]:

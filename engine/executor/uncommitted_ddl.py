@@ -239,7 +239,7 @@ def _may_see_uncommitted(context: Context, statement: Statement, catalog: Catalo
     """Return whether a statement could see another transaction's uncommitted DDL."""
     if owns_uncommitted_ddl(context, catalog):
         return False
-    if context.at_primary.transaction is not None:
+    if context.nodes.at_primary.transaction is not None:
         return False  # The statement reads everything on the primary.
     return statement.kind not in _READ_NOTHING or statement.object_kind == "TASK"
 
@@ -297,7 +297,7 @@ def _check_exists(context: Context, statement: Statement, catalog: Catalog) -> N
     if statement.kind in ROW_WRITES and (target := statement.target):
         names.append(target)
     for name in names:
-        is_ours = not gateway.is_elsewhere(name) and fold(name[-1]) not in context.temporaries
+        is_ours = not gateway.is_elsewhere(name) and fold(name[-1]) not in context.temporaries.names
         if is_ours and tuple(fold(part) for part in gateway.schema_and_name(name)) in new:
             raise ProgrammingError(
                 f"Table with name {name[-1]} does not exist!",

@@ -55,11 +55,13 @@ class Reach:
     """A `Reach` describes the indirect effects of a write to one table.
 
     `uses` includes the objects reached through foreign keys and triggers. `has_steps` says whether the write may fire
-    triggers or SET DEFAULT actions, which only the primary can run.
+    triggers or SET DEFAULT actions, which only the primary can run. `has_views` says whether the table has
+    incremental views.
     """
 
     uses: Uses
     has_steps: bool
+    has_views: bool = False
 
 
 class _Objects:
@@ -116,7 +118,7 @@ def uses_of(context: Context, statement: Statement) -> Uses:
     Raises errors.Error.
     """
     text = statement.text
-    if statement.kind is StatementKind.QUERY and Hint.PLANNED in context.request.hints:
+    if statement.kind is StatementKind.QUERY and Hint.PLANNED in context.call.request.hints:
         return read_by(context, text)
     # A target that does not exist is locked too: DDL might create it before the statement is planned.
     targets = [name for name in targets_of(statement) if not _is_temporary(context, name)]
@@ -134,7 +136,7 @@ def read_by(context: Context, sql: str) -> Uses:
         # Neither the argument of that function nor the views of attached databases are known here by name.
         return _union([_uses_in_sql(objects, sql, own), _in_text(context, objects, sql)])
     # The text of a bound plan is too long to be lexed.
-    if context.request.hints and context.hints_for(sql) & (Hint.BOUND | Hint.MOVED_ROWS):
+    if context.call.request.hints and context.call.hints_for(sql) & (Hint.BOUND | Hint.MOVED_ROWS):
         names = (pair for pair in _QUALIFIED.findall(sql) if pair[0])
         keys = {(_unquoted(schema), _unquoted(name)) for schema, name in names}
         return Uses(keys & objects.tables.keys())
@@ -142,7 +144,7 @@ def read_by(context: Context, sql: str) -> Uses:
         text = fold(sql)
         if not any(name in text for name in (*own, *objects.macros)):
             return Uses()
-    return _uses_in_sql(objects, sql, own, context.temporaries)
+    return _uses_in_sql(objects, sql, own, context.temporaries.names)
 
 
 def targets_of(statement: Statement) -> list[Name]:
@@ -202,7 +204,11 @@ def _reach(objects: _Objects, first: Key) -> Reach:
     deltas = {
         name for name in tables if name[0] == SCHEMA and any(is_delta_of(name[1], key) for key in written)
     }
-    return Reach(_union([Uses(checked, set(written), deltas), *fired]), has_steps)
+    return Reach(
+        _union([Uses(checked, set(written), deltas), *fired]),
+        has_steps,
+        any(is_delta_of(name, first) for _, name in deltas),
+    )
 
 
 def _uses_in_sql(
@@ -283,7 +289,7 @@ def _union(several: Iterable[Uses]) -> Uses:
 
 def _is_temporary(context: Context, name: Name) -> bool:
     """Return whether a name is unqualified and refers to a temporary table or view of the session."""
-    return len(name) == 1 and fold(name[0]) in context.temporaries
+    return len(name) == 1 and fold(name[0]) in context.temporaries.names
 
 
 def _unquoted(identifier: str) -> str:

@@ -40,10 +40,14 @@ class Execution:
     """These are the database shards that the statement used."""
     was_known: bool = False
     """This is true if a cached route, plan or result made planning unnecessary."""
+    routed_sql: str = ""
+    """This query has run on a cached route, as a whole or as a part of the statement."""
     is_point: bool = False
     """This is true if the statement ran on a write set or the row cache."""
     has_policies: bool = False
     """This is true if row-level security rewrote the statement."""
+    has_renamed_columns: bool = False
+    """This is true if that rewrite showed in the names of the result columns, which had to be restored."""
     plan: Plan | None = None
     planning_s: float = 0.0
     costs: Mapping[str, Mapping[int, Cost]] = field(default_factory=dict)

@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager
 from typing import TYPE_CHECKING, Protocol
 
+from ..catalog.model import Catalog
 from ..commands.describe import Described
 from ..errors import Notice
 from ..executor.context import Context
+from ..executor.handles import Handle
 from ..gateway.results.result import Result
 from ..types import Parameters, fold
 
@@ -39,6 +41,26 @@ class ClientSession(Protocol):
         The statement can read `rows` as a table. `arrow` decides whether the result is Arrow, and `written` is the
         client's original text if `sql` is already translated.
         """
+        ...
+
+    def prepare(
+        self, sql: str, *, written: str | None = None, translated_for: Catalog | None = None
+    ) -> Handle:
+        """Return a handle for a statement."""
+        ...
+
+    def run(
+        self, handle: Handle, parameters: Parameters = None, *, arrow: WantsArrow | None = None
+    ) -> Result:
+        """Run a statement that was prepared."""
+        ...
+
+    def stamp(self) -> object:
+        """Return an object that is replaced when a definition, a privilege or a setting may have changed."""
+        ...
+
+    def translate_with(self, protocol: Callable[[str], str]) -> None:
+        """Have the protocol translate the statements of PREPARE again."""
         ...
 
     def resolution(self, sql: str, *, only_names: bool = False) -> Translation | None:

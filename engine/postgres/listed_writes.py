@@ -15,7 +15,6 @@ from typing import TYPE_CHECKING, Any, Generic, Protocol, TypeVar
 from ..errors import Error
 from ..executor.context import Context
 from ..executor.dml.listed_rows import list_targets, run_short_form
-from ..executor.translations import in_dialect
 from ..gateway.listed_columns import DoubtfulError, ListedColumn, as_array, cast_type, listed_columns
 from ..gateway.results.result import Result
 from ..lazy import dataclass
@@ -91,7 +90,7 @@ class ListedWrite(Statement, Generic[_P]):
         self._translator = translator
         self._sql = sql
         self._listed = listed
-        self._dialect = state.session.context.dialect
+        self._dialect = state.session.context.settings.dialect
         self._aliases = _ALIASES if self._dialect is Dialect.POSTGRESQL else {}
 
     def accepts(self, declared: Sequence[int]) -> bool:
@@ -148,7 +147,7 @@ class ListedWrite(Statement, Generic[_P]):
         from .values.columns import cast_sql  # Imported lazily: it needs Arrow.
 
         context, listed, translator = self._state.session.context, self._listed, self._translator
-        if context.dialect is not self._dialect:
+        if context.settings.dialect is not self._dialect:
             return None
         convert = partial(listed_columns, listed, parameters=values, aliases=self._aliases)
         try:
@@ -169,7 +168,7 @@ class ListedWrite(Statement, Generic[_P]):
 
     def _prepared(self, sql: str, types: Sequence[int]) -> _P:
         """Translate SQL in the dialect of the statement."""
-        with in_dialect(self._state.session.context, self._dialect):
+        with self._state.session.context.settings.in_dialect(self._dialect):
             return self._translator.prepare(sql, types, is_whole=True)
 
     def _with_nulls(self, columns: Sequence[ListedColumn]) -> str:

@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Sequence
 from contextlib import nullcontext, suppress
-from dataclasses import replace
+from dataclasses import field, replace
 from functools import partial
 from itertools import takewhile
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
@@ -19,8 +19,9 @@ from ..cache import BoundedCache
 from ..commands.describe import Described, parameter_count
 from ..errors import DataError, Error, NotSupportedError
 from ..executor.dml.repeated_writes import run_repeated
+from ..executor.handles import Handle
 from ..executor.layout_changes import ROW_STATEMENTS, OutdatedTranslationError
-from ..executor.translations import Translated, has_same_definitions, in_dialect
+from ..executor.translations import has_same_definitions
 from ..gateway.listed_columns import DoubtfulError
 from ..gateway.results.result import Result
 from ..lazy import dataclass
@@ -114,6 +115,10 @@ class Prepared:
     """The translation also depends on this session state."""
     has_positions: bool = True
     """This is false if `translation` and `written` are those of a shorter statement."""
+    handle: Handle | None = field(default=None, init=False)
+    """The session has prepared `text` as this."""
+    stamp: tuple[object, str] | None = field(default=None, init=False)
+    """Everything above was last found to be valid under this stamp of the session, for this role."""
 
     def client_error(self, error: Error) -> Error:
         """Return an error with its position mapped to the client's SQL, and a failed value check reworded."""
@@ -142,6 +147,11 @@ class Prepared:
             return False
         self.catalog = catalog
         return True
+
+    def is_fresh(self, state: PostgresClient) -> bool:
+        """Return whether nothing that any part of the statement depends on has changed since it was validated."""
+        session, stamp = state.session, self.stamp
+        return stamp is not None and stamp[0] is session.stamp() and stamp[1] == session.context.client.role
 
     def forget_columns(self) -> None:
         """Discard the cached result columns and inferred parameter types, so that the statement is described again."""
@@ -179,6 +189,7 @@ class Preparer(Generic[_P]):
         self._make, self._find = make, find
         self._state = state
         self._is_console = is_console
+        state.session.translate_with(self.in_duckdb)
         self._value_checks = ValueCheckCache()
         self._templates: BoundedCache[tuple[str, Dialect], tuple[_P, Template]] = BoundedCache(_MAX_TEMPLATES)
         self.has_caught_up = False
@@ -202,10 +213,9 @@ class Preparer(Generic[_P]):
         if self._is_console:
             return self._prepare_admin(sql)
         context = self._state.session.context
-        context.in_duckdb = self.in_duckdb
         self._catch_up(sql)
         catalog, session_state = context.gateway.catalog, _session_state(self._state, sql)
-        path, resolution = context.search_path, None
+        path, resolution = context.settings.search_path, None
         listed = None if is_whole or guards_all else find_value_list(sql)
         if listed is not None and (write := ListedWrite(self._state, self, sql, listed)).accepts(declared):
             prepared = self._make(sql, sql, write.kind, write.types, write)
@@ -215,7 +225,7 @@ class Preparer(Generic[_P]):
                 text = sql if resolution is None else resolution.text
                 prepared = self._prepare(text, declared, values, guards_all=guards_all)
         prepared.source, prepared.path, prepared.resolution = sql, path, resolution
-        prepared.declared, prepared.dialect = tuple(declared), context.dialect
+        prepared.declared, prepared.dialect = tuple(declared), context.settings.dialect
         if not (prepared.is_literal or prepared.kind is StatementKind.TRANSACTION):
             prepared.catalog, prepared.session_state = catalog, session_state
         return prepared
@@ -244,7 +254,12 @@ class Preparer(Generic[_P]):
         if self._is_console:
             return prepared
         self._catch_up(prepared.source)
+        if prepared.is_fresh(self._state):
+            return prepared
+        session = self._state.session
+        stamp = session.stamp(), session.context.client.role
         if prepared.is_current(self._state) and self._has_same_names(prepared):
+            prepared.stamp = stamp
             return prepared
         fresh = self._prepare_again(prepared, prepared.declared)
         if fresh.types != prepared.types:  # The client encodes values for the types it was given.
@@ -267,20 +282,20 @@ class Preparer(Generic[_P]):
         guards_all: bool = False,
     ) -> _P:
         """Return a fresh preparation of the client's original text, in the dialect in which it was first prepared."""
-        with in_dialect(self._state.session.context, prepared.dialect):
+        with self._state.session.context.settings.in_dialect(prepared.dialect):
             is_whole = not isinstance(prepared.own, ListedWrite)
             return self.prepare(prepared.source, declared, values, guards_all=guards_all, is_whole=is_whole)
 
     def _has_same_names(self, prepared: _P) -> bool:
         """Return whether the statement's names resolve as before under the current search path. If so, record it."""
         session = self._state.session
-        if prepared.path is None and session.context.search_path is None:
+        if prepared.path is None and session.context.settings.search_path is None:
             return True
         if isinstance(prepared.own, ListedWrite):
-            return prepared.path is session.context.search_path
+            return prepared.path is session.context.settings.search_path
         if session.resolution(prepared.source, only_names=True) != prepared.resolution:
             return False
-        prepared.path = session.context.search_path
+        prepared.path = session.context.settings.search_path
         return True
 
     def _prepare(
@@ -357,18 +372,18 @@ class Preparer(Generic[_P]):
     def template(self, sql: str, listed: ValueList) -> Template:
         """Return the cached translation of a write with NULLs for its list. Raises DoubtfulError or errors.Error."""
         context = self._state.session.context
-        earlier, template = self._templates.get((sql, context.dialect), (None, None))
+        earlier, template = self._templates.get((sql, context.settings.dialect), (None, None))
         prepared = self.prepare(sql, (), is_whole=True) if earlier is None else self.revalidate(earlier)
         if template is None or prepared is not earlier:
             if prepared.own or prepared.is_catalog:
                 raise DoubtfulError
             template = template_of(context, prepared.text, listed)
-            self._templates[sql, context.dialect] = prepared, template
+            self._templates[sql, context.settings.dialect] = prepared, template
         return template
 
     def run_template(self, sql: str, text: str, written: str) -> Result:
         """Run DuckDB SQL that was made of the template for `sql`, on behalf of the statement `written`."""
-        prepared, _ = self._templates[sql, self._state.session.context.dialect]
+        prepared, _ = self._templates[sql, self._state.session.context.settings.dialect]
         return self._attempt(replace(prepared, sql=written, text=text, has_positions=False), None)
 
     def _attempt(self, prepared: _P, values: list[Any] | None) -> Result:
@@ -389,12 +404,10 @@ class Preparer(Generic[_P]):
         if emulation is None and not prepared.is_catalog:
             self._state.uses_tables = self._state.uses_tables or prepared.kind not in DDL_KINDS
             session = self._state.session
-            if prepared.catalog is not None and prepared.kind in ROW_STATEMENTS:
-                session.context.translated = Translated(text, prepared.catalog)
-            try:
-                return session.execute(text, values, arrow=self._state.takes_arrow, written=written)
-            finally:
-                session.context.translated = None
+            if (handle := prepared.handle) is None or handle.sql is not text:
+                catalog = prepared.catalog if prepared.kind in ROW_STATEMENTS else None
+                handle = prepared.handle = session.prepare(text, written=written, translated_for=catalog)
+            return session.run(handle, values, arrow=self._state.takes_arrow)
         if emulation is None:
             if prepared.has_run:
                 self._state.session.catch_up()
@@ -410,11 +423,11 @@ class Preparer(Generic[_P]):
 
         Raises errors.Error, for example if a value exceeds its column's limit.
         """
-        if not prepared.is_current(self._state):
+        if not (prepared.is_fresh(self._state) or prepared.is_current(self._state)):
             prepared = self.revalidate(prepared)
         if values and prepared.written is not None and not prepared.written.fits(values):
             return self._prepare_again(prepared, prepared.types, values, guards_all=True)
-        is_of_session = prepared.is_catalog and self._state.session.context.has_own_state
+        is_of_session = prepared.is_catalog and self._state.session.context.temporaries.has_state
         # Only strings are inlined in a translation, so other values of the declared types cannot change it.
         may_differ = (
             values
@@ -505,8 +518,8 @@ def _session_state(state: PostgresClient, sql: str) -> tuple[object, ...]:
     return (
         role,
         state.rounds_numeric,
-        context.date_order(),
-        context.temporaries and context.gateway.names_epoch,
+        context.settings.date_order,
+        context.temporaries.names and context.gateway.names_epoch,
     )
 
 

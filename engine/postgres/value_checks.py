@@ -107,7 +107,7 @@ class ValueCheckCache:
         if guards_all:
             return value_checks_for(session, sql, kind, rounds=rounds, guards_all=True)
         gateway = session.context.gateway
-        version = (gateway.catalog.version, rounds, session.context.temporaries and gateway.names_epoch)
+        version = (gateway.catalog.version, rounds, session.context.temporaries.names and gateway.names_epoch)
         if self._version != version:
             self._version, self._found = version, BoundedCache(_CACHE_SIZE)
         if sql in self._found:
@@ -187,7 +187,7 @@ def _target(session: ClientSession, sql: str) -> _Target | None:
     if name is None:
         return None
     context = session.context
-    if len(name) == 1 and fold(name[0]) in context.temporaries:
+    if len(name) == 1 and fold(name[0]) in context.temporaries.names:
         return None if _is_plain(sql, {}) else _temporary(context.connections.gateway, name[0])
     table = context.gateway.find_listed(name)
     if table is None:  # Another node may have just created the table.

@@ -69,7 +69,7 @@ class HeldQuery:
         session, result = self._session, self.result
         # The first result must survive until the second run begins. Without its own connection, it would be read in
         # full.
-        if result.streaming and (session.context.has_own_state or session.in_transaction):
+        if result.streaming and (session.context.temporaries.has_state or session.in_transaction):
             return False
         return not nests_too_deep(result.columns) and is_repeatable(
             session.context, result.query, self._since

@@ -456,7 +456,7 @@ class NodeConnection(LinesConnection):
         if self._sent is None or INPUT_ROWS not in sql:
             return self._submit(batch, result_format_of(request))
         # If this raises, the rows are kept for the retry.
-        fencing.check(self.session.context, Statement(sql))
+        fencing.check(self.session.context.session, Statement(sql))
         try:
             return self._submit(batch, result_format_of(request), self._sent.reader())
         finally:
@@ -473,7 +473,7 @@ class NodeConnection(LinesConnection):
         if self._sent is None:
             raise primary_changed()
         session = self.session
-        fencing.check(session.context, Statement(batch[-1].sql))
+        fencing.check(session.context.session, Statement(batch[-1].sql))
         self._load = LoadStream(session.context, partial(self._submit, batch, None), self._sent.reader())
         return Result((), "LOAD")
 

@@ -446,7 +446,7 @@ class Backend:
         elif not alone and not self._implicit and not self._state.in_transaction:
             if (
                 is_side_effect_free(prepared)
-                and self._state.session.context.default_isolation.has_statement_snapshots
+                and self._state.session.context.settings.default_isolation.has_statement_snapshots
             ):
                 return
             self._state.session.execute("BEGIN")

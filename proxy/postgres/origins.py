@@ -30,7 +30,7 @@ _ORIGINS = ShapePart[tuple["Origin", ...]]()
 
 def origins(context: Context, sql: str) -> tuple[Origin, ...]:
     """Return the source table and column of each result column of DuckDB SQL, or () if they are unknown."""
-    if context.temporaries:
+    if context.temporaries.names:
         return _resolve_uncached(context, sql)
     return _ORIGINS.cached(context.gateway, sql, lambda: _resolve_uncached(context, sql))
 
@@ -72,7 +72,7 @@ def _relation(context: Context, parts: tuple[str, ...]) -> Columns | None:
             for number, (column, kind) in enumerate(relation.columns, start=1)
         ]
     gateway = context.gateway
-    if (len(parts) == 1 and fold(name) in context.temporaries) or gateway.is_elsewhere(parts):
+    if (len(parts) == 1 and fold(name) in context.temporaries.names) or gateway.is_elsewhere(parts):
         return None
     schema, name = gateway.schema_and_name(parts)
     with gateway.internal_connection(about_rows=False) as connection:

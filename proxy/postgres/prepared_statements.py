@@ -38,7 +38,7 @@ from .state import ClientState
 from .values import decode
 
 if TYPE_CHECKING:
-    from duckraft.engine.dispatch.cached_plans import CachedPlan
+    from duckraft.engine.executor.handles import CachedPlan
 
 
 _TEXTS, _TIMES = (
@@ -60,7 +60,7 @@ class Prepared(preparation.Prepared):
     """This holds the cache key and the row description of the last execution."""
     runs: int = 0
     cached: CachedPlan | None = None
-    """This is the session's cached plan as of the last execution."""
+    """The event loop may answer the statement while its handle has this plan."""
     may_repeat: bool = True
     """This becomes False once it is known that executions cannot be batched as VALUES (`repeated_writes.py`)."""
     single_executions: int = 0
@@ -77,15 +77,15 @@ class Prepared(preparation.Prepared):
 def record_execution(
     state: ClientState, preparer: Preparer[Prepared], prepared: Prepared, formats: tuple[int, ...]
 ) -> None:
-    """Count a prepared statement's execution and, once it repeats, attach the session's cached plan to it.
+    """Count a prepared statement's execution and, once it repeats, note its cached plan.
 
     Later executions can then be answered on the event loop (`cached_series.py`).
     """
-    session = state.session
-    plan = session.cached_plans.get(prepared.text)
+    plan = None if prepared.handle is None else prepared.handle.plan
     prepared.runs += 1
     if (
         plan is None
+        or plan.start is not None
         or plan is prepared.cached
         or prepared.runs < _MIN_RUNS_TO_CACHE
         or not prepared.is_value_independent

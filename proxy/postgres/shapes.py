@@ -57,7 +57,7 @@ def shape_of(
     key = (formats, state.has_iso_intervals)
     context = state.session.context
     inputs = (key, tuple(columns), context.gateway.catalog.version, prepared.text)
-    may_repeat = prepared.own is None and not context.temporaries
+    may_repeat = prepared.own is None and not context.temporaries.names
     if not keeps and may_repeat and prepared.last_shape is not None and prepared.last_shape[0] == inputs:
         return prepared.last_shape[1]
     known = prepared.shapes.get(key) if keeps and prepared.own is None else None

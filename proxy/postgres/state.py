@@ -21,7 +21,7 @@ from duckraft.engine.parser.transaction import Release, RollbackTo, Savepoint, p
 from duckraft.engine.postgres.dialect.additions import translated, uses_pg_catalog
 from duckraft.engine.postgres.pg_catalog.types import with_catalog_types
 from duckraft.engine.postgres.settings.parameters import ROUND_NUMERIC
-from duckraft.engine.postgres.settings.session_values import SessionSettings, SettingsSnapshot
+from duckraft.engine.postgres.settings.session_values import ClientSettings, SettingsSnapshot
 from duckraft.engine.postgres.values.options import InputOptions, options_of
 from duckraft.engine.transactions.transaction import State
 from duckraft.engine.types import Column, Parameters
@@ -32,6 +32,7 @@ from .values.rows import ISO_INTERVAL
 
 if TYPE_CHECKING:
     from duckraft.engine.database import Database
+    from duckraft.engine.executor.handles import Handle
     from duckraft.engine.gateway.results.query_start import WantsArrow
     from duckraft.engine.session import Session
     from duckraft.engine.transactions.transaction import Transaction
@@ -59,10 +60,11 @@ class ClientState:
         self.takes_arrow: WantsArrow = takes_arrow
         self._session: Session | None = None
         self._transaction: Transaction | None = None
-        self.settings = SessionSettings(database.gateway, lambda: self.session, start or {}, facts or {})
+        self.settings = ClientSettings(database.gateway, lambda: self.session, start or {}, facts or {})
         self.cursors = Cursors(self)
         self.statements: dict[str, Any] = {}
         """These are the protocol-level prepared statements by name. The backend decides their type."""
+        self._keywords: dict[str, Handle] = {}
         self._savepoints: list[tuple[str, SettingsSnapshot]] = []
         self.uses_tables = False
         """This is True once the open transaction has run anything but DDL and PostgreSQL catalog queries."""
@@ -73,8 +75,7 @@ class ClientState:
         if self._session is None:
             self._session = self._open_session()
             self.settings.apply_to_session(self._session)
-            self._session.context.wants_exact = wants_arrow
-            self._session.context.date_order = lambda: (self.settings.plain("datestyle") or "")[-3:]
+            self._session.context.settings.require_exact(wants_arrow)
         return self._session
 
     @property
@@ -104,6 +105,12 @@ class ClientState:
         return [
             replace(one, declared=ISO_INTERVAL) if one.type.startswith("INTERVAL") else one for one in columns
         ]
+
+    def keyword_handle(self, keyword: str) -> Handle:
+        """Return the handle of BEGIN, COMMIT or the like, which needs no translation."""
+        if (handle := self._keywords.get(keyword)) is None:
+            handle = self._keywords[keyword] = self.session.prepare(keyword, written=keyword)
+        return handle
 
     def add_notice(self, notice: Notice) -> None:
         """Queue a notice for the client."""
@@ -255,7 +262,9 @@ class ClientState:
                 self._savepoints.clear()
                 self.cursors.end_transaction(committed=before.committed)
                 self.settings.end_transaction(committed=before.committed)
-                if self.session.context.on_commit:  # The next statement may be described before it runs.
+                if (
+                    self.session.context.temporaries.on_commit
+                ):  # The next statement may be described before it runs.
                     self.session.set_aside()
                     on_commit.run_pending_actions(self.session.context)
         return self.settings.take_reported()

@@ -174,7 +174,7 @@ class Runner:
         if self._has_deferred_begin:
             self._has_deferred_begin = sql not in _ENDS
             return not self._has_deferred_begin
-        is_read_committed = self._session.context.default_isolation is Isolation.READ_COMMITTED
+        is_read_committed = self._session.context.settings.default_isolation is Isolation.READ_COMMITTED
         self._has_deferred_begin = sql == _BEGIN and is_read_committed and not self._session.in_transaction
         return self._has_deferred_begin
 
@@ -204,7 +204,7 @@ class Runner:
         if not (found := _TABLE_OR_VIEW_DDL.fullmatch(sql)):
             return self._execute(to_duckraft_syntax(sql))
         name = object_name(sql, found["kind"])
-        if len(name) == 1 and self._session.context.search_path is not None:
+        if len(name) == 1 and self._session.context.settings.search_path is not None:
             raise NotSupportedError(
                 f'name "{name[0]}" is ambiguous: DuckDB omits the schema main, and this session has a search '
                 "path",

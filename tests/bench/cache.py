@@ -73,7 +73,7 @@ def _plan_variants(session: Session, sql: str) -> dict[str, Callable[[], None]]:
         known.estimates = estimates()
         session.database.gateway.derived.clear()
         with session.database.session() as new_session:
-            new_session.context.binding = session.context.binding
+            new_session.context.settings.binding = session.context.settings.binding
             _rows(new_session, sql)
 
     return {"first plan": partial(planned_with, Estimates), "second": partial(planned_with, lambda: learned)}

@@ -353,8 +353,8 @@ class Sharded:
     def _set_mode(self, way: str) -> None:
         """Set the session's allowed plan tiers and binding to those of a named mode."""
         context, allowed = self.session.context, PLAN_MODES[way]
-        context.allowed_tiers = allowed.tiers
-        context.binding = allowed.binding
+        context.settings.allowed_tiers = allowed.tiers
+        context.settings.binding = allowed.binding
 
     def _plan(self, statement: Statement) -> Plan | None:
         """Return the plan of a statement, or None if planning fails."""

@@ -64,7 +64,7 @@ def test_every_streamed_way_has_its_place() -> None:
 def test_each_way_moves_what_its_name_says(strategy: ExchangeKind) -> None:
     """Without moves the comparison would show nothing."""
     with closing(load_sharded("hash", 3)) as sharded, favoring(strategy):
-        sharded.session.context.binding = "streamed"
+        sharded.session.context.settings.binding = "streamed"
         sql = "SELECT count(*) FROM orders o LEFT JOIN items i ON i.order_id + 1 = o.order_id WHERE o.order_id > 3"
         sql = sql if strategy is ExchangeKind.KEYS else sql.replace("LEFT ", "")
         assert strategy in {move.kind for move in sharded.session.plan(sql).moves()}

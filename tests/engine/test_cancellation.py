@@ -103,7 +103,7 @@ def test_time_that_is_up_ends_a_statement(full: Session, tmp_path: Path, name: s
     before = _state(full)
     rows(full, "SET statement_timeout = '20ms'")
     error = error_of(full, _text(name, tmp_path))
-    full.context.statement_timeout_s = None
+    full.context.settings.statement_timeout_s = None
     assert (error.sqlstate, error.message) == ("57014", "canceling statement due to statement timeout")
     assert _state(full) == before
 
@@ -125,7 +125,7 @@ def test_the_time_of_a_statement_ends_with_its_last_row(session: Session) -> Non
 def test_no_time_is_up_without_a_timeout(session: Session) -> None:
     session.execute("SET statement_timeout = '10s'")
     session.execute("SET statement_timeout = 0")
-    assert session.context.statement_timeout_s is None
+    assert session.context.settings.statement_timeout_s is None
     assert rows(session, "SELECT sum(range) FROM range(1000000)") == [(499999500000,)]
 
 
@@ -180,7 +180,7 @@ def test_whoever_waits_for_a_writer_can_be_cancelled(database: Database, session
 @pytest.mark.slow
 @pytest.mark.parametrize("binding", ["attached", "streamed"])
 def test_every_fragment_stops(full: Session, binding: str) -> None:
-    full.context.binding = binding
+    full.context.settings.binding = binding
     with cancelling(full.cancel), pytest.raises(QueryCanceledError, match="due to user request"):
         _read_all(full, "SELECT a.v FROM t a JOIN t b ON a.k = b.k ORDER BY a.v || b.v")
     assert rows(full, "SELECT count(*) FROM t") == [(_ROWS,)]

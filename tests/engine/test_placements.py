@@ -139,7 +139,7 @@ def placements_of(database: Database, name: str) -> tuple[int, ...]:
 
 @pytest.mark.parametrize("binding", ["attached", "streamed"])
 def test_queries_read_the_placements_alone(session: Session, plain, binding: str) -> None:
-    session.context.binding = binding
+    session.context.settings.binding = binding
     compare(session, plain, QUERIES * 2)  # The second time by what the cache knows.
 
 

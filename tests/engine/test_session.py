@@ -264,7 +264,7 @@ def test_closing_a_session_cancels_a_fetch_in_another_thread(database):
 @pytest.mark.internals
 def test_closing_a_session_waits_for_a_result_that_is_being_returned(database, monkeypatch):
     session, is_closing = database.session(), threading.Event()
-    add = session._results.add
+    add = session._lifecycle.results.add
     with ThreadPoolExecutor() as pool:
 
         def close_first(result):
@@ -273,7 +273,7 @@ def test_closing_a_session_waits_for_a_result_that_is_being_returned(database, m
             add(result)
 
         monkeypatch.setattr(session, "cancel", is_closing.set)  # `close` calls it while it waits.
-        monkeypatch.setattr(session._results, "add", close_first)
+        monkeypatch.setattr(session._lifecycle.results, "add", close_first)
         result = session.execute("FROM range(10_000_000)")
     with pytest.raises(InterfaceError, match="this result is closed"):
         result.fetchall()

@@ -38,7 +38,6 @@ from duckraft.engine.catalog.store import (
 from duckraft.engine.cluster.distributed.transactions.commit_driver import resolve_abandoned
 from duckraft.engine.commands.incremental_views.storage import stored_tables
 from duckraft.engine.database import Database
-from duckraft.engine.executor.remote.group_sessions import sessions_of
 from duckraft.engine.session import Session
 from duckraft.proxy.client.reach import Reach
 from duckraft.proxy.client.target import Target
@@ -169,7 +168,7 @@ def test_prepared_transactions_of_head_version_1_keep_their_locks_and_commit(tmp
     ):
         home.gateway.groups = InProcess({"east": east, "west": west})
         session = home.session()
-        assert resolve_abandoned(sessions_of(session.context), "west", older_than_s=0) == 1
+        assert resolve_abandoned(session.context.nodes.in_groups(), "west", older_than_s=0) == 1
         assert rows(session, "SELECT count(*), sum(v) FROM t") == [(200, 300)]
         assert rows(session, "FROM local") == []
         session.execute("SET lock_timeout = '1ms'")

@@ -26,7 +26,6 @@ from ...commands.ddl.local_keys import with_name
 from ...consensus.coordination.outline import GroupOutline, group_in
 from ...errors import DataError, Error, IntegrityError, NotSupportedError, OperationalError, ProgrammingError
 from ...executor.context import Context
-from ...executor.remote.group_sessions import sessions_of
 from ...gateway.gateway import Gateway
 from ...gateway.results.result import Result
 from ...gateway.services.backups import RestoredTable
@@ -199,7 +198,7 @@ def _try_restore(
     with interruption.wake_on_cancel(session.cancel):
         session.execute("BEGIN")
         if session.context.gateway.groups is not None:
-            sessions_of(session.context).adopted = session.context.connections.transactions.current
+            session.context.nodes.in_groups().adopted = session.context.connections.transactions.current
         for sql in plan.statements:
             _run_ddl(session, sql)
         if table_key(name) in session.context.gateway.catalog.grouped:

@@ -11,7 +11,6 @@ from ...catalog.capture import capture_setting, is_streamed, streamed_keys
 from ...catalog.uncommitted import Key
 from ...errors import Error, LockTimeoutError, NotSupportedError, ProgrammingError
 from ...executor.context import Context
-from ...executor.remote.read_consistency import catch_up
 from ...gateway.gateway import Gateway
 from ...gateway.results.result import LIVE, Result
 from ...gateway.services.access_control import EMBEDDED
@@ -59,7 +58,7 @@ def subscribe(context: Context, statement: Statement, parameters: Parameters) ->
     if statement.object_kind == "POSITION":
         return _positions_of(context, parse_names(statement.text, 3))
     request = parse_subscribe(statement.text, parameters)
-    catch_up(context)
+    context.nodes.catch_up()
     keys = [_key(context, name, is_past=request.position is not None) for name in request.names]
     if len(set(keys)) < len(keys):
         raise ProgrammingError("table specified more than once in SUBSCRIBE", sqlstate="42712")
@@ -69,7 +68,7 @@ def subscribe(context: Context, statement: Statement, parameters: Parameters) ->
     beginning, until = _bounds(context, request, keys, timeline)
     ask_capture = partial(_request_capture, gateway, keys)
     source = Subscription(
-        subscriber, timeline, beginning, until, ask_capture, as_texts=context.wants_arrow is not None
+        subscriber, timeline, beginning, until, ask_capture, as_texts=context.call.wants_arrow is not None
     )
     return Result(source.columns, LIVE, source=source, on_close=source.close)
 
@@ -165,10 +164,10 @@ def _key(context: Context, name: tuple[str, ...], *, is_past: bool) -> Key:
     """
     gateway = context.gateway
     insert = f"INSERT INTO {'.'.join(map(quote_identifier, name))} DEFAULT VALUES"
-    resolved = name_of_target(context.translate_nested(insert)) or name
+    resolved = name_of_target(context.frontend.translate_nested(insert)) or name
     schema, last = gateway.schema_and_name(resolved)
     key = (fold(schema), fold(last))
-    if gateway.is_elsewhere(resolved) or (len(resolved) == 1 and fold(last) in context.temporaries):
+    if gateway.is_elsewhere(resolved) or (len(resolved) == 1 and fold(last) in context.temporaries.names):
         raise _no_table(name)
     if key not in {*gateway.catalog.tables, *gateway.catalog.grouped} and not (
         is_past and gateway.access.is_unrestricted(context.client)

@@ -7,7 +7,7 @@ schema is retried if it has had no effect, and fails otherwise.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager
 
 from ...commands.ddl import ddl
@@ -18,12 +18,12 @@ from ...commands.transactions import own_transaction
 from ...commands.utility import database_maintenance
 from ...errors import Error, Notice, Reason, SerializationError
 from ...executor.admission import admit
-from ...executor.context import Context
+from ...executor.context import Context, Handler
 from ...executor.dml.listed_rows import unless_optional
 from ...executor.layout_changes import MovedError
 from ...executor.queries.row_numbers import with_rowids
 from ...executor.remote.failover_wait import no_primary_error
-from ...executor.remote.group_sessions import GroupSessions, groups_of, is_node_unavailable, sessions_of
+from ...executor.remote.group_sessions import GroupSessions, groups_of, is_node_unavailable
 from ...executor.remote.session import unknown_outcome
 from ...executor.remote.stale_plans import MovedPlanError, OutdatedPlanError
 from ...executor.used_tables import lock_used
@@ -46,19 +46,15 @@ from .names.named_tables import EXPLAINS, distributed_tables_of
 from .queries import query_execution
 from .queries.query_sinks import run_with_buffered_query
 from .queries.remote_rows import localized, run_listing
-from .remote import attach
 from .routing import can_coordinate, runs_insert_query_here
 from .transactions import commit_driver, transaction_control
 
-RunHere = Callable[[Statement, Parameters], Result]
 
-
-def run(context: Context, statement: Statement, parameters: Parameters, run_here: RunHere) -> Result | None:
+def run(context: Context, statement: Statement, parameters: Parameters, run_here: Handler) -> Result | None:
     """Run a statement that uses distributed tables, or return None if it uses none.
 
     `run_here` passes a statement to the local executor.
     """
-    attach(context)
     if statement.kind is StatementKind.TRANSACTION:
         is_ours = parameters is None and transaction_control.involves_groups(context, statement)
         return transaction_control.transact(context, statement) if is_ours else None
@@ -72,7 +68,7 @@ def run(context: Context, statement: Statement, parameters: Parameters, run_here
     ):
         return result
     if (verb := database_maintenance(statement)) in ("VACUUM", "CHECKPOINT"):
-        result = run_here(statement, parameters)
+        result = run_here(context, statement, parameters)
         _maintain_groups(context, verb)
         return result
     return _read(context, statement, parameters, run_here)
@@ -80,7 +76,7 @@ def run(context: Context, statement: Statement, parameters: Parameters, run_here
 
 def _maintain_groups(context: Context, verb: str) -> None:
     """Run CHECKPOINT or VACUUM on each group's primary. No commit depends on it, so an unreachable one is skipped."""
-    sessions = sessions_of(context)
+    sessions = context.nodes.in_groups()
 
     def maintain(group: str) -> None:
         try:
@@ -91,10 +87,10 @@ def _maintain_groups(context: Context, verb: str) -> None:
             message = f'skipped the {verb.lower()} of replication group "{group}", which is unreachable'
             context.notices.append(Notice(message, "01000", detail=error.message, severity="WARNING"))
 
-    run_in_parallel(maintain, groups_of(context))
+    run_in_parallel(maintain, groups_of(context.session))
 
 
-def _read(context: Context, statement: Statement, parameters: Parameters, run_here: RunHere) -> Result | None:
+def _read(context: Context, statement: Statement, parameters: Parameters, run_here: Handler) -> Result | None:
     """Run a query or other non-writing statement on distributed tables; return None if it uses none."""
     found = distributed_tables_of(context, statement)
     if not found:
@@ -107,7 +103,7 @@ def _read(context: Context, statement: Statement, parameters: Parameters, run_he
         lock_used(context, statement, reads=True)
         if context.gateway.catalog.version != transactions.definitions.admitted_version:
             raise MovedError  # The statement may name other tables by now.
-    found, sessions = schema_changes.wait_until_applied(context, found), sessions_of(context)
+    found, sessions = schema_changes.wait_until_applied(context, found), context.nodes.in_groups()
     sessions.planned.add(found)
     if statement.kind is StatementKind.CHECKPOINT:
         groups = sorted(set(found[0].groups))
@@ -125,7 +121,7 @@ def _read(context: Context, statement: Statement, parameters: Parameters, run_he
             return listed
         if statement.kind is not StatementKind.QUERY:
             with localized(context, statement, parameters, None) as text:
-                return run_here(statement.with_text(text), parameters_in(text, parameters))
+                return run_here(context, statement.with_text(text), parameters_in(text, parameters))
         statement = statement.with_text(with_rowids(context, statement.text))
         if not statement.may_read_text_files:
             return query_execution.run_query(context, sessions, found, statement.text, parameters)
@@ -134,16 +130,16 @@ def _read(context: Context, statement: Statement, parameters: Parameters, run_he
 
 
 def _write(
-    context: Context, statement: Statement, parameters: Parameters, footprint: Footprint, run_here: RunHere
+    context: Context, statement: Statement, parameters: Parameters, footprint: Footprint, run_here: Handler
 ) -> Result:
     """Coordinate DML or a locking statement, and commit in the groups if no transaction was open.
 
     It first waits for pending schema changes, and raises MovedError if the catalog has changed.
     """
-    transactions, sessions = context.connections.transactions, sessions_of(context)
+    transactions, sessions = context.connections.transactions, context.nodes.in_groups()
     transactions.check_usable()
     is_remote = footprint.locks_remote and not (footprint.locks_local or footprint.has_steps)
-    is_one_step = is_remote and context.default_isolation is not Isolation.SERIALIZABLE
+    is_one_step = is_remote and context.settings.default_isolation is not Isolation.SERIALIZABLE
     if not is_one_step and (declined := unless_optional(context)) is not None:
         return declined
     admit(context, statement)
@@ -168,7 +164,7 @@ def _write(
             handling_group_errors(context, sessions, statement, writes=True),
             transactions.changing(statement.text) as transaction,
         ):
-            result = run_here(statement, parameters)
+            result = run_here(context, statement, parameters)
             if is_outermost:
                 complete(commit_driver.commit_groups(context, sessions, transaction))
             return result
@@ -184,7 +180,7 @@ def locks_tables_here(context: Context) -> bool:
     transaction = context.connections.transactions.explicit
     if transaction is None or not is_primary(context):
         return False
-    return transaction.keeps_definitions or not sessions_of(context).changed
+    return transaction.keeps_definitions or not context.nodes.in_groups().changed
 
 
 def _needs_transaction_block(context: Context, statement: Statement, footprint: Footprint) -> bool:
@@ -197,16 +193,16 @@ def _needs_transaction_block(context: Context, statement: Statement, footprint: 
     return (
         footprint.has_steps
         or (footprint.locks_local and footprint.locks_remote)
-        or context.default_isolation is Isolation.SERIALIZABLE
+        or context.settings.default_isolation is Isolation.SERIALIZABLE
         or (statement.kind is StatementKind.TRUNCATE and statement.restarts_identity)
     )
 
 
 def _run_in_block(context: Context, statement: Statement, parameters: Parameters) -> Result:
     """Run an autocommit statement inside a transaction block of its own, which spans the groups."""
-    is_serializable = context.default_isolation is Isolation.SERIALIZABLE
+    is_serializable = context.settings.default_isolation is Isolation.SERIALIZABLE
     with own_transaction(context, Isolation.SERIALIZABLE if is_serializable else Isolation.READ_COMMITTED):
-        sessions_of(context).adopted = context.connections.transactions.current
+        context.nodes.in_groups().adopted = context.connections.transactions.current
         return context.run(statement.written, parameters)
 
 
@@ -273,14 +269,14 @@ def _connection_loss_error(error: Error, *, may_have_committed: bool) -> Error:
 
 
 def _run_ddl(
-    context: Context, statement: Statement, parameters: Parameters, run_here: RunHere
+    context: Context, statement: Statement, parameters: Parameters, run_here: Handler
 ) -> Result | None:
     """Run DDL that affects distributed tables, their constraints or triggers. Return None for other DDL."""
     found, to_fence = affected_tables(context, statement), fenced_tables(context, statement)
     if not found and not to_fence:
         return None
     context.connections.transactions.check_usable()
-    sessions_of(context).planned.forget()
+    context.nodes.in_groups().planned.forget()
     steps = backfill_steps(context, statement) if statement.kind is StatementKind.ALTER else None
     if context.connections.transactions.explicit is None and (
         to_fence or steps or schema_changes.needs_transaction(found[0].table, statement.text)
@@ -291,10 +287,5 @@ def _run_ddl(
     if steps is not None:
         return steps()
     with fenced(context, statement, to_fence):
-        context.group_ddl = (
-            DistributedDdl(context, statement, found, is_fenced=bool(to_fence)) if found else None
-        )
-        try:
-            return run_here(statement, parameters)
-        finally:
-            context.group_ddl = None
+        in_groups = DistributedDdl(context, statement, found, is_fenced=bool(to_fence)) if found else None
+        return run_here(context.with_group_ddl(in_groups), statement, parameters)

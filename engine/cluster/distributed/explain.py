@@ -89,12 +89,9 @@ def _explain_query(
         return key_value_result("sql", plan.merge_sql(_inlined) or body)
     planned, costs, scans = time.perf_counter(), None, list[Values]()
     if parts.analyze:
-        wants_arrow, context.wants_arrow = context.wants_arrow, None  # The client's format is for the plan.
-        try:
-            with part_of_statement(parts.body_start), recording() as recorder, at_position(None):
-                count, scans = _analyze(context, sessions, found, body, parameters)
-        finally:
-            context.wants_arrow = wants_arrow
+        with part_of_statement(parts.body_start), recording() as recorder, at_position(None):
+            # The client's format is for the plan.
+            count, scans = _analyze(context.with_format(None), sessions, found, body, parameters)
         spent_ms = (time.perf_counter() - planned) * 1000
         costs = Costs(count, (planned - start) * 1000, spent_ms, recorder.parts)
 

@@ -46,7 +46,7 @@ def footprint_of(context: Context, statement: Statement) -> Footprint | None:
     Return None if the statement neither writes nor locks rows. Raises errors.Error.
     """
     gateway, catalog = context.gateway, context.gateway.catalog
-    is_plain = not context.temporaries and not context.has_own_macros
+    is_plain = not context.temporaries.names and not context.temporaries.has_macros
     if is_plain and (known := write_shape(gateway, statement.written)) is not None:
         one = catalog.grouped.get(known[0].table.key)
         links = () if one is None or known[0].keys is None else known[0].keys.parents
@@ -77,5 +77,5 @@ def footprint_of(context: Context, statement: Statement) -> Footprint | None:
 
 def _tables(context: Context, names: Sequence[tuple[str, ...]]) -> list[Table]:
     """Resolve names to catalog tables, skipping unknown names and those that temporary objects shadow."""
-    visible = (name for name in names if name[1:] or fold(name[0]) not in context.temporaries)
+    visible = (name for name in names if name[1:] or fold(name[0]) not in context.temporaries.names)
     return [table for name in visible if (table := context.gateway.find_listed(name)) is not None]

@@ -12,7 +12,6 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from ...errors import Error, SerializationError
-from ...executor.remote.group_sessions import sessions_of
 from ...gateway.constraints.checks import full_table_checks
 from ...gateway.constraints.finder import Finder
 from ...gateway.participants.interface import decoded, encoded
@@ -33,13 +32,13 @@ def hand_over_for(context: Context, cluster: Cluster, statement: Statement) -> N
 
     The primary adopts the transaction's sessions in the replication groups. Raises errors.Error.
     """
-    transactions, at_primary = context.connections.transactions, context.at_primary
+    transactions, at_primary = context.connections.transactions, context.nodes.at_primary
     transaction = transactions.explicit
     if transaction is None or transaction.read_only or not needs_handover(context, statement):
         return
     transactions.check_usable()
     begin_at_primary(context, cluster, transaction)
-    sessions = sessions_of(context)
+    sessions = context.nodes.in_groups()
     deferred = transactions.drop_deferred()
     state = (
         sorted(sessions.changed),
@@ -51,7 +50,10 @@ def hand_over_for(context: Context, cluster: Cluster, statement: Statement) -> N
     try:
         with sessions.releasing() as secrets:
             at_primary.execute(
-                context, cluster, Handover(encoded(list(secrets.items()), *state, is_held))
+                context.session,
+                cluster,
+                Handover(encoded(list(secrets.items()), *state, is_held)),
+                wants=context.returning_as_arrow,
             ).close()
     except Error as error:  # Rolling back to a savepoint cannot recover from this.
         raise SerializationError(
@@ -68,7 +70,7 @@ def take_over(context: Context, request: bytes) -> Result:
     This runs on the primary, and takes over the deferred constraint checks too. Raises errors.Error.
     """
     secrets, changed, snapshot_groups, left_out, deferred, is_held = decoded(request)
-    transactions, sessions = context.connections.transactions, sessions_of(context)
+    transactions, sessions = context.connections.transactions, context.nodes.in_groups()
     sessions.adopted = transaction = transactions.open()
     for group, secret in secrets:
         sessions.adopt(group, secret)

@@ -16,7 +16,8 @@ from typing import TYPE_CHECKING, Any
 
 from ...catalog.capture import lowered
 from ...commands.ddl.user_types import inline_user_types
-from ...executor.remote.group_sessions import GroupSessions, sessions_of
+from ...executor import statement_state
+from ...executor.remote.group_sessions import GroupSessions
 from ...gateway.composed import ComposedSql, at_position, in_statement
 from ...gateway.connections.row_transfer import BATCH_ROWS, create_table_like
 from ...gateway.connections.transport import decoding_list, encoding_list
@@ -81,7 +82,16 @@ class RemoteParticipant:
     @property
     def _sessions(self) -> GroupSessions:
         """Return the sessions that this client's session has in the replication groups."""
-        return sessions_of(self._context)
+        return self._context.nodes.in_groups()
+
+    @contextmanager
+    def serving(self, context: Context) -> Iterator[None]:
+        """Run the queries that the block's writes need as a part of the statement that has this context."""
+        outer, self._context = self._context, context
+        try:
+            yield
+        finally:
+            self._context = outer
 
     # Locks
 
@@ -444,10 +454,11 @@ class RemoteParticipant:
             enlist(self._context, self._sessions, transaction, group)
 
 
-def attach(context: Context) -> None:
-    """Give a session the object through which it locks, writes and scans distributed tables, if it has none."""
-    if context.connections.remote is None:
-        context.connections.remote = RemoteParticipant(context)
+def attach(context: Context) -> RemoteParticipant:
+    """Return the object through which a session locks, writes and scans distributed tables, creating it if needed."""
+    if not isinstance(remote := context.connections.remote, RemoteParticipant):
+        remote = context.connections.remote = RemoteParticipant(context.with_call(statement_state.Call()))
+    return remote
 
 
 def _groups_of_shard(table: Table, shard: int) -> Sequence[str]:

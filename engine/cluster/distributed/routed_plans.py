@@ -1,4 +1,4 @@
-"""These tasks send a repeated statement by key straight to its group (`dispatch/cached_plans.py`).
+"""These tasks send a repeated statement by key straight to its group (`executor/handles.py`).
 
 Each does what `coordinator.py` would, in one round trip, or returns None without an effect. If the session's
 transaction is not yet open in the group, its BEGIN travels with the statement.
@@ -19,7 +19,7 @@ from ...executor.admission import is_scan
 from ...executor.context import Context
 from ...executor.dml.pinned_keys import PinnedRows
 from ...executor.dml.shapes import WriteShape, write_shape
-from ...executor.remote.group_sessions import GroupSessions, sessions_of
+from ...executor.remote.group_sessions import GroupSessions
 from ...executor.used_tables import reach_of
 from ...gateway.results.result import Result
 from ...node_requests import MISSING_REFERENCE, Begin, Execute
@@ -35,13 +35,14 @@ from .names.named_tables import distributed_tables_of
 from .queries.group_plans import cached_shard_keys
 from .remote import RemoteParticipant
 
-Routed = Callable[[list[Any]], Task[Result | None]]
+Routed = Callable[[Context, Statement, Sequence[str], list[Any]], Task[Result | None]]
+"""This runs a statement of the planned shape, given its literals and parameters."""
 
 
 def routed_plan(
     context: Context, catalog: Catalog, statement: Statement, columns: Sequence[Column]
 ) -> Routed | None:
-    """Return a fast path that sends a statement by key straight to its group, given new parameters.
+    """Return a fast path that sends a statement by key straight to its group.
 
     Return None if the statement does not qualify. Raises errors.Error.
     """
@@ -53,8 +54,8 @@ def routed_plan(
         return None
     if statement.kind is StatementKind.QUERY:
         keys = cached_shard_keys(context, gateway.placed.tables[tables[0].table.key], sql)
-        return keys and partial(_read, context, catalog, tables, statement, *keys, tuple(columns))
-    shape, literals = write_shape(gateway, sql) or (None, ())
+        return keys and partial(_read, catalog, tables, keys[0], tuple(columns))
+    shape, _ = write_shape(gateway, sql) or (None, ())
     if shape is None or shape.returning or shape.updates_several:
         return None
     if (
@@ -66,7 +67,7 @@ def routed_plan(
     parents = [catalog.grouped[link.parent.table.key] for link, _ in shape.keys.parents] if shape.keys else []
     if any(one.change is not None for one in parents):
         return None
-    return partial(_write, context, catalog, [*tables, *parents], statement, shape, literals)
+    return partial(_write, catalog, [*tables, *parents], shape)
 
 
 def _allows_fast_path(context: Context, sessions: GroupSessions) -> bool:
@@ -84,18 +85,18 @@ def _allows_fast_path(context: Context, sessions: GroupSessions) -> bool:
 
 
 def _read(
-    context: Context,
     catalog: Catalog,
     tables: Sequence[DistributedTable],
-    statement: Statement,
     keys: PinnedRows,
-    literals: Sequence[str],
     columns: tuple[Column, ...],
+    context: Context,
+    statement: Statement,
+    literals: Sequence[str],
     parameters: list[Any],
 ) -> Task[Result | None]:
     """Run a cached query in the one group that has its keys. Return None if it needs the general path."""
-    sessions = sessions_of(context)
-    if context.reads.consistency is not Consistency.STRONG or not _allows_fast_path(context, sessions):
+    sessions = context.nodes.in_groups()
+    if context.nodes.reads.consistency is not Consistency.STRONG or not _allows_fast_path(context, sessions):
         return None
     if len(shards := keys.shards(parameters, literals) or set()) != 1:
         return None
@@ -104,7 +105,7 @@ def _read(
     sessions.planned.add(tables)
     try:
         with closing(
-            (yield from sessions.submit(group, Execute(statement.text, parameters), is_harmless=True))
+            (yield from sessions.submit(group, Execute(statement.text, parameters or None), is_harmless=True))
         ) as result:
             rows = result.fetchall()
     except Error:
@@ -117,16 +118,16 @@ def _read(
 
 
 def _write(
-    context: Context,
     catalog: Catalog,
     tables: Sequence[DistributedTable],
-    statement: Statement,
     shape: WriteShape,
+    context: Context,
+    statement: Statement,
     literals: Sequence[str],
     parameters: list[Any],
 ) -> Task[Result | None]:
     """Run a cached write in the one group that has its keys. Return None if it needs the general path."""
-    sessions, own, table = sessions_of(context), context.connections.transactions, shape.table
+    sessions, own, table = context.nodes.in_groups(), context.connections.transactions, shape.table
     transaction = own.current
     is_read_only = own.default_read_only if transaction is None else transaction.read_only
     if (
@@ -141,7 +142,10 @@ def _write(
         reach_of(context.gateway, table.key).uses, lambda: context.gateway.catalog is catalog
     ):
         return None
-    group, request = table.groups[table.placements.index(known.shard)], Execute(statement.text, parameters)
+    group, request = (
+        table.groups[table.placements.index(known.shard)],
+        Execute(statement.text, parameters or None),
+    )
     if shape.keys is not None:
         if (
             transaction is not None

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from ...executor.catalog_names import catalog_names
 from ...executor.dml.generated_keys import MAX_SQL_CHARS, omitted_serial_columns, serial_key_rows
 from ...gateway.columns import described_columns
 from ...parser.classify import DML, StatementKind
@@ -87,7 +88,7 @@ def runs_insert_query_here(context: Context, statement: Statement, footprint: Fo
 def _read_uses_sequence(context: Context, statement: Statement) -> bool:
     """Return whether a read may draw from a sequence. CREATE TABLE AS and COPY TO run their query separately."""
     has_query = statement.kind in (StatementKind.CREATE_TABLE, StatementKind.COPY_TO)
-    return not has_query and context.names.may_advance(statement.text)
+    return not has_query and catalog_names(context.gateway).may_advance(statement.text)
 
 
 def needs_handover(context: Context, statement: Statement) -> bool:
@@ -119,10 +120,10 @@ def _is_at_primary(context: Context) -> bool:
 
     This works on both nodes.
     """
-    sessions, transaction = context.group_sessions, context.connections.transactions.explicit
+    sessions, transaction = context.nodes.groups, context.connections.transactions.explicit
     if context.client.node and sessions is not None and transaction is not None:
         return bool(sessions.begun) or sessions.adopted is transaction
-    return context.at_primary.has_groups
+    return context.nodes.at_primary.has_groups
 
 
 def _uses_sequence(context: Context, statement: Statement) -> bool:
@@ -132,7 +133,7 @@ def _uses_sequence(context: Context, statement: Statement) -> bool:
     """
     if statement.kind in EXPLAINS:
         statement = statement.explained
-    text, kind, draws = statement.text, statement.kind, context.names.may_advance
+    text, kind, draws = statement.text, statement.kind, catalog_names(context.gateway).may_advance
     if not context.gateway.catalog.sequences or kind is StatementKind.LOCK:
         return False
     if kind is StatementKind.TRUNCATE:

@@ -30,8 +30,11 @@ def _may_have_any(context: Context, query: str) -> bool:
     return (
         mentions("collate")
         or context.gateway.has_foreign_functions  # An attached database may have collations.
-        or any(map(mentions, context.temporaries))
-        or any(mentions(table.name) and context.collations.has(table) for table in catalog.listed_tables())
+        or any(map(mentions, context.temporaries.names))
+        or any(
+            mentions(table.name) and context.session.collations.has(table)
+            for table in catalog.listed_tables()
+        )
     )
 
 

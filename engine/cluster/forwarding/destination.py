@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 
 from ...admin.system_tables.population import system_tables_in
 from ...commands.ddl.objects import is_elsewhere
-from ...executor.catalog_names import words_of
+from ...executor.catalog_names import catalog_names, words_of
 from ...executor.dml.changes import has_dml_ctes
 from ...executor.dml.temporary import targets_temporary
 from ...parser.classify import DDL, StatementKind
@@ -131,7 +131,7 @@ def destination_of(context: Context, statement: Statement) -> Destination:
     if statement.kind is StatementKind.QUERY and (selects_literals(sql) or _is_about_nodes(context, sql)):
         return Destination.HERE
     # Each node numbers rows in its own way, and a write by rowid uses the primary's numbers.
-    needs_primary = context.names.may_advance(sql) or (
+    needs_primary = catalog_names(context.gateway).may_advance(sql) or (
         "rowid" in words_of(sql) and _reads_tables(context, sql)
     )
     if needs_primary and statement.kind is not StatementKind.COPY_TO:
@@ -143,13 +143,15 @@ def _reads_tables(context: Context, sql: str) -> bool:
     """Return whether `sql` may read rows of the database's tables, directly or indirectly."""
     if system_tables_in(sql) or _PG_CATALOG_SCHEMA.search(sql):
         return False
-    return context.names.may_occur_in(sql)
+    return catalog_names(context.gateway).may_occur_in(sql)
 
 
 def _is_about_nodes(context: Context, sql: str) -> bool:
     """Return whether a query reads only system tables that describe nodes."""
     lists = system_tables_in(sql)
-    return bool(lists) and not (lists & _LISTS_OF_CATALOG or words_of(sql) & context.names.relations)
+    return bool(lists) and not (
+        lists & _LISTS_OF_CATALOG or words_of(sql) & catalog_names(context.gateway).relations
+    )
 
 
 def _explain_destination(context: Context, statement: Statement) -> Destination:

@@ -26,6 +26,7 @@ from ...commands.files.input_files import reading_files
 from ...commands.row_security.enforcement import apply_policies
 from ...errors import NotSupportedError, OperationalError
 from ...executor import prepared_statements
+from ...executor.catalog_names import catalog_names
 from ...executor.context import Context, Handler
 from ...executor.dml.listed_rows import unless_optional
 from ...executor.dml.uploaded_rows import with_uploaded_rows
@@ -118,14 +119,14 @@ def run(
 
     Raises errors.Error.
     """
-    ends_at = time.monotonic() + context.at_primary.failover_timeout_s
+    ends_at = time.monotonic() + context.settings.failover_timeout_s
     attempt = partial(_attempt, context, cluster, statement, parameters, run_here)
     if context.client.node:
         return attempt()  # The forwarding node waits for a primary and retries.
     if context.connections.reads_once(statement.written):
         # The input rows can be read only once, so find the primary first.
         retry_during_failover(
-            partial(_find_primary, context, cluster), context.at_primary.failover_timeout_s, cluster
+            partial(_find_primary, context, cluster), context.settings.failover_timeout_s, cluster
         )
         return attempt()
     try:
@@ -139,8 +140,8 @@ def run(
 def begin_at_primary(context: Context, cluster: Cluster, transaction: Transaction) -> None:
     """Begin the session's transaction on the primary, waiting for a primary if necessary. Raises errors.Error."""
     retry_during_failover(
-        partial(context.at_primary.begin, context, cluster, transaction),
-        context.at_primary.failover_timeout_s,
+        partial(context.nodes.at_primary.begin, context, cluster, transaction),
+        context.settings.failover_timeout_s,
         cluster,
     )
 
@@ -148,7 +149,7 @@ def begin_at_primary(context: Context, cluster: Cluster, transaction: Transactio
 def _find_primary(context: Context, cluster: Cluster) -> None:
     """Open the session on the primary unless this node is the primary. It fails if there is none."""
     if not cluster.is_primary:
-        context.at_primary.open(context, cluster)
+        context.nodes.at_primary.open(context.session, cluster)
 
 
 def _attempt(
@@ -163,7 +164,7 @@ def _attempt(
     try:
         if context.client.is_reader:
             return _read_for_peer(context, cluster, statement, parameters, run_here)
-        if cluster.is_primary and context.at_primary.is_idle:
+        if cluster.is_primary and context.nodes.at_primary.is_idle:
             return _run_on_primary(context, cluster, statement, parameters, run_here)
         if context.client.node:
             raise no_primary_error("this node is not the primary")
@@ -191,7 +192,7 @@ def _read_for_peer(
     is_autocommit = context.connections.transactions.explicit is None
     takes_snapshot = is_autocommit or statement.kind is StatementKind.TRANSACTION
     if takes_snapshot and _is_read(statement):
-        context.reads.wait(cluster)
+        context.nodes.reads.wait(cluster)
     return run_here(context, statement, parameters)
 
 
@@ -203,17 +204,17 @@ def _run_on_primary(
     An autocommit statement that a failover has aborted raises the error that has it retried on the new primary.
     """
     is_autocommit = context.connections.transactions.explicit is None
-    if context.at_primary.has_lost_locks and statement.kind is not StatementKind.TRANSACTION:
-        context.at_primary.check()
+    if context.nodes.at_primary.has_lost_locks and statement.kind is not StatementKind.TRANSACTION:
+        context.nodes.at_primary.check()
     if (
-        isinstance(context.request, Call)
+        isinstance(context.call.request, Call)
         and not is_autocommit
         and not cluster.confirm_primary(ATTEMPT_WAIT_S)
     ):
         # A commit with an unknown outcome has released its locks, so a constraint check could miss its rows.
         raise primary_changed()
     if _is_read(statement):
-        context.reads.wait(cluster)
+        context.nodes.reads.wait(cluster)
     elif statement.kind is StatementKind.TRANSACTION:
         _check_read_locks(context, cluster, statement)
     try:
@@ -263,7 +264,7 @@ def _run_on_replica(
     transactions = context.connections.transactions
     transactions.check_usable()
     locks.release_after_failover(context)
-    context.at_primary.check()
+    context.nodes.at_primary.check()
     if statement.kind is StatementKind.EXPLAIN:
         start = statement.explain.body_start
         executed = prepared_statements.expand_explained_execute(context, statement.text, start, parameters)
@@ -271,7 +272,7 @@ def _run_on_replica(
             statement, parameters = statement.with_text(executed[0]), executed[1]
     transaction = transactions.explicit
     is_on_primary = transaction is not None and (
-        _needs_primary(transaction) or context.at_primary.transaction is transaction
+        _needs_primary(transaction) or context.nodes.at_primary.transaction is transaction
     )
     try:
         destination = resolve_destination(context, cluster, statement, is_there=is_on_primary)
@@ -292,7 +293,7 @@ def _run_on_replica(
         return _fill_from_primary(context, cluster, statement, parameters, run_here)
     if transaction is not None and is_on_primary and transaction.isolation is not Isolation.READ_COMMITTED:
         # The transaction's first statement fixes its snapshot.
-        context.at_primary.begin(context, cluster, transaction)
+        context.nodes.at_primary.begin(context.session, cluster, transaction)
     return run_here(context, statement, parameters)
 
 
@@ -308,7 +309,7 @@ def _forward_write(
     if (uploaded := context.connections.uploaded_rows) is not None and uploaded.in_memory is not None:
         return _forward_batch(context, cluster, statement, parameters, uploaded)
     if statement.kind is StatementKind.COPY_FROM:
-        context.reads.wait(cluster)  # The table's definition determines which columns the file fills.
+        context.nodes.reads.wait(cluster)  # The table's definition determines which columns the file fills.
     fed: Result | None = None
     if statement.kind in _WITH_SOURCE_QUERY and statement.may_read_text_files:
         permission.authorize(context, statement)
@@ -323,16 +324,23 @@ def _forward_batch(
     context: Context, cluster: Cluster, statement: Statement, parameters: Parameters, uploaded: UploadedRows
 ) -> Result:
     """Run a write on the primary with rows that are in memory, or return the tag `NO_BATCH` without an effect."""
-    at_primary, transaction = context.at_primary, context.connections.transactions.explicit
-    has_own_tables = context.borrowed or not context.temporaries.isdisjoint(identifiers(statement.text))
-    if has_own_tables or not at_primary.open(context, cluster).has_batch_requests:
+    at_primary, transaction = context.nodes.at_primary, context.connections.transactions.explicit
+    has_own_tables = context.temporaries.frames or not context.temporaries.names.isdisjoint(
+        identifiers(statement.text)
+    )
+    if has_own_tables or not at_primary.open(context.session, cluster).has_batch_requests:
         return Result((), NO_BATCH)
     if transaction is not None:
-        at_primary.begin(context, cluster, transaction)
+        at_primary.begin(context.session, cluster, transaction)
         at_primary.has_only_read = False
-    at_primary.upload_rows(context, cluster, slice_batch(uploaded.in_memory, CHUNK_BYTES))
-    context.reads.record_write()
-    result = at_primary.execute(context, cluster, Execute(statement.text, parameters, uploaded.hints))
+    at_primary.upload_rows(context.session, cluster, slice_batch(uploaded.in_memory, CHUNK_BYTES))
+    context.nodes.reads.record_write()
+    result = at_primary.execute(
+        context.session,
+        cluster,
+        Execute(statement.text, parameters, uploaded.hints),
+        wants=context.returning_as_arrow,
+    )
     if uploaded.row_counts is None:
         return result
     uploaded.row_counts += [count for (count,) in result.fetchall()]
@@ -350,7 +358,10 @@ def _forward_with_local_rows(
     permission.authorize(context, statement)  # The primary cannot see where the rows come from.
     fill_system_tables(context.gateway, fed.query)
     query, values = fed.query, fed.query_parameters
-    if not context.is_secured and (secured := apply_policies(context, Statement(query), values)) is not None:
+    if (
+        not context.call.is_secured
+        and (secured := apply_policies(context, Statement(query), values)) is not None
+    ):
         query, values = secured.statement.text, secured.parameters
     rows = Source(INPUT_ROWS, rewrite_current_setting(query), values)
     rest = statement.with_text(storing_sql(context, statement, fed))
@@ -372,7 +383,7 @@ def _reads_only_here(context: Context, cluster: Cluster, query: str) -> bool:
     """
     if not reads_only_here(context, query):
         return False
-    context.reads.wait(cluster)
+    context.nodes.reads.wait(cluster)
     return reads_only_here(context, query)
 
 
@@ -409,13 +420,13 @@ def _forward(
     `sources` are the local rows that it reads. If it is None, they are found from the statement's text.
     """
     sql = statement.text
-    at_primary, transaction = context.at_primary, context.connections.transactions.explicit
+    at_primary, transaction = context.nodes.at_primary, context.connections.transactions.explicit
     if statement.kind is StatementKind.ACCESS:
         sql = with_verifiers(sql)
     if statement.kind is StatementKind.LOCK:
         sql = locks.with_token(context, sql)
     if transaction is not None:
-        at_primary.begin(context, cluster, transaction)
+        at_primary.begin(context.session, cluster, transaction)
         at_primary.has_only_read &= statement.kind in _ONLY_READS
         at_primary.has_run_ddl |= statement.kind in CATALOG_CHANGES
     execute = partial(at_primary.execute, context, cluster)
@@ -423,8 +434,8 @@ def _forward(
     sources = sources_of(context, sql) if sources is None else sources
     with shipped_to_primary(context, cluster, sources):
         if not is_harmless:
-            at_primary.open(context, cluster)
-            context.reads.record_write()
+            at_primary.open(context.session, cluster)
+            context.nodes.reads.record_write()
         result = execute(sql, parameters, is_harmless=is_harmless)
         if result.streaming and transaction is None:
             if not result.keep(BATCH_ROWS):
@@ -444,7 +455,7 @@ def _wait_for_ddl(context: Context, cluster: Cluster) -> None:
     with suppress(OperationalError):
         retry_during_failover(
             partial(cluster.wait_readable, Consistency.STRONG, ATTEMPT_WAIT_S),
-            context.at_primary.failover_timeout_s,
+            context.settings.failover_timeout_s,
             cluster,
         )
 
@@ -453,7 +464,7 @@ def _transact(
     context: Context, cluster: Cluster, statement: Statement, parameters: Parameters, run_here: Handler
 ) -> Result:
     """Run transaction control on a replica. A transaction begins on the primary with its first statement there."""
-    transactions, at_primary = context.connections.transactions, context.at_primary
+    transactions, at_primary = context.connections.transactions, context.nodes.at_primary
     transaction = transactions.explicit
     here = partial(run_here, context, statement, parameters)
     if parameters is not None:
@@ -465,13 +476,13 @@ def _transact(
     if isinstance(command, Prepare) and transaction.state is State.ACTIVE and transaction.failure is None:
         return _prepare(context, cluster, statement, transaction)
     if isinstance(command, HoldSnapshot) and command.is_on:
-        context.reads.wait(cluster)
+        context.nodes.reads.wait(cluster)
     if (
         isinstance(command, SetConstraints | HoldSnapshot)
         and transaction.is_open
         and _needs_primary(transaction)
     ):
-        at_primary.begin(context, cluster, transaction)
+        at_primary.begin(context.session, cluster, transaction)
         at_primary.has_only_read &= isinstance(command, HoldSnapshot)
     if at_primary.transaction is not transaction:
         return here()
@@ -479,11 +490,13 @@ def _transact(
         case Commit() if transaction.state is State.ACTIVE and transaction.failure is None:
             return _commit(context, cluster, here)
         case Commit() | Rollback() | Prepare():
-            at_primary.roll_back(context)
+            at_primary.roll_back(context.session)
         case Savepoint() | Release() | RollbackTo() | SetTransaction() | SetConstraints() | HoldSnapshot():
             if not (isinstance(command, RollbackTo) and transaction.is_open):
                 transactions.check_usable()
-            at_primary.execute(context, cluster, statement.text).close()
+            at_primary.execute(
+                context.session, cluster, statement.text, wants=context.returning_as_arrow
+            ).close()
     if at_primary.has_run_ddl and isinstance(command, Commit | Rollback | Prepare | RollbackTo):
         _wait_for_ddl(context, cluster)
     return here()
@@ -492,9 +505,9 @@ def _transact(
 def _commit(context: Context, cluster: Cluster, here: Callable[[], Result]) -> Result:
     """Commit on the primary, which decides the outcome, and then end the local counterpart."""
     transactions = context.connections.transactions
-    context.reads.record_write()
+    context.nodes.reads.record_write()
     try:
-        is_committed = context.at_primary.end(context, cluster, "COMMIT") == "COMMIT"
+        is_committed = context.nodes.at_primary.end(context.session, cluster, "COMMIT") == "COMMIT"
     except BaseException:
         transactions.roll_back()
         raise
@@ -506,7 +519,7 @@ def _commit(context: Context, cluster: Cluster, here: Callable[[], Result]) -> R
 
 def _prepare(context: Context, cluster: Cluster, statement: Statement, transaction: Transaction) -> Result:
     """Run PREPARE TRANSACTION on the primary. The local counterpart ends whatever the outcome."""
-    transactions, at_primary = context.connections.transactions, context.at_primary
+    transactions, at_primary = context.connections.transactions, context.nodes.at_primary
     try:
         if at_primary.transaction is not transaction:
             if transactions.shared.is_tied_to_node(transaction):
@@ -514,9 +527,9 @@ def _prepare(context: Context, cluster: Cluster, statement: Statement, transacti
             # It has only read, and on this node: the primary prepares another one like it.
             transactions.roll_back()
             twin = transactions.begin(transaction.isolation, read_only=transaction.read_only)
-            at_primary.begin(context, cluster, twin)
-        context.reads.record_write()
-        tag = at_primary.end(context, cluster, statement.text)
+            at_primary.begin(context.session, cluster, twin)
+        context.nodes.reads.record_write()
+        tag = at_primary.end(context.session, cluster, statement.text)
         if tag != "ROLLBACK":
             transactions.commit()  # It has changed nothing here.
         return Result((), tag)
@@ -526,15 +539,15 @@ def _prepare(context: Context, cluster: Cluster, statement: Statement, transacti
 
 def _with_locks_counted(context: Context, statement: Statement, result: Result) -> Result:
     """Record the session-level locks that a statement took or released on the primary, and return its result."""
-    at_primary = context.at_primary
+    at_primary = context.nodes.at_primary
     if statement.kind is StatementKind.LOCK:
         lock = statement.lock
         if isinstance(lock, LockResource) and lock.ttl_ms is not None:
             rows = result.fetchall()
-            context.lock_tokens[lock.name] = rows[0][0]
+            context.session.lock_tokens[lock.name] = rows[0][0]
             return Result(result.columns, result.tag, rows=rows, rowcount=1)
         if isinstance(lock, UnlockResource) and lock.token is not None:
-            context.lock_tokens.pop(lock.name, None)
+            context.session.lock_tokens.pop(lock.name, None)
         else:
             at_primary.locks += isinstance(lock, LockResource) - isinstance(lock, UnlockResource)
         return result
@@ -553,7 +566,9 @@ def _with_locks_counted(context: Context, statement: Statement, result: Result) 
 
 def _reject_sequence_use(context: Context, statement: Statement) -> None:
     """Reject a statement that would draw from a sequence on this replica. Only the primary knows the next value."""
-    if statement.kind in _NO_LOCAL_SEQUENCE_USE or not context.names.may_advance(statement.text):
+    if statement.kind in _NO_LOCAL_SEQUENCE_USE or not catalog_names(context.gateway).may_advance(
+        statement.text
+    ):
         return
     if statement.kind is StatementKind.PREPARED and statement.verb != "EXECUTE":
         return

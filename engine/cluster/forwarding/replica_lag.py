@@ -37,9 +37,9 @@ def resolve_destination(
     if not is_there and not needs_rows:
         _wait_for_listing(context, cluster)
     elif not is_there:
-        context.reads.wait(cluster)
+        context.nodes.reads.wait(cluster)
     elif destination is Destination.LISTING:
-        context.at_primary.sync_schema(cluster)
+        context.nodes.at_primary.sync_schema(cluster)
     # What a name means may have changed: a new view may draw from a sequence.
     is_known = version == context.gateway.catalog.version
     return destination if is_known else destination_of(context, statement)
@@ -55,7 +55,7 @@ def can_read_on_primary(context: Context, cluster: Cluster, statement: Statement
     )
     if statement.kind is not StatementKind.QUERY or has_snapshot or statement.may_read_text_files:
         return False
-    context.reads.wait_for_schema(cluster)  # Resolving its names needs the current schema.
+    context.nodes.reads.wait_for_schema(cluster)  # Resolving its names needs the current schema.
     return destination_of(context, statement) is Destination.READ and reads_only_shared(
         context, statement.text
     )
@@ -67,8 +67,8 @@ def _wait_for_listing(context: Context, cluster: Cluster) -> None:
     Listings only estimate row counts anyway.
     """
     try:
-        context.reads.wait(cluster)
+        context.nodes.reads.wait(cluster)
     except OperationalError as error:
         if not is_no_primary_error(error):
             raise
-        context.reads.wait_for_schema(cluster)
+        context.nodes.reads.wait_for_schema(cluster)

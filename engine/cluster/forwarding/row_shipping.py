@@ -55,9 +55,9 @@ def sources_of(context: Context, sql: str) -> list[Source]:
 
     Raises NotSupportedError for a temporary view.
     """
-    if not context.temporaries and INPUT_ROWS not in sql:
+    if not context.temporaries.names and INPUT_ROWS not in sql:
         return []
-    own = context.temporaries | {INPUT_ROWS}
+    own = context.temporaries.names | {INPUT_ROWS}
     found = own.intersection(fold(lexeme.identifier) for lexeme in significant(sql))
     # `INPUT_ROWS` goes last, because the rows of temporary tables pass through that name.
     names = sorted(found, key=lambda name: (name == INPUT_ROWS, name))
@@ -70,15 +70,15 @@ def shipped_to_primary(context: Context, cluster: Cluster, sources: list[Source]
 
     Raises errors.Error.
     """
-    execute = partial(context.at_primary.execute, context, cluster, is_harmless=True)
-    if left := context.at_primary.left:
+    execute = partial(context.nodes.at_primary.execute, context, cluster, is_harmless=True)
+    if left := context.nodes.at_primary.left:
         _drop(execute, left)
     try:
         for source in sources:
             _ship(context, cluster, execute, source)
         yield
     finally:
-        if left := context.at_primary.left:
+        if left := context.nodes.at_primary.left:
             with suppress(Error):  # A failed transaction rejects the DROP.
                 _drop(execute, left)
 
@@ -104,7 +104,7 @@ def _source(context: Context, name: str) -> Source:
 
 def _ship(context: Context, cluster: Cluster, execute: Execute, source: Source) -> None:
     """Send a source's rows to the primary, as input rows or into a temporary table of the same name."""
-    at_primary, connection = context.at_primary, context.connections.gateway
+    at_primary, connection = context.nodes.at_primary, context.connections.gateway
     table = quote_identifier(source.name)
     described = duck.rows(connection, f"DESCRIBE {source.query}", source.parameters)
     columns = [
@@ -113,16 +113,16 @@ def _ship(context: Context, cluster: Cluster, execute: Execute, source: Source) 
     ]
     count = None
     goes_as_arrow = _arrow_preserves([str(kind) for _, kind, *_ in described])
-    if goes_as_arrow and at_primary.open(context, cluster).takes_rows:
+    if goes_as_arrow and at_primary.open(context.session, cluster).takes_rows:
         batches = duck.arrow_stream(connection, source.query, source.parameters, _BATCH_ROWS)
         pieces = (piece for batch in batches for piece in _pieces(compact(batch)))
-        count = at_primary.upload_rows(context, cluster, pieces)
+        count = at_primary.upload_rows(context.session, cluster, pieces)
         if count and source.name == INPUT_ROWS:
             return
     collations = {} if source.name == INPUT_ROWS else collations_of(context, source.query, None)
     collated = {quote_identifier(name): f" COLLATE {collation}" for name, collation in collations.items()}
     listed = ", ".join(f"{column} {kind}{collated.get(column, '')}" for column, kind in columns)
-    at_primary.open(context, cluster)
+    at_primary.open(context.session, cluster)
     at_primary.left.add(source.name)
     execute(f"CREATE OR REPLACE TEMP TABLE {table} ({listed})").close()
     if count:

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING
 from ...access.roles import RELATION
 from ...commands.ddl.declared_types import copied_columns, origin_comment
 from ...errors import ProgrammingError
+from ...executor.catalog_names import catalog_names
 from ...executor.privileges.uses import Name, uses_of_query
 from ...lazy import dataclass
 from ...parser.classify import StatementKind
@@ -81,13 +82,13 @@ def storing_sql(context: Context, statement: Statement, split: SplitStatement) -
 
 def reads_only_here(context: Context, query: str) -> bool:
     """Return whether a query reads this node's files, temporary or attached tables, and nothing replicated."""
-    if context.names.may_advance(query):
+    if catalog_names(context.gateway).may_advance(query):
         return False
     try:
         uses = uses_of_query(context.connections.gateway, query)
     except ProgrammingError:
         return False  # Running the query reports the error.
-    if any(fold(call.name[-1]) in context.names.relations for call in uses.calls):
+    if any(fold(call.name[-1]) in catalog_names(context.gateway).relations for call in uses.calls):
         return False
     if any(_is_shared(context, name) for name in uses.reads):
         return False
@@ -99,7 +100,7 @@ def reads_only_here(context: Context, query: str) -> bool:
 
 def reads_only_shared(context: Context, query: str) -> bool:
     """Return whether the primary can answer a query, because it has or can be sent all the data."""
-    if context.has_own_macros or context.gateway.has_foreign_functions:
+    if context.temporaries.has_macros or context.gateway.has_foreign_functions:
         return False
     try:
         uses = uses_of_query(context.connections.gateway, query)
@@ -108,7 +109,7 @@ def reads_only_shared(context: Context, query: str) -> bool:
     if any(call.is_table and _NODE_LOCAL_FUNCTIONS.match(fold(call.name[-1])) for call in uses.calls):
         return False
     return all(
-        _is_shared(context, name) or (len(name) == 1 and fold(name[0]) in context.temporaries)
+        _is_shared(context, name) or (len(name) == 1 and fold(name[0]) in context.temporaries.names)
         for name in uses.reads
     )
 
@@ -116,7 +117,7 @@ def reads_only_shared(context: Context, query: str) -> bool:
 def _is_shared(context: Context, name: Name) -> bool:
     """Return whether a name is a table or view of the replicated catalog, not temporary or attached."""
     gateway = context.gateway
-    if (len(name) == 1 and fold(name[0]) in context.temporaries) or gateway.is_elsewhere(name):
+    if (len(name) == 1 and fold(name[0]) in context.temporaries.names) or gateway.is_elsewhere(name):
         return False
     schema, last = gateway.schema_and_name(name)
     return (RELATION, fold(schema), fold(last)) in gateway.catalog.objects()

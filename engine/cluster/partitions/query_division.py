@@ -17,7 +17,6 @@ from ...commands.row_security.enforcement import apply_policies
 from ...errors import Error, Notice, ProgrammingError
 from ...executor.dml import temporary
 from ...executor.privileges import permission
-from ...executor.remote.read_consistency import catch_up
 from ...gateway.results.query_start import always
 from ...gateway.results.result import Result
 from ...gateway.services.access_control import EMBEDDED
@@ -81,8 +80,8 @@ def divide(context: Context, sql: str, parameters: Parameters) -> Result:
     Each shard is one partition if it can answer the query alone. Otherwise the whole result is buffered as one. Raises
     errors.Error.
     """
-    catch_up(context)
-    statement = Statement(context.translate_nested(sql))
+    context.nodes.catch_up()
+    statement = Statement(context.frontend.translate_nested(sql))
     if statement.kind is not StatementKind.QUERY:
         raise ProgrammingError(
             "only a query can be read as partitions",
@@ -135,7 +134,7 @@ def _by_shards(
             if not (error.retryable and left and is_autocommit):
                 raise
             interruption.check()
-            catch_up(context)
+            context.nodes.catch_up()
         else:
             break
     return divided
@@ -143,7 +142,7 @@ def _by_shards(
 
 def _session_dependency(context: Context, sql: str) -> str | None:
     """Return why a query needs session state that shards lack, such as uncommitted writes or macros, or None."""
-    transaction, groups = context.connections.transactions.explicit, context.group_sessions
+    transaction, groups = context.connections.transactions.explicit, context.nodes.groups
     if transaction is not None and (
         not transaction.isolation.has_statement_snapshots
         or context.connections.snapshots.is_held
@@ -151,7 +150,7 @@ def _session_dependency(context: Context, sql: str) -> str | None:
         or (groups is not None and groups.begun)
     ):
         return "its transaction has uncommitted writes or its own snapshot"
-    if context.has_own_macros or context.gateway.calls_macro(sql):
+    if context.temporaries.has_macros or context.gateway.calls_macro(sql):
         return "it may call a macro, which is not available on the shards"
     return "a temporary table hides a permanent table" if temporary.shadows_table(context, sql) else None
 
@@ -168,7 +167,9 @@ def _attempt(
     tables = distributed_tables_of(context, viewed) if catalog.grouped else []
     sql = inline_user_types(context.gateway, viewed.text) if tables else viewed.text
     with context.binder.given(parameters) as binder:
-        planned = planner_catalog(catalog, groups_for(tables), context.temporaries) if tables else catalog
+        planned = (
+            planner_catalog(catalog, groups_for(tables), context.temporaries.names) if tables else catalog
+        )
         places = shardwise(sql, parameters, planned, binder)
     if isinstance(places, str):
         return places
@@ -199,7 +200,7 @@ def _snapshot_partitions(
         holders_by_group = snapshot_groups(
             context, stack, [groups[place] for place in places.values()], tables, query
         )
-        catch_up(context)
+        context.nodes.catch_up()
         if context.gateway.catalog.version != catalog.version:
             raise DefinitionsChangedError
         return [
@@ -237,5 +238,4 @@ def _as_single_partition(
 
 def _run(context: Context, sql: str, parameters: Parameters) -> Result:
     """Run a query in the session with its result in Arrow format."""
-    context.wants_arrow = always
-    return context.run(sql, parameters)
+    return context.with_format(always).run(sql, parameters)

@@ -11,7 +11,6 @@ from dataclasses import astuple, replace
 from typing import TYPE_CHECKING
 
 from ...errors import NotSupportedError
-from ...executor.remote.group_sessions import sessions_of
 from ...gateway.results.arrow import ArrowRows
 from ...gateway.results.query_start import exact_arrow
 from ...gateway.results.result import Result
@@ -66,7 +65,7 @@ class BufferedResult:
 
 def read(context: Context, ticket: Ticket) -> Result:
     """Stream the rows of the query partition that a ticket names, as an Arrow result. Raises errors.Error."""
-    if context.wants_arrow is None:
+    if context.call.wants_arrow is None:
         raise NotSupportedError(
             "partitions can only be read in Arrow format", hint="Use `connection.partitions()` to read them."
         )
@@ -83,6 +82,6 @@ def _read_in_group(context: Context, ticket: Ticket) -> Result:
     """Stream a partition's rows from the node of a replication group that holds its snapshot."""
     there = replace(ticket, name=registry.user_scoped_name(context, ticket.name), group="", node="")
     with ExitStack() as stack:
-        sessions = stack.enter_context(closing(sessions_of(context).lend())).at(ticket.node)
+        sessions = stack.enter_context(closing(context.nodes.in_groups().lend())).at(ticket.node)
         result = sessions.execute(ticket.group, partitions_sql(Verb.READ, there.encode()), arrow=exact_arrow)
         return stream_result(result, stack)

@@ -44,7 +44,7 @@ def opening(context: Context, name: str) -> Iterator[ExitStack]:
     many are open.
     """
     close(context, name)
-    if len(context.partitions) >= MAX_OPEN:
+    if len(context.session.partitions) >= MAX_OPEN:
         raise OperationalError(
             f"too many open partition sets and sinks in this session (limit {MAX_OPEN})",
             sqlstate="53400",
@@ -52,12 +52,12 @@ def opening(context: Context, name: str) -> Iterator[ExitStack]:
         )
     with ExitStack() as stack:
         yield stack
-        context.partitions[name] = stack.pop_all()
+        context.session.partitions[name] = stack.pop_all()
 
 
 def close(context: Context, name: str) -> None:
     """Release the snapshots and files of the session's partition set or sink `name`, if it exists."""
-    stack = context.partitions.pop(name, None)
+    stack = context.session.partitions.pop(name, None)
     if stack is not None:
         stack.close()
 

@@ -18,7 +18,6 @@ from ...commands.transactions import own_transaction
 from ...errors import ProgrammingError
 from ...executor.dml.uploaded_rows import with_uploaded_rows
 from ...executor.privileges import permission
-from ...executor.remote.read_consistency import catch_up
 from ...gateway.home import HOME
 from ...gateway.results.query_start import QueryStart, exact_arrow
 from ...gateway.results.result import Result
@@ -67,7 +66,7 @@ def open_sink(context: Context, named: str, on_conflict: str) -> Result:
     """
     if on_conflict not in _INSERTS:
         raise malformed()
-    catch_up(context)
+    context.nodes.catch_up()
     table = _table(context, named)
     # Qualify the name fully, so that a temporary table created later cannot get the rows.
     target = ".".join([HOME, quote_identifier(table.schema), quote_identifier(table.name)])
@@ -94,10 +93,12 @@ def _table(context: Context, named: str) -> Table:
             hint='Use SQL syntax, for example shop."Order Lines".',
         )
     written = ".".join(map(quote_identifier, found[0]))
-    name = name_of_target(context.translate_nested(f"INSERT INTO {written} DEFAULT VALUES")) or found[0]
+    name = (
+        name_of_target(context.frontend.translate_nested(f"INSERT INTO {written} DEFAULT VALUES")) or found[0]
+    )
     gateway, grouped = context.gateway, find(context, name)
     table = grouped.table if grouped else gateway.catalog.table(*gateway.schema_and_name(name))
-    is_temporary = len(name) == 1 and fold(name[0]) in context.temporaries
+    is_temporary = len(name) == 1 and fold(name[0]) in context.temporaries.names
     if table is None or is_temporary or gateway.is_elsewhere(name):
         raise ProgrammingError(
             f"table {named} does not exist",
@@ -127,7 +128,7 @@ def commit(context: Context, name: str, receipts: Sequence[str]) -> Result:
 
     It stays open if that fails. Raises errors.Error.
     """
-    if name not in context.partitions:
+    if name not in context.session.partitions:
         raise spool_closed_error()
     sink = registry.find(context, name, _Sink)
     # Writers that infer types from their values may arrive at different schemas.

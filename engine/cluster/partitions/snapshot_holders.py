@@ -19,7 +19,7 @@ from ... import interruption
 from ...errors import Error, QueryCanceledError
 from ...executor.remote.failover_wait import is_no_primary_error
 from ...executor.remote.forwarded_settings import settings, statement
-from ...executor.remote.group_sessions import GroupSessions, sessions_of
+from ...executor.remote.group_sessions import GroupSessions
 from ...executor.remote.session import labelled
 from ...lazy import dataclass
 from ...parser.partitions import Verb, partitions_sql
@@ -122,7 +122,7 @@ def snapshot_groups(
     query: tuple[str, Parameters],
 ) -> dict[str, SnapshotHolders]:
     """Make all nodes of `groups` hold snapshots of their parts of `tables`. Raises errors.Error."""
-    sessions = stack.enter_context(closing(sessions_of(context).lend()))
+    sessions = stack.enter_context(closing(context.nodes.in_groups().lend()))
     sessions.planned.add(tables)
     holders = {}
     for group in groups:
@@ -143,20 +143,24 @@ def _snapshot_together(context: Context, holders: dict[str, SnapshotHolders]) ->
         one.take_snapshots(
             _CATCH_UP_TIMEOUT_S
         )  # Before commits are paused, let nodes catch up and drop those that cannot.
-    snapshot_consistently(sessions_of(context), {group: one.take_snapshots for group, one in holders.items()})
+    snapshot_consistently(
+        context.nodes.in_groups(), {group: one.take_snapshots for group, one in holders.items()}
+    )
 
 
 def _open_peer_sessions(
     context: Context, cluster: Cluster, stack: ExitStack, count: int
 ) -> dict[str, PrimarySession]:
     """Open sessions with this session's settings on up to `count` other nodes, and return them by node name."""
-    set_statements = [statement(context, name, setting) for name, setting in settings(context).items()]
+    set_statements = [
+        statement(context.session, name, setting) for name, setting in settings(context.session).items()
+    ]
     found: dict[str, PrimarySession] = {}
     for node in cluster.nodes():
         if len(found) == count or node.name == cluster.node or not node.is_present or node.state != "active":
             continue
         try:
-            session = cluster.open_reader(node.name, labelled(context, context.client), _OPEN_S)
+            session = cluster.open_reader(node.name, labelled(context.session, context.client), _OPEN_S)
             stack.callback(session.close)
             context.connections.on_interrupt.add(session.cancel)
             stack.callback(context.connections.on_interrupt.discard, session.cancel)

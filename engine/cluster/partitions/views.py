@@ -23,7 +23,7 @@ def inline_all_views(context: Context, query: Statement) -> Statement:
     views = {
         one.key[1:]: one
         for one in catalog.definitions
-        if one.kind == "VIEW" and one.key[2] not in context.temporaries
+        if one.kind == "VIEW" and one.key[2] not in context.temporaries.names
     }
     tables = {
         key: Table(one.schema, one.name, (), (), SpreadStrategy(1), (0,), TableState.READY, 0)

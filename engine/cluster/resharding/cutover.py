@@ -15,7 +15,6 @@ from ...catalog.model import Catalog, DistributedTable
 from ...catalog.resharding import Layout, Outcome, Stage, Task, TaskProblem
 from ...commands.ddl.local_keys import without_local_keys
 from ...errors import Error, InternalError
-from ...executor.remote.group_sessions import sessions_of
 from ...transactions.distributed.steps import HOME
 from ...types import quote_identifier
 from ..distributed.connections.step_requests import drive_blocking
@@ -119,7 +118,7 @@ def _refresh_table_ddl(sites: Sites, task: Task) -> None:
     for name in task.names:
         one = gateway.catalog.grouped.get(name)
         if one is not None and one.change is None:
-            refresh(gateway, sessions_of(sites.context), one)
+            refresh(gateway, sites.context.nodes.in_groups(), one)
 
 
 def _trims(task: Task, layout: Layout, site: str) -> list[tuple[int | None, list[str]]]:

@@ -39,7 +39,11 @@ def replace_online(context: Context, statement: Statement) -> Result | None:
 
     Return None if the statement does not qualify. Raises errors.Error.
     """
-    if context.connections.transactions.explicit is not None or context.temporaries or statement.is_temporary:
+    if (
+        context.connections.transactions.explicit is not None
+        or context.temporaries.names
+        or statement.is_temporary
+    ):
         return None
     create = statement.create_table
     if not _copies_itself(context, create) or _concerns_triggers(context, create):

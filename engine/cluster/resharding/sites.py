@@ -8,7 +8,6 @@ from __future__ import annotations
 import time
 from typing import TYPE_CHECKING, Any
 
-from ...executor.remote.group_sessions import sessions_of
 from ...storage.value_codec import read_value
 from ...transactions.distributed.steps import HOME
 from .site.requests import STEP, Site, packed
@@ -76,4 +75,4 @@ class Sites:
         """Run SQL on the primary of a replication group or of the metadata group. Raises errors.Error."""
         if site == HOME:
             return self._execute(sql, parameters)
-        return sessions_of(self.context).execute(site, sql, parameters)
+        return self.context.nodes.in_groups().execute(site, sql, parameters)

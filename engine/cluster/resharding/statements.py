@@ -28,7 +28,6 @@ from ...errors import (
     ProgrammingError,
     QueryCanceledError,
 )
-from ...executor.remote.read_consistency import catch_up
 from ...parser.resharding import ALTER_VERBS, TASK_VERBS, Request, Verb
 from ...types import fold
 from . import clauses, layouts, legacy_tables, planner, preparation, requested_layouts, tasks
@@ -66,7 +65,7 @@ def run(context: Context, statement: Statement, parameters: Parameters) -> Resul
             sqlstate="25001",
             hint="COMMIT or ROLLBACK first, or enable autocommit in the driver.",
         )
-    context.wants_arrow = None
+    context = context.with_format(None)
     if request.waits:
         rows = _wait(context, statement, request)
     elif not request.is_check and context.connections.transactions.default_read_only:
@@ -167,7 +166,7 @@ def _pin(gateway: Gateway, wanted: Layout) -> None:
 def _find(context: Context, request: Request) -> TableKey | None:
     """Return a statement's table, or None if it is missing and IF EXISTS was given. Raises ProgrammingError."""
     gateway, name = context.gateway, request.table
-    if (len(name) == 1 and fold(name[0]) in context.temporaries) or gateway.is_elsewhere(name):
+    if (len(name) == 1 and fold(name[0]) in context.temporaries.names) or gateway.is_elsewhere(name):
         raise ProgrammingError(
             "cannot shard temporary tables or tables in attached databases",
             sqlstate="42P16",
@@ -228,7 +227,7 @@ def _wait(context: Context, statement: Statement, request: Request) -> list[Row]
     PAUSE and RESUME return at once. A task's failure is raised.
     """
     if request.verb is Verb.WAIT:
-        catch_up(context)
+        context.nodes.catch_up()
         rows = [_row(tasks.find(context.gateway.catalog.resharding, request.numbers[0]))]
     else:
         rows = context.run(f"{statement.text[: request.end]} NOWAIT").fetchall()

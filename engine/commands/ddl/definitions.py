@@ -41,7 +41,7 @@ def define(context: Context, statement: Statement, parameters: Parameters) -> Re
     if statement.kind is StatementKind.CREATE_DEFINITION:
         if statement.is_temporary:
             check_shadows_no_table_macro(context, statement)
-        elif context.temporaries:
+        elif context.temporaries.names:
             check_names_no_temporary(context, statement)
     is_own = statement.is_temporary or (
         statement.kind is StatementKind.DROP and targets_temporary(context, statement)
@@ -51,7 +51,7 @@ def define(context: Context, statement: Statement, parameters: Parameters) -> Re
     )
 
     def run() -> Result:
-        groups = context.group_ddl
+        groups = context.call.group_ddl
         with (
             locked_for_ddl(context, statement, is_own=is_own or is_outside_catalog)
             if groups is None
@@ -66,7 +66,7 @@ def define(context: Context, statement: Statement, parameters: Parameters) -> Re
     result = _run_outside_catalog(context, statement, run) if is_outside_catalog else run()
     context.binder.invalidate_functions()
     if statement.is_temporary and statement.kind is StatementKind.CREATE_DEFINITION:
-        context.has_own_macros = True
+        context.temporaries.note_macro()
         _record_temporary_sql(context, (statement.target or ("",))[-1], statement.text)
     elif statement.alteration.renamed_table and targets_temporary(context, statement):
         _record_temporary_sql(context, statement.alteration.new_name, statement.text)

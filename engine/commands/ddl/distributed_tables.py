@@ -19,9 +19,11 @@ def alter_in_groups(context: Context, table: Table, sql: str) -> None:
 
     Raises MovedError if the table has only just become distributed.
     """
-    if context.group_ddl is None:  # The table became distributed while the statement waited for its lock.
+    if (
+        context.call.group_ddl is None
+    ):  # The table became distributed while the statement waited for its lock.
         raise MovedError
-    context.group_ddl.alter(table, sql)
+    context.call.group_ddl.alter(table, sql)
 
 
 def drops_shadowing_macro(gateway: Gateway, statement: Statement) -> bool:

@@ -14,7 +14,6 @@ from ...errors import Notice, NotSupportedError, ProgrammingError
 from ...executor.context import Context
 from ...executor.dml.subtransactions import atomic_block
 from ...executor.privileges import permission
-from ...executor.remote.read_consistency import catch_up
 from ...gateway.composed import at_position
 from ...gateway.results.result import Result
 from ...parser.conjuncts import unwrapped
@@ -53,7 +52,7 @@ def translated(context: Context, statement: Statement) -> Statement:
     This runs on the client's own node.
     """
     parsed = statement.policy
-    catch_up(context)
+    context.nodes.catch_up()
     pieces = [(one.offset or 0, one.text) for one in (parsed.using, parsed.check) if one is not None]
     with at_position(None):
         edits = [
@@ -75,7 +74,7 @@ def _in_duckdb(context: Context, table: Object, condition: str) -> str:
     query = (
         f"SELECT 1 FROM {table_sql(table)} WHERE ({with_session_values(without_comments(condition), shield)})"
     )
-    reader = Statement(context.resolved(context.in_duckdb(query))).reader
+    reader = Statement(context.frontend.resolved(context.frontend.in_duckdb(query))).reader
     sql = reader.text[reader.lexemes[reader.find(0, "WHERE") or 0].end :]
     for marker, call in calls.items():
         sql = sql.replace(f"lower({marker})", call).replace(marker, call)
@@ -135,7 +134,7 @@ def _find(context: Context, name: tuple[str, ...]) -> Object:
     gateway = context.gateway
     if name[1:] and fold(name[-2]) == "public" and not gateway.has_schema("public"):
         name = ("main", name[-1])
-    if gateway.is_elsewhere(name) or (len(name) == 1 and fold(name[0]) in context.temporaries):
+    if gateway.is_elsewhere(name) or (len(name) == 1 and fold(name[0]) in context.temporaries.names):
         raise NotSupportedError("row-level security is not supported for temporary or attached tables")
     schema, last = gateway.schema_and_name(name)
     if (table := (RELATION, fold(schema), fold(last))) not in gateway.catalog.objects():

@@ -12,7 +12,6 @@ from ...catalog.model import Definition, Table
 from ...errors import Notice, NotSupportedError, ProgrammingError
 from ...executor.context import Context
 from ...executor.dml.subtransactions import atomic_block
-from ...executor.remote.read_consistency import catch_up
 from ...gateway.columns import described_columns
 from ...gateway.composed import at_position
 from ...gateway.connections.referenced_names import reachable_tables
@@ -54,12 +53,12 @@ def alter_type(context: Context, name: tuple[str, ...], action: Action) -> Resul
     """
     gateway = context.gateway
     context.connections.transactions.check_usable()
-    catch_up(context)
+    context.nodes.catch_up()
     with atomic_block(context), at_position(None):
         # This checks the privilege and locks out other DDL, so that the catalog stays as it is read below.
         definition = _find(gateway, name)
         context.run(_comment_on(gateway, definition, _name(definition))).close()
-        catch_up(context)
+        context.nodes.catch_up()
         definition = _find(gateway, name)
         labels = labels_in(definition.sql)
         if labels is None and not isinstance(action, RenameType):

@@ -62,7 +62,7 @@ def rows_of(context: Context, connection: duck.Connection, table: OutlineTable) 
     if context.gateway.find_distributed(table.name) is None:
         yield f"{HOME}.{name}"
         return
-    result = context.run_with_format(exact_arrow, f"SELECT {encoding_list(table.columns)} FROM {name}")
+    result = context.with_format(exact_arrow).run(f"SELECT {encoding_list(table.columns)} FROM {name}")
     with (
         closing(result),
         result.fetch_record_batch() as rows,

@@ -113,7 +113,7 @@ def pragma(context: Context, parsed: Configuration) -> Result | None:
 
 def _export_in_transaction(context: Context, transaction: Transaction, statement: Statement) -> Result:
     """Export the database as a transaction sees it. Like DDL, the export reads through other connections."""
-    if context.at_primary.transaction is not None or not transaction.isolation.has_statement_snapshots:
+    if context.nodes.at_primary.transaction is not None or not transaction.isolation.has_statement_snapshots:
         raise NotSupportedError(
             "EXPORT can run inside a transaction block only at READ COMMITTED and on the primary",
             sqlstate="25001",

@@ -65,7 +65,7 @@ def import_database(context: Context, command: Statement) -> Result:
         raise NotSupportedError("this form of IMPORT DATABASE is not supported")
     directory = command.transfer.source
     schema, load = (_read_file(context, directory, name) for name in (SCHEMA, LOAD))
-    current = (context.search_path or SearchPath()).current
+    current = (context.settings.search_path or SearchPath()).current
     if fold(current.database) not in ("", HOME) and EXACT_MARK not in load:
         # A session's own connection must never change its search path.
         with context.connections.reader(None) as connection:

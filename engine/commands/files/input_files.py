@@ -76,8 +76,8 @@ def with_readable_files(context: Context, query: str) -> str:
 
 def drop_copies(context: Context) -> None:
     """Delete the session's temporary cleaned copies of CSV and JSON input files. Reads in progress can continue."""
-    while context.file_copies:
-        shutil.rmtree(context.file_copies.pop(), ignore_errors=True)
+    while context.session.file_copies:
+        shutil.rmtree(context.session.file_copies.pop(), ignore_errors=True)
 
 
 class _Files:
@@ -207,7 +207,7 @@ class _Files:
     def _create_root(self, files: Iterable[Path]) -> Path:
         """Create the directory for the copies of these files, and record the paths that they will have."""
         root = Path(tempfile.mkdtemp(dir=self._context.gateway.scratch.path))
-        self._context.file_copies.append(root)
+        self._context.session.file_copies.append(root)
         # Mirror the directory structure, since paths may encode partitions and patterns must match the same files.
         self._renamed += [(f"{root}/here/", ""), (f"{root}/top/", "/")]
         self._paths = {_copy_path(root, str(file)): str(file) for file in files}

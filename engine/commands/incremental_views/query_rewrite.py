@@ -27,7 +27,7 @@ from .substitution import Substitution, cached_statement, may_aggregate
 if TYPE_CHECKING:
     from ...executor.context import Context
 
-_Run = Callable[[Statement], Result]
+_Run = Callable[["Context", Statement], Result]
 
 
 def run_on_stored_rows(
@@ -38,7 +38,7 @@ def run_on_stored_rows(
     None means that the caller must run it as written. Raises errors.Error.
     """
     catalog, written = context.gateway.catalog, fold(statement.written)
-    if catalog.uncommitted is not None or context.has_own_macros or SCHEMA in written:
+    if catalog.uncommitted is not None or context.temporaries.has_macros or SCHEMA in written:
         return None
     if begins_as_write(written) and not ("insert" in written and ("from" in written or "table" in written)):
         return None  # Most writes need not be parsed for this.
@@ -52,7 +52,7 @@ def run_on_stored_rows(
         context, is_query=is_query
     )
     # A view that the query does not name must not make it fail.
-    if is_query and can_retry and context.own_settings.get(VIEW_REWRITE) != "off":
+    if is_query and can_retry and context.settings.own.get(VIEW_REWRITE) != "off":
         query = substitution.with_matches(query, parameters)
     if names_view and used_names(
         context, statement, {key[1] for key, one in catalog.options.items() if one.is_incremental}
@@ -119,7 +119,7 @@ def _run_query(
     for may_fail in (True, False) if can_retry else (False,):
         # A group is dirty, an expression fails for a row that is gone, or the job has replaced the tables.
         with suppress(DataError, ProgrammingError) if can_retry else nullcontext():
-            result = run(_statement(substitution, sql, may_fail=may_fail))
+            result = run(context, _statement(substitution, sql, may_fail=may_fail))
             if (
                 can_retry and "UNION" in cached_statement(sql).keywords
             ):  # Its error could follow the first rows.
@@ -139,7 +139,7 @@ def _run_write(
     None means that the original must run instead. A write runs in a transaction, which concurrent DDL on a view's
     tables aborts.
     """
-    statement, was_secured = _statement(substitution, sql, may_fail=False), context.is_secured
+    statement = _statement(substitution, sql, may_fail=False)
     replaced = (
         context.gateway.find_listed(statement.name) if statement.kind is StatementKind.CREATE_TABLE else None
     )
@@ -147,11 +147,8 @@ def _run_write(
         return None
     try:
         with nullcontext() if statement.kind is StatementKind.COPY_TO else atomic_block(context):
-            context.is_secured = True  # The statements that it runs name tables that no user may read.
-            try:
-                result = run(statement)
-            finally:
-                context.is_secured = was_secured
+            # The statements that it runs name tables that no user may read.
+            result = run(context.secured(), statement)
             if not _is_captured(context, substitution):
                 result.close()
                 raise SerializationError(
@@ -167,7 +164,7 @@ def _run_write(
 
 def _survives_errors(context: Context, *, is_query: bool) -> bool:
     """Return whether the session has no snapshot and no writes that a failing statement would end."""
-    transactions, sessions = context.connections.transactions, context.group_sessions
+    transactions, sessions = context.connections.transactions, context.nodes.groups
     if (transaction := transactions.current) is None:
         return True
     has_snapshot = not transaction.isolation.has_statement_snapshots or transactions.snapshots.is_held

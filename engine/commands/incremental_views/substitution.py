@@ -134,7 +134,12 @@ class Substitution:
             is_known = one.name[1:] or (
                 len(schemas) == 1 if one.sort is ReferenceKind.RELATION else schemas <= {"main"}
             )
-            if not is_known or one.in_string or gateway.has_macro(name) or name in self._context.temporaries:
+            if (
+                not is_known
+                or one.in_string
+                or gateway.has_macro(name)
+                or name in self._context.temporaries.names
+            ):
                 return None
         if references.queries or references.computes_names:
             return None
@@ -153,18 +158,20 @@ class Substitution:
             if one.sort is ReferenceKind.RELATION:
                 schema, name = (fold(part) for part in context.gateway.schema_and_name(one.name))
                 is_other = (
-                    one.in_string or name in context.temporaries or context.gateway.is_elsewhere(one.name)
+                    one.in_string
+                    or name in context.temporaries.names
+                    or context.gateway.is_elsewhere(one.name)
                 )
                 found.setdefault(("" if is_other else schema, name), []).append(one)
         return found
 
     def _is_hidden(self, definition: ViewDefinition) -> bool:
         """Return whether a temporary object of the session shadows a name that the definition uses."""
-        return not definition.names.isdisjoint(self._context.temporaries)
+        return not definition.names.isdisjoint(self._context.temporaries.names)
 
     def _can_read(self, storage: CoreStorage) -> bool:
         """Return whether the session's settings, snapshot and own writes let it read a view's stored rows."""
-        transactions, sessions = self._context.connections.transactions, self._context.group_sessions
+        transactions, sessions = self._context.connections.transactions, self._context.nodes.groups
         if (
             storage.version is None
             or storage.relevant_settings(transactions.nondefault_settings()) != storage.settings

@@ -15,7 +15,7 @@ from ...access.roles import NO_USER
 from ...cache import BoundedCache
 from ...errors import ProgrammingError
 from ...gateway.gateway import Gateway
-from ...lazy import dataclass
+from ...lazy import dataclass, regex
 from ...parser.conjuncts import conjuncts, unwrapped
 from ...parser.edits import with_parameters_replaced
 from ...parser.lexer import Kind
@@ -33,6 +33,9 @@ _PURE_WORDS = frozenset({"CAST", "TRY_CAST", "AS", "NULL", "NULLIF", "COALESCE",
 _PURE_SYMBOLS = frozenset({"(", ")", ",", "::", "||", "->", "->>"})
 _PLAIN_TYPES = frozenset({"SMALLINT", "INTEGER", "BIGINT", "VARCHAR", "UUID"})
 _TYPE_WORDS = _PLAIN_TYPES | {"INT", "INT2", "INT4", "INT8", "TEXT", "JSON"}
+_TEXT, _INTEGER = r"CAST\(\$\w+ AS VARCHAR\)", "(?:INT|INT4|INT8|INTEGER|BIGINT)"
+_INTEGER_CAST = regex(rf"(?i){_TEXT}\s*::\s*{_INTEGER}|CAST\({_TEXT} AS {_INTEGER}\)")
+_SHORT_INTEGER = regex(r"-?[0-9]{1,9}")
 
 Value = str | int | UUID | None
 
@@ -89,6 +92,7 @@ class _Computed:
 
     sql: str
     inputs: tuple[str, ...]
+    is_integer_cast: bool
 
 
 class SessionParameters:
@@ -117,6 +121,8 @@ class SessionParameters:
         if isinstance(source, SessionValue):
             return _read(source, setting(source.name))
         inputs = {one: self.value(one, setting) for one in source.inputs}
+        if source.is_integer_cast and _SHORT_INTEGER.fullmatch(text := str(inputs[source.inputs[0]])):
+            return int(text)  # A query for each new tenant would cost as much as its dashboard.
         if (known := self._values.get(key := (name, *inputs.values()))) is None:
             known = self._values[key] = (self._evaluate(source.sql, inputs),)
         return known[0]
@@ -165,7 +171,7 @@ class SessionParameters:
         is_plain = (
             inputs and self._evaluate(f"system.main.typeof({sql})", dict.fromkeys(inputs)) in _PLAIN_TYPES
         )
-        return _Computed(sql, inputs) if is_plain else None
+        return _Computed(sql, inputs, bool(_INTEGER_CAST.fullmatch(sql))) if is_plain else None
 
     def _evaluate(self, sql: str, inputs: dict[str, Value]) -> Value:
         """Evaluate an expression in DuckDB, with the values of `inputs` in place of its parameters."""

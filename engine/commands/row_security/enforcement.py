@@ -14,7 +14,7 @@ from ...executor.context import Context, Handler
 from ...executor.derived_tables import ROLLUP_ALIAS, TTL_JOB
 from ...executor.layout_changes import MovedError
 from ...executor.privileges.permission import may_have_policies
-from ...executor.settings.security_settings import ROW_SECURITY
+from ...executor.settings.security_settings import ROW_SECURITY, SecuritySettings
 from ...gateway.composed import at_position
 from ...gateway.connections.row_guard import RowGuard
 from ...gateway.results.result import Result
@@ -24,7 +24,7 @@ from ...parser.edits import with_parameters_replaced
 from ...parser.parameters import check_parameters, named_parameters, parameter_names
 from ...parser.statement import Statement
 from ...types import Parameters
-from .conditions import PREFIX, SessionParameters, literal
+from .conditions import PREFIX, SessionParameters, Value, literal
 from .inspector import Inspector
 from .leakproof import fits
 from .rewriter import BARRIER, Rewriter
@@ -46,7 +46,7 @@ class Secured:
 
 
 @dataclass(frozen=True, slots=True)
-class _Rewrite:
+class Rewrite:
     """This is a cached rewrite of a statement.
 
     `sql` has named session parameters. `numbered` numbers them after the user's `count` parameters, if that is
@@ -63,29 +63,46 @@ class _Rewrite:
     guards: Mapping[Object, RowGuard]
     listed: Sequence[ListedValues] | None
 
+    def suits(self, parameters: Parameters) -> bool:
+        """Return whether the parameters have the types that the rewrite relies on to keep hidden rows from leaking."""
+        given = named_parameters(parameters) if self.assumptions else {}
+        return all(name in given and fits(given[name], kind) for name, kind in self.assumptions)
+
+    def session_values(self, security: SecuritySettings) -> list[Value]:
+        """Return the values of the parameters that `numbered` has after the user's. Raises errors.Error."""
+        return [self.source.value(name, security.get) for name in self.session_parameters]
+
 
 def apply_policies(context: Context, statement: Statement, parameters: Parameters) -> Secured | None:
     """Return a statement rewritten for its role's row-level security policies, or None if none apply.
 
     Its privileges must have been checked. Raises errors.Error.
     """
+    rewrite = cached_rewrite(context, statement, parameters)
+    with at_position(None):
+        return None if rewrite is None else _bind(context, rewrite, statement, parameters)
+
+
+def cached_rewrite(context: Context, statement: Statement, parameters: Parameters) -> Rewrite | None:
+    """Return the rewrite of a statement that suits these parameters, or None if no policy applies.
+
+    Raises errors.Error.
+    """
     is_expiry = context.client.address == TTL_JOB and ROLLUP_ALIAS not in statement.written
     if not may_have_policies(context) or is_expiry or statement.reads_nothing:
         return None
     if (role := context.gateway.access.restricted_role(context.client)) is None:
         return None
-    inspector, given = Inspector(context, role.name), named_parameters(parameters)
+    inspector = Inspector(context, role.name)
     with at_position(None):
         rewrite = inspector.cached(statement.written, _rewrite, context, inspector, statement, True)
-        if rewrite and not all(
-            name in given and fits(given[name], kind) for name, kind in rewrite.assumptions
-        ):
+        if rewrite and not rewrite.suits(parameters):
             rewrite = inspector.cached(
                 f"\0{statement.written}", _rewrite, context, inspector, statement, False
             )
-        if not inspector.is_current:
-            raise MovedError
-        return None if rewrite is None else _bind(context, rewrite, statement, parameters)
+    if not inspector.is_current:
+        raise MovedError
+    return rewrite
 
 
 def run_secured(proceed: Handler, context: Context, secured: Secured) -> Result:
@@ -93,14 +110,9 @@ def run_secured(proceed: Handler, context: Context, secured: Secured) -> Result:
 
     Its nested statements on this node are not checked or rewritten again.
     """
-    connections = context.connections
-    context.is_secured = context.execution.has_policies = True
-    connections.row_guards = secured.guards
-    try:
-        with at_position(None):
-            return proceed(context, secured.statement, secured.parameters)
-    finally:
-        context.is_secured, connections.row_guards = False, {}
+    context.execution.has_policies = True
+    with context.connections.guarded_by(secured.guards), at_position(None):
+        return proceed(context.secured(), secured.statement, secured.parameters)
 
 
 def restore_column_names(
@@ -108,6 +120,7 @@ def restore_column_names(
 ) -> Result:
     """Restore the names of the columns that DuckDB has named after a rewritten subquery."""
     if statement.kind is StatementKind.QUERY and any(BARRIER in one.name for one in result.columns):
+        context.execution.has_renamed_columns = True
         result.complete(context.gateway.scratch.path)
         with context.binder.given(parameters) as binder:
             named = binder.describe(statement.numbered.text) or result.columns
@@ -119,7 +132,7 @@ def restore_column_names(
 
 def _rewrite(
     context: Context, inspector: Inspector, statement: Statement, trusts_parameters: bool
-) -> _Rewrite | None:
+) -> Rewrite | None:
     """Build the cacheable rewrite of a statement for the role's policies, or return None if none applies."""
     statement, gateway = statement.numbered, context.gateway
     if _reads_no_rows(statement) or not (trace := inspector.trace(statement)).protected:
@@ -131,7 +144,7 @@ def _rewrite(
     added = sorted(name for name in parameter_names(sql) if name.startswith(PREFIX))
     numbers = {name: f"${at}" for at, name in enumerate(added, len(own) + 1)}
     is_numbered = statement.kind in _TAKE_PARAMETERS and own == {str(at + 1) for at in range(len(own))}
-    return _Rewrite(
+    return Rewrite(
         sql,
         Statement(with_parameters_replaced(sql, numbers.get)) if is_numbered else None,
         len(own),
@@ -153,7 +166,7 @@ def _reads_no_rows(statement: Statement) -> bool:
     return statement.kind in _READ_NO_ROWS
 
 
-def _bind(context: Context, rewrite: _Rewrite, original: Statement, parameters: Parameters) -> Secured:
+def _bind(context: Context, rewrite: Rewrite, original: Statement, parameters: Parameters) -> Secured:
     """Return a runnable statement by filling the session's settings into a cached row-level security rewrite.
 
     The checks on written rows are dropped if an INSERT's VALUES already pass. Raises ProgrammingError (42501) if
@@ -180,5 +193,5 @@ def _bind(context: Context, rewrite: _Rewrite, original: Statement, parameters: 
     if rewrite.numbered is None or isinstance(parameters, Mapping) or len(parameters or ()) != rewrite.count:
         check_parameters(original.numbered.text, parameters)
         return Secured(Statement(with_literals(rewrite.sql)), parameters, rewrite.tables, guards)
-    values = [*(parameters or ()), *(session.value(name, setting) for name in rewrite.session_parameters)]
+    values = [*(parameters or ()), *rewrite.session_values(context.security)]
     return Secured(rewrite.numbered, values or None, rewrite.tables, guards)

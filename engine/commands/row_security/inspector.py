@@ -81,7 +81,7 @@ class Inspector:
         self._catalog = gateway.catalog
         self.access = self._catalog.access
         self.role = role
-        has_own_names = context.temporaries or context.has_own_macros
+        has_own_names = context.temporaries.names or context.temporaries.has_macros
         self._cache = _Findings(gateway) if has_own_names else _shared_findings(gateway)
         self.parameters = self._cache.parameters
         self._ctes: set[str] = set()
@@ -155,7 +155,7 @@ class Inspector:
     def _check_not_shadowed(self, trace: Trace, names: set[str]) -> None:
         """Raise NotSupportedError if a temporary object or CTE shadows a name that row-level security needs."""
         context = self._context
-        own = {*context.temporaries, *context.connections.transactions.definitions.temporary_texts}
+        own = {*context.temporaries.names, *context.connections.transactions.definitions.temporary_texts}
         relations = {table[2] for _, table, _ in trace.relations}
         hidden = {fold(name) for name in own} & (relations | names)
         if self.calls_macro(trace):  # DuckDB binds a macro's body at the call site.
@@ -199,7 +199,9 @@ class Inspector:
 
     def _is_temporary(self, name: Name) -> bool:
         """Return whether a name resolves to a temporary table or view of the session."""
-        return fold(name[-1]) in self._context.temporaries and (len(name) == 1 or fold(name[0]) == "temp")
+        return fold(name[-1]) in self._context.temporaries.names and (
+            len(name) == 1 or fold(name[0]) == "temp"
+        )
 
     def temporary_view(self, name: Name) -> str | None:
         """Return the query of the session's temporary view that a name means, unless it uses other temporaries."""

@@ -51,8 +51,8 @@ class Namespace:
         if key[0] == HOME and sort is not ReferenceKind.INDEX:
             return key in self._in_catalog(sort)
         if key[0] == "temp" and sort is ReferenceKind.RELATION:
-            return key[1] == "main" and any(fold(one) == key[2] for one in self._context.temporaries)
-        may_have = self._context.has_own_state if key[0] == "temp" else True
+            return key[1] == "main" and any(fold(one) == key[2] for one in self._context.temporaries.names)
+        may_have = self._context.temporaries.has_state if key[0] == "temp" else True
         return may_have and key in self._in_duckdb(sort)
 
     def has_schema(self, database: str, schema: str) -> bool:

@@ -43,7 +43,7 @@ def is_repeatable(context: Context, sql: str, since: VersionStamp) -> bool:
     The names in `sql` must be resolved.
     """
     gateway = context.gateway
-    if context.has_own_macros or gateway.has_foreign_functions:
+    if context.temporaries.has_macros or gateway.has_foreign_functions:
         return False  # Temporary views count as the session's macros: the catalog has the SQL of neither.
     if context.security.values or may_have_policies(context):
         return False
@@ -87,8 +87,8 @@ def _is_known(context: Context, reference: Reference) -> bool:
     kinds = {known.kind for known in catalog.definitions if known.key[1:] == (schema, name)}
     if reference.sort is ReferenceKind.FUNCTION:
         return not reference.is_source or name in GENERATORS or "MACRO TABLE" in kinds
-    if name in context.temporaries and not before:
-        return name not in context.borrowed  # Only this session can write a temporary table.
+    if name in context.temporaries.names and not before:
+        return name not in context.temporaries.frames  # Only this session can write a temporary table.
     if any(table == name for _, table in catalog.grouped):
         return False
     return "VIEW" in kinds or catalog.table(schema, name) is not None

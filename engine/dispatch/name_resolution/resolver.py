@@ -87,7 +87,7 @@ class Resolver:
     def undefined(self, names: Sequence[str]) -> list[str]:
         """Return the unqualified `names` that resolve to no table or view. Raises errors.Error."""
         self._prepare()
-        path = self._context.search_path or SearchPath()
+        path = self._context.settings.search_path or SearchPath()
         places = [("temp", MAIN), *((place.database or HOME, place.schema) for place in path.searched)]
         return [
             name
@@ -100,9 +100,9 @@ class Resolver:
         context, gateway = self._context, self._context.gateway
         settings = emulated_settings.values(context)
         return (
-            context.search_path,
-            context.dialect,
-            context.temporaries,
+            context.settings.search_path,
+            context.settings.dialect,
+            context.temporaries.names,
             settings,
             gateway.catalog.version,
             gateway.catalog.sequences,  # Sequences can be created and dropped within one catalog version.
@@ -128,7 +128,10 @@ class Resolver:
 
         Return None if there is nothing to evaluate.
         """
-        if is_default_path(self._context.search_path or SearchPath()) or _TAKES_NAMES.search(sql) is None:
+        if (
+            is_default_path(self._context.settings.search_path or SearchPath())
+            or _TAKES_NAMES.search(sql) is None
+        ):
             return None
         lexemes = significant(sql)
         head = head_of(lexemes)
@@ -144,20 +147,20 @@ class Resolver:
             written = known.written or known.sql
             resolved = self.resolved(written)
             text = written if resolved is None else resolved.text
-            self._context.prepared[fold(known.name)] = replace(known, sql=text, written=written)
+            self._context.session.prepared[fold(known.name)] = replace(known, sql=text, written=written)
 
     def record_prepared(self, sql: str) -> None:
         """Record the original text of a PREPARE that ran in rewritten form. Ignore other statements."""
         statement = Statement(sql)
         if statement.verb != "PREPARE" or statement.kind is not StatementKind.PREPARED:
             return
-        if (known := self._context.prepared.get(statement.prepared.key)) is not None:
+        if (known := self._context.session.prepared.get(statement.prepared.key)) is not None:
             written = number_parameters(statement.prepared.body)
-            self._context.prepared[fold(known.name)] = replace(known, written=written)
+            self._context.session.prepared[fold(known.name)] = replace(known, written=written)
 
     def _edits(self, sql: str, *, only_names: bool) -> list[Edit]:
         """Return the text edits that qualify a statement's names, inline settings and keep its column names."""
-        path = self._context.search_path or SearchPath()
+        path = self._context.settings.search_path or SearchPath()
         values = emulated_settings.values(self._context)
         lexemes = significant(before_constants(sql))
         if not lexemes:
@@ -178,7 +181,7 @@ class Resolver:
         if not only_names and not _stores_expressions(lexemes, head):
             edits += setting_functions.inlining_edits(lexemes, path, values)
         # PostgreSQL names a column after the last part of a name, which does not change.
-        if self._context.dialect is Dialect.DUCKDB:
+        if self._context.settings.dialect is Dialect.DUCKDB:
             edits += list(self._column_alias_edits(sql, found.items, edits))
         case = values.get("preserve_identifier_case")
         return edits if case is None else [*_case_edits(lexemes, case.text, edits), *edits]
@@ -190,7 +193,7 @@ class Resolver:
             return False
         # Check the local catalog first, because these commands must also work without a primary.
         name, catalog = fold(words[1]), self._context.gateway.catalog
-        if name not in {*(one[-1] for one in catalog.objects()), *self._context.temporaries}:
+        if name not in {*(one[-1] for one in catalog.objects()), *self._context.temporaries.names}:
             return False
         self._has_names = True
         return not self.undefined([name])

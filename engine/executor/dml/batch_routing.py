@@ -85,17 +85,17 @@ def _target(context: Context, statement: Statement) -> Table | None:
     """Return the table that an INSERT, UPDATE, DELETE or MERGE writes, or None for any other statement."""
     if statement.verb in ("SELECT", "FROM") or statement.kind not in DML or not (name := statement.target):
         return None
-    return None if fold(name[-1]) in context.temporaries else context.gateway.find_placed(name)
+    return None if fold(name[-1]) in context.temporaries.names else context.gateway.find_placed(name)
 
 
 def _obstacle(context: Context, table: Table) -> str:
     """Return why the session cannot write a table by a change batch now, or "" if it can."""
     catalog, transactions = context.gateway.catalog, context.connections.transactions
-    if context.own_settings.get(FAST_PATH) == "off":
+    if context.settings.own.get(FAST_PATH) == "off":
         return f"{FAST_PATH} is off"
     if table.is_reference:
         return "it uses a reference table"  # A query on another shard reads it without a flush.
-    if context.has_own_macros:
+    if context.temporaries.has_macros:
         return "the session has macros that may change its meaning"
     if catalog.pending is not None or catalog.uncommitted is not None:
         return "DDL is in progress"

@@ -35,7 +35,7 @@ def as_batch(
     if len(targets) != 1 or targets[0].keys is not None or not _needs_only_parent_checks(context, targets[0]):
         return targets
     table, transaction = targets[0].table, context.connections.transactions.open()
-    isolation = context.default_isolation if transaction.implicit else transaction.isolation
+    isolation = context.settings.default_isolation if transaction.implicit else transaction.isolation
     if (
         isolation is not Isolation.READ_COMMITTED
         or transaction.defines
@@ -59,7 +59,7 @@ def source_tables(context: Context, statement: Statement) -> set[tuple[str, str]
     if statement.kind is StatementKind.COPY_FROM:
         return set()
     parts = statement.insert
-    if parts is None or context.has_own_macros:
+    if parts is None or context.temporaries.has_macros:
         return None
     catalog = context.gateway.placed
     query = "" if _reads_only_uploaded_rows(context, parts.query) else parts.query
@@ -68,7 +68,7 @@ def source_tables(context: Context, statement: Statement) -> set[tuple[str, str]
     if not context.gateway.calls_macro(text):
         text = "" if (first := _NAMES_TABLE.search(text)) is None else text[first.start() :]
     mentions = name_matcher(text, catalog)
-    if any(map(mentions, context.temporaries)):  # A temporary object may be a view.
+    if any(map(mentions, context.temporaries.names)):  # A temporary object may be a view.
         return None
     return {key for key in catalog.tables if mentions(key[1])}
 

@@ -56,7 +56,7 @@ def run_write(context: Context, statement: Statement, parameters: Parameters) ->
             accept_shape(
                 context, sql, draws_keys=keyed is not statement and not context.gateway.catalog.grouped
             )
-            if not context.has_own_macros:
+            if not context.temporaries.has_macros:
                 learn_write(context.gateway, sql, parameters)
             return result
         if transaction.implicit:
@@ -154,7 +154,7 @@ def _run(
                 " ".join(one.default or "" for one in insertable_columns(gateway, target.table))
             )
         targets = narrow_targets(context, statement, parameters, targets)
-        if Hint.ROWS_LOCKED in context.request.hints:
+        if Hint.ROWS_LOCKED in context.call.request.hints:
             targets = tuple(one if one.breaks else replace(one, keys=()) for one in targets)
         if may_batch and not connections.row_guards:
             targets = as_batch(context, statement, targets)
@@ -162,11 +162,13 @@ def _run(
             shard for target in targets if not target.table.is_distributed for shard in target.shards
         }
         table = targets[0].table if targets else None
-        if (context.has_own_state or gateway.sequences.may_advance(sql)) and "returning" in sql.lower():
+        if (
+            context.temporaries.has_state or gateway.sequences.may_advance(sql)
+        ) and "returning" in sql.lower():
             _reject_sequence_calls_in_returning(context, statement, is_listed=table is not None)
         if context.gateway.accepts_writes and (
             transaction.isolation is Isolation.SERIALIZABLE
-            or (transaction.implicit and context.default_isolation is Isolation.SERIALIZABLE)
+            or (transaction.implicit and context.settings.default_isolation is Isolation.SERIALIZABLE)
         ):
             _lock_read(context, sql, targets)
         for some in _by_participant(targets):

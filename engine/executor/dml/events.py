@@ -128,7 +128,7 @@ def needs_several_statements(context: Context, statement: Statement) -> bool:
     if has_triggers(context.gateway, statement):
         return True
     remote, sql = context.connections.remote, statement.text
-    may_advance = context.has_own_state or context.gateway.sequences.may_advance(sql)
+    may_advance = context.temporaries.has_state or context.gateway.sequences.may_advance(sql)
     if (remote is None and not may_advance) or "returning" not in sql.lower():
         return False
     if not sequence_texts(context, sql) and (remote is None or remote.can_evaluate(sql)):

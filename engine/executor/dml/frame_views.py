@@ -18,20 +18,14 @@ def register_frame(context: Context, name: str, frame: object) -> None:
     refresh_temporaries(context)
     context.connections.transactions.check_usable()
     duck.register(context.connections.gateway, name, frame)
-    context.borrowed[fold(name)] = isinstance(frame, Sized)  # A stream has no length.
-    context.temporaries |= {fold(name)}
-    _record_transaction(context)
+    is_repeatable = isinstance(frame, Sized)  # A stream has no length.
+    context.temporaries.add_frame(
+        fold(name), context.connections.transactions.explicit, is_repeatable=is_repeatable
+    )
 
 
 def unregister_frame(context: Context, name: str) -> None:
     """Remove the temporary view over a DataFrame from the session. Raises errors.Error."""
     refresh_temporaries(context)
     duck.guarded(lambda: context.connections.gateway.unregister(name))
-    context.borrowed.pop(fold(name), None)
-    context.temporaries -= {fold(name)}
-    _record_transaction(context)
-
-
-def _record_transaction(context: Context) -> None:
-    """Remember the open transaction, so that temporary names are reread when it ends: it may be rolled back."""
-    context.temporaries_recorded_in = context.connections.transactions.explicit
+    context.temporaries.remove_frame(fold(name), context.connections.transactions.explicit)

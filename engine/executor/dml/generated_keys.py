@@ -139,7 +139,7 @@ def _next_values(context: Context, query: str) -> list[str | None]:
     """Run a query that advances a sequence and return its values, recording the last for `lastval()`."""
     if context.connections.transactions.is_remote:
         # As a statement, the query reaches the primary, and the values are reserved before a group commits them.
-        return [one for (one,) in context.run_with_format(None, query).fetchall()]
+        return [one for (one,) in context.with_format(None).run(query).fetchall()]
     values = [one for (one,) in duck.rows(context.connections.gateway, query)]
     last_value.record(context, values)
     return values
@@ -162,7 +162,12 @@ def _with_random_keys(context: Context, parts: InsertParts, text: str) -> str | 
     gateway = context.gateway
     table = gateway.find_placed(parts.name) if parts.is_values and not parts.prefix else None
     keys = {one.name for one in table.strategy.key if one.type == "UUID"} if table else ()
-    if table is None or not keys or context.has_own_state or any(map(gateway.has_macro, RANDOM_UUIDS)):
+    if (
+        table is None
+        or not keys
+        or context.temporaries.has_state
+        or any(map(gateway.has_macro, RANDOM_UUIDS))
+    ):
         return None
     described = described_columns(gateway, table)
     random = [

@@ -37,7 +37,7 @@ class InsertTarget:
 def target_of(context: Context, parts: InsertParts) -> InsertTarget | None:
     """Return an INSERT's table and columns, or None if the table may be temporary or a name is invalid."""
     table = context.gateway.find_placed(parts.name)
-    if table is None or fold(table.name) in context.temporaries:
+    if table is None or fold(table.name) in context.temporaries.names:
         return None
     known = {fold(one.column.name): one.column for one in insertable_columns(context.gateway, table)}
     names = [fold(name) for name in parts.columns or known]

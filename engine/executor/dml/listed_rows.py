@@ -68,7 +68,7 @@ def run_short_form(
     is_short = listed.end - listed.start < LONG_INSERT_LENGTH
     is_optional = is_short or listed.keyword != "VALUES" or columns[0].target is None
     present = {f"c{at}": array for at, array in enumerate(arrays) if array is not None}
-    if not present or context.connections.uploaded_rows is not None or context.has_own_macros:
+    if not present or context.connections.uploaded_rows is not None or context.temporaries.has_macros:
         return None
     selected = ", ".join(
         f"{cast(f'c{at}', column.type) if f'c{at}' in present else 'now()'} AS col{at}"

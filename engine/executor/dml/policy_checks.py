@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 
 from ...catalog.model import Table
 from ...errors import NotSupportedError, ProgrammingError
@@ -25,14 +25,9 @@ from .staged_change import STEP, Step, staging_table, value_name
 _GENERATING = "__duckraft_generating"
 
 
-@contextmanager
-def without_row_security(connections: SessionConnections) -> Iterator[None]:
+def without_row_security(connections: SessionConnections) -> AbstractContextManager[None]:
     """Suspend row-level security checks for the writes of a trigger or foreign key, which are not the user's."""
-    guards, connections.row_guards = connections.row_guards, {}
-    try:
-        yield
-    finally:
-        connections.row_guards = guards
+    return connections.guarded_by({})
 
 
 def policy_checks(gateway: Gateway, connections: SessionConnections, table: Table) -> PolicyChecks | None:

@@ -43,7 +43,7 @@ def run_small(context: Context, sql: str, parameters: Parameters) -> Result | No
 def _cached_write(context: Context, sql: str, parameters: Parameters) -> BoundWrite | None:
     """Return a write's shard and keys from its cached plan, or None if there is none that the session may use."""
     transactions = context.connections.transactions
-    if not begins_as_write(sql) or context.has_own_macros or transactions.default_read_only:
+    if not begins_as_write(sql) or context.temporaries.has_macros or transactions.default_read_only:
         return None
     if transactions.current is not None and transactions.current.state is not State.ACTIVE:
         return None

@@ -62,7 +62,7 @@ def one_transaction(context: Context, uses: FindUses = Uses) -> Iterator[None]:
         yield
         return
     interruption.allow_cancel()
-    is_serializable = context.default_isolation is Isolation.SERIALIZABLE
+    is_serializable = context.settings.default_isolation is Isolation.SERIALIZABLE
     isolation = Isolation.SERIALIZABLE if is_serializable else Isolation.READ_COMMITTED
     transactions.begin(isolation, read_only=transactions.default_read_only)
     try:

@@ -51,22 +51,22 @@ _ANALYSED = frozenset(
 def record_temporaries(context: Context) -> None:
     """Record the names of the session's temporary tables and views, after a statement that may have changed them."""
     # If the query fails, names resolve as if there were no temporary objects.
-    context.temporaries = frozenset()
+    context.temporaries.record(frozenset(), context.temporaries.recorded_in)
     with interruption.uninterruptible():
         found = duck.rows(
             context.connections.gateway,
             "SELECT table_name FROM system.main.duckdb_tables() WHERE temporary"
             " UNION ALL SELECT view_name FROM system.main.duckdb_views() WHERE temporary AND NOT internal",
         )
-    context.temporaries = frozenset(fold(name) for (name,) in found) - {INPUT_ROWS}
-    context.temporaries_recorded_in = context.connections.transactions.explicit
+    names = frozenset(fold(name) for (name,) in found) - {INPUT_ROWS}
+    context.temporaries.record(names, context.connections.transactions.explicit)
 
 
 def refresh_temporaries(context: Context) -> None:
     """Reread the temporary names if the transaction that recorded them has ended, since it may have rolled back."""
     if (
-        context.temporaries_recorded_in is not None
-        and context.temporaries_recorded_in is not context.connections.transactions.explicit
+        context.temporaries.recorded_in is not None
+        and context.temporaries.recorded_in is not context.connections.transactions.explicit
     ):
         record_temporaries(context)
 
@@ -75,7 +75,7 @@ def shadows_table(context: Context, sql: str) -> bool:
     """Return whether a name in the statement may refer to a temporary object that shadows a permanent table."""
     catalog = context.gateway.catalog
     tables = {name for schema, name in (*catalog.tables, *catalog.grouped) if schema == "main"}
-    shadowed = context.temporaries & tables
+    shadowed = context.temporaries.names & tables
     return bool(shadowed) and any(
         fold(lexeme.identifier) in shadowed
         for lexeme in significant(sql)
@@ -93,7 +93,7 @@ def qualify_temporaries(context: Context, statement: Statement) -> Statement | N
         return None
     for one in sorted(statement.references.names, key=lambda one: -one.start):
         is_open = [fold(part) for part in one.name[:-1]] in ([], ["main"]) and not one.in_string
-        if one.sort is ReferenceKind.RELATION and is_open and fold(one.name[-1]) in context.temporaries:
+        if one.sort is ReferenceKind.RELATION and is_open and fold(one.name[-1]) in context.temporaries.names:
             sql = f"{sql[: one.start]}temp.main.{quote_identifier(one.name[-1])}{sql[one.end :]}"
     return statement.with_text(sql)
 
@@ -107,7 +107,7 @@ def check_names_no_temporary(context: Context, statement: Statement) -> None:
     with context.gateway.internal_connection(about_rows=False) as connection:
         (known,) = parse_definitions(connection, [definition])
     relations = KnownNames.of(context.gateway.catalog).relations
-    named = known.relations() & context.temporaries
+    named = known.relations() & context.temporaries.names
     shadowed = {name: place for place, name in relations if name in named and place in ("main", known.schema)}
     if shadowed:
         name = min(shadowed)
@@ -140,14 +140,14 @@ def targets_temporary(context: Context, statement: Statement) -> bool:
     """Return whether a statement's target is one of the session's temporary tables or views."""
     target = statement.target
     return target is not None and (
-        (len(target) == 1 and fold(target[0]) in context.temporaries) or fold(target[0]) == "temp"
+        (len(target) == 1 and fold(target[0]) in context.temporaries.names) or fold(target[0]) == "temp"
     )
 
 
 def record_native_write(context: Context, statement: Statement) -> None:
     """Record a write to a temporary or attached table in the open transaction. Raises errors.Error."""
     connections = context.connections
-    has_any = context.temporaries or context.gateway.has_foreign_functions
+    has_any = context.temporaries.names or context.gateway.has_foreign_functions
     if not has_any or connections.transactions.explicit is None or (name := statement.target) is None:
         return
     if targets_temporary(context, statement):

@@ -59,7 +59,7 @@ def with_received_rows(
     context: Context, sql: str, rows: pa.RecordBatchReader, run: Callable[[], Result]
 ) -> Result:
     """Call `with_uploaded_rows` as the hints of the sender ask, and return any row counts as the result's rows."""
-    hints = context.hints_for(sql)
+    hints = context.call.hints_for(sql)
     counts = list[int | None]() if Hint.EXECUTIONS in hints else None
     result = with_uploaded_rows(
         context, rows, run, is_optional=Hint.OPTIONAL_ROWS in hints, row_counts=counts

@@ -52,7 +52,7 @@ class Checker:
                 if name in BACKUP_TABLES and principal.may(Privilege.BACKUP)
                 else REQUIRED_PRIVILEGES.get(name, Privilege.MONITOR)
             ),
-            context.temporaries,
+            context.temporaries.names,
             lambda name: temporary_view_texts(context, name),
             trace=trace,
         )

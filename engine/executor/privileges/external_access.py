@@ -134,7 +134,7 @@ class _ExternalAccessSearch:
     def _is_file(self, name: Name) -> bool:
         """Return whether a relation name is a file path, or a view that accesses something outside the database."""
         gateway = self._context.gateway
-        if fold(name[-1]) in self._context.temporaries and name[:-1] in ((), ("temp",)):
+        if fold(name[-1]) in self._context.temporaries.names and name[:-1] in ((), ("temp",)):
             rows = duck.rows(self._context.connections.gateway, _TEMPORARY_VIEWS, [name[-1]])
             return self._is_first_visit(f"temp {name[-1]}") and any(
                 self._is_external_view(str(text)) for (text,) in rows
@@ -158,7 +158,7 @@ class _ExternalAccessSearch:
         *qualifiers, last = (fold(part) for part in call.name)
         if _INTERNAL_SCHEMAS.intersection(qualifiers):
             return False
-        if self._context.has_own_macros or self._context.gateway.has_macro(last):
+        if self._context.temporaries.has_macros or self._context.gateway.has_macro(last):
             macros = duck.rows(self._context.connections.gateway, _MACROS, [last])
             if macros:
                 return self._is_first_visit(f"{last}()") and any(

@@ -91,7 +91,7 @@ def check_statement(
         checker = Checker(context, connection, principal, check_statement, trace)
         check(checker, statement)
     if checker.object_checker.reads_files_as_owner:
-        context.may_read_files = True
+        context.security.note_file_access(is_permitted=True)
         return False
     return statement.kind in _CACHEABLE
 

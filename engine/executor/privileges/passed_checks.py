@@ -11,7 +11,7 @@ _MAX_SQL_CHARS = 20_000
 
 
 class PassedChecks(BoundedCache[tuple[str, str], None]):
-    """This has a user's identity and a statement for each check. Get it before the check whose outcome it is to keep."""
+    """This has the user's identity and the statement of each check. It must be obtained before that check."""
 
     def add(self, user: str, sql: str) -> None:
         """Record that a user may run a statement."""

@@ -86,7 +86,7 @@ def authorize(context: Context, statement: Statement) -> None:
     If the statement may not read files, file access is also blocked in DuckDB while it runs.
     """
     is_embedded = context.client.protocol == EMBEDDED
-    if context.is_secured or (is_embedded and not context.client.role):
+    if context.call.is_secured or (is_embedded and not context.client.role):
         return
     if not is_embedded:
         context.gateway.access.enable_file_restrictions()
@@ -95,8 +95,8 @@ def authorize(context: Context, statement: Statement) -> None:
         check(context, statement if single is sql else Statement(single))
     if is_embedded:
         return
-    context.connections.permit_files(is_permitted=context.may_read_files)
-    if not context.may_read_files:
+    context.connections.permit_files(is_permitted=context.security.may_read_files)
+    if not context.security.may_read_files:
         file_guard.check(sql)
 
 
@@ -105,14 +105,14 @@ def check(context: Context, statement: Statement) -> None:
     sql = statement.written
     client = context.client
     if context.gateway.access.is_unrestricted(client):
-        context.may_read_files = True
+        context.security.note_file_access(is_permitted=True)
         return
     if _needs_no_privilege(statement, has_role=bool(client.role)):
         return
     passed = passed_checks(context.gateway)
     principal = _principal(context)
-    context.may_read_files = principal.may(Privilege.READ_FILES)
-    is_shared = not context.temporaries and not context.has_own_macros
+    context.security.note_file_access(is_permitted=principal.may(Privilege.READ_FILES))
+    is_shared = not context.temporaries.names and not context.temporaries.has_macros
     if is_shared and (principal.identity, sql) in passed:
         return
     if "$" in sql and _UNICODE_SPACES.search(sql) and not _is_unambiguous(sql):
@@ -249,7 +249,7 @@ def _has_no_external_access(context: Context, statement: Statement) -> bool:
     """Return whether a statement accesses no files, secrets or other external resources. True is cached."""
     sql = statement.text
     passed = passed_checks(context.gateway)
-    is_shared = not context.temporaries and not context.has_own_macros
+    is_shared = not context.temporaries.names and not context.temporaries.has_macros
     if statement.kind is StatementKind.INSERT:
         sql = without_rows(sql)
     if is_shared and (_INSIDE, sql) in passed:
@@ -281,7 +281,17 @@ def shape_of(sql: str) -> str:
 
     Those literals cannot name objects.
     """
-    pieces: list[str] = []
+    return "\n".join("0" if is_value else lexeme.text for lexeme, is_value in _with_value_marks(sql))
+
+
+def naming_strings(sql: str) -> list[int]:
+    """Return the positions, among a statement's strings, of those that may name an object."""
+    strings = (is_value for lexeme, is_value in _with_value_marks(sql) if lexeme.kind is Kind.STRING)
+    return [at for at, is_value in enumerate(strings) if not is_value]
+
+
+def _with_value_marks(sql: str) -> Iterator[tuple[Lexeme, bool]]:
+    """Yield each lexeme, and whether it is a number or a string that is only compared or inserted."""
     before, lexemes = "", scan(sql)
     inserted = _inserted_values(lexemes)
     is_listed = False  # This is true within the constants of an IN list.
@@ -292,12 +302,11 @@ def shape_of(sql: str) -> str:
         is_value = lexeme.kind is Kind.NUMBER or (
             is_plain and (is_listed or before in _COMPARISONS or at in inserted)
         )
-        pieces.append("0" if is_value else lexeme.text)
+        yield lexeme, is_value
         is_listed = (is_listed and (is_value or lexeme.text == ",")) or (
             lexeme.text == "(" and before.upper() == "IN"
         )
         before = lexeme.text
-    return "\n".join(pieces)
 
 
 def _inserted_values(lexemes: Sequence[Lexeme]) -> set[int]:

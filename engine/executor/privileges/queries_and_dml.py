@@ -106,7 +106,7 @@ def prepared(checker: Checker, statement: Statement) -> None:
     command = statement.prepared
     if statement.verb == "PREPARE":
         checker.inner(command.body)
-    if statement.verb == "EXECUTE" and (known := checker.context.prepared.get(command.key)):
+    if statement.verb == "EXECUTE" and (known := checker.context.session.prepared.get(command.key)):
         checker.inner(known.sql)  # Under EXPLAIN, the prepared statement would not be checked again.
     if len(rest := list(command.arguments)) > 1:
         if rest[0].text != "(" or matching_parenthesis(rest, 0) != len(rest) - 1:

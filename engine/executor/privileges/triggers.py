@@ -102,9 +102,12 @@ def _uses(connection: duck.Connection, parts: TriggerParts) -> Uses:
 
 def _check_not_shadowed(context: Context, trigger: Trigger) -> None:
     """Raise NotSupportedError if a temporary object of the session shadows one that the trigger uses."""
-    if not context.has_own_state and not context.temporaries:
+    if not context.temporaries.has_state and not context.temporaries.names:
         return
-    own = {*context.temporaries, *(name for (name,) in duck.rows(context.connections.gateway, _TEMPORARY))}
+    own = {
+        *context.temporaries.names,
+        *(name for (name,) in duck.rows(context.connections.gateway, _TEMPORARY)),
+    }
     hidden = {fold(name) for name in own} & {name for _, _, name in trigger.definition.needs}
     if hidden:
         raise NotSupportedError(

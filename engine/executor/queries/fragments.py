@@ -51,7 +51,7 @@ takes twice as long.
 def classify_fragment(context: Context, statement: Statement) -> Statement:
     """Return the statement, with its kind preset if it is a fragment of a bound plan, so that it needs no lexing."""
     sql = statement.written
-    if not (hints := context.hints_for(sql)) & _BOUND_PLAN_HINTS:
+    if not (hints := context.call.hints_for(sql)) & _BOUND_PLAN_HINTS:
         return statement
     return (_CREATE if Hint.MOVED_ROWS in hints else _QUERY).with_text(sql)
 
@@ -61,9 +61,9 @@ def run_fragment(context: Context, sql: str) -> Result | None:
 
     Return None if it must take the general statement path. Raises errors.Error.
     """
-    if isinstance(context.request, LastScans):
+    if isinstance(context.call.request, LastScans):
         return _last_scans(context)
-    if not (hints := context.hints_for(sql)) & _BOUND_PLAN_HINTS or not _enter_snapshot(context, sql):
+    if not (hints := context.call.hints_for(sql)) & _BOUND_PLAN_HINTS or not _enter_snapshot(context, sql):
         return None
     context.connections.set_profiling(is_wanted=Hint.PROFILED in hints)
     connection = context.connections.gateway
@@ -79,12 +79,12 @@ def run_fragment(context: Context, sql: str) -> Result | None:
     if needs_single_stream(context, sql):
         context.connections.set_profiling(is_wanted=False)
         return None
-    is_plain = context.wants_arrow == exact_arrow and Hint.PLAIN_TYPES in hints
+    is_plain = context.call.wants_arrow == exact_arrow and Hint.PLAIN_TYPES in hints
     context.connections.watch(connection)
 
     def start(query: str) -> Result:
         query_start = QueryStart(
-            connection, query, wants_arrow=unchecked_arrow if is_plain else context.wants_arrow
+            connection, query, wants_arrow=unchecked_arrow if is_plain else context.call.wants_arrow
         )
         query_start.run()
         return query_start.result()
@@ -98,7 +98,7 @@ def receive_rows(context: Context, sql: str, rows: pa.RecordBatchReader) -> Resu
 
     If they must go into a table instead, return a reader of the rows. Raises errors.Error.
     """
-    hints = context.hints_for(sql)
+    hints = context.call.hints_for(sql)
     if (
         Hint.MOVED_ROWS not in hints
         or (found := _UNCHANGED_ROWS.fullmatch(sql)) is None
@@ -108,9 +108,8 @@ def receive_rows(context: Context, sql: str, rows: pa.RecordBatchReader) -> Resu
     from ...storage.row_buffer import BufferedRows, RowBuffer  # Imported lazily: it needs Arrow.
 
     transaction = context.connections.transactions.explicit
-    if context.moved_rows is None or context.moved_rows[0] is not transaction:
-        context.moved_rows = transaction, RowBuffer(limit_bytes(context.connections))
-    buffered = context.moved_rows[1].read(rows)
+    buffer = context.transaction.moved_rows(transaction, lambda: RowBuffer(limit_bytes(context.connections)))
+    buffered = buffer.read(rows)
     if not isinstance(buffered, BufferedRows):
         return buffered
     if Hint.BROADCAST in hints:

@@ -57,7 +57,7 @@ def _may_use_index(context: Context, sql: str, shard: int | None) -> bool:
             maps = (gateway.transactions.stores[one].key_maps.of(table.key) for one in _shards(table, shard))
             if any(one is not None and one.is_large() for one in maps):
                 # The query may have to run again, so it must not consume anything.
-                return not context.borrowed and not gateway.sequences.may_advance(sql)
+                return not context.temporaries.frames and not gateway.sequences.may_advance(sql)
     return False
 
 
@@ -73,7 +73,7 @@ def _shards(table: Table, shard: int | None) -> tuple[int, ...]:
 def _candidates(context: Context, read: FilteredTable, parameters: Parameters, shard: int | None) -> str:
     """Return SQL for the rows that a table's in-memory indexes find for its equality filters, or "" for a full scan."""
     transactions, table = context.connections.transactions, context.gateway.find_table(read.name)
-    if table is None or fold(read.name[-1]) in context.temporaries:
+    if table is None or fold(read.name[-1]) in context.temporaries.names:
         return ""
     numbers = _shards(table, shard)
     maps = [transactions.shared.stores[number].key_maps for number in numbers]

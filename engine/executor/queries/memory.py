@@ -81,7 +81,7 @@ def run_within_memory(
     # These cases rule out a retry: an error ends a held snapshot, and borrowed streams and sequences are consumed.
     is_final = (
         connections.snapshots.is_held
-        or bool(context.borrowed)
+        or bool(context.temporaries.frames)
         or (bool(gateway.catalog.sequences) and may_advance_sequence(sql))
     )
     if not _predictor(gateway).predicts_shortage(
@@ -99,7 +99,7 @@ def run_within_memory(
 
 def _reads_moved_rows(context: Context, sql: str) -> bool:
     """Return whether the SQL is a coordinator's fragment that reads the temporary rows of an exchange."""
-    return Hint.PLANNED in context.request.hints and 'temp."move_' in sql
+    return Hint.PLANNED in context.call.request.hints and 'temp."move_' in sql
 
 
 def needs_single_stream(context: Context, sql: str) -> bool:
@@ -142,7 +142,7 @@ def _run_single_stream(context: Context, sql: str, parameters: Parameters) -> Re
     # Include single-shard tables: these views also act as the barrier that a plan puts on scans below a FULL JOIN.
     catalog = context.gateway.catalog
     views = _SingleStreamViews(connection, reachable_tables(sql, catalog, catalog.ready_tables()))
-    query_start = QueryStart(connection, sql, parameters, wants_arrow=context.wants_arrow)
+    query_start = QueryStart(connection, sql, parameters, wants_arrow=context.call.wants_arrow)
 
     def give_up() -> None:
         query_start.give_up()

@@ -25,7 +25,9 @@ def own_writes_overlay(context: Context) -> Iterator[None]:
         return
     context.connections.snapshots.sync_with_writers()
     overlay = transactions.overlay(
-        context.gateway, has_own_names=context.has_own_state, is_collated=context.collations.has
+        context.gateway,
+        has_own_names=context.temporaries.has_state,
+        is_collated=context.session.collations.has,
     )
     transactions.own = overlay
     try:

@@ -104,7 +104,7 @@ class SessionEnvironment:
         local = known.tables.get(key)
         if planned is None or local is None or has_rowid or shard != local.placements[0]:
             raise UnsupportedError(f'the plan reads "{name[-1]}" in a way that is not distributed')
-        if self._context.collations.has(local):
+        if self._context.session.collations.has(local):
             raise UnsupportedError(f'the local table "{local.name}" has a collation')
         return BoundTable(planned, local.strategy.shard_count - 1, {})
 
@@ -160,7 +160,7 @@ def local_exchanges(context: Context, sql: str, *, on_replicas: bool) -> Exchang
     is_repeatable = transaction is not None and transaction.isolation is Isolation.REPEATABLE_READ
     if is_repeatable or context.connections.snapshots.is_held:
         return None  # An error in the plan would end the snapshot.
-    if context.has_own_macros or gateway.calls_macro(sql):
+    if context.temporaries.has_macros or gateway.calls_macro(sql):
         return None
     shards = set(gateway.transactions.stores)
 

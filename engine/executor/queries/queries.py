@@ -7,13 +7,13 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from ...admin.system_tables.population import fill_system_tables
-from ...catalog.model import REFERENCE_SHARD, Table
+from ...catalog.model import Table
 from ...errors import DataError, Error, IntegrityError, ProgrammingError
 from ...gateway import table_inspection
 from ...gateway.composed import at_position
 from ...gateway.connections.referenced_names import reachable_tables
 from ...gateway.described_keys import with_key_marks
-from ...gateway.results.query_start import AlwaysArrow, QueryStart
+from ...gateway.results.query_start import QueryStart
 from ...gateway.results.result import Result
 from ...gateway.shards.binding import attached_sql
 from ...node_requests import Hint
@@ -21,11 +21,10 @@ from ...parser.isolation import Isolation
 from ...parser.statement import Statement
 from ...planner.tier import Tier
 from ...storage import duck
-from ...storage.returning import Texts
 from ...storage.row_writes import Filters, RowFilter
 from ...storage.settings import without_time
 from ...storage_engine.failures import MemtablePinnedError
-from ...transactions.transaction import State, Transaction
+from ...transactions.transaction import Transaction
 from ...types import Parameters
 from ..context import Context
 from ..used_tables import lock_queried
@@ -52,7 +51,7 @@ def run_query(context: Context, statement: Statement, parameters: Parameters) ->
     fill_system_tables(context.gateway, sql)
     connection = context.connections.gateway
     listed = table_inspection.inspection_sql(context.gateway, sql)
-    if listed is None and not context.temporaries:
+    if listed is None and not context.temporaries.names:
         listed = with_key_marks(context.gateway, context.connections, sql, parameters)
     if listed is not None:
         return stream(context, connection, listed, parameters)
@@ -134,12 +133,12 @@ def _bindable_plan(
     if not is_held or not plan.fragments():
         return plan
     # Other nodes name their temporary tables after the columns, so a plan binds the same for all of them.
-    may_be_known = bool(context.client.node) or not context.temporaries
-    if may_be_known and context.bound_plans.get(sql) is plan:
+    may_be_known = bool(context.client.node) or not context.temporaries.names
+    if may_be_known and context.session.bound_plans.get(sql) is plan:
         return plan
     with context.binder.given(parameters) as binder:
         if binder.describe(attached_sql(plan)) is not None:
-            context.bound_plans[sql] = plan
+            context.session.bound_plans[sql] = plan
             return plan
     from ...planner.gather import over_views
 
@@ -161,7 +160,7 @@ def _tables_read(context: Context, plan: Plan, sql: str) -> list[tuple[Table, in
         tables = catalog.ready_tables()
         routes = [
             (table, tuple(range(table.strategy.shard_count)))
-            for table in (tables if context.has_own_state else reachable_tables(sql, catalog, tables))
+            for table in (tables if context.temporaries.has_state else reachable_tables(sql, catalog, tables))
         ]
     return [
         (table, table.placements[0 if table.is_reference else shard])
@@ -173,7 +172,9 @@ def _tables_read(context: Context, plan: Plan, sql: str) -> list[tuple[Table, in
 def _reads_beyond_routes(context: Context, plan: Plan, sql: str) -> bool:
     """Return whether a query may read tables that its plan does not list, as through views or macros."""
     is_over_views = plan.tier is Tier.GATHER and not plan.routes
-    may_call = plan.tier is not Tier.ROUTE and (context.has_own_state or context.gateway.calls_macro(sql))
+    may_call = plan.tier is not Tier.ROUTE and (
+        context.temporaries.has_state or context.gateway.calls_macro(sql)
+    )
     return is_over_views or plan.reads_more or may_call
 
 
@@ -233,7 +234,9 @@ def _start_on_overlay(
     transactions = context.connections.transactions
     connection = context.connections.gateway
     overlay = transactions.overlay(
-        context.gateway, has_own_names=context.has_own_state, is_collated=context.collations.has
+        context.gateway,
+        has_own_names=context.temporaries.has_state,
+        is_collated=context.session.collations.has,
     )
 
     def close() -> None:
@@ -257,114 +260,6 @@ def _start_on_overlay(
         close()
         raise
     return starters[-1].result(text=text, on_close=close)
-
-
-def run_routed(context: Context, sql: str, parameters: Parameters) -> Result | None:
-    """Run a query on the single shard that the plan cache routes it to, without planning, or else return None."""
-    if Hint.PLANNED in context.request.hints:
-        return None
-    route = _cached_route(context, sql, parameters)
-    transaction = context.connections.transactions.explicit
-    if route is not None and transaction is not None:
-        if not _may_route(transaction):
-            return None
-        lock_queried(context, sql)  # The table may change until it is locked.
-        route = _cached_route(context, sql, parameters)
-    try:
-        if route is None:
-            return _run_by_unique_key(context, sql, parameters)
-        return _run_cached_route(context, *route, sql, parameters)
-    except MemtablePinnedError:
-        return None
-
-
-def _run_by_unique_key(context: Context, sql: str, parameters: Parameters) -> Result | None:
-    """Run a query that selects rows by a unique key if one shard has them all. Return None otherwise."""
-    transactions = context.connections.transactions
-    route, literals = (context.plans_are_shared and ROUTE.find(context.gateway, sql)) or (None, ())
-    named = None if route is None else route.unique_values(parameters, literals)
-    if named is None or transactions.keys.work is not None:
-        return None
-    if (transaction := transactions.explicit) is not None:
-        # A key map has neither the transaction's own rows, nor those that only an older snapshot shows.
-        if (
-            transaction.has_written
-            or not _may_route(transaction)
-            or not transaction.isolation.has_statement_snapshots
-            or transactions.snapshots.is_held
-        ):
-            return None
-        lock_queried(context, sql)
-    from ...gateway.constraints.locator import locate  # Imported lazily: few tables have such keys.
-
-    located = locate(context.gateway, *named)
-    if located is None or len(located.shards) > 1:
-        return None
-    shard = named[0].placements[min(located.shards, default=0)]
-    result = _run_cached_route(context, shard, [RowFilter(named[0].key, {})], sql, parameters)
-    if located.still_holds():
-        return result
-    result.close()
-    return None
-
-
-def _run_cached_route(
-    context: Context, shard: int, filters: Filters, sql: str, parameters: Parameters
-) -> Result:
-    """Start a query on the shard of its cached route, by an index scan if possible, and record it for monitoring."""
-    execution = context.execution
-    execution.tier, execution.shards, execution.was_known = Tier.ROUTE, (shard,), True
-    start = partial(_start_on_shard, context, shard, filters, parameters)
-    narrowed = run_index_scan(context, sql, parameters, shard, start)
-    return start(sql) if narrowed is None else narrowed
-
-
-def _start_on_shard(
-    context: Context, shard: int, filters: Filters, parameters: Parameters, sql: str
-) -> Result:
-    """Start SQL on the session's connection to one shard, and return its streaming result."""
-    snapshots = context.connections.snapshots
-    connection = snapshots.on_shard(shard, filters if snapshots.may_overlay else None)
-    parsed = None if parameters is None else context.parsed.statement(connection, sql)
-    asks = isinstance(context.wants_arrow, AlwaysArrow | Texts) or hash(sql) in context.rerun_for_arrow
-    wants = context.wants_arrow if asks else None
-    starter = QueryStart(connection, sql, parameters, parsed, wants)
-    starter.run(is_quick=True)
-    return starter.result(text=sql)
-
-
-def _may_route(transaction: Transaction) -> bool:
-    """Return whether a transaction lets a query skip planning and go straight to one shard.
-
-    It must be active, not SERIALIZABLE, and must not have written a reference table.
-    """
-    if transaction.state is not State.ACTIVE or transaction.failure is not None:
-        return False  # The transaction accepts only a statement that ends it.
-    if transaction.isolation is Isolation.SERIALIZABLE:
-        return False
-    reference = transaction.writers.get(REFERENCE_SHARD)
-    return reference is None or not reference.changed
-
-
-def cached_shard(context: Context, sql: str, parameters: Parameters) -> int | None:
-    """Return the single shard to which the plan cache routes a query, or None if it has no such route."""
-    route = _cached_route(context, sql, parameters)
-    return None if route is None else route[0]
-
-
-def route_or_plan(context: Context, sql: str, parameters: Parameters) -> Plan:
-    """Return a single-shard plan if the plan cache has a route for the query, and otherwise its full plan."""
-    from ...planner.plan import Plan
-
-    if (shard := cached_shard(context, sql, parameters)) is None:
-        return plan(context, sql, parameters)
-    return Plan(Tier.ROUTE, "cached statement shape", (), context.gateway.catalog.version, shard)
-
-
-def _cached_route(context: Context, sql: str, parameters: Parameters) -> tuple[int, Filters] | None:
-    """Return the shard and row filters that the plan cache has for a query's shape, or None."""
-    route, literals = (context.plans_are_shared and ROUTE.find(context.gateway, sql)) or (None, ())
-    return None if route is None else route.bind(parameters, literals)
 
 
 def cache_key(context: Context, sql: str, parameters: Parameters) -> str | None:
@@ -420,18 +315,18 @@ def _run_planner(
     from ...planner.gather import over_views
     from ...planner.planner import Planned, Shards, plan_query
 
-    if Hint.PLANNED in context.request.hints:
+    if Hint.PLANNED in context.call.request.hints:
         version = context.gateway.catalog.version
         return Planned(over_views(sql, version, "it was planned by the coordinator"), sql, None)
-    allow = frozenset(Tier) if context.allowed_tiers is None else context.allowed_tiers
-    if context.has_own_macros or context.gateway.calls_macro(sql):
+    allow = frozenset(Tier) if context.settings.allowed_tiers is None else context.settings.allowed_tiers
+    if context.temporaries.has_macros or context.gateway.calls_macro(sql):
         # A shard lacks the session's macros, and would show only its own rows to any other macro.
         allow -= {Tier.ROUTE}
     allow -= {without}
     gateway = context.gateway
     statistics = gateway.statistics if prune else None
     copies_rows, exchanges = bool(context.connections.transactions.writers()), None
-    if not copies_rows and (on_replicas or context.binding == "streamed"):
+    if not copies_rows and (on_replicas or context.settings.binding == "streamed"):
         from .planner_environment import local_exchanges
 
         copies_rows, exchanges = True, local_exchanges(context, sql, on_replicas=on_replicas)
@@ -481,7 +376,7 @@ def _run(context: Context, plan: Plan, sql: str, parameters: Parameters) -> Resu
             return narrowed
         with at_position(None):
             plan, replica_scan, _ = plan_replica_scan(context, plan, sql, parameters)
-            if replica_scan is None and (context.binding != "streamed" or not plan.fragments()):
+            if replica_scan is None and (context.settings.binding != "streamed" or not plan.fragments()):
                 return run_within_memory(
                     context,
                     plan,
@@ -497,9 +392,9 @@ def _run(context: Context, plan: Plan, sql: str, parameters: Parameters) -> Resu
                 context.connections,
                 plan,
                 parameters,
-                context.collations.has,
+                context.session.collations.has,
                 shards_read(context, plan, sql),
-                context.wants_arrow,
+                context.call.wants_arrow,
                 replica_scan,
             )
             return learn_from_run(context, plan, result)
@@ -535,7 +430,7 @@ def _run_attached(
 
         context.execution.measure = partial(last_costs, connection, plan)
     merged = attached_sql(plan) if plan.merge else sql
-    parsed = context.parsed.statement(connection, merged)
+    parsed = context.session.parsed.statement(connection, merged)
     starter = _query_start(context, connection, merged, parameters, parsed, plan)
     snapshots.read_on_snapshot(
         shards_read(context, plan, sql), starter.run, give_up=starter.give_up, filters=filters
@@ -569,7 +464,7 @@ def _query_start(
 ) -> QueryStart:
     """Return an object that will start a query in the session's result format. `plan` names the columns."""
     names = None if plan is None else plan.names
-    return QueryStart(connection, sql, parameters, parsed, context.wants_arrow, names)
+    return QueryStart(connection, sql, parameters, parsed, context.call.wants_arrow, names)
 
 
 def _run_original(context: Context, sql: str, parameters: Parameters, error: Error) -> Result:

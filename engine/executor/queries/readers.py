@@ -32,8 +32,8 @@ def choose_readers(
     The assignment is None if this node reads alone, and the reason is None if there was no choice. `numbers_of` returns
     the database shards that a plan reads. `split` plans the statement so that few rows leave each shard.
     """
-    cluster, is_auto = context.gateway.cluster, context.binding == AUTO
-    if cluster is None or context.binding not in (NODES, AUTO) or not plan.fragments():
+    cluster, is_auto = context.gateway.cluster, context.settings.binding == AUTO
+    if cluster is None or context.settings.binding not in (NODES, AUTO) or not plan.fragments():
         return plan, None, None
     transaction = context.connections.transactions.explicit
     if transaction is not None and (

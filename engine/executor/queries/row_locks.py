@@ -29,7 +29,7 @@ from ...transactions.transaction import Transaction
 from ...types import Column, Parameters, Row
 from ..context import Context
 from ..used_tables import lock_used
-from . import queries
+from . import queries, routed_queries
 from .lockable_rows import LockingQuery, LockTarget, locking_query
 
 _EXTRA_ROWS = 16
@@ -45,7 +45,7 @@ def select_locking(context: Context, statement: Statement, parameters: Parameter
     locking = statement.row_locks
     if locking is None:
         return queries.run_query(context, statement, parameters)
-    context.wants_arrow = None  # The rows are read here in order to lock them.
+    context = context.with_format(None)  # The rows are read here in order to lock them.
     query = locking_query(context.gateway, locking, parameters)
     transactions = context.connections.transactions
     with transactions.changing(statement.text) as transaction:
@@ -98,7 +98,7 @@ class _RowLocker:
             remote = self.context.connections.remote
             result = None if remote is None else remote.query(text, parameters)
             if result is None:
-                result = queries.run_routed(self.context, text, parameters)
+                result = routed_queries.run_routed(self.context, text, parameters)
             if result is None:
                 result = queries.run_query(self.context, Statement(text), parameters)
             return result.columns, result.fetchall()

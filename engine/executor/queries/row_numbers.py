@@ -24,7 +24,9 @@ def with_rowids(context: Context, sql: str) -> str:
 
     if NUMBERED in sql and is_coordinator(context.gateway, context.client):
         return _expanded(context, sql)
-    return with_table_rowids(sql, catalog, context.connections.transactions.numbered, context.temporaries)
+    return with_table_rowids(
+        sql, catalog, context.connections.transactions.numbered, context.temporaries.names
+    )
 
 
 def _expanded(context: Context, sql: str) -> str:

@@ -40,8 +40,8 @@ from ...planner.plan import ExchangeKind, Fragment, Plan, PlannedExchange
 from ...storage import duck
 from ...threads import start_thread
 from ...types import Parameters, Row, quote_identifier
+from ..remote.fragment_schemas import FragmentSchemas, describe_fragment
 from .channel import Channel
-from .fragment_schemas import FragmentSchemas, describe_fragment
 from .memory import limit_bytes
 from .scan_counts import FragmentRun, counted_run
 

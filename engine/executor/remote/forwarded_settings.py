@@ -11,7 +11,7 @@ from ...types import Parameters, quote_identifier, quote_string
 from ..settings.security_settings import NO_ROLE, ROLE, ROW_SECURITY, variable_sql
 
 if TYPE_CHECKING:
-    from ..context import Context
+    from ..session_state import SessionState
 
 Setting = tuple[str, Parameters]
 """This is the statement that this node ran for a setting. It is only compared, or passed to `statement`."""
@@ -21,24 +21,24 @@ _NOT_FORWARDED = frozenset({"consistency", "max_staleness", "failover_timeout", 
 """These settings control how this session uses the cluster, and are not forwarded."""
 
 
-def settings(context: Context) -> dict[str, Setting]:
+def settings(state: SessionState) -> dict[str, Setting]:
     """Return by name the SET statements that reproduce a session's settings remotely, except node-wide ones."""
     own: dict[str, Setting] = {
         name: (f"SET {name} = {quote_string(value)}", None)
-        for name, value in context.own_settings.items()
+        for name, value in state.settings.own.items()
         if name not in _NOT_FORWARDED
     }
     of_duckdb = {
         name: setting
-        for name, setting in context.connections.settings.items()
+        for name, setting in state.connections.settings.items()
         if not name.startswith("duckraft_") and not _is_node_wide_pragma(setting[0])
     }
     return own | of_duckdb
 
 
-def settings_with_role(context: Context) -> dict[str, Setting]:
+def settings_with_role(state: SessionState) -> dict[str, Setting]:
     """Return the session's settings with its role and policy variables, for a node that checks privileges itself."""
-    security, found = context.security, settings(context)
+    security, found = state.security, settings(state)
     for name in security.variables.keys() - security.values.keys():
         found.pop(_VARIABLE_PREFIX + name, None)  # The remote node has the locked settings in its catalog.
     for name, value in security.values.items():
@@ -46,13 +46,13 @@ def settings_with_role(context: Context) -> dict[str, Setting]:
         is_typed = key in found and found[key][1] is not None and security.variables.get(name) == value
         if "." in name and not is_typed:
             found[key] = variable_sql(name, value), None
-    if ROW_SECURITY in security.values and context.gateway.catalog.access.row_security:
+    if ROW_SECURITY in security.values and state.gateway.catalog.access.row_security:
         found[ROW_SECURITY] = f"SET {ROW_SECURITY} = '{security.get(ROW_SECURITY)}'", None
     if ROLE not in security.values:
         return found
-    role: dict[str, Setting] = {ROLE: (f"SET {ROLE} = {quote_string(context.client.role or NO_ROLE)}", None)}
+    role: dict[str, Setting] = {ROLE: (f"SET {ROLE} = {quote_string(state.client.role or NO_ROLE)}", None)}
     # The other settings may need the user's privileges.
-    return found | role if context.client.role else role | found
+    return found | role if state.client.role else role | found
 
 
 def _is_node_wide_pragma(sql: str) -> bool:
@@ -60,14 +60,14 @@ def _is_node_wide_pragma(sql: str) -> bool:
     return first_word(sql) == "PRAGMA" and not parse_configuration(sql).assigns
 
 
-def statement(context: Context, name: str, setting: Setting) -> str:
+def statement(state: SessionState, name: str, setting: Setting) -> str:
     """Return the SQL that reproduces a setting in another session. Raises errors.Error."""
     if not name.startswith(_VARIABLE_PREFIX) or setting[1] is None:
         return setting[0]
     variable = name.removeprefix(_VARIABLE_PREFIX)
     called = f"system.main.getvariable({quote_string(variable)})"
     value, kind = duck.rows(
-        context.connections.gateway, f"SELECT CAST({called} AS VARCHAR), system.main.typeof({called})"
+        state.connections.gateway, f"SELECT CAST({called} AS VARCHAR), system.main.typeof({called})"
     )[0]
     literal = "NULL" if value is None else f"CAST({quote_string(value)} AS {kind})"
     return f"SET VARIABLE {quote_identifier(variable)} = {literal}"

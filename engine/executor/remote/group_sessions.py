@@ -13,7 +13,7 @@ from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, Any, cast
 
 from ... import interruption
-from ...errors import Error, NotSupportedError, OperationalError
+from ...errors import Error, OperationalError
 from ...gateway.results.result import Result
 from ...gateway.services.sessions import Client
 from ...node_requests import MISSING_REFERENCE, Begin, End, Execute, Hint, Prepare, Request, Snapshot
@@ -24,9 +24,9 @@ from ...tasks import BLOCKING, Task, complete, complete_all
 from ...transactions.distributed.steps import HOME
 from ...types import Parameters, quote_identifier
 from .. import fencing
-from ..queries.fragment_schemas import FragmentSchemaCache
 from .failover_wait import ATTEMPT_WAIT_S, is_no_primary_error, retry_during_failover
 from .forwarded_settings import Setting, settings, statement
+from .fragment_schemas import FragmentSchemaCache
 from .session import RemoteSession, labelled, primary_changed, unknown_outcome
 from .stale_plans import PlannedTables, confirm_catalog_version
 
@@ -34,7 +34,7 @@ if TYPE_CHECKING:
     from ...gateway.results.query_start import WantsArrow
     from ...gateway.services.cluster import PrimarySession
     from ...gateway.services.groups import Groups, GroupSession
-    from ..context import Context
+    from ..session_state import SessionState
 
 
 _READ_ONLY = "default_transaction_read_only"
@@ -56,9 +56,13 @@ class GroupSessions:
     """
 
     def __init__(
-        self, context: Context, groups: Groups, lender: GroupSessions | None = None, node: str | None = None
+        self,
+        state: SessionState,
+        groups: Groups,
+        lender: GroupSessions | None = None,
+        node: str | None = None,
     ) -> None:
-        self._context = context
+        self._state = state
         self._groups = groups
         self._node = node
         self._fence = fencing.SETTING if node is None else fencing.SWITCHES
@@ -67,7 +71,7 @@ class GroupSessions:
         self._by_node: dict[str, GroupSessions] = {}
         self.read_by: dict[str, GroupSessions] = {}
         self.used_last: dict[str, str | None] = {} if lender is None else lender.used_last
-        self.planned: PlannedTables = PlannedTables(context) if lender is None else lender.planned
+        self.planned: PlannedTables = PlannedTables(state) if lender is None else lender.planned
         self.snapshot_of: object = None
         self.reads_to_write = False
         """This is true if the running query is part of a write, and so must read inside its transaction."""
@@ -98,8 +102,7 @@ class GroupSessions:
     def holds_snapshot(self) -> bool:
         """Return whether several queries share a snapshot at READ COMMITTED, as after HOLD SNAPSHOT."""
         return (
-            self.snapshot_of is not None
-            and self.snapshot_of is self._context.connections.transactions.current
+            self.snapshot_of is not None and self.snapshot_of is self._state.connections.transactions.current
         )
 
     @property
@@ -142,9 +145,9 @@ class GroupSessions:
                 raise primary_changed(
                     group
                 )  # Raise until the transaction ends, since the first error may have been ignored.
-        client = labelled(self._context, self._context.client)
+        client = labelled(self._state, self._state.client)
         if group == HOME:
-            connection = open_metadata_session(self._context, _TIMEOUT_S)
+            connection = open_metadata_session(self._state, _TIMEOUT_S)
         elif self._node is None:
             connection = self._groups.open_session(group, client, _TIMEOUT_S)
         else:
@@ -183,11 +186,11 @@ class GroupSessions:
         if self._node is None:
             self.used_last[group] = None
         self.planned.check_if_moved()
-        self._context.connections.on_interrupt.add(self.stop)
+        self._state.connections.on_interrupt.add(self.stop)
 
     def _settings(self) -> dict[str, Setting]:
         """Return the settings that the remote sessions must have: this session's, plus `own_settings`."""
-        wanted = settings(self._context) | self.own_settings
+        wanted = settings(self._state) | self.own_settings
         wanted.pop(_READ_ONLY, None)
         return wanted
 
@@ -201,11 +204,11 @@ class GroupSessions:
     def _setting_sql(self, name: str, setting: Setting) -> str:
         """Return the SQL that reproduces a setting in a group. Several threads may call this at once."""
         with self._gateway_lock:
-            return statement(self._context, name, setting)
+            return statement(self._state, name, setting)
 
     def _fence_value(self, group: str) -> str:
         """Return as SQL the catalog version expected of a group's primary, or the range of layouts for a replica."""
-        gateway = self._context.gateway
+        gateway = self._state.gateway
         if self._node is None:
             return str(gateway.coordinator.confirmed_versions.get(group, 0))
         catalog = gateway.catalog
@@ -231,7 +234,7 @@ class GroupSessions:
     def at(self, node: str) -> GroupSessions:
         """Return the sessions for reads on a given node. They do not wait for failovers, and close with these."""
         if node not in self._by_node:
-            self._by_node[node] = GroupSessions(self._context, self._groups, self, node)
+            self._by_node[node] = GroupSessions(self._state, self._groups, self, node)
         return self._by_node[node]
 
     def begin(self, group: str, isolation: Isolation) -> None:
@@ -285,7 +288,7 @@ class GroupSessions:
 
         The caller returns it with `give_back`. `is_over_views` sets `Hint.OVER_VIEWS`.
         """
-        lent = self._spare.pop() if self._spare else GroupSessions(self._context, self._groups, self)
+        lent = self._spare.pop() if self._spare else GroupSessions(self._state, self._groups, self)
         lent._snapshot_hints = Hint.PLANNED | Hint.OVER_VIEWS if is_over_views else Hint.PLANNED
         return lent
 
@@ -386,7 +389,7 @@ class GroupSessions:
         """
         remote = self._sessions[group]
         if error.catalog_version is not None:
-            confirm_catalog_version(self._context, group, error.catalog_version)
+            confirm_catalog_version(self._state, group, error.catalog_version)
             remote.forget(self._fence)
             if not retry.is_over:
                 return
@@ -492,7 +495,7 @@ class GroupSessions:
     def close(self) -> None:
         """Close all remote sessions, which rolls back their open transactions."""
         self._is_closed = True
-        self._context.connections.on_interrupt.discard(self.stop)
+        self._state.connections.on_interrupt.discard(self.stop)
         for other in (*self._spare, *self._by_node.values()):
             other.close()
         self._spare.clear()
@@ -509,31 +512,17 @@ def is_node_unavailable(error: Error) -> bool:
     return error.sqlstate in ("57P03", "57P01", "40001", "08001", "08006")
 
 
-def groups_of(context: Context) -> list[str]:
+def groups_of(state: SessionState) -> list[str]:
     """Return the groups that store part of any table, sorted by name."""
-    return sorted({group for one in context.gateway.catalog.grouped.values() for group in one.groups})
+    return sorted({group for one in state.gateway.catalog.grouped.values() for group in one.groups})
 
 
-def sessions_of(context: Context) -> GroupSessions:
-    """Return the manager of a session's connections to replication groups, creating it on first use.
-
-    Raises NotSupportedError if the database has no groups.
-    """
-    if context.group_sessions is None:
-        if context.gateway.groups is None:
-            raise NotSupportedError(
-                "this database has no replication groups", hint="Use CREATE REPLICATION GROUP to create one."
-            )
-        context.group_sessions = GroupSessions(context, context.gateway.groups)
-    return context.group_sessions
-
-
-def open_metadata_session(context: Context, timeout_s: float) -> PrimarySession:
+def open_metadata_session(state: SessionState, timeout_s: float) -> PrimarySession:
     """Open a session on the metadata group's primary. It rejects requests after a failover. Raises errors.Error."""
-    cluster, open_here = context.gateway.cluster, context.gateway.services.open_session
+    cluster, open_here = state.gateway.cluster, state.gateway.services.open_session
     if cluster is None:
-        return open_here(labelled(context, Client()))
-    client = labelled(context, Client(node=cluster.node))
+        return open_here(labelled(state, Client()))
+    client = labelled(state, Client(node=cluster.node))
     return retry_during_failover(
         lambda: open_here(client) if cluster.is_primary else cluster.open_session(client, ATTEMPT_WAIT_S),
         timeout_s,

@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, TypeVar
 
 from ... import interruption
 from ...errors import Error, InterfaceError, OperationalError
-from ...gateway.results.query_start import AlwaysArrow
+from ...gateway.results.query_start import AlwaysArrow, WantsArrow
 from ...gateway.results.result import Result
 from ...node_requests import Execute, Request
 from ...parser.consistency import Consistency
@@ -25,6 +25,7 @@ from ...storage.returning import texts
 from ...tasks import complete
 from ...transactions.transaction import Transaction
 from ...types import Parameters, Row, quote_identifier
+from ..settings.session_settings import SessionSettings
 from .failover_wait import ATTEMPT_WAIT_S, is_no_primary_error, no_primary_error
 from .forwarded_settings import settings_with_role, statement
 from .session import RemoteSession, labelled, primary_changed, unknown_outcome
@@ -34,7 +35,7 @@ if TYPE_CHECKING:
 
     from ...gateway.results.arrow import ArrowRows
     from ...gateway.services.cluster import Cluster, PrimarySession
-    from ..context import Context
+    from ..session_state import SessionState
 
 T = TypeVar("T")
 
@@ -48,13 +49,13 @@ _CONNECTION_LOST = "08"
 class PrimaryConnection:
     """This is one session's connection to the primary. Only `stop` and `give_up` may be called from other threads.
 
-    Statements wait up to `failover_timeout_s` for a primary. `transaction` is the session's open transaction if that
+    Statements wait up to `failover_timeout` for a primary. `transaction` is the session's open transaction if that
     runs on the primary, and `has_only_read` is true if it has run only queries there. `locks` counts the session-level
     locks held there, which outlast transactions.
     """
 
-    def __init__(self) -> None:
-        self.failover_timeout_s = 10.0
+    def __init__(self, settings: SessionSettings) -> None:
+        self._settings = settings
         self.transaction: Transaction | None = None
         self.has_only_read = True
         self.has_run_ddl = False
@@ -94,20 +95,20 @@ class PrimaryConnection:
 
     def execute(
         self,
-        context: Context,
+        state: SessionState,
         cluster: Cluster,
         sql: str | Request,
         parameters: Parameters = None,
         *,
         is_harmless: bool = False,
+        wants: WantsArrow | None = None,
     ) -> Result:
-        """Run a statement on the primary, and return its result, which may still be streaming.
+        """Run a statement on the primary, and return its result, which may still be streaming, in the format `wants`.
 
         `is_harmless` allows a retry even if the outcome is unknown. Raises errors.Error: 57P03 if the statement had no
         effect for lack of a primary, 40003 if its outcome is unknown, and 40001 if its transaction is lost.
         """
-        session = self.open(context, cluster)
-        wants = context.returning_as_arrow
+        session = self.open(state, cluster)
         if wants is not None and not (isinstance(wants, AlwaysArrow) and not wants.types):
             wants = texts
         run = (
@@ -118,18 +119,18 @@ class PrimaryConnection:
         result = self._with_translated_errors(run, is_harmless=is_harmless)
         if self.transaction is None and not is_harmless:
             interruption.note_commit(is_stoppable=result.streaming)
-        context.notices.extend(session.take_notices())
+        state.connections.notices.extend(session.take_notices())
         if not result.streaming:
-            context.connections.on_interrupt.discard(self.stop)
+            state.connections.on_interrupt.discard(self.stop)
             return result
-        return self._streamed(context, result, is_harmless=is_harmless)
+        return self._streamed(state, result, is_harmless=is_harmless)
 
-    def upload_rows(self, context: Context, cluster: Cluster, rows: Iterable[pa.RecordBatch]) -> int:
+    def upload_rows(self, state: SessionState, cluster: Cluster, rows: Iterable[pa.RecordBatch]) -> int:
         """Upload rows for the next statement that reads the table `INPUT_ROWS`, and return their number.
 
         Raises errors.Error, like `execute` with `is_harmless`.
         """
-        session, count = self.open(context, cluster), 0
+        session, count = self.open(state, cluster), 0
         self._with_translated_errors(
             partial(session.upload_rows, None), is_harmless=True
         )  # Discard any rows left over from a failed statement.
@@ -139,27 +140,27 @@ class PrimaryConnection:
             count += batch.num_rows
         return count
 
-    def begin(self, context: Context, cluster: Cluster, transaction: Transaction) -> None:
+    def begin(self, state: SessionState, cluster: Cluster, transaction: Transaction) -> None:
         """Begin the session's transaction on the primary, with its isolation level and savepoints, if not yet done.
 
         Raises errors.Error.
         """
         if self.transaction is transaction:
             return
-        is_bound = context.connections.transactions.shared.is_tied_to_node(transaction)
+        is_bound = state.connections.transactions.shared.is_tied_to_node(transaction)
         if is_bound or (transaction.has_looked and not transaction.isolation.has_statement_snapshots):
             raise primary_changed()  # The transaction began while this node was the primary.
-        if context.gateway.catalog.grouped and not self._is_labelled and self.is_idle:
+        if state.gateway.catalog.grouped and not self._is_labelled and self.is_idle:
             self.close()  # The remote session was opened before there were distributed tables.
         level = transaction.isolation.value.upper()
         begin = f"BEGIN ISOLATION LEVEL {level} {'READ ONLY' if transaction.read_only else 'READ WRITE'}"
-        self.execute(context, cluster, begin, is_harmless=True).close()
+        self.execute(state, cluster, begin, is_harmless=True).close()
         self.transaction, self._is_schema_synced = transaction, False
         self.has_only_read, self.has_run_ddl = True, False
         # The primary keeps the schema stable for this transaction, so this node need not.
         transaction.has_looked = transaction.keeps_definitions = True
-        for name in context.connections.transactions.savepoints:
-            self.execute(context, cluster, f"SAVEPOINT {quote_identifier(name)}").close()
+        for name in state.connections.transactions.savepoints:
+            self.execute(state, cluster, f"SAVEPOINT {quote_identifier(name)}").close()
 
     def sync_schema(self, cluster: Cluster) -> None:
         """Wait until this node has the schema that the session's transaction sees on the primary.
@@ -174,32 +175,32 @@ class PrimaryConnection:
         """Mark this node's schema as possibly stale, so that the next `sync_schema` catches up with the primary."""
         self._is_schema_synced = False
 
-    def end(self, context: Context, cluster: Cluster, sql: str) -> str:
+    def end(self, state: SessionState, cluster: Cluster, sql: str) -> str:
         """Run COMMIT or PREPARE TRANSACTION on the primary, and return the command tag.
 
         Raises errors.Error. Either way, the session is no longer in a transaction afterwards.
         """
-        session = self.open(context, cluster)
+        session = self.open(state, cluster)
         try:
             result = self._with_translated_errors(partial(session.execute, sql), unknown="08007")
             interruption.note_commit()
-            context.notices.extend(session.take_notices())
+            state.connections.notices.extend(session.take_notices())
             return result.tag
         finally:
             self.transaction = None
-            context.connections.on_interrupt.discard(self.stop)
+            state.connections.on_interrupt.discard(self.stop)
 
-    def roll_back(self, context: Context) -> None:
+    def roll_back(self, state: SessionState) -> None:
         """Roll back the transaction on the primary, if any. An unreachable primary does so itself."""
         transaction, self.transaction = self.transaction, None
         if transaction is None or (remote := self._remote) is None:
             return
         self._cancel_requested_at = None
-        context.connections.on_interrupt.add(self.stop)
+        state.connections.on_interrupt.add(self.stop)
         try:
             remote.clean_up("ROLLBACK")
         finally:
-            context.connections.on_interrupt.discard(self.stop)
+            state.connections.on_interrupt.discard(self.stop)
 
     def stop(self) -> None:
         """Cancel the statement on the primary. Another thread calls this repeatedly until the statement ends."""
@@ -225,26 +226,26 @@ class PrimaryConnection:
         if remote is not None:
             remote.connection.close()
 
-    def open(self, context: Context, cluster: Cluster) -> PrimarySession:
+    def open(self, state: SessionState, cluster: Cluster) -> PrimarySession:
         """Return the remote session, with this session's current settings applied. Raises errors.Error."""
         self.check()
         self._cancel_requested_at = None
-        remote = self._remote = self._remote or RemoteSession(self._connected(context, cluster))
-        context.connections.on_interrupt.add(self.stop)
+        remote = self._remote = self._remote or RemoteSession(self._connected(state, cluster))
+        state.connections.on_interrupt.add(self.stop)
         self._with_translated_errors(
-            partial(remote.configure, settings_with_role(context), partial(statement, context)),
+            partial(remote.configure, settings_with_role(state), partial(statement, state)),
             is_harmless=True,
         )
         return remote.connection
 
-    def _connected(self, context: Context, cluster: Cluster) -> PrimarySession:
+    def _connected(self, state: SessionState, cluster: Cluster) -> PrimarySession:
         """Open a new remote session. A failed connection raises 57P03, since the known primary may have died."""
-        client = replace(context.client, node=cluster.node)
-        self._is_labelled = bool(context.gateway.catalog.grouped)
+        client = replace(state.client, node=cluster.node)
+        self._is_labelled = bool(state.gateway.catalog.grouped)
         if self._is_labelled:
-            client = labelled(context, client)
+            client = labelled(state, client)
         try:
-            return cluster.open_session(client, min(ATTEMPT_WAIT_S, self.failover_timeout_s))
+            return cluster.open_session(client, min(ATTEMPT_WAIT_S, self._settings.failover_timeout_s))
         except OperationalError as error:
             if error.sqlstate[:2] != _CONNECTION_LOST:
                 raise
@@ -289,11 +290,11 @@ class PrimaryConnection:
         if had_transaction:
             raise primary_changed()
 
-    def _streamed(self, context: Context, result: Result, *, is_harmless: bool) -> Result:
+    def _streamed(self, state: SessionState, result: Result, *, is_harmless: bool) -> Result:
         """Wrap a streaming result so that errors during fetching are translated as well."""
 
         def close() -> None:
-            context.connections.on_interrupt.discard(self.stop)
+            state.connections.on_interrupt.discard(self.stop)
             result.close()
 
         rows = _Rows(

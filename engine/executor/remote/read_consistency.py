@@ -7,16 +7,14 @@ and `Cluster` learns what has been committed.
 
 from __future__ import annotations
 
-from functools import partial
 from typing import TYPE_CHECKING
 
 from ...errors import OperationalError
 from ...parser.consistency import Consistency
-from .failover_wait import ATTEMPT_WAIT_S, retry_during_failover
+from .failover_wait import ATTEMPT_WAIT_S
 
 if TYPE_CHECKING:
     from ...gateway.services.cluster import Cluster
-    from ..context import Context
 
 
 class ReadConsistency:
@@ -72,24 +70,3 @@ class ReadConsistency:
         except OperationalError:
             return False
         return True
-
-
-def catch_up(context: Context) -> None:
-    """Wait until this node has the schema that the session must see. Raises OperationalError (57P03).
-
-    This is for code that inspects the database outside a statement, for example to describe types to a client.
-    """
-    cluster, at_primary = context.gateway.cluster, context.at_primary
-    if cluster is not None:
-        is_local = at_primary.transaction is None
-        wait = context.reads.wait_for_schema if is_local else at_primary.sync_schema
-        retry_during_failover(partial(wait, cluster), at_primary.failover_timeout_s, cluster)
-
-
-def wait_for_rows(context: Context) -> None:
-    """Wait until this node has the rows that the session must see. Raises OperationalError (57P03)."""
-    cluster = context.gateway.cluster
-    if cluster is not None:
-        retry_during_failover(
-            partial(context.reads.wait, cluster), context.at_primary.failover_timeout_s, cluster
-        )

@@ -19,7 +19,7 @@ from .forwarded_settings import Setting
 if TYPE_CHECKING:
     from ...gateway.services.cluster import PrimarySession
     from ...gateway.services.sessions import Client
-    from ..context import Context
+    from ..session_state import SessionState
 
 _UNKNOWN: Setting = ("", None)
 
@@ -79,12 +79,12 @@ def label(node: str | None, session: str) -> str:
     return session if node is None else f"{node}/{session}"
 
 
-def labelled(context: Context, client: Client) -> Client:
+def labelled(state: SessionState, client: Client) -> Client:
     """Label the client of a remote session with the originating session, for deadlock detection across groups."""
-    cluster = context.gateway.cluster
-    if context.client.node and client.application.startswith(label(context.client.node, "")):
+    cluster = state.gateway.cluster
+    if state.client.node and client.application.startswith(label(state.client.node, "")):
         return client  # This session already acts for a session of another node.
-    name = label(None if cluster is None else cluster.node, context.connections.transactions.session)
+    name = label(None if cluster is None else cluster.node, state.connections.transactions.session)
     return replace(client, application=f"{name} {client.application}".strip())
 
 

@@ -21,7 +21,7 @@ from .failover_wait import ATTEMPT_WAIT_S, retry_during_failover
 
 if TYPE_CHECKING:
     from ...catalog.model import DistributedTable
-    from ..context import Context
+    from ..session_state import SessionState
 
 
 class OutdatedPlanError(SerializationError):
@@ -35,8 +35,8 @@ class MovedPlanError(OutdatedPlanError):
 class PlannedTables:
     """This class records the distributed tables of a session's running statement, as they were at planning time."""
 
-    def __init__(self, context: Context) -> None:
-        self._context = context
+    def __init__(self, state: SessionState) -> None:
+        self._state = state
         self._execution: object = None
         self._tables: list[DistributedTable] = []
         self._changed_by: object = None
@@ -46,7 +46,7 @@ class PlannedTables:
     @property
     def tables(self) -> list[DistributedTable]:
         """Return the distributed tables of the running statement and its nested ones, as they were when planned."""
-        return self._tables if self._execution is self._context.execution else []
+        return self._tables if self._execution is self._state.activity.execution else []
 
     def add(self, tables: Iterable[DistributedTable], *, writes: bool = False) -> None:
         """Record distributed tables that the statement was planned for, to detect later that they have changed.
@@ -55,24 +55,24 @@ class PlannedTables:
         """
         self._writes = writes or (self._writes and bool(self.tables))
         if not self.tables:
-            self._layout = 0 if self._context.begun is None else self._context.begun[0]
-        self._execution, self._tables = self._context.execution, [*self.tables, *tables]
+            self._layout = 0 if (attempt := self._state.activity.attempt) is None else attempt.layout
+        self._execution, self._tables = self._state.activity.execution, [*self.tables, *tables]
 
     @property
     def has_changed_rows(self) -> bool:
         """Return whether the running statement has written rows."""
-        return self._changed_by is self._context.execution
+        return self._changed_by is self._state.activity.execution
 
     def note_write(self) -> None:
         """Record that the statement has written rows, and so cannot be restarted."""
-        self._changed_by = self._context.execution
+        self._changed_by = self._state.activity.execution
 
     def check_if_moved(self) -> None:
         """Raise OutdatedPlanError if resharding has switched a layout and a planned table is now outdated.
 
         The group may not notice, since another session may already have confirmed the new version.
         """
-        if self._context.gateway.catalog.resharding.layout != self._layout:
+        if self._state.gateway.catalog.resharding.layout != self._layout:
             self.check()
 
     def forget(self) -> None:
@@ -81,7 +81,7 @@ class PlannedTables:
 
     def check(self) -> None:
         """Raise OutdatedPlanError if a table has moved, or if a write would use an outdated table definition."""
-        catalog = self._context.gateway.catalog
+        catalog = self._state.gateway.catalog
         for one in self.tables:
             now = catalog.grouped.get(one.table.key)
             table = catalog.table(*one.table.key) if now is None else now.table
@@ -105,10 +105,10 @@ class PlannedTables:
                 )
 
 
-def confirm_catalog_version(context: Context, group: str, version: int) -> None:
+def confirm_catalog_version(state: SessionState, group: str, version: int) -> None:
     """Wait until this node has all DDL up to a group's catalog version, and record that. Raises errors.Error."""
-    cluster = context.gateway.cluster
+    cluster = state.gateway.cluster
     if cluster is not None:
         wait = partial(cluster.wait_readable, Consistency.STRONG, ATTEMPT_WAIT_S, only_definitions=True)
-        retry_during_failover(wait, context.at_primary.failover_timeout_s, cluster)
-    context.gateway.coordinator.confirmed_versions[group] = version
+        retry_during_failover(wait, state.settings.failover_timeout_s, cluster)
+    state.gateway.coordinator.confirmed_versions[group] = version

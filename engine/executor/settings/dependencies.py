@@ -51,7 +51,7 @@ def run_checking_dependents(context: Context, statement: Statement, run: Callabl
     if not (is_drop or is_alter) or sort is None or statement.is_temporary:
         return run()
     names = statement.listed_names or ([statement.target] if statement.target else [])
-    names = [name for name in names if len(name) > 1 or fold(name[0]) not in context.temporaries]
+    names = [name for name in names if len(name) > 1 or fold(name[0]) not in context.temporaries.names]
     dependents = _dependents(context, {_key(context, sort, name, "main") for name in names})
     if not dependents:
         return run()

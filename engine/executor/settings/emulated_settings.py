@@ -39,7 +39,7 @@ def emulated_name(name: str) -> str | None:
 
 def values(context: Context) -> Mapping[str, Value]:
     """Return the emulated settings that are set for a session, under their names and aliases."""
-    found = {**context.gateway.settings.emulated, **context.emulated_settings}
+    found = {**context.gateway.settings.emulated, **context.settings.emulated}
     return found | {alias: found[name] for alias, name in ALIASES.items() if name in found}
 
 
@@ -84,10 +84,10 @@ def store(context: Context, name: str, value: Value | None) -> None:
 
 def publish(context: Context) -> None:
     """Publish the session's emulated settings to `duckdb_settings()`. Raises errors.Error."""
-    path = context.search_path or SearchPath()
+    path = context.settings.search_path or SearchPath()
     shown = {name: value.text for name, value in values(context).items()}
     shown |= {"search_path": str(path), "schema": path.current.schema}
-    if context.search_path is not None:
+    if context.settings.search_path is not None:
         shown[SEARCHED] = ",".join(fold(place.schema) for place in path.searched)
     sql = f"SET VARIABLE {EMULATED_SETTINGS_VARIABLE} = CAST($1 AS MAP(VARCHAR, VARCHAR))"
     duck.execute(context.connections.gateway, sql, [shown])

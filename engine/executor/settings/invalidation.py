@@ -25,11 +25,11 @@ def run_by_policy(context: Context, sql: str, run: Callable[[], Result]) -> Resu
     Raises errors.Error.
     """
     if context.connections.transactions.explicit is None:
-        context.emulated_settings.pop(
+        context.settings.emulated.pop(
             CURRENT_POLICY, None
         )  # This policy belonged to a transaction that has ended.
         return run()
-    policy = context.emulated_settings.get(CURRENT_POLICY) or context.emulated_settings.get(DEFAULT_POLICY)
+    policy = context.settings.emulated.get(CURRENT_POLICY) or context.settings.emulated.get(DEFAULT_POLICY)
     if (
         policy is None
         or policy.text.upper() != _LENIENT_POLICY

@@ -27,33 +27,32 @@ def create(context: Context, statement: Statement, run: Callable[[Statement], Re
     `run` executes the statement without that clause.
     """
     sql, action = extract_on_commit(statement.text)
-    is_postgresql = context.dialect is Dialect.POSTGRESQL or context.client.protocol == "postgres"
+    is_postgresql = context.settings.dialect is Dialect.POSTGRESQL or context.client.protocol == "postgres"
     if action == DELETE_ROWS and not is_postgresql:
         raise NotSupportedError(
             "ON COMMIT DELETE ROWS is only supported in the PostgreSQL dialect",
             hint="SET dialect = 'postgresql' first, or use ON COMMIT DROP.",
         )
     name = fold(statement.name[-1])
-    exists = statement.if_exists and name in context.temporaries
+    exists = statement.if_exists and name in context.temporaries.names
     result = run(statement.with_text(sql))
     if not exists:
-        context.on_commit.pop(name, None)
-        if action in _STATEMENTS:
-            context.on_commit[name] = _STATEMENTS[action], context.connections.transactions.explicit
+        context.temporaries.set_action(
+            name, _STATEMENTS.get(action), context.connections.transactions.explicit
+        )
     return result
 
 
 def run_pending_actions(context: Context) -> None:
     """Run the ON COMMIT actions of the last transaction, before a client statement. Raises errors.Error."""
     transaction = context.connections.transactions.explicit
-    for name, (action, used_in) in list(context.on_commit.items()):
+    for name, (action, used_in) in list(context.temporaries.on_commit.items()):
         if transaction is not None and used_in is transaction:
             continue
         record_temporaries(context)
-        if name in context.temporaries:
+        if name in context.temporaries.names:
             duck.execute(context.connections.gateway, f"{action} temp.main.{quote_identifier(name)}")
             record_temporaries(context)
-        if name in context.temporaries:
-            context.on_commit[name] = action, transaction
-        else:
-            del context.on_commit[name]
+        context.temporaries.set_action(
+            name, action if name in context.temporaries.names else None, transaction
+        )

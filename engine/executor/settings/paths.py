@@ -45,7 +45,7 @@ def set_path(context: Context, parsed: Configuration) -> None:
         [HOME],
     )
     schemas = {(fold(database), fold(schema)) for database, schema in listed}
-    current = (context.search_path or SearchPath()).current.database
+    current = (context.settings.search_path or SearchPath()).current.database
     entries = tuple(_resolve_entry(one, current, schemas) for one in names)
     if not is_list and fold(entries[0].database) in _INTERNAL:
         raise ProgrammingError(
@@ -56,13 +56,13 @@ def set_path(context: Context, parsed: Configuration) -> None:
 
 def store_path(context: Context, path: SearchPath | None) -> None:
     """Set the session's search path, or clear it for None. Raises errors.Error."""
-    context.search_path = path
+    context.settings.use_path(path)
     emulated_settings.publish(context)
 
 
 def leave_dropped_schema(context: Context, statement: Statement) -> None:
     """Switch to `main` after the current schema has been dropped, as DuckDB does. Raises errors.Error."""
-    path = context.search_path
+    path = context.settings.search_path
     if path is None or not path.ends_in_main or statement.object_kind != "SCHEMA":
         return
     *database, schema = (fold(part) for part in statement.name)
@@ -72,7 +72,7 @@ def leave_dropped_schema(context: Context, statement: Statement) -> None:
 
 def check_is_not_current(context: Context, statement: Statement) -> None:
     """Raise ProgrammingError for a DETACH of the session's current database."""
-    path = context.search_path
+    path = context.settings.search_path
     name = "".join(statement.operands[-1:])
     if path is not None and statement.verb == "DETACH" and name and fold(name) == fold(path.current.database):
         raise ProgrammingError(

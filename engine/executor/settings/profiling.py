@@ -59,9 +59,9 @@ _RENDERED_FORMATS = frozenset({"json", "html", "graphviz", "yaml", "mermaid"})
 def configure(context: Context, parsed: Configuration) -> None:
     """Turn profiling on or off, or change its format or file, by SET, RESET or PRAGMA. Raises errors.Error."""
     before = {
-        name: context.emulated_settings[name].text
+        name: context.settings.emulated[name].text
         for name in (OUTPUT, FORMAT)
-        if name in context.emulated_settings
+        if name in context.settings.emulated
     }
     with emulated_settings.validation_instance() as validator:
         if FORMAT in before:  # DuckDB rejects a file name that does not match the format.
@@ -97,7 +97,7 @@ def call(context: Context, sql: str, parsed: Call) -> Result:
 
 def write_when_finished(context: Context, sql: str, result: Result) -> None:
     """Arrange for the profile of the statement that has just run to be written when its last row is read."""
-    form = context.emulated_settings[FORMAT].text
+    form = context.settings.emulated[FORMAT].text
     statement = Statement(sql)
     if form == _SILENT or statement.kind is StatementKind.SETTING or "_profiling" in sql[:30].lower():
         return
@@ -108,7 +108,7 @@ def write_when_finished(context: Context, sql: str, result: Result) -> None:
         result.source, "connection", result.source
     )  # With streamed fragments, this is the merge's connection.
     source = source if isinstance(source, duck.Connection) else None
-    output = context.emulated_settings.get(OUTPUT)
+    output = context.settings.emulated.get(OUTPUT)
     execution = context.execution
     write = partial(_write, context, execution.statement, execution.started_at, source, form, output)
     if result.streaming:
@@ -124,7 +124,7 @@ def _write(
     started_at: float,
     source: duck.Connection | None,
     form: str,
-    output: emulated_settings.Value | None,
+    output: Value | None,
 ) -> None:
     """Write a statement's profile to the output file, or else send it as a notice. A failure only warns."""
     try:

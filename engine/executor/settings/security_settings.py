@@ -7,7 +7,7 @@ settings, so nothing that a session stores here can give it more than the catalo
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import replace
 from typing import TYPE_CHECKING
@@ -21,12 +21,15 @@ from ...parser.setting_values import boolean
 from ...settings import Setting
 from ...storage import duck
 from ...types import quote_identifier, quote_string
-from ..remote.read_consistency import catch_up
 
 if TYPE_CHECKING:
     from ...catalog.model import Catalog
+    from ...gateway.connections import SessionConnections
+    from ...gateway.gateway import Gateway
+    from ...gateway.services.sessions import Client
     from ...transactions.transaction import Transaction
-    from ..context import Context
+    from ..temporary_objects import TemporaryObjects
+    from .session_settings import SessionSettings
 
 ROLE, ROW_SECURITY, NO_ROLE = "role", "row_security", "none"
 DEFAULTS = {ROLE: NO_ROLE, ROW_SECURITY: "on"}
@@ -48,8 +51,22 @@ def variable_sql(name: str, value: str | None) -> str:
 class SecuritySettings:
     """This class stores the security settings of one session. All names are lowercase."""
 
-    def __init__(self, context: Context) -> None:
-        self._context = context
+    def __init__(
+        self,
+        gateway: Gateway,
+        connections: SessionConnections,
+        settings: SessionSettings,
+        temporaries: TemporaryObjects,
+        client: Client,
+    ) -> None:
+        self._gateway = gateway
+        self._connections = connections
+        self._settings = settings
+        self._temporaries = temporaries
+        self.client = client
+        """This is the client that the session serves, with the role of its SET ROLE."""
+        self.may_read_files = False
+        """This says whether DuckDB may let a remote client's last checked statement read files."""
         self.values: dict[str, str | None] = {}
         """The session has set these values. None marks a setting that it has reset."""
         self.variables: dict[str, str | None] = {}
@@ -66,16 +83,19 @@ class SecuritySettings:
         value = self._locked().get(name, self.values.get(name))
         return DEFAULTS.get(name) if value is None else value
 
-    def checked(self, name: str, value: str) -> str:
-        """Return the canonical form of a value. Raises ProgrammingError if the session may not set it."""
+    def checked(self, name: str, value: str, catch_up: Callable[[], None]) -> str:
+        """Return the canonical form of a value. Raises ProgrammingError if the session may not set it.
+
+        `catch_up` waits until this node knows the latest roles.
+        """
         if name == ROW_SECURITY:
             return _ROW_SECURITY.checked(value)
         if name != ROLE:
             self.check_unlocked(name)
             return value
-        control, client = self._context.gateway.access, replace(self._context.client, role=value.lower())
+        control, client = self._gateway.access, replace(self.client, role=value.lower())
         if client.role != NO_ROLE and not control.may_assume(client):
-            catch_up(self._context)
+            catch_up()
             if control.rules.find(value) is None:
                 raise ProgrammingError(f'role "{value}" does not exist', sqlstate="22023")
             control.current_role(client)
@@ -83,7 +103,7 @@ class SecuritySettings:
 
     def check_unlocked(self, name: str) -> None:
         """Raise ProgrammingError (42501) for a locked setting. Another node may repeat one, to no effect."""
-        if name in self._locked() and not self._context.client.node:
+        if name in self._locked() and not self.client.node:
             raise ProgrammingError(
                 f'permission denied to set parameter "{name}"',
                 sqlstate="42501",
@@ -97,23 +117,23 @@ class SecuritySettings:
         self.values[name] = value
         if name == ROLE:
             role = "" if value is None or value == NO_ROLE else value.lower()
-            self._context.client = replace(self._context.client, role=role)
+            self.client = replace(self.client, role=role)
 
-    def run(self, parsed: Configuration) -> None:
+    def run(self, parsed: Configuration, catch_up: Callable[[], None]) -> None:
         """Run a SET, SET LOCAL or RESET of `role`, `row_security` or a custom setting. Raises errors.Error."""
-        name, transaction = parsed.name, self._context.connections.transactions.explicit
+        name, transaction = parsed.name, self._connections.transactions.explicit
         if parsed.scope == "GLOBAL":
             raise NotSupportedError(
                 f'"{name}" can only be set for a session', hint="ALTER ROLE … SET gives a role a default."
             )
         if parsed.resets:
-            value = self._context.initial_settings.get(name)
+            value = self._settings.initial.get(name)
         elif parsed.constant is None:
             raise ProgrammingError(
                 f"SET {name} takes one value", sqlstate="42601", hint=f"SET {name} = 'value'"
             )
         else:
-            value = self.checked(name, parsed.constant)
+            value = self.checked(name, parsed.constant, catch_up)
         if parsed.scope != "LOCAL":
             self._outer.pop(name, None)
         elif transaction is None:
@@ -127,7 +147,7 @@ class SecuritySettings:
 
     def expire_local(self) -> None:
         """Undo SET LOCAL if its transaction has ended."""
-        if self.local_in is not None and self.local_in is not self._context.connections.transactions.explicit:
+        if self.local_in is not None and self.local_in is not self._connections.transactions.explicit:
             self.local_in = None
             while self._outer:
                 self.assign(*self._outer.popitem())
@@ -142,10 +162,23 @@ class SecuritySettings:
         finally:
             self.assign(ROLE, before)
 
+    @contextmanager
+    def as_client(self, client: Client) -> Iterator[None]:
+        """Check the privileges of the block's statements for another client."""
+        own, self.client = self.client, client
+        try:
+            yield
+        finally:
+            self.client = own
+
+    def note_file_access(self, *, is_permitted: bool) -> None:
+        """Record whether the statement that is being checked may read files."""
+        self.may_read_files = is_permitted
+
     def read_variable(self, name: str) -> None:
         """Copy a DuckDB variable into the custom setting of that name, after SET VARIABLE. Raises errors.Error."""
         sql = f"SELECT CAST(system.main.getvariable({quote_string(name)}) AS VARCHAR)"
-        ((self.variables[name],),) = duck.rows(self._context.connections.gateway, sql)
+        ((self.variables[name],),) = duck.rows(self._connections.gateway, sql)
         self.assign(name, self.variables[name])
 
     def prepare_for(self, sql: str) -> None:
@@ -153,22 +186,21 @@ class SecuritySettings:
 
         It may do so through a view or macro. Raises errors.Error.
         """
-        context = self._context
-        if not (self.values or context.client.user):
+        if not (self.values or self.client.user):
             return
-        if self._definitions[0] is not (catalog := context.gateway.catalog):
+        if self._definitions[0] is not (catalog := self._gateway.catalog):
             texts = [one.sql for one in catalog.definitions if _reads_variables(one.sql)]
             self._definitions = catalog, bool(texts)
             self._unread = {name for name in self._unread if not any(_may_read(text, name) for text in texts)}
         if _reads_variables(sql):
             self._unread = {name for name in self._unread if not _may_read(sql, name)}
-        elif not (self._definitions[1] or context.has_own_state):
+        elif not (self._definitions[1] or self._temporaries.has_state):
             return
         self._update_variables()
 
     def _update_variables(self) -> None:
         """Copy the changed custom settings into DuckDB's variables on all of the session's connections."""
-        connections = self._context.connections
+        connections = self._connections
         for name in (
             {*self.values, *self.variables, *self._locked()}
             - DEFAULTS.keys()
@@ -179,11 +211,11 @@ class SecuritySettings:
                 duck.execute(connections.gateway, sql := variable_sql(name, value))
                 connections.apply_to_shards(f"VARIABLE {name}", sql)
                 self.variables[name] = value
-                self._context.gateway.settings.note_change()
+                self._gateway.settings.note_change()
 
     def _locked(self) -> dict[str, str]:
         """Return the settings whose values are fixed for the session's user and role, by name."""
-        return self._context.gateway.access.locked_settings(self._context.client)
+        return self._gateway.access.locked_settings(self.client)
 
 
 def _reads_variables(sql: str) -> bool:

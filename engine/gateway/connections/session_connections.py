@@ -221,6 +221,15 @@ class SessionConnections:
         self.on_interrupt.clear()  # Streams go with the connection that reads them.
         return detached
 
+    @contextmanager
+    def guarded_by(self, guards: Mapping[tuple[str, str], RowGuard]) -> Iterator[None]:
+        """Apply these guards, by table, to the writes of the block."""
+        outer, self.row_guards = self.row_guards, guards
+        try:
+            yield
+        finally:
+            self.row_guards = outer
+
     def reads_once(self, sql: str) -> bool:
         """Return whether SQL consumes uploaded rows, so that it cannot run again."""
         return INPUT_ROWS in sql and (self.uploaded_rows is None or self.uploaded_rows.in_memory is None)

@@ -43,7 +43,7 @@ class DropSequence(Statement):
         self._state.session.catch_up()
         sequence = sequence_named(self._state.session.context, self._name)
         if sequence is None or (
-            sequence.owner is None and self._state.session.context.dialect is Dialect.DUCKDB
+            sequence.owner is None and self._state.session.context.settings.dialect is Dialect.DUCKDB
         ):
             return self._state.run(self._sql)
         steps = self._drop_default_statements(sequence)

@@ -41,7 +41,7 @@ def translation(context: Context, sql: str, parameters: Parameters = None) -> Tr
         # PostgreSQL's protocol has applied the additions already, in either dialect.
         text = sql if context.client.protocol == "postgres" else translated(context, sql, _types(parameters))
         before = None if text is sql else rewritten(sql, text)
-        made = in_duckdb(text, context.dialect)
+        made = in_duckdb(text, context.settings.dialect)
         made = before if made is None else replace(made, before=before)
         values = _normalized(context, sql if made is None else made.text, parameters) if parameters else None
         return (

@@ -31,7 +31,7 @@ _TEMPORARY_OBJECTS = """
 def discard_temporaries(state: ConfiguredClient) -> None:
     """Drop the session's temporary tables, views, sequences, types and macros."""
     state.check_usable()
-    if state.session.context.has_own_state:
+    if state.session.context.temporaries.has_state:
         for kind, name, _ in _run(state, _TEMPORARY_OBJECTS):
             _run(state, f"DROP {kind} IF EXISTS temp.main.{quote_identifier(name)}")
 
@@ -40,7 +40,7 @@ def discard_sequences(state: ConfiguredClient) -> None:
     """Make `lastval()` undefined. On a replica, that takes a new session on the primary, which has the value."""
     state.check_usable()
     context = state.session.context
-    if not context.at_primary.is_idle:
+    if not context.nodes.at_primary.is_idle:
         raise NotSupportedError(
             "DISCARD SEQUENCES is not supported while the session has a transaction or locks on another node",
             hint="End the transaction and release the locks first.",
@@ -54,7 +54,7 @@ def discard_all(state: ConfiguredClient) -> None:
     state.settings.reset("role")
     state.settings.reset_all()
     discard_temporaries(state)
-    for name in list(context.emulated_settings):
+    for name in list(context.settings.emulated):
         emulated_settings.store(context, name, None)
     for reset in _resets(state):
         _run(state, reset)
@@ -76,8 +76,8 @@ def _resets(state: ConfiguredClient) -> Iterator[str]:
 
 def _forget_last_value(context: Context) -> None:
     """Forget the last sequence value, here and on the primary."""
-    context.last_drawn = None
-    context.at_primary.close()
+    context.session.note_drawn(None)
+    context.nodes.at_primary.close()
 
 
 def _run(state: ConfiguredClient, sql: str) -> list[Row]:

@@ -23,7 +23,7 @@ from ...storage import duck
 from ...types import quote_string
 from ..client import ClientSession, PostgresClient
 from . import search_path
-from .parameters import KNOWN
+from .parameters import KNOWN, ROUND_NUMERIC
 
 if TYPE_CHECKING:
     from ...gateway.gateway import Gateway
@@ -87,7 +87,7 @@ class SettingsSnapshot:
     after: dict[str, str]
 
 
-class SessionSettings:
+class ClientSettings:
     """This class holds a client's settings by case-insensitive name. Only one thread may use it at a time.
 
     `session` returns the client's session, which is created on demand. `start` holds the startup parameters, and
@@ -142,8 +142,8 @@ class SessionSettings:
         if is_security_setting(folded) and folded not in self._pending:
             return self._session().context.security.get(folded)
         if folded in SESSION_SETTINGS and folded not in self._pending:
-            return self._session().context.own_settings.get(folded, SESSION_SETTINGS[folded].default)
-        if folded == SEARCH_PATH and (path := self._session().context.search_path) is not self._path:
+            return self._session().context.settings.own.get(folded, SESSION_SETTINGS[folded].default)
+        if folded == SEARCH_PATH and (path := self._session().context.settings.search_path) is not self._path:
             return _DEFAULT_PATH if path is None else ", ".join(map(str, dict.fromkeys(path.searched)))
         if folded in self._values:
             return self._values[folded]
@@ -159,7 +159,8 @@ class SessionSettings:
     def set(self, name: str, value: str, *, local: bool = False) -> None:
         """Run SET or SET LOCAL. The latter has no effect outside a transaction. Raises errors.Error."""
         if is_security_setting(name.lower()):
-            value = self._session().context.security.checked(name.lower(), value)
+            context = self._session().context
+            value = context.security.checked(name.lower(), value, context.nodes.catch_up)
         if name.lower() == "datestyle":  # The order of the fields stays unless the value names one.
             value = f"{self.plain('datestyle')}, {value}"
         self._put_in_transaction(name.lower(), self._checked(name, value), local=local)
@@ -238,6 +239,11 @@ class SessionSettings:
         waiting, self._pending = self._pending, {}
         for name, value in waiting.items():
             self._apply(session, name, value)
+        self._apply_input_settings(session)
+
+    def _apply_input_settings(self, session: ClientSession) -> None:
+        """Tell the session how dates are read, which also outdates what was translated under other settings."""
+        session.context.settings.use_date_order((self.plain("datestyle") or "")[-3:])
 
     def _apply(self, session: ClientSession, folded: str, value: str) -> None:
         """Apply a setting to the engine's session, as its search path, as a security setting or by running SET."""
@@ -271,7 +277,7 @@ class SessionSettings:
         transactions = context.connections.transactions
         transaction = transactions.explicit
         if folded == "transaction_isolation":
-            return str(context.default_isolation if transaction is None else transaction.isolation)
+            return str(context.settings.default_isolation if transaction is None else transaction.isolation)
         return (
             "on"
             if (transactions.default_read_only if transaction is None else transaction.read_only)
@@ -315,6 +321,8 @@ class SessionSettings:
             self._apply(self._session(), folded, value)
         changed = self._values.get(folded) != value
         self._values[folded] = value
+        if changed and folded in ("datestyle", ROUND_NUMERIC):
+            self._apply_input_settings(self._session())
         name = TIME_ZONE if folded == "timezone" else folded
         if changed and (name == TIME_ZONE or (folded in KNOWN and KNOWN[folded].is_reported)):
             self._reported[KNOWN[folded].name if folded in KNOWN else name] = None
@@ -332,4 +340,4 @@ class SessionSettings:
 class ConfiguredClient(PostgresClient, Protocol):
     """This is a client with its settings."""
 
-    settings: SessionSettings
+    settings: ClientSettings

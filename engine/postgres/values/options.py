@@ -31,7 +31,9 @@ DEFAULT_OPTIONS = InputOptions()
 def options_of(context: Context) -> InputOptions:
     """Return options that follow a session's settings."""
     return InputOptions(
-        context.date_order, partial(time_zone_of, context), lambda: context.dialect is Dialect.POSTGRESQL
+        lambda: context.settings.date_order,
+        partial(time_zone_of, context),
+        lambda: context.settings.dialect is Dialect.POSTGRESQL,
     )
 
 

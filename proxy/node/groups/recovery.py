@@ -19,7 +19,7 @@ from duckraft.engine.cluster.distributed.transactions.deadlocks import RECOVERY,
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
 from duckraft.engine.executor.context import Context
-from duckraft.engine.executor.remote.group_sessions import groups_of, sessions_of
+from duckraft.engine.executor.remote.group_sessions import groups_of
 from duckraft.engine.gateway.services.sessions import Client
 from duckraft.engine.transactions.distributed.steps import HOME
 
@@ -85,16 +85,16 @@ class GroupRecovery:
             one.interval_s = _EAGER_INTERVAL_S if is_eager else INTERVAL_S
         if now_s < self._polled_at_s + _REPLICA_INTERVAL_S and not is_primary(context):
             return
-        self._polled_at_s, groups = now_s, groups_of(context)
+        self._polled_at_s, groups = now_s, groups_of(context.session)
         for group in [HOME, *groups] if groups else ():
             with suppress(Error):  # The group has no primary, or another node is resolving it.
                 found = condition_of(context.gateway) if group == HOME else self._condition(group)
                 if found.has_prepared:
-                    resolve_abandoned(sessions_of(context), group, orphans=found.orphans)
+                    resolve_abandoned(context.nodes.in_groups(), group, orphans=found.orphans)
         if groups and now_s > self._purged_at_s + _PURGE_INTERVAL_S and is_primary(context):
             self._purged_at_s = now_s
             with suppress(Error):
-                self._decisions = forget_decisions(sessions_of(context), groups, self._decisions)
+                self._decisions = forget_decisions(context.nodes.in_groups(), groups, self._decisions)
 
     def _finish_ddl(self, context: Context) -> None:
         """Finish interrupted DDL in the groups. Errors are ignored, since the next round retries."""

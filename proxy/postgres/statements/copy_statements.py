@@ -172,7 +172,9 @@ class CopyIn(Statement):
         others = [known.column for known in insertable if fold(known.column.name) in named]
         rows = with_defaults([*self.columns, *others], len(self.columns), insertable, self._query())
         # Defaults are stored in DuckDB's dialect, so only the condition is translated.
-        query = context.in_duckdb(f"SELECT * FROM {'.'.join(map(quote_identifier, name))} WHERE {condition}")
+        query = context.frontend.in_duckdb(
+            f"SELECT * FROM {'.'.join(map(quote_identifier, name))} WHERE {condition}"
+        )
         where = next(lexeme.start for lexeme in significant(query) if lexeme.upper == "WHERE")
         source = f"(SELECT * FROM ({rows}) AS {quote_identifier(name[-1])} {query[where:]})"
         values = {column.name: quote_identifier(column.name) for column in (*self.columns, *others)}
@@ -305,7 +307,7 @@ def _insertable(
 ) -> Sequence[Insertable]:
     """Return the columns of a relation that COPY can fill, with their defaults. Raises errors.Error."""
     context = state.session.context
-    is_temporary = len(name) == 1 and fold(name[0]) in context.temporaries
+    is_temporary = len(name) == 1 and fold(name[0]) in context.temporaries.names
     table = None if is_temporary else context.gateway.find_placed(name)
     if table is not None:
         return insertable_columns(context.gateway, table)

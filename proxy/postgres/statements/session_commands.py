@@ -125,7 +125,7 @@ def deallocate_all(state: ClientState) -> None:
     """Deallocate all statements prepared through the protocol or by PREPARE. Raises errors.Error."""
     state.check_usable()
     state.statements.clear()
-    for name in list(state.session.context.prepared):
+    for name in list(state.session.context.session.prepared):
         state.session.execute(f"DEALLOCATE {quote_identifier(name)}").close()
 
 

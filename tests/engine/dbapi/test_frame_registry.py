@@ -301,7 +301,7 @@ def test_the_session_lets_go_of_a_frame() -> None:
         gc.collect()
         locals()  # Else Python keeps what it saw the last time.
         assert watched() is None
-        assert not connection.session.context.has_own_state
+        assert not connection.session.context.temporaries.has_state
 
 
 def test_the_log_has_the_rows(tmp_path: Path) -> None:

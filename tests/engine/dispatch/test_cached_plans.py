@@ -34,7 +34,8 @@ def warm(session):
 
 
 def tried(session, sql, *parameters):
-    result = session.try_cached(session.cached_plans.get(sql), list(parameters) or None)
+    plan = session.cached_plan(handle := session.prepare(sql), parameters)
+    result = plan and session.try_cached(handle, plan, parameters)
     return result and (result.fetchall() or result.tag)
 
 
@@ -144,9 +145,9 @@ def test_a_transaction_that_is_idle_after_a_cached_statement_times_out(database)
         session.execute(READ, [1])
 
 
-def test_texts_that_differ_in_their_literals_are_not_cached(database):
+def test_texts_that_differ_in_their_literals_share_a_plan(database):
     session = database.session()
     for key in range(4):
+        session.execute(f"UPDATE t SET v = {key + 10} WHERE k = {key}")
         session.execute(f"SELECT v FROM t WHERE k = {key}").fetchall()
-    assert session.context.execution.is_point
-    assert session.cached_plans.get("SELECT v FROM t WHERE k = 3") is None
+    assert [tried(session, f"SELECT v FROM t WHERE k = {key}") for key in (1, 3)] == [[(11,)], [(13,)]]

@@ -239,7 +239,7 @@ def test_a_timeout_is_written_as_postgresql_does(
 ) -> None:
     session.execute("SET statement_timeout = '7h'")
     session.execute(f"SET statement_timeout TO {value}")
-    assert session.context.statement_timeout_s == timeout_s
+    assert session.context.settings.statement_timeout_s == timeout_s
     assert rows(session, "SHOW statement_timeout") == [(shown,)]
 
 
@@ -296,7 +296,7 @@ def test_whether_transactions_only_read_is_a_boolean(session: Session, given: st
 def test_the_level_of_new_transactions(session: Session, given: str, shown: str) -> None:
     session.execute(f"SET default_transaction_isolation TO {given}")
     assert rows(session, "SHOW default_transaction_isolation") == [(shown,)]
-    assert session.context.default_isolation == shown
+    assert session.context.settings.default_isolation == shown
 
 
 @pytest.mark.quick
@@ -320,4 +320,4 @@ def test_the_level_of_new_transactions(session: Session, given: str, shown: str)
 def test_what_cannot_be_set_changes_nothing(session: Session, sql: str, sqlstate: str) -> None:
     assert error_of(session, sql).sqlstate == sqlstate
     assert rows(session, "SHOW statement_timeout") == [("0",)]
-    assert session.context.binding == "auto"
+    assert session.context.settings.binding == "auto"

@@ -11,7 +11,7 @@ from uuid import UUID
 import pytest
 
 from duckraft.engine.database import Database
-from duckraft.engine.executor.queries import queries
+from duckraft.engine.executor.queries import queries, routed_queries
 from duckraft.engine.executor.queries.plan_cache import ROUTE, keep_route
 from duckraft.engine.planner.cache import PlanCache, plan_key
 from duckraft.engine.planner.planner import Planned
@@ -31,7 +31,7 @@ def session() -> Iterator[Session]:
 
 def shape_of(session: Session, sql: str) -> int | None:
     """The shard that the cache knows for a statement."""
-    return queries.cached_shard(session.context, sql, None)
+    return routed_queries.cached_shard(session.context, sql, None)
 
 
 @pytest.mark.slow

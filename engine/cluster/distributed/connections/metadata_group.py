@@ -32,9 +32,9 @@ def transact_in_metadata_group(context: Context, sql: str) -> Result:
 
 def is_bound_at_primary(context: Context) -> bool:
     """Return whether the session's transaction may have writes or locks on a remote primary."""
-    transaction = context.at_primary.transaction
+    transaction = context.nodes.at_primary.transaction
     return transaction is not None and (
-        not context.at_primary.has_only_read or transaction.isolation is Isolation.SERIALIZABLE
+        not context.nodes.at_primary.has_only_read or transaction.isolation is Isolation.SERIALIZABLE
     )
 
 
@@ -54,4 +54,4 @@ def is_primary(context: Context) -> bool:
 
 def may_lag(context: Context) -> bool:
     """Return whether the session's consistency level allows stale reads from this replica."""
-    return not is_primary(context) and context.reads.consistency is not Consistency.STRONG
+    return not is_primary(context) and context.nodes.reads.consistency is not Consistency.STRONG

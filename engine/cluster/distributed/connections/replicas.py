@@ -93,7 +93,7 @@ def read_from_replica(
     context: Context, sessions: GroupSessions, group: str, read: Callable[[GroupSessions], Found]
 ) -> Found | None:
     """Run `read` on a possibly stale replica. Return None if the primary must read instead. Raises errors.Error."""
-    level = context.reads.consistency
+    level = context.nodes.reads.consistency
     if level is Consistency.STRONG or (node := nearest(context, sessions, group)) is None:
         return None
     if level is not Consistency.WEAK and sessions.used_last.get(group, node) != node:
@@ -166,7 +166,7 @@ def _sessions_on_node(
 ) -> GroupSessions:
     """Return the group sessions on `node`, set to this consistency level and the client's max_staleness."""
     node_sessions = sessions.at(node)
-    staleness = f"{round(context.reads.max_staleness_s * 1000)}ms"
+    staleness = f"{round(context.nodes.reads.max_staleness_s * 1000)}ms"
     for name, value in (("consistency", level.value), ("max_staleness", staleness)):
         node_sessions.own_settings[name] = (f"SET {name} = {quote_string(value)}", None)
     return node_sessions

@@ -8,5 +8,5 @@ from ....gateway.results.query_start import AlwaysArrow
 
 def arrow_wanted(context: Context) -> AlwaysArrow | None:
     """Return the client's Arrow format if another node can produce it, or None to request Python values."""
-    wants = context.wants_arrow
+    wants = context.call.wants_arrow
     return wants if isinstance(wants, AlwaysArrow) and not wants.types else None

@@ -17,7 +17,6 @@ from ....commands.ddl.definitions import locked_for_ddl
 from ....commands.ddl.foreign_keys import foreign_keys_to
 from ....commands.ddl.lock_scope import scope_of
 from ....commands.ddl.unique_keys import is_global, is_global_index
-from ....executor.remote.group_sessions import sessions_of
 from ....gateway.connections.referenced_names import reachable_tables
 from ....gateway.connections.table_locks import DdlScope
 from ....gateway.participants.markers import TABLE_FENCE
@@ -73,7 +72,11 @@ def fenced(context: Context, statement: Statement, tables: Sequence[DistributedT
 
     If there are any tables, a transaction block must be open. Raises errors.Error.
     """
-    gateway, transactions, sessions = context.gateway, context.connections.transactions, sessions_of(context)
+    gateway, transactions, sessions = (
+        context.gateway,
+        context.connections.transactions,
+        context.nodes.in_groups(),
+    )
     if not tables:
         yield
         return

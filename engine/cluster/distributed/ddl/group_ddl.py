@@ -11,7 +11,6 @@ from ....commands.ddl.distributed_tables import drops_shadowing_macro
 from ....commands.ddl.sequences import dependents_of
 from ....commands.ddl.user_types import inline_user_types
 from ....executor.layout_changes import MovedError
-from ....executor.remote.group_sessions import sessions_of
 from ....parser.classify import StatementKind
 from ....types import fold
 from ..names.named_tables import distributed_tables_of
@@ -68,7 +67,7 @@ class DistributedDdl:
     ) -> None:
         self._context = context
         self._gateway = context.gateway
-        self._sessions = sessions_of(context)
+        self._sessions = context.nodes.in_groups()
         self._statement = statement
         self._groups = {group for one in tables for group in one.groups}
         self._is_fenced = is_fenced

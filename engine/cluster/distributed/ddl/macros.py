@@ -15,7 +15,7 @@ from ....access.native import native_names
 from ....catalog.model import Catalog, Definition, DistributedDdl, DistributedTable
 from ....commands.ddl.user_types import inline_user_types
 from ....errors import DataError, Error, IntegrityError, NotSupportedError, ProgrammingError
-from ....executor.remote.group_sessions import GroupSessions, groups_of, sessions_of
+from ....executor.remote.group_sessions import GroupSessions, groups_of
 from ....gateway.shards.stub_tables import index_names
 from ....parser.mentions import references_in
 from ....parser.references import ReferenceKind
@@ -40,12 +40,12 @@ def share_macros(context: Context, groups: Iterable[str], sql: str) -> None:
     macros = _macros(catalog, _called_functions(sql)) if gateway.has_macros else []
     for macro in macros:
         check_macro(macro.name, macro.sql)
-    for group in sorted(set(groups).difference(groups_of(context))):
-        _drop_stale(gateway, sessions_of(context), group)
+    for group in sorted(set(groups).difference(groups_of(context.session))):
+        _drop_stale(gateway, context.nodes.in_groups(), group)
     for macro in macros:
         current = {group for one in tables_calling(catalog, macro.name) for group in one.groups}
         for group in sorted(set(groups) - current):
-            _create(gateway, sessions_of(context), group, macro)
+            _create(gateway, context.nodes.in_groups(), group, macro)
 
 
 def _drop_stale(gateway: Gateway, sessions: GroupSessions, group: str) -> None:

@@ -22,7 +22,7 @@ from ....commands.ddl.alter import keeps_type
 from ....errors import Error, OperationalError, SerializationError
 from ....executor.context import Context
 from ....executor.layout_changes import MovedError
-from ....executor.remote.group_sessions import GroupSessions, sessions_of
+from ....executor.remote.group_sessions import GroupSessions
 from ....gateway.connections.table_locks import DdlScope
 from ....gateway.shards.names import user_table
 from ....parser.alter import CONSTRAINT_ACTIONS, SORT_ACTIONS, Action, parse_alter
@@ -102,7 +102,7 @@ def wait_until_applied(context: Context, tables: list[DistributedTable]) -> list
     This node's views must be current too. A schema change waits for the transactions that have written to its groups.
     These continue with the old schema if the change is compatible with it. Raises errors.Error on a timeout.
     """
-    gateway, sessions = context.gateway, context.group_sessions
+    gateway, sessions = context.gateway, context.nodes.groups
     has_locks = sessions is not None and bool(sessions.changed)
     retry = Retry(_LOCKED_WAIT_S if has_locks else _WAIT_S, _POLL_S)
     while unsettled := _first_pending(gateway, tables, has_locks=has_locks):
@@ -152,7 +152,7 @@ def finish(context: Context) -> None:
     if gateway.catalog.strays or any(one.change is not None for one in gateway.catalog.grouped.values()):
         # No table is locked here: the groups wait for their users, and new statements wait in `wait_until_applied`.
         with context.connections.transactions.ddl_locks(DdlScope), gateway.write_lock:
-            finish_all(gateway, sessions_of(context))
+            finish_all(gateway, context.nodes.in_groups())
 
 
 def finish_all(gateway: Gateway, sessions: GroupSessions) -> None:

@@ -34,7 +34,7 @@ from ....errors import Error, NotSupportedError, ProgrammingError, QueryCanceled
 from ....executor.context import Context
 from ....executor.dml.job import Load
 from ....executor.dml.load import load
-from ....executor.remote.group_sessions import GroupSessions, sessions_of
+from ....executor.remote.group_sessions import GroupSessions
 from ....gateway.composed import at_position, numbered_from, shown_as
 from ....gateway.participants.lookup import participant_of
 from ....gateway.results.result import Result
@@ -99,7 +99,7 @@ def create(context: Context, statement: Statement, parameters: Parameters) -> Re
     result = define(context, statement, parameters)
     if made.or_replace and not made.temporary and gateway.catalog.strays - strays:
         with gateway.write_lock:
-            drop_leftovers(gateway, sessions_of(context))
+            drop_leftovers(gateway, context.nodes.in_groups())
     return result
 
 
@@ -158,7 +158,7 @@ def _build(
 
     `definition` is the DDL after the table's name.
     """
-    gateway, sessions, table = context.gateway, sessions_of(context), one.table
+    gateway, sessions, table = context.gateway, context.nodes.in_groups(), one.table
     replaces = table.key in gateway.catalog.grouped
     group_table = replace(table, name=staging_name(table)) if replaces else table
     new = {Stray(group, group_table.schema, group_table.name) for group in one.groups}

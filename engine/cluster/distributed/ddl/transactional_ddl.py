@@ -15,7 +15,6 @@ from itertools import product
 from ....commands.ddl.definitions import locked_for_ddl
 from ....errors import ProgrammingError
 from ....executor.context import Context
-from ....executor.remote.group_sessions import sessions_of
 from ....gateway.connections.table_locks import DdlScope
 from ....gateway.shards.names import user_table
 from ....node_requests import Hint
@@ -36,7 +35,7 @@ def ddl_in_groups(context: Context, statement: Statement, groups: Iterable[str])
 
 def wait_in_groups(context: Context, groups: Iterable[str], scope: DdlScope) -> None:
     """Wait for the transactions in `groups` that use the tables in `scope`, before the DDL is decided."""
-    sessions, grouped = sessions_of(context), context.gateway.catalog.grouped
+    sessions, grouped = context.nodes.in_groups(), context.gateway.catalog.grouped
     changed = [entry for key, entry in sorted(grouped.items()) if scope.is_global or key in scope.changed]
     is_autocommit = context.connections.transactions.explicit is None
     frozen = [entry for key, entry in sorted(grouped.items()) if is_autocommit and key in scope.frozen]
@@ -57,7 +56,7 @@ def wait_in_groups(context: Context, groups: Iterable[str], scope: DdlScope) -> 
 
 def enlist_groups(context: Context, groups: Iterable[str]) -> None:
     """Enlist `groups` as writers in the open transaction block, if there is one. Raises errors.Error."""
-    transaction, sessions = context.connections.transactions.explicit, sessions_of(context)
+    transaction, sessions = context.connections.transactions.explicit, context.nodes.in_groups()
     if transaction is None:
         return
     transaction.check_may_write("DDL")

@@ -116,14 +116,14 @@ def _view_queries(context: Context, name: tuple[str, ...]) -> list[str]:
     own = context.connections.transactions.definitions.temporary_texts.get(last)
     views = (one for one in catalog.definitions if one.kind == "VIEW" and fold(one.name) == last)
     queries = [query_of_view(catalog, one) for one in views]
-    return [*queries, view_query(own)] if own is not None and last in context.temporaries else queries
+    return [*queries, view_query(own)] if own is not None and last in context.temporaries.names else queries
 
 
 def _macros(context: Context, name: str) -> list[str]:
     """Return the SQL of the macros that a name may refer to. Temporary tables shadow nothing in a permanent macro."""
     own = context.connections.transactions.definitions.temporary_texts.get(name)
     found = [
-        qualified(one.sql, lambda table: "main" if fold(table) in context.temporaries else "")
+        qualified(one.sql, lambda table: "main" if fold(table) in context.temporaries.names else "")
         for one in context.gateway.catalog.definitions
         if one.kind.startswith("MACRO") and fold(one.name) == name
     ]
@@ -132,7 +132,7 @@ def _macros(context: Context, name: str) -> list[str]:
 
 def find(context: Context, name: tuple[str, ...]) -> DistributedTable | None:
     """Return the distributed table `name`, or None if there is none or a temporary object shadows it."""
-    if len(name) == 1 and fold(name[0]) in context.temporaries:
+    if len(name) == 1 and fold(name[0]) in context.temporaries.names:
         return None
     if name[-1].startswith(ROWS_PREFIX):  # `rowid_view`
         name = tuple(one.identifier for one in significant(name[-1].removeprefix(ROWS_PREFIX))[:3:2]) or name
@@ -151,7 +151,7 @@ def called_macro(context: Context, sql: str) -> str | None:
 
     Groups lack the macro, or have a built-in function of that name.
     """
-    if not context.has_own_macros and not context.gateway.has_macros:
+    if not context.temporaries.has_macros and not context.gateway.has_macros:
         return None
     temporary = context.connections.transactions.definitions.temporary_texts
     calls = (fold(one.name[-1]) for one in references_in(sql).names if one.sort is ReferenceKind.FUNCTION)

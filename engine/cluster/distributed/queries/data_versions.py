@@ -7,7 +7,6 @@ from collections.abc import Hashable
 from ....catalog.distributed import groups_for
 from ....errors import Error, QueryCanceledError
 from ....executor.context import Context
-from ....executor.remote.group_sessions import sessions_of
 from ....node_requests import DataVersion
 from ....parser.statement import Statement
 from ....tasks import complete_all
@@ -24,7 +23,7 @@ def data_versions(context: Context, statement: Statement, parameters: Parameters
     if not (tables := distributed_tables_of(context, statement)):
         return None
     routed = cached_group(context, tables, statement.text, parameters)
-    groups, sessions = groups_for(tables) if routed is None else [routed], sessions_of(context)
+    groups, sessions = groups_for(tables) if routed is None else [routed], context.nodes.in_groups()
     try:
         versions = complete_all(
             [sessions.value(one, DataVersion(), is_harmless=True) for one in sorted(set(groups))]

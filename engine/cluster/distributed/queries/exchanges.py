@@ -15,8 +15,8 @@ from typing import TYPE_CHECKING
 
 from .... import interruption
 from ....executor.dml.staged_load import are_arrow_safe
-from ....executor.queries.fragment_schemas import FragmentSchema, describe_fragment
 from ....executor.queries.scan_counts import FragmentRun, counted_run
+from ....executor.remote.fragment_schemas import FragmentSchema, describe_fragment
 from ....gateway.connections.transport import are_changed_by_arrow
 from ....gateway.participants.markers import NUMBERED
 from ....gateway.shards.aggregate_states import has_states

@@ -37,7 +37,7 @@ from ..names.named_tables import called_macro, calls_sequence, reachable_sql, sc
 from .statistics import GroupStatistics
 
 if TYPE_CHECKING:
-    from ....executor.queries.fragment_schemas import FragmentSchemas
+    from ....executor.remote.fragment_schemas import FragmentSchemas
 
 _NOT_ROUTED = re.compile("rowid|current_setting", re.IGNORECASE)
 """A group has row numbers and global settings of its own."""
@@ -144,7 +144,7 @@ def _plan(
 
     with context.binder.given(parameters) as binder:
         shards = Shards(
-            planner_catalog(current, groups, context.temporaries),
+            planner_catalog(current, groups, context.temporaries.names),
             binder,
             frozenset(Tier) if may_route else frozenset(Tier) - {Tier.ROUTE},
             exchanges=ExchangeContext(environment, samples, with_estimates=is_explained),
@@ -205,7 +205,7 @@ def _may_share_plan(context: Context, tables: Sequence[DistributedTable]) -> boo
     # A plan's placements index the groups of its tables, which may have moved since they were resolved.
     return (
         context.plans_are_shared
-        and not context.temporaries
+        and not context.temporaries.names
         and context.gateway.catalog.has_distributed(tables)
     )
 
@@ -235,7 +235,7 @@ def cached_group(
     context: Context, tables: Sequence[DistributedTable], sql: str, parameters: Parameters
 ) -> str | None:
     """Return the single group to which the plan cache routes this query, or None if there is no such route."""
-    if context.temporaries or not context.plans_are_shared:
+    if context.temporaries.names or not context.plans_are_shared:
         return None
     route, literals = GROUP_ROUTE.find(context.gateway, sql) or (None, ())
     place = None if route is None else route.shard(parameters, literals)

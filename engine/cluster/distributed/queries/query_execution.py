@@ -183,7 +183,7 @@ def run_query(
 def with_pivot_values(context: Context, sql: str) -> str:
     """Add explicit value lists to a query's PIVOTs, since DuckDB cannot find them in groups. Raises errors.Error."""
     return with_values(
-        sql, lambda query: [value for (value,) in context.run_with_format(None, query).fetchall()]
+        sql, lambda query: [value for (value,) in context.with_format(None).run(query).fetchall()]
     )
 
 
@@ -288,9 +288,9 @@ def _start(
                 context.connections,
                 planned.plan,
                 parameters,
-                context.collations.has,
+                context.session.collations.has,
                 planned.plan.places(),
-                context.wants_arrow,
+                context.call.wants_arrow,
                 reads,
                 planned.forms,
             )

@@ -38,7 +38,7 @@ def run_with_buffered_query(context: Context, statement: Statement, parameters: 
     if split is None:
         raise InternalError(f"{statement.kind.value.upper()} reads distributed tables but has no query")
     arriving, result = buffer_query(
-        context, split.query, split.query_parameters, partial(context.run_with_format, exact_arrow)
+        context, split.query, split.query_parameters, context.with_format(exact_arrow).run
     )
     with closing(result), result.fetch_record_batch() as rows:
         source = f"SELECT {arriving} FROM {quote_identifier(INPUT_ROWS)}"

@@ -26,7 +26,6 @@ from ....errors import Error, ProgrammingError
 from ....executor.dml.input_rows import typed_rows
 from ....executor.dml.volatility import volatile_call
 from ....executor.queries.row_numbers import with_rowids
-from ....executor.remote.group_sessions import sessions_of
 from ....gateway.composed import ComposedSql, at_position, check, numbered_from
 from ....gateway.connections.row_transfer import create_table_like
 from ....gateway.results.query_start import WantsArrow, exact_arrow
@@ -101,16 +100,16 @@ def run_nested_query(
     context: Context, sql: str, parameters: Parameters, wants: WantsArrow | None = None
 ) -> Result:
     """Run a query for the running statement, whose privileges cover it, on the primaries. Raises errors.Error."""
-    sessions, execution = sessions_of(context), context.execution
+    sessions, execution = context.nodes.in_groups(), context.execution
     text = inline_user_types(context.gateway, sql)
     tables = read_by_query(context, text) or sessions.planned.tables[:1]
     sessions.planned.add(tables)
-    before = context.wants_arrow, sessions.reads_to_write, execution.plan, execution.tier
-    context.wants_arrow, sessions.reads_to_write = wants, True
+    before = sessions.reads_to_write, execution.plan, execution.tier
+    sessions.reads_to_write = True
     try:
-        return run_query(context, sessions, tables, text, parameters)
+        return run_query(context.with_format(wants), sessions, tables, text, parameters)
     finally:
-        context.wants_arrow, sessions.reads_to_write, execution.plan, execution.tier = before
+        sessions.reads_to_write, execution.plan, execution.tier = before
 
 
 @contextmanager
@@ -140,7 +139,7 @@ def run_listing(context: Context, sql: str, parameters: Parameters) -> Result | 
             connection, name, f"FROM {call.partition('(')[0]}({quote_string(stub_name(table))})"
         )
         for group in table.groups[: len(table.placements)]:
-            with closing(sessions_of(context).execute(group, f"FROM {call}", arrow=exact_arrow)) as part:
+            with closing(context.nodes.in_groups().execute(group, f"FROM {call}", arrow=exact_arrow)) as part:
                 rows = part.fetch_record_batch()
                 with registered_stream(connection, ROWS_NAME, rows.schema, rows):
                     duck.execute(connection, f"INSERT INTO {name} FROM {ROWS_NAME}")
@@ -149,7 +148,7 @@ def run_listing(context: Context, sql: str, parameters: Parameters) -> Result | 
     with ExitStack() as stack:
         if (text := inspection_sql(context.gateway, sql, fetch)) is None:
             return None
-        result = run_nested_query(context, text, parameters, context.wants_arrow)
+        result = run_nested_query(context, text, parameters, context.call.wants_arrow)
         if not result.keep(BATCH_ROWS):
             result.move(context.gateway.scratch.path)
         return result
@@ -225,7 +224,9 @@ class _Rewrite:
             return text
         context, placed = self._context, self._context.gateway.placed
         remote = replace(placed, tables={key: placed.tables[key] for key in placed.grouped})
-        return with_table_rowids(text, remote, context.connections.transactions.numbered, context.temporaries)
+        return with_table_rowids(
+            text, remote, context.connections.transactions.numbered, context.temporaries.names
+        )
 
     def source(self, text: str) -> str:
         """Fetch the rows of an INSERT's query if it is remote, and return the INSERT rewritten to read them."""
@@ -247,7 +248,7 @@ class _Rewrite:
         """Return the SQL with its outermost self-contained remote subqueries replaced by fetched copies."""
         tables = _relation_starts(text)
         placed = self._context.gateway.placed
-        analysis = None if self._target is None or self._context.is_secured else analyse(text, placed)
+        analysis = None if self._target is None or self._context.call.is_secured else analyse(text, placed)
         for start, end in reversed(_subqueries(text)):
             query = text[start:end]
             is_closed = all(start + at in tables for at in _relation_starts(query))
@@ -272,8 +273,8 @@ class _Rewrite:
             # Finding the needed rows would evaluate the user's conditions for hidden ones.
             rows = (
                 {}
-                if context.is_secured
-                else semi_join_filters(analysis, context.gateway.placed, binder, context.temporaries)
+                if context.call.is_secured
+                else semi_join_filters(analysis, context.gateway.placed, binder, context.temporaries.names)
             )
         names = mentioned_names(analysis)
         needed = {
@@ -303,7 +304,7 @@ class _Rewrite:
             return text
         if (
             "rowid" in text.lower()
-            or context.is_secured
+            or context.call.is_secured
             or volatile_call(significant(parts.prefix.text + condition))
             or called_macro(context, condition)
         ):

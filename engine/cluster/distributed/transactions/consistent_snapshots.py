@@ -18,7 +18,7 @@ from functools import partial
 from .... import interruption
 from ....errors import Error, Notice, Reason, SerializationError
 from ....executor.context import Context
-from ....executor.remote.group_sessions import GroupSessions, groups_of, is_node_unavailable, sessions_of
+from ....executor.remote.group_sessions import GroupSessions, groups_of, is_node_unavailable
 from ....executor.remote.stale_plans import OutdatedPlanError
 from ....parser.consistency import Consistency
 from ....parser.isolation import Isolation
@@ -99,7 +99,7 @@ def _snapshot_together(
         _SnapshotDriver(lent, snapshotters).run(lambda: wanted)
     except Error as error:
         if (
-            context.reads.consistency is not Consistency.WEAK
+            context.nodes.reads.consistency is not Consistency.WEAK
             or HOME in snapshotters
             or not is_node_unavailable(error)
         ):
@@ -135,7 +135,7 @@ def hold_snapshot(context: Context, sessions: GroupSessions, transaction: Transa
         snapshotters: dict[str, Callable[[], object]] = {
             HOME: partial(transact_in_metadata_group, context, "HOLD SNAPSHOT")
         }
-        for group in groups_of(context):
+        for group in groups_of(context.session):
             enlist(context, sessions, transaction, group)
             snapshotters[group] = partial(_hold_snapshot, sessions, group)
         _take_snapshots(sessions, snapshotters)
@@ -145,7 +145,7 @@ def hold_snapshot(context: Context, sessions: GroupSessions, transaction: Transa
 @contextmanager
 def one_snapshot(context: Context, groups: Collection[str]) -> Iterator[None]:
     """Make all queries that a write runs inside the block see `groups` as of now. Raises errors.Error."""
-    sessions, transaction = sessions_of(context), context.connections.transactions.current
+    sessions, transaction = context.nodes.in_groups(), context.connections.transactions.current
     if transaction is None or not transaction.isolation.has_statement_snapshots or sessions.holds_snapshot:
         yield
         return
@@ -268,7 +268,7 @@ def take_transaction_snapshot(context: Context, transaction: Transaction) -> Non
 
     Its future reads are unknown, and a group cannot read past versions.
     """
-    sessions, wanted = sessions_of(context), groups_of(context)
+    sessions, wanted = context.nodes.in_groups(), groups_of(context.session)
     if not (transaction.read_only and may_lag(context)):
         wanted.append(HOME)
     snapshotters: dict[str, Callable[[], object]] = {
@@ -338,13 +338,13 @@ def enlist(context: Context, sessions: GroupSessions, transaction: Transaction, 
     if group in sessions.begun:
         return
     is_on_snapshot = transaction.isolation is Isolation.REPEATABLE_READ and not transaction.implicit
-    if not is_on_snapshot or group not in groups_of(context):  # DDL may give a group its first table.
+    if not is_on_snapshot or group not in groups_of(context.session):  # DDL may give a group its first table.
         sessions.begin(group, transaction.isolation)
         _repeat_savepoints(context, sessions, group)
         return
     if not sessions.begun and not transaction.left_out:
         # The snapshot was taken without groups: by HOLD COMMITS, or before this node knew of any.
-        _begin_together(context, sessions, groups_of(context), {})
+        _begin_together(context, sessions, groups_of(context.session), {})
     if group not in sessions.begun:
         sessions.open(group)  # This raises a better error if the group is still unreachable.
         raise no_snapshot_error(group)

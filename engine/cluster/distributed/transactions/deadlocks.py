@@ -20,7 +20,7 @@ from itertools import pairwise
 from typing import TYPE_CHECKING
 
 from ....errors import Error, QueryCanceledError
-from ....executor.remote.group_sessions import groups_of, sessions_of
+from ....executor.remote.group_sessions import groups_of
 from ....executor.remote.session import label
 from ....gateway.lock_waits import SessionReport, report_waits
 from ....interruption import RetryCost, Running
@@ -147,7 +147,7 @@ def _reports(context: Context, group: str) -> list[SessionReport]:
     """Return a group's part of the wait-for graph, or nothing if it is unreachable."""
     if group == HOME and context.gateway.accepts_writes:
         return report_waits(context.gateway)
-    sessions = sessions_of(context)
+    sessions = context.nodes.in_groups()
     with suppress(Error):
         ((has_waiters, *reports),) = complete(sessions.submit(group, HasWaiters())).fetchall()
         if reports or has_waiters:
@@ -160,7 +160,7 @@ def _wait_for_graph(context: Context, waiters: Sequence[_Waiter]) -> dict[str, S
     """Return the wait-for graph of all nodes' sessions, by label."""
     found: dict[str, SessionWaits] = {}
     primary = _primary(context.gateway)
-    for group in (HOME, *groups_of(context)):
+    for group in (HOME, *groups_of(context.session)):
         reports = _reports(context, group)
         labels = {  # An advisory lock is owned by a session, all others by a transaction.
             owner: _session_label(context.gateway, primary, report.session, report.application)

@@ -17,7 +17,6 @@ from typing import TYPE_CHECKING
 from ....errors import Error
 from ....executor.queries.own_writes import own_writes_overlay
 from ....executor.remote.group_sessions import open_metadata_session
-from ....executor.remote.read_consistency import wait_for_rows
 from ....executor.used_tables import lock_queried
 from ....gateway.connections.referenced_names import reachable_tables
 from ....gateway.connections.row_transfer import create_table_like
@@ -57,8 +56,10 @@ _TEMPORARY_DEFINITIONS_SQL = (
 def local_tables_in(context: Context, sql: str) -> list[Table]:
     """Return the non-distributed tables that `sql` may read, also through the session's views and macros."""
     catalog = context.gateway.catalog
-    if catalog.tables and (context.temporaries or context.has_own_macros):
-        own = duck.rows(context.connections.gateway, _TEMPORARY_DEFINITIONS_SQL, [context.has_own_macros])
+    if catalog.tables and (context.temporaries.names or context.temporaries.has_macros):
+        own = duck.rows(
+            context.connections.gateway, _TEMPORARY_DEFINITIONS_SQL, [context.temporaries.has_macros]
+        )
         sql = "\n".join([sql, *(str(text) for (text,) in own)])
     return reachable_tables(sql, catalog, catalog.ready_tables())
 
@@ -98,7 +99,7 @@ def read_with_local_tables(
     take_snapshot = partial(_take_snapshot, context)
     try:
         if tables and has_statement_snapshots and not may_lag(context):
-            wait_for_rows(context)  # Do most of the waiting before commits are paused.
+            context.nodes.wait_for_rows()  # Do most of the waiting before commits are paused.
             return start(reading(take_snapshot), {})
         take_snapshot()
         return start(reading(), {})
@@ -109,7 +110,7 @@ def read_with_local_tables(
 
 def _take_snapshot(context: Context) -> None:
     """Wait until this node has caught up, and begin a snapshot of its shards on the session's connection."""
-    wait_for_rows(context)
+    context.nodes.wait_for_rows()
     context.connections.snapshots.begin_statement_snapshot(list(context.gateway.transactions.stores))
 
 
@@ -124,7 +125,7 @@ def _prepare_local_reads(
     if HOME in (transaction.left_out or ()):
         raise consistent_snapshots.no_snapshot_error(HOME)
     is_serializable = transaction.isolation is Isolation.SERIALIZABLE
-    if cluster is None or (cluster.is_primary and context.at_primary.is_idle):
+    if cluster is None or (cluster.is_primary and context.nodes.at_primary.is_idle):
         transactions.snapshots.catch_up()
         transactions.write_sets.spill()
         lock_queried(context, sql)
@@ -151,15 +152,17 @@ def _own_snapshot(
     The session is None if they are read on this node, and the function if the transaction has its snapshot already. If
     the block fails, so does the transaction, and its end or ROLLBACK TO releases the snapshot.
     """
-    if fetches and context.at_primary.transaction is None:
+    if fetches and context.nodes.at_primary.transaction is None:
         if not has_statement_snapshots:  # A read-only transaction has its snapshot on this replica alone.
             context.connections.transactions.open().check_may_write("a query that reads rowid")
-        with closing(open_metadata_session(context, context.at_primary.failover_timeout_s)) as own:
+        with closing(open_metadata_session(context.session, context.settings.failover_timeout_s)) as own:
             own.execute("BEGIN ISOLATION LEVEL REPEATABLE READ").close()
             yield own, lambda: own.execute("HOLD SNAPSHOT").close()
         return
     cluster = context.gateway.cluster
-    primary = context.at_primary.open(context, cluster) if fetches and cluster is not None else None
+    primary = (
+        context.nodes.at_primary.open(context.session, cluster) if fetches and cluster is not None else None
+    )
     yield (
         primary,
         partial(transact_in_metadata_group, context, "HOLD SNAPSHOT") if has_statement_snapshots else None,

@@ -13,7 +13,6 @@ from typing import TYPE_CHECKING
 from .... import interruption
 from ....commands.transactions import may_end, snapshot_with_locks_error
 from ....errors import Error, ProgrammingError
-from ....executor.remote.group_sessions import sessions_of
 from ....gateway.results.result import Result
 from ....parser.isolation import Isolation
 from ....parser.statement import Statement
@@ -44,7 +43,7 @@ if TYPE_CHECKING:
 
 def involves_groups(context: Context, statement: Statement) -> bool:
     """Return whether a transaction control statement involves groups, so that `transact` must run it."""
-    sessions = context.group_sessions
+    sessions = context.nodes.groups
     if sessions is not None and sessions.begun:
         return True
     if sessions is not None and context.connections.transactions.keys.state().waiting:
@@ -68,7 +67,7 @@ def _prepared_name(context: Context, statement: Statement) -> str | None:
 
 def transact(context: Context, statement: Statement) -> Result:
     """Run a transaction control statement wherever the transaction is open. Raises errors.Error."""
-    sessions, transaction = sessions_of(context), context.connections.transactions.explicit
+    sessions, transaction = context.nodes.in_groups(), context.connections.transactions.explicit
     is_active = transaction is not None and transaction.state is State.ACTIVE and transaction.failure is None
     match statement.control:
         case Commit(chain) if transaction is not None and is_active:
@@ -94,7 +93,7 @@ def transact(context: Context, statement: Statement) -> Result:
             if isinstance(command, RollbackTo):
                 sessions.snapshot_of = None
             return _savepoint(context, sessions, transaction, statement.text)
-        case HoldSnapshot(is_on) if transaction is not None and not context.at_primary.has_groups:
+        case HoldSnapshot(is_on) if transaction is not None and not context.nodes.at_primary.has_groups:
             if is_on and sessions.changed and transaction.isolation is Isolation.REPEATABLE_READ:
                 raise snapshot_with_locks_error()
             sessions.snapshot_of = None
@@ -109,7 +108,9 @@ def _savepoint(context: Context, sessions: GroupSessions, transaction: Transacti
     """Run a savepoint statement everywhere. A group that joined late has already received the earlier savepoints."""
     snapshot, result = transaction.snapshot, transact_in_metadata_group(context, sql)
     if transaction.snapshot != snapshot:
-        context.at_primary.has_only_read = False  # Only the primary knows which tables differ in the new one.
+        context.nodes.at_primary.has_only_read = (
+            False  # Only the primary knows which tables differ in the new one.
+        )
     for group in sorted(sessions.begun):
         sessions.execute(group, sql).close()
     return result
@@ -136,14 +137,14 @@ def _end(context: Context, sessions: GroupSessions, transaction: Transaction, en
         if isinstance(error, Error):
             yield BLOCKING
         sessions.roll_back()  # Else the next statement would go on where this one was stopped.
-        context.at_primary.roll_back(context)
+        context.nodes.at_primary.roll_back(context.session)
         with suppress(Error):
             own.roll_back()
         transaction.committed = False  # It may have been prepared.
         raise
     # The remaining parts have only read, so how they end cannot change the outcome.
     with interruption.uninterruptible():
-        context.at_primary.roll_back(context)
+        context.nodes.at_primary.roll_back(context.session)
         with suppress(Error):
             own.commit()
 
@@ -168,7 +169,7 @@ def before_statement(context: Context, transaction: Transaction, statement: Stat
 
 def after_failure(context: Context) -> None:
     """Roll back the remote parts of a transaction that a failed statement has aborted. Never raises."""
-    sessions, transaction = context.group_sessions, context.connections.transactions.explicit
+    sessions, transaction = context.nodes.groups, context.connections.transactions.explicit
     if sessions is not None and transaction is not None and not transaction.is_open:
         sessions.roll_back()
-        context.at_primary.roll_back(context)
+        context.nodes.at_primary.roll_back(context.session)

@@ -77,7 +77,7 @@ class BatchPlans:
                     plan = _plan(context, target, statement, parameters, guard)
             except UnsupportedError as error:
                 plan = str(error)
-            is_of_session = any(one in fold(statement.text) for one in context.temporaries)
+            is_of_session = any(one in fold(statement.text) for one in context.temporaries.names)
             if len(statement.text) <= MAX_SHAPE_LENGTH and is_stable and not is_of_session:
                 self._plans[name] = plan
         if isinstance(plan, str):
@@ -152,7 +152,7 @@ def _may_collate(context: Context, query: str) -> bool:
     definitions = [one for one in context.gateway.catalog.definitions if one.kind in ("MACRO", "TYPE")]
     if any(fold(one.name) in names for one in definitions):
         texts += [one.sql for one in definitions]
-    if not context.temporaries.isdisjoint(names):
+    if not context.temporaries.names.isdisjoint(names):
         tables = duck.rows(context.connections.gateway, _TEMPORARY_TABLES)
         texts += [sql for name, sql in tables if fold(name) in names]
     return any("COLLATE" in keywords(text) for text in texts)
@@ -170,7 +170,7 @@ def _is_bounded(context: Context, query: str) -> bool:
         name = ".".join(map(fold, reference.name))
         if reference.sort is ReferenceKind.RELATION and name != INPUT_ROWS:
             is_bounded = False
-            if not context.borrowed.get(name) and not _is_temporary_table(context, name):
+            if not context.temporaries.frames.get(name) and not _is_temporary_table(context, name):
                 raise UnsupportedError("its source reads a table")
         elif reference.is_source and fold(reference.name[-1]) != "unnest":
             is_bounded = False
@@ -181,6 +181,6 @@ def _is_bounded(context: Context, query: str) -> bool:
 
 def _is_temporary_table(context: Context, name: str) -> bool:
     """Return whether a folded name is that of a temporary table, and not of a view."""
-    if (name := name.removeprefix("temp.").removeprefix("main.")) not in context.temporaries:
+    if (name := name.removeprefix("temp.").removeprefix("main.")) not in context.temporaries.names:
         return False
     return name in {fold(table) for table, _ in duck.rows(context.connections.gateway, _TEMPORARY_TABLES)}

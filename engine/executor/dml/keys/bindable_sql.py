@@ -28,7 +28,7 @@ def bindable(context: Context, sql: str, kind: StatementKind) -> str:
             return resolved
     if kind in DML and gateway.catalog.grouped and (target := find_target(sql)) is not None:
         name, start, end = target
-        is_hidden = len(name) == 1 and fold(name[0]) in context.temporaries
+        is_hidden = len(name) == 1 and fold(name[0]) in context.temporaries.names
         if not is_hidden and (grouped := gateway.find_distributed(name)) is not None:
             table = grouped.table
             return sql[:start] + stub_name(table) + without_schema(sql[end:], table.schema, table.name)

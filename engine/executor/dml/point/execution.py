@@ -125,7 +125,7 @@ def write_task(
 
 def accept_shape(context: Context, sql: str, *, draws_keys: bool = False) -> None:
     """Record that DuckDB has run this statement, so that the next one of its shape may take the fast path."""
-    if not context.has_own_macros:
+    if not context.temporaries.has_macros:
         plans.accept(context.gateway, sql, draws_keys=draws_keys)
 
 
@@ -146,7 +146,7 @@ def run_with_generated_keys(
     Return its result, or None if its shape is not known to generate keys or they cannot be inlined.
     """
     transactions = context.connections.transactions
-    if context.has_own_macros or not plans.draws_keys(context.gateway, statement.written):
+    if context.temporaries.has_macros or not plans.draws_keys(context.gateway, statement.written):
         return None
     transactions.check_usable()
     if transactions.current.read_only if transactions.current else transactions.default_read_only:
@@ -266,7 +266,7 @@ class _Execution:
         if not places or any(None in key for _, key in places):
             raise UnsupportedError
         rows = self._cached_rows(transaction, places)
-        if self._context.own_settings.get(FAST_PATH) == "verify":
+        if self._context.settings.own.get(FAST_PATH) == "verify":
             for number, key in places:
                 self._lookup(transaction, number, key)
         if missed := [place for place, row in zip(places, rows, strict=True) if row is UNKNOWN]:
@@ -535,7 +535,7 @@ class _Execution:
                 raise UnsupportedError
             self._limit_cache(number)
             row = cache.load(layout, key, expects_neighbors=self._is_list)
-        elif self._context.own_settings.get(FAST_PATH) == "verify":
+        elif self._context.settings.own.get(FAST_PATH) == "verify":
             self._check_may_block()
             cache.verify(layout, key)
         if row is INEXACT:

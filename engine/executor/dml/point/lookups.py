@@ -47,3 +47,17 @@ def find_lookup(context: Context, sql: str) -> Lookup | None:
     if plan.filters or plan.computed or plan.key_set is not None or len(plan.table.layout.key) != 1:
         return None
     return Lookup(plan.table.table, plan.table.columns[0], tuple(plan.columns), version, plan.table)
+
+
+def may_look_up(context: Context, lookup: Lookup) -> bool:
+    """Return whether the state of a session allows a direct key lookup in place of its query."""
+    catalog, cluster = context.gateway.catalog, context.gateway.cluster
+    return (
+        context.connections.transactions.explicit is None
+        and context.settings.statement_timeout_s is None
+        and context.plans_are_shared
+        and not (context.temporaries.has_state or context.temporaries.names or context.client.role)
+        and lookup.catalog_version == catalog.version
+        and catalog.uncommitted is None
+        and (cluster is None or context.nodes.reads.is_met(cluster))
+    )

@@ -16,12 +16,12 @@ from .compiler import PointPlan
 
 def fallback_reason(context: Context, plan: PointPlan, sql: str) -> str:
     """Return why the session cannot run a plan on the primary key fast path now, or "" if it can."""
-    if context.own_settings.get(FAST_PATH) == "off":
+    if context.settings.own.get(FAST_PATH) == "off":
         return f"{FAST_PATH} is off"
     settings = context.connections.nondefault_settings(context.gateway.settings.version)
     if not context.plans_are_shared or (settings and (plan.is_zoned or without_time(settings))):
         return "the session has macros or settings that may change its meaning"
-    if plan.columns and (context.emulated_settings or _needs_arrow(context, plan, sql)):
+    if plan.columns and (context.settings.emulated or _needs_arrow(context, plan, sql)):
         return "the session wants the result in a form that only DuckDB gives"
     catalog = context.gateway.catalog
     may_be_derived = (catalog.subscriptions or catalog.options) and plan.verb != "SELECT"
@@ -56,5 +56,5 @@ def _needs_arrow(context: Context, plan: PointPlan, sql: str) -> bool:
         return (
             needs_exact(returned, plan.columns) and wants_exact(returned, sql, plan.table.table) is not None
         )
-    wants = context.wants_arrow
+    wants = context.call.wants_arrow
     return wants is not None and isinstance(wants, AlwaysArrow | Texts) and bool(wants(plan.columns))

@@ -13,7 +13,6 @@ from functools import partial
 from types import MappingProxyType
 
 from ....executor.context import Context
-from ....executor.remote.read_consistency import catch_up
 from ....gateway.services.databases import MAIN
 from ....parser.declared_types import qualify_postgresql_types
 from ....parser.dialect import Dialect
@@ -128,12 +127,12 @@ def translated(
 
         sql = with_ctids(context, sql)
     sql = _rewrite_schema_dependent(context, sql)
-    if context.dialect is Dialect.POSTGRESQL:
+    if context.settings.dialect is Dialect.POSTGRESQL:
         sql = with_column_lists(context, sql, partial(translated, context, types=types))
         sql = with_using(context, sql) if verb == "ALTER" else sql
     translate = partial(_rewritten, context)
     text = with_operators(context, sql, translate, types, values)
-    if context.dialect is not Dialect.POSTGRESQL or verb == "SELECT":
+    if context.settings.dialect is not Dialect.POSTGRESQL or verb == "SELECT":
         return translate(with_normalized_literals(context, text, sql, translate, types))
 
     def normalized(text: str, written: str) -> str:
@@ -166,7 +165,7 @@ def _rewrite_schema_dependent(context: Context, sql: str) -> str:
     from . import grouping, identities, serials, tables, truncate_cascade
 
     if has_groups or has_serials or has_cascade:
-        catch_up(context)
+        context.nodes.catch_up()
     if has_identities:
         sql = identities.without_overriding(context, sql)
     if has_cascade:
@@ -200,7 +199,7 @@ def _rewritten(context: Context, sql: str) -> str:
     from ...pg_catalog.activity import backend_pid
     from . import catalog_queries, tables
 
-    catch_up(context)
+    context.nodes.catch_up()
     gateway = context.gateway
     user = context.client.current_user or "duckraft"
     found = catalog_queries.rewritten(
@@ -213,7 +212,7 @@ def _rewritten(context: Context, sql: str) -> str:
             gateway.has_macro,
             partial(time_zone_of, context),
             database,
-            context.search_path,
+            context.settings.search_path,
             lambda name: any(
                 one.kind == "TYPE" and fold(one.name) == name for one in gateway.catalog.definitions
             ),
@@ -223,7 +222,7 @@ def _rewritten(context: Context, sql: str) -> str:
     )
     if found is not sql and uses_pg_catalog(found):
         population.refresh(gateway, sql, context.connections.transactions.session)
-    if context.temporaries and INFORMATION in found:
+    if context.temporaries.names and INFORMATION in found:
         from .temporaries import with_temporaries
 
         return with_temporaries(found)

@@ -118,7 +118,7 @@ def with_using(context: Context, sql: str) -> str:
 def _normalized(context: Context, value: str, kind: str) -> str:
     """Return SQL that casts a text expression as PostgreSQL does."""
     if is_repeatable(value):
-        return f"CAST({normalized_sql(value, kind, context.date_order())} AS {kind})"
+        return f"CAST({normalized_sql(value, kind, context.settings.date_order)} AS {kind})"
     return bind(value, "__text", _normalized(context, "__text", kind))
 
 

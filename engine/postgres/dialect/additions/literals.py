@@ -62,7 +62,7 @@ def with_normalized_literals(
     `written` is the statement before its operators were translated, which adds strings of no concern. `translate`
     applies the subsequent translation steps, and `types` has the known types of parameters.
     """
-    is_postgresql = context.dialect is Dialect.POSTGRESQL
+    is_postgresql = context.settings.dialect is Dialect.POSTGRESQL
     if is_postgresql and _LARGE_EXPONENT.search(written):
         _check_numbers(significant(written))
     if not _may_have_doubtful(context, written):
@@ -81,7 +81,7 @@ def with_normalized_literals(
         found |= finder.bound(
             [at for at in missing - found.keys() if sql is written or finder.lexemes[at].text in written]
         )
-        if not context.prepared or "execute" not in fold(sql):
+        if not context.session.prepared or "execute" not in fold(sql):
             shape.targets.update((numbers[at], kinds) for at, kinds in found.items())
             shape.remember(shape)
     if not is_postgresql:
@@ -93,7 +93,7 @@ def with_normalized_literals(
 def may_need_normalization(context: Context, texts: Collection[str]) -> bool:
     """Return whether one of these strings may be valid, but not plain, for some type."""
     listed = "".join(f"'{text}'" for text in texts)
-    if context.dialect is not Dialect.POSTGRESQL:
+    if context.settings.dialect is not Dialect.POSTGRESQL:
         return "\\" in listed or "'{" in listed or _ZONED.search(listed) is not None
     return any(_HAS_DOUBTFUL.match(f"'{text}'") for text in texts)
 
@@ -120,7 +120,7 @@ def normalized_for_all(value: Any, kinds: frozenset[str], options: InputOptions)
 def may_use_complex_types(context: Context, sql: str) -> bool:
     """Return whether a statement names anything that may have binary or nested columns."""
     folded = fold(sql)
-    if context.temporaries or (context.prepared and "execute" in folded):
+    if context.temporaries.names or (context.session.prepared and "execute" in folded):
         return True
     return any(name in folded for name in _relation_names(context.gateway)[1])
 
@@ -132,7 +132,7 @@ def is_binary_or_nested(kind: str) -> bool:
 
 def _may_have_doubtful(context: Context, sql: str) -> bool:
     """Return whether a statement may have a string to normalize. An ISO date is doubtful only as a time of day."""
-    if context.dialect is not Dialect.POSTGRESQL:
+    if context.settings.dialect is not Dialect.POSTGRESQL:
         return bool(_ZONED.search(sql)) or (
             ("\\" in sql or "'{" in sql) and may_use_complex_types(context, sql)
         )

@@ -82,7 +82,7 @@ def _query_width(context: Context, sql: str, found: re.Match[str], translate: Ca
             return sum(first < last for first, last in select_items(lexemes, 1))
     if (parts := parse_insert(sql)) is None or parts.body_start < found.start():
         return 0
-    query = context.to_bind(translate(parts.query))
+    query = context.frontend.to_bind(translate(parts.query))
     try:
         return len(describe(context, query, [None] * parameter_count(query)).columns or ())
     except ProgrammingError:

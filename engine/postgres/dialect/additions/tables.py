@@ -32,7 +32,7 @@ def table_named(context: Context, name: tuple[str, ...]) -> Table | None:
 
 def writable_columns(context: Context, name: tuple[str, ...]) -> list[Column]:
     """Return the columns that a write can fill, also in a temporary table, or none if the table is unknown."""
-    if fold(name[-1]) in context.temporaries and name[:-1] in ((), ("temp",), ("pg_temp",)):
+    if fold(name[-1]) in context.temporaries.names and name[:-1] in ((), ("temp",), ("pg_temp",)):
         described = duck.rows(context.connections.gateway, f"DESCRIBE temp.{quote_identifier(name[-1])}")
         return [Column(row[0], row[1]) for row in described]
     table = table_named(context, name)
@@ -62,7 +62,9 @@ def _schemas(context: Context, name: tuple[str, ...]) -> list[str]:
         return [MAIN]
     if qualifiers:
         return qualifiers if len(qualifiers) == 1 else []
-    path = (context.search_path or SearchPath()).searched
-    if last in context.temporaries or any(fold(place.database) not in ("", HOME_DATABASE) for place in path):
+    path = (context.settings.search_path or SearchPath()).searched
+    if last in context.temporaries.names or any(
+        fold(place.database) not in ("", HOME_DATABASE) for place in path
+    ):
         return []
     return [fold(place.schema) for place in path]

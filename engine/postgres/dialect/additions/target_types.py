@@ -18,7 +18,6 @@ from ....commands.describe import bound_plans, infer_parameter_types
 from ....errors import Error, NotSupportedError, ProgrammingError, QueryCanceledError
 from ....executor.context import Context
 from ....executor.prepared_statements import executed_by
-from ....executor.remote.read_consistency import catch_up
 from ....parser.brackets import arguments, outermost
 from ....parser.classify import classify
 from ....parser.declared_types import typed_columns
@@ -72,9 +71,9 @@ class TargetTypes:
         """Return the target types that DuckDB's binder chooses, or nothing if it rejects the statement."""
         if not wanted or classify(self._sql).kind not in KINDS_WITH_EXPRESSIONS:
             return {}
-        if self._context.prepared and (prepared := executed_by(self._context, self._sql)):
+        if self._context.session.prepared and (prepared := executed_by(self._context, self._sql)):
             return self._executed(prepared.sql, wanted)
-        catch_up(self._context)
+        self._context.nodes.catch_up()
         if "pg_" in self._sql and Names(self._context, Expressions(self._sql)).reads_only_pg_catalog:
             return dict.fromkeys(wanted, frozenset())
         texts = {at: self.lexemes[at].string or "" for at in wanted}
@@ -134,7 +133,7 @@ class TargetTypes:
                     )
                 )
         try:
-            query = self._context.to_bind(self._translate(as_query(edited(self._sql, edits))))
+            query = self._context.frontend.to_bind(self._translate(as_query(edited(self._sql, edits))))
             plans = list(bound_plans(self._context, query))
             found = constant_types([plan for plan in plans if plan is not None])
         except QueryCanceledError:
@@ -184,7 +183,9 @@ class TargetTypes:
         )
         inferred: dict[int, str] = {}
         with suppress(NotSupportedError, ProgrammingError):  # Running the statement reports the error.
-            inferred = infer_parameter_types(self._context, self._context.to_bind(edited(self._sql, edits)))
+            inferred = infer_parameter_types(
+                self._context, self._context.frontend.to_bind(edited(self._sql, edits))
+            )
         return {
             at: frozenset({inferred.get(numbers[self.lexemes[at].text], TEXT)}) for at in wanted if inferred
         }

@@ -20,7 +20,6 @@ from ....catalog.model import Catalog, Table
 from ....commands.describe import binder_errors
 from ....errors import Error, QueryCanceledError
 from ....executor.context import Context
-from ....executor.remote.read_consistency import catch_up
 from ....gateway.derived import per_catalog_version
 from ....gateway.gateway import Gateway
 from ....lazy import dataclass
@@ -73,7 +72,7 @@ def run_type_probe(context: Context, sql: str, translate: Callable[[str], str]) 
     try:
         errors = [
             message
-            for message in binder_errors(context, context.to_bind(translate(as_query(sql))))
+            for message in binder_errors(context, context.frontend.to_bind(translate(as_query(sql))))
             if message
         ]
     except QueryCanceledError:
@@ -207,8 +206,8 @@ def shape_of(context: Context, sql: str, types: Mapping[str, str]) -> Shape:
     key = (
         text,
         numbers,
-        context.dialect,
-        context.search_path,
+        context.settings.dialect,
+        context.settings.search_path,
         context.gateway.catalog.version,
         *types.items(),
     )
@@ -218,7 +217,7 @@ def shape_of(context: Context, sql: str, types: Mapping[str, str]) -> Shape:
 
 def _may_name_session_objects(context: Context, sql: str) -> bool:
     """Return whether a statement may name a session-local object."""
-    return context.has_own_macros or any(name in fold(sql) for name in context.temporaries)
+    return context.temporaries.has_macros or any(name in fold(sql) for name in context.temporaries.names)
 
 
 class Names:
@@ -234,7 +233,7 @@ class Names:
     @cached_property
     def _catalog(self) -> Catalog:
         """Return the catalog, after waiting until this node has the schema that the session must see."""
-        catch_up(self._context)
+        self._context.nodes.catch_up()
         return self._context.gateway.catalog
 
     @cached_property
@@ -318,7 +317,7 @@ class Names:
         words = [word for word in self._names if word != "as"]
         for table in self._tables:
             name = fold(table.name)
-            if name in self._context.temporaries or name in self._aliases[1]:
+            if name in self._context.temporaries.names or name in self._aliases[1]:
                 continue
             keys = {fold(key) for key in (*table.primary_key, *(one.name for one in table.strategy.key))}
             for qualifier in {"", name, *(alias for word, alias in pairwise(words) if word == name)}:

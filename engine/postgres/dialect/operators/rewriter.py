@@ -89,7 +89,7 @@ def with_operators(
     `translate` applies the subsequent translation steps. `types` holds the known DuckDB types of parameters, by number
     or name. `values` holds their values if the result is used for only one run.
     """
-    is_postgresql = context.dialect is Dialect.POSTGRESQL
+    is_postgresql = context.settings.dialect is Dialect.POSTGRESQL
     if not is_postgresql and _ADDITIONS.search(sql) is None:
         return sql
     shape = shape_of(context, sql, types)
@@ -172,8 +172,8 @@ class _Statement:
         self._types = types
         self._values = values
         self.names = Names(context, expressions)
-        self._is_postgresql = context.dialect is Dialect.POSTGRESQL
-        self._date_order = context.date_order()
+        self._is_postgresql = context.settings.dialect is Dialect.POSTGRESQL
+        self._date_order = context.settings.date_order
         self._has_macro = context.gateway.has_macro
         self._is_stored = expressions.defines_table
         self._is_incremental_view = ("INCREMENTAL", "MATERIALIZED") in pairwise(expressions.words[:5])

@@ -125,6 +125,6 @@ class _Session:
         return complete(self._session.submit([request], arrow, rows))
 
     def _reader(self, sql: str) -> pa.RecordBatchReader:
-        fencing.check(self._session.context, Statement(sql))
+        fencing.check(self._session.context.session, Statement(sql))
         rows, self._rows = self._rows, []
         return pa.RecordBatchReader.from_batches(rows[0].schema, rows)

@@ -52,7 +52,7 @@ def test_a_deferred_check_of_a_local_table_leaves_nothing_open_in_the_groups(ses
     session.execute("CREATE TABLE here (id BIGINT REFERENCES t DEFERRABLE INITIALLY DEFERRED)")
     for sql in ("BEGIN", "INSERT INTO here VALUES (1)", "COMMIT"):
         session.execute(sql)
-    assert not session.context.group_sessions.begun
+    assert not session.context.nodes.groups.begun
     for sql in ("BEGIN", "INSERT INTO here VALUES (-1)"):
         session.execute(sql)
     assert error_of(session, "COMMIT").sqlstate == "23503"

@@ -226,7 +226,7 @@ def test_an_open_transaction_ends_with_its_primary_and_the_session_goes_on(membe
         # Others may have had the locks since, also if this node is the primary again when they are missed.
         with pytest.raises(Error, match="another node has become the primary"):
             locking.execute("SELECT v FROM t")
-        assert owner.context.at_primary.has_lost_locks
+        assert owner.context.nodes.at_primary.has_lost_locks
         assert primary.run("SELECT pg_try_advisory_lock(7)") == [(True,)]
 
 

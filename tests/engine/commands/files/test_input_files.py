@@ -93,7 +93,7 @@ def test_line_ends_of_several_systems_in_one_file(session: Session) -> None:
     assert rows(session, "FROM 't.csv'") == [(1, "a\r\nb"), (2, "c\nd"), (3, "e")]
     Path("t.csv").write_bytes(b'id,name\r\n1,"a\nb"\r\n')
     session.execute("FROM 't.csv'")
-    assert session.context.file_copies == []  # What is in quotes does not count.
+    assert session.context.session.file_copies == []  # What is in quotes does not count.
 
 
 @pytest.mark.parametrize("newline", ["\r", "\r\n"])

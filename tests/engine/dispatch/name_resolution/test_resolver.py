@@ -124,7 +124,7 @@ WORDS = (
 @settings(max_examples=300, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(words=st.lists(st.sampled_from(WORDS.split()), max_size=7))
 def test_any_text_is_resolved_and_only_once(session: Session, words: list[str]) -> None:
-    if session.context.search_path is None:
+    if session.context.settings.search_path is None:
         run(session, "CREATE SCHEMA a; USE a; CREATE TABLE t (k INTEGER)")
     with suppress(ProgrammingError):
         once = session.resolution(" ".join(words), only_names=True)

@@ -120,20 +120,20 @@ def overlay_of(
         context.connections.gateway,
         writers,
         changed,
-        has_own_names=context.has_own_state,
-        is_collated=context.collations.has,
+        has_own_names=context.temporaries.has_state,
+        is_collated=context.session.collations.has,
     )
 
 
 def unrouted(session: Session, sql: str, parameters: Parameters = None) -> Plan:
     """The plan of a query that must not go to one shard as a whole."""
     context = session.context
-    before = context.allowed_tiers
-    context.allowed_tiers = (before or frozenset(Tier)) - {Tier.ROUTE}
+    before = context.settings.allowed_tiers
+    context.settings.allowed_tiers = (before or frozenset(Tier)) - {Tier.ROUTE}
     try:
         return queries.plan_uncached(context, sql, parameters)
     finally:
-        context.allowed_tiers = before
+        context.settings.allowed_tiers = before
 
 
 def left_behind(session: Session) -> list[Row]:
@@ -175,7 +175,7 @@ TIERS = {"any tier": None, "gather": frozenset({Tier.GATHER})}
 
 @pytest.mark.parametrize("tiers", TIERS.values(), ids=TIERS.keys())
 def test_own_rows_are_seen(tiers: frozenset[Tier] | None, session: Session) -> None:
-    session.context.allowed_tiers = tiers
+    session.context.settings.allowed_tiers = tiers
     check(session, CHANGES, list(QUERIES.values()))
 
 
@@ -308,7 +308,7 @@ def test_a_parameter_too_many_is_an_error(session: Session) -> None:
 
 def test_a_macro_of_the_session_alone_is_not_asked_of_the_writers(session: Session) -> None:
     session.execute("CREATE TEMP MACRO twice(x) AS x * 2")
-    session.context.has_own_macros = True
+    session.context.temporaries.has_macros = True
     check_inside(session, "SELECT sum(twice(k)), count(*) FROM t WHERE twice(g) > 3")
 
 

@@ -36,7 +36,7 @@ def halves(session: Session) -> list[float]:
 
 @pytest.mark.slow
 def test_a_text_is_parsed_once(session: Session) -> None:
-    parsed, connection = session.context.parsed, session.context.connections.shard(0)
+    parsed, connection = session.context.session.parsed, session.context.connections.shard(0)
     assert parsed.statement(connection, SELECT) is parsed.statement(connection, SELECT)
 
 
@@ -106,6 +106,6 @@ def test_what_is_kept_is_bounded(database: Database, session: Session) -> None:
 def test_a_text_of_several_statements_is_none(database: Database) -> None:
     session = database.session()
     connection = session.context.connections.gateway
-    assert session.context.parsed.statement(connection, "SELECT 1; SELECT 2") is None
+    assert session.context.session.parsed.statement(connection, "SELECT 1; SELECT 2") is None
     with pytest.raises(ProgrammingError, match="syntax error"):
-        session.context.parsed.statement(connection, "SELECT FROM WHERE")
+        session.context.session.parsed.statement(connection, "SELECT FROM WHERE")

@@ -90,7 +90,7 @@ def test_rollback_undoes_what_the_transaction_has_set(client: Client) -> None:
     assert ("application_name", "") in client.told
     assert client.state.settings.get("timezone") != zone
     assert client.value("SHOW statement_timeout") == "1min"
-    assert client.state.session.context.statement_timeout_s == 60
+    assert client.state.session.context.settings.statement_timeout_s == 60
 
 
 def test_what_is_set_locally_ends_with_the_transaction(client: Client) -> None:

@@ -136,7 +136,7 @@ def test_a_loss_that_nobody_was_told_of_ends_the_commit(session, watched) -> Non
     watched.fails = lambda _node, sql: sql.startswith("DROP TABLE") and next(lost, False)
     session.execute(JOIN).fetchall()  # Its rows are there; what it has moved is taken away quietly.
     for group in ("east", "west", "north"):
-        session.context.group_sessions.drop(group, "temp.nothing")
+        session.context.nodes.groups.drop(group, "temp.nothing")
     with pytest.raises(OperationalError) as caught:
         session.execute("COMMIT")
     assert caught.value.sqlstate == "40001"

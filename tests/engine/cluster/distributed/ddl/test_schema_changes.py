@@ -15,7 +15,7 @@ from duckraft.engine.cluster.distributed.ddl.schema_changes import finish
 from duckraft.engine.cluster.distributed.transactions.commit_driver import resolve_abandoned
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, IntegrityError, OperationalError
-from duckraft.engine.executor.remote.group_sessions import GroupSessions, sessions_of
+from duckraft.engine.executor.remote.group_sessions import GroupSessions
 from duckraft.engine.session import Session
 from duckraft.engine.transactions.distributed.steps import HOME
 
@@ -68,7 +68,7 @@ def lose_at_each_step(sql: str, home: Database, monkeypatch: pytest.MonkeyPatch)
         home.gateway.views.create_stubs(home.gateway.catalog.grouped.values())  # As a node that starts again.
         with home.session() as other:
             for group in (*home.gateway.groups.names(), HOME):
-                resolve_abandoned(sessions_of(other.context), group, 0)
+                resolve_abandoned(other.context.nodes.in_groups(), group, 0)
             finish(other.context)
         yield steps
 

@@ -6,7 +6,6 @@ import pytest
 
 from duckraft.engine.cluster.distributed.transactions import commit_driver
 from duckraft.engine.database import Database
-from duckraft.engine.executor.remote.group_sessions import sessions_of
 from duckraft.engine.session import Session
 from duckraft.engine.transactions.distributed.steps import HOME, Commit, End
 from tests.engine.commands.ddl.transactional.migration import orphaned_objects, run
@@ -126,7 +125,8 @@ def test_a_coordinator_that_is_gone_leaves_it_to_the_deciding_group(
             session.execute("COMMIT")
     other = home.session()
     assert [
-        commit_driver.resolve_abandoned(sessions_of(other.context), one, 0) for one in ("north", "west", HOME)
+        commit_driver.resolve_abandoned(other.context.nodes.in_groups(), one, 0)
+        for one in ("north", "west", HOME)
     ] == [1] * 3
     assert seen(other, groups) == (after if is_decided else before)
 

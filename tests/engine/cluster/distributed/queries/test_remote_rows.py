@@ -10,7 +10,6 @@ import pytest
 from duckraft.engine.cluster.distributed.queries import remote_rows
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
-from duckraft.engine.executor.remote.group_sessions import sessions_of
 from duckraft.engine.session import Session
 from tests.engine.cluster.distributed.both import opened
 
@@ -49,7 +48,7 @@ def test_no_rows_are_left_in_the_groups(session: Session, groups: dict[str, Data
     with pytest.raises(Error):
         session.execute("DELETE FROM t WHERE id = (SELECT id FROM t)")
     for group in groups:
-        assert sessions_of(session.context).execute(group, LEFT).fetchall() == [(0,)]
+        assert session.context.nodes.in_groups().execute(group, LEFT).fetchall() == [(0,)]
 
 
 @pytest.mark.parametrize("begin", [False, True])
@@ -73,7 +72,7 @@ def test_changes_read_tables_of_either_kind_by_the_changed_row(begin: bool) -> N
         ]:
             both.change(sql, parameters)
             both.check("FROM t UNION ALL SELECT -a - 1, w FROM here")
-        assert not both.session.context.temporaries
+        assert not both.session.context.temporaries.names
         if begin:
             both.session.execute("COMMIT")
         assert both.temporaries() == []

@@ -15,7 +15,7 @@ from duckraft.engine.errors import (
     QueryCanceledError,
     SerializationError,
 )
-from duckraft.engine.executor.remote.group_sessions import GroupSessions, sessions_of
+from duckraft.engine.executor.remote.group_sessions import GroupSessions
 from duckraft.engine.session import Session
 from tests.engine.cluster.distributed.in_process import InProcess
 from tests.engine.two_nodes import Node
@@ -41,7 +41,9 @@ def home() -> Iterator[Database]:
 
 
 def settle(session: Session) -> int:
-    return sum(resolve_abandoned(sessions_of(session.context), group, older_than_s=0) for group in GROUPS)
+    return sum(
+        resolve_abandoned(session.context.nodes.in_groups(), group, older_than_s=0) for group in GROUPS
+    )
 
 
 def count(session: Session) -> int:
@@ -143,7 +145,7 @@ def test_a_group_in_which_it_has_failed_undoes_all(home: Database, group: str) -
     session.execute("BEGIN")
     session.execute("INSERT INTO t SELECT * FROM range(100)")
     with pytest.raises(Error):
-        sessions_of(session.context).execute(group, "SELECT nosuch")
+        session.context.nodes.in_groups().execute(group, "SELECT nosuch")
     with pytest.raises(OperationalError):
         session.execute("COMMIT")
     assert count(session) == 0
@@ -164,9 +166,9 @@ def test_serializable_fails_if_a_group_that_it_has_only_read_has_another_primary
     session.execute("SELECT count(*) FROM seen").fetchall()
     if writes:
         session.execute("INSERT INTO t VALUES (1)")
-        assert "west" not in sessions_of(session.context).changed
+        assert "west" not in session.context.nodes.in_groups().changed
     if is_noticed:
-        sessions_of(session.context).open("west").close()
+        session.context.nodes.in_groups().open("west").close()
     else:
         node.is_deposed = True
     with pytest.raises(SerializationError, match="nothing was committed"):
@@ -191,10 +193,10 @@ def test_a_primary_that_is_in_doubt_answers_no_constraint_check(home: Database) 
 def test_decisions_are_forgotten_when_they_were_seen_before_whatever_clocks_say(home: Database) -> None:
     session, east = home.session(), home.gateway.groups.databases["east"].session()
     session.execute("INSERT INTO t SELECT * FROM range(100)")
-    known = forget_decisions(sessions_of(session.context), GROUPS, {})
+    known = forget_decisions(session.context.nodes.in_groups(), GROUPS, {})
     session.execute("DELETE FROM t")
     east.execute("UPDATE group_decisions SET decided_at = '2000-01-01'")
-    left = forget_decisions(sessions_of(session.context), GROUPS, known)
+    left = forget_decisions(session.context.nodes.in_groups(), GROUPS, known)
     assert len(known["east"]) == len(left["east"]) == 1
     assert {name for (name,) in east.execute("SELECT id FROM group_decisions").fetchall()} == left["east"]
     assert left["east"] != known["east"]

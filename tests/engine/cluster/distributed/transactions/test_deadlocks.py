@@ -11,7 +11,6 @@ import pytest
 from duckraft.engine.cluster.distributed.transactions.deadlocks import break_deadlocks
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
-from duckraft.engine.executor.remote.group_sessions import sessions_of
 from duckraft.engine.node_requests import Execute, Hint
 from duckraft.engine.tasks import complete
 from tests.engine.cluster.distributed.bank import add, balances
@@ -133,7 +132,7 @@ def test_a_wait_for_the_write_lock_is_part_of_the_graph(bank):
 
     def wait_in_a_group(*_):  # DDL does this if a writer slips in after it has waited for the table's users.
         with bank.gateway.write_lock:
-            return sessions_of(other.context).execute("west", "UPDATE accounts SET id = id")
+            return other.context.nodes.in_groups().execute("west", "UPDATE accounts SET id = id")
 
     other._run_resolved = wait_in_a_group
     with ThreadPoolExecutor() as pool:

@@ -9,7 +9,6 @@ import pytest
 from duckraft.engine.cluster.distributed.transactions import commit_driver
 from duckraft.engine.database import Database
 from duckraft.engine.errors import IntegrityError
-from duckraft.engine.executor.remote.group_sessions import sessions_of
 from duckraft.engine.gateway.services.sessions import Client
 from duckraft.engine.session import Session
 from duckraft.engine.transactions.distributed.steps import HOME
@@ -104,7 +103,7 @@ def test_what_a_coordinator_has_left_here_is_settled(
         with pytest.raises(Gone):
             transfer(gone, "till", "e")
     session, expected = bank.session(), (90, 110, 100) if is_committed else (100, 100, 100)
-    sessions = sessions_of(session.context)
+    sessions = session.context.nodes.in_groups()
     commit_driver.forget_decisions(sessions, GROUPS, commit_driver.forget_decisions(sessions, GROUPS, {}))
     if steps == 3:  # Else a reader would have finished it.
         assert commit_driver.resolve_abandoned(sessions, HOME, older_than_s=0) == 1
@@ -134,7 +133,7 @@ def prepare(session: Session, name: str, places: str, level: str = "READ COMMITT
 
 
 def settle(session: Session) -> int:
-    sessions = sessions_of(session.context)
+    sessions = session.context.nodes.in_groups()
     return sum(commit_driver.resolve_abandoned(sessions, group, older_than_s=0) for group in (HOME, *GROUPS))
 
 

@@ -178,4 +178,7 @@ def test_a_group_caches_the_plans_of_a_client_in_either_dialect(home, session):
     session.execute("SET dialect = 'postgresql'")
     for number in range(30):
         session.execute("UPDATE t SET v = $1 WHERE id = 7", [number])
-    assert any(one.cached_plans.get("UPDATE t SET v = $1 WHERE id = 7") for one in home.gateway.groups.opened)
+    assert any(
+        one.cached_plan(one.prepare("UPDATE t SET v = $1 WHERE id = 7"), [0])
+        for one in home.gateway.groups.opened
+    )

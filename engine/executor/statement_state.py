@@ -1,0 +1,84 @@
+"""This module holds what lasts for one statement: the arguments of its call, and its progress."""
+
+from __future__ import annotations
+
+from contextlib import AbstractContextManager
+from typing import TYPE_CHECKING, NamedTuple, Protocol
+
+from ..monitoring.execution import Execution
+from ..node_requests import Execute, Hint, Request
+
+if TYPE_CHECKING:
+    from ..catalog.model import Catalog, Table
+    from ..gateway.results.query_start import WantsArrow
+    from ..parser.statement import Statement
+
+
+class GroupDdl(Protocol):
+    """`GroupDdl` carries out the replication groups' part of a DDL statement. Both methods raise errors.Error."""
+
+    def locked(self) -> AbstractContextManager[None]:
+        """Lock the catalog, here and in the groups, while the statement runs."""
+
+    def alter(self, table: Table, sql: str) -> None:
+        """Run DDL in all groups of a table or in none, and update its definition in the catalog."""
+
+
+class Translated(NamedTuple):
+    """A `Translated` pairs a statement in DuckDB's SQL with the catalog that it was translated for."""
+
+    text: str
+    catalog: Catalog
+
+
+class Call(NamedTuple):
+    """A `Call` has the arguments of a statement besides its text and parameters. Nested statements inherit them."""
+
+    wants_arrow: WantsArrow | None = None
+    """This selects the queries that return Arrow."""
+    request: Request = Execute("")
+    """This is what another node has asked for."""
+    translated: Translated | None = None
+    """This is given by a caller that can translate the statement again."""
+    is_secured: bool = False
+    """This is true once the statement has been rewritten for row-level security."""
+    group_ddl: GroupDdl | None = None
+    """The coordinator gives this to DDL that affects distributed tables."""
+
+    def hints_for(self, sql: str) -> Hint:
+        """Return the hints that a coordinator has sent for exactly this SQL."""
+        return self.request.hints if sql == self.request.sql else Hint.NONE
+
+
+class Attempt(NamedTuple):
+    """An `Attempt` is one run of a statement through the pipeline, which began under the layout number `layout`."""
+
+    layout: int
+    statement: Statement
+    call: Call
+
+
+class Activity:
+    """An `Activity` says what a session is working on, for lower layers that call back and for other threads."""
+
+    __slots__ = ("_may_queue", "attempt", "execution")
+
+    def __init__(self, session: str) -> None:
+        self.execution = Execution("", session, 0.0)
+        """This is the monitor's record of the current or last statement."""
+        self.attempt: Attempt | None = None
+        """This is the innermost statement in the pipeline."""
+        self._may_queue = False
+
+    def begin(self, execution: Execution, *, may_queue: bool) -> None:
+        """Record that a client's statement starts, and whether it is subject to admission control."""
+        self.execution, self._may_queue = execution, may_queue
+
+    def enter(self, attempt: Attempt | None) -> None:
+        """Record the attempt that starts, or the one that goes on after a nested statement."""
+        self.attempt = attempt
+
+    def pass_admission(self) -> bool:
+        """Exempt the rest of the statement from admission control, and return whether it was still subject to it."""
+        may_queue, self._may_queue = self._may_queue, False
+        return may_queue
