@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from .admin.measurements.metrics import DATABASE_METRICS
-from .catalog.model import Table, UniqueKey
+from .catalog.objects import Table, UniqueKey
 from .dispatch.reconnection import connect_when_up
 from .errors import InterfaceError, ProgrammingError
 from .exiting import WAIT_S, delaying_exit, has_program_threads, stop_at_exit

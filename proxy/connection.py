@@ -23,8 +23,9 @@ from duckraft.engine.errors import Error, OperationalError, QueryCanceledError
 from duckraft.engine.gateway.services.access_control import LOGIN_REVOKED
 from duckraft.engine.tasks import complete
 
+from .address import Address
+from .client_connection import ListenerState
 from .direct import DirectSocket
-from .server import Address, ListenerState
 from .sockets import keep_alive, pause_for_handshake, start_tls
 from .wire_protocol import ConnectionLost, Fatal, M, WireProtocol
 

@@ -9,7 +9,8 @@ from typing import TYPE_CHECKING
 from duckraft.engine.gateway.services.server import Listener, Pool
 
 if TYPE_CHECKING:
-    from .server import ListenerState, Server
+    from .client_connection import ListenerState
+    from .server import Server
 
 
 class Control:

@@ -18,7 +18,6 @@ import threading
 from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
 from urllib.parse import quote, unquote
 
 from duckraft.engine.access.roles import DATABASE_OBJECT
@@ -29,8 +28,7 @@ from duckraft.engine.gateway.services.databases import MAIN, PermissionCheck
 from duckraft.engine.retry import Retry
 from duckraft.engine.storage.directory import file_error, sync_directory, sync_tree
 
-if TYPE_CHECKING:
-    from .connection import Connection
+from .client_connection import ClientConnection
 
 log = logging.getLogger("duckraft.serve")
 
@@ -55,7 +53,7 @@ class Databases:
     def __init__(
         self,
         main: Database,
-        connections: Callable[[], Collection[Connection[Any]]],
+        connections: Callable[[], Collection[ClientConnection]],
     ) -> None:
         self.main = main
         self._connections = connections
@@ -75,7 +73,7 @@ class Databases:
         """Return whether a name belongs to the main database or an additional one."""
         return name.lower() in self._names or name.lower() in NAMES_OF_MAIN
 
-    def enter(self, connection: Connection[Any], name: str, main_aliases: Collection[str]) -> None:
+    def enter(self, connection: ClientConnection, name: str, main_aliases: Collection[str]) -> None:
         """Attach a client that has no session yet to the named database. Raises errors.Error.
 
         The names in `main_aliases` select the main database for this client, unless an additional database has that
@@ -227,7 +225,7 @@ class Databases:
         del self._open[name.lower()]
         served.close()
 
-    def _clients(self, served: Database) -> list[Connection[Any]]:
+    def _clients(self, served: Database) -> list[ClientConnection]:
         """Return the client connections that are attached to a database."""
         return [one for one in self._connections() if one.served is served]
 

@@ -29,7 +29,8 @@ from .tracing import tracing
 if TYPE_CHECKING:
     from duckraft.engine.database import Database
 
-    from .server import Address, ClientProtocol, Server
+    from .address import Address
+    from .server import ClientProtocol, Server
 
 log = logging.getLogger("duckraft.serve")
 
@@ -136,11 +137,12 @@ async def _serve(
     """Create the server, open and announce its listeners, wait for a stop request, and shut it down."""
     from duckraft.engine.access.login import check_exposure
 
+    from .address import Address
     from .authentication import certificate_hash
     from .control import Control
     from .lines.connection import LinesConnection
     from .postgres.connection import PostgresConnection
-    from .server import Address, Server
+    from .server import Server
 
     listeners: list[tuple[type[ClientProtocol], Address]] = [
         *((PostgresConnection, Address.parse(text)) for text in options.postgres),

@@ -23,10 +23,10 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, ClassVar, Protocol
 
 from duckraft.engine.errors import Error, OperationalError
-from duckraft.engine.lazy import dataclass
 from duckraft.engine.parser.classify import StatementKind
 
 from .address import Address
+from .client_connection import ClientConnection, ListenerState
 from .databases import Databases
 from .limits import Limits
 from .logins import Logins
@@ -37,7 +37,6 @@ from .workers import Work, Workers
 if TYPE_CHECKING:
     from duckraft.engine.database import Database
 
-    from .connection import Connection
 
 __all__ = ["RUN_WHILE_PAUSED", "SWEEP_S", "Address", "ClientProtocol", "ListenerState", "Server"]
 
@@ -50,27 +49,6 @@ SUPERUSER_SLOTS = 3
 """This many extra connection slots are reserved for superusers."""
 _MIN_PENDING_LOGINS = 100
 """Pending logins are limited to this number or the connection limit, whichever is greater."""
-
-
-@dataclass(slots=True)
-class ListenerState:
-    """A `ListenerState` holds a listener's address and statistics.
-
-    The event loop and workers update the counters without a lock, so a few concurrent updates may be lost. `at_first`
-    runs in a worker when the first client connects. `connections` counts the open connections that are not in
-    `Server.connections`.
-    """
-
-    protocol: str
-    address: Address
-    at_first: Work | None = None
-    connections: int = 0
-    accepted: int = 0
-    refused: int = 0
-    statements: int = 0
-    errors: int = 0
-    received_bytes: int = 0
-    sent_bytes: int = 0
 
 
 class ClientProtocol(Protocol):
@@ -121,8 +99,8 @@ class Server:
         self.scheduler = Scheduler(self.loop)
         self.thread = threading.get_ident()
         self.started_at = time.time()
-        self.connections: set[Connection[Any]] = set()
-        self._pending_logins: PendingConnections[Connection[Any]] = PendingConnections()
+        self.connections: set[ClientConnection] = set()
+        self._pending_logins: PendingConnections[ClientConnection] = PendingConnections()
         """These connections have not logged in yet."""
         self._used_slots = 0
         """This counts the occupied connection slots."""
@@ -203,7 +181,7 @@ class Server:
         """Return whether the server has stopped accepting new clients."""
         return self._stopping
 
-    def register(self, connection: Connection[Any]) -> Error | None:
+    def register(self, connection: ClientConnection) -> Error | None:
         """Register a new connection. Return the error to reject it with, or None if it is accepted."""
         listening = connection.listening
         listening.accepted += 1
@@ -216,7 +194,7 @@ class Server:
             listening.refused += 1
         return refused
 
-    def _accept_or_reject(self, connection: Connection[Any]) -> Error | None:
+    def _accept_or_reject(self, connection: ClientConnection) -> Error | None:
         """Register a connection and return None, or return the error if the server is stopping or full.
 
         If this makes too many pending logins, one of them is evicted.
@@ -239,7 +217,7 @@ class Server:
             victim.evict()
         return None
 
-    def admit(self, connection: Connection[Any], *, is_superuser: bool = False) -> Error | None:
+    def admit(self, connection: ClientConnection, *, is_superuser: bool = False) -> Error | None:
         """Give a client a connection slot, or return the error to reject it with. Any thread may call this.
 
         Superusers have a few extra slots, so that they can investigate when all others are taken.
@@ -285,7 +263,7 @@ class Server:
         with suppress(RuntimeError):  # The loop has ended, and all connections with it.
             self.loop.call_soon_threadsafe(look)
 
-    def left(self, connection: Connection[Any]) -> None:
+    def left(self, connection: ClientConnection) -> None:
         """Unregister a closed connection, and release its slot."""
         with self._lock:
             self.connections.discard(connection)
@@ -364,7 +342,7 @@ class Server:
             for connection in self._idle_since(cutoff):
                 connection.expire()
 
-    def _idle_since(self, moment: float) -> Iterable[Connection[Any]]:
+    def _idle_since(self, moment: float) -> Iterable[ClientConnection]:
         """Return the connections that have no work in progress and were last used before a monotonic time."""
         return [one for one in self.connections if not one.is_busy and one.last_used_at < moment]
 

@@ -50,7 +50,7 @@ def _open_embedded(location: Path | None, shards: int | None) -> Database:
     from duckraft.engine.storage import duck
 
     bare = run_in_background(duck.open_instance, "duckraft-opening")
-    from duckraft.engine.gateway.instance import initialize_instance
+    from duckraft.engine.api import initialize_instance
 
     instance = run_in_background(lambda: initialize_instance(bare()), "duckraft-furnishing")
     from duckraft.engine.database import Database

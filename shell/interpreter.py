@@ -69,7 +69,10 @@ class Interpreter:
         settings: Settings,
         output: Output,
         place: Path | str | None,
+        commands: Callable[[Interpreter, str], None],
     ) -> None:
+        self._commands = commands
+        """This runs a backslash command, each of which in turn uses the interpreter."""
         self.database = database
         self.settings = settings
         self.session = self._new_session()
@@ -232,19 +235,15 @@ class Interpreter:
 
     def _copy_stream(self, sql: str) -> None:
         r"""Run a COPY of standard input or output as `\copy`, since DuckDB would truncate a redirected file."""
-        from .commands import run_command
-
         self._sent = None
         self._echo(self._echoed(sql))
-        run_command(self, f"\\copy {sql.lstrip()[len('COPY') :]}")
+        self._commands(self, f"\\copy {sql.lstrip()[len('COPY') :]}")
 
     def _run_command(self, line: CommandLine) -> None:
         """Echo and run one shell command, and print the session's notices."""
-        from .commands import run_command
-
         if not self.source.skips:
             self._echo(self._echoed(line.text))
-        run_command(self, line.text)
+        self._commands(self, line.text)
         self.print_notices()
 
     def _expanded(self, statement: Statement) -> Expanded:

@@ -8,8 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from duckraft.engine.planner.explain import TIERS
-from duckraft.engine.planner.tier import Tier
+from duckraft.engine.api import TIERS, Tier
 
 from .messages import escape_controls
 

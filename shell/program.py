@@ -61,7 +61,7 @@ def _open_shell(
     """Open the database and return an interpreter with a session on it. Close the database if that fails."""
     database, location = open_database(location, shards, settings)
     try:
-        return Interpreter(database, settings, output, location)
+        return Interpreter(database, settings, output, location, _run_command)
     except BaseException:
         database.close()
         raise
@@ -121,3 +121,10 @@ def _write_utf8_to_pipes() -> None:
             stream.reconfigure(encoding="utf-8", newline="\n")
         elif isinstance(stream, TextIOWrapper):
             stream.reconfigure(errors="backslashreplace")
+
+
+def _run_command(interpreter: Interpreter, line: str) -> None:
+    """Run a backslash command."""
+    from .commands import run_command  # Imported lazily: most scripts have none.
+
+    run_command(interpreter, line)

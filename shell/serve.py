@@ -24,8 +24,8 @@ from .messages import describe
 from .runtime import no_garbage_collection
 
 if TYPE_CHECKING:
+    from duckraft.proxy.address import Address
     from duckraft.proxy.lifecycle import ClientOptions
-    from duckraft.proxy.server import Address
 
 
 @dataclass(frozen=True, slots=True)

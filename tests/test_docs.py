@@ -20,6 +20,7 @@ from duckraft.engine import errors
 from duckraft.engine.database import Database
 from duckraft.engine.parser.split import split_script
 from duckraft.engine.settings import SESSION_SETTINGS
+from duckraft.shell.commands import run_command
 from duckraft.shell.exceptions import StopScript
 from duckraft.shell.interpreter import Interpreter
 from duckraft.shell.output import Output
@@ -57,7 +58,7 @@ def shell(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Interpret
     settings = Settings()
     settings.quiet = True
     with Database.open() as database:
-        interpreter = Interpreter(database, settings, Output(settings), None)
+        interpreter = Interpreter(database, settings, Output(settings), None, run_command)
         yield interpreter
         interpreter.close()
 

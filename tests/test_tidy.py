@@ -478,8 +478,8 @@ def test_the_engine_has_few_packages_of_bounded_size_that_introduce_themselves()
 
 
 def test_imports_never_go_in_a_circle() -> None:
-    """Nor do late ones: what two modules need belongs below both. An import for types alone may."""
-    graph = grimp.build_graph("duckraft", exclude_type_checking_imports=True, cache_dir=None)
+    """Nor do late ones, or those for types alone: what two modules need belongs below both."""
+    graph = grimp.build_graph("duckraft", cache_dir=None)
     imported = {module: graph.find_modules_directly_imported_by(module) for module in graph.modules}
     TopologicalSorter(imported).prepare()
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
-from ..catalog.model import DistributedTable, Table
+from ..catalog.objects import DistributedTable, Table
 from ..errors import ProgrammingError
 from ..gateway.gateway import Gateway
 from ..gateway.results.result import Result

@@ -10,7 +10,8 @@ from collections.abc import Sequence
 from functools import lru_cache
 from pathlib import Path
 
-from ..catalog.model import Catalog, TableState
+from ..catalog.model import Catalog
+from ..catalog.objects import TableState
 from ..catalog.store import decode
 from ..gateway.names import REPLACEMENT
 from ..gateway.services.backups import CommitInfo

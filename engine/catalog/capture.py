@@ -16,15 +16,15 @@ from typing import TYPE_CHECKING
 from ..lazy import dataclass
 from ..parser.subscribe import format_table_name, parse_names
 from ..types import Column, fold
+from .objects import SCHEMA
 
 if TYPE_CHECKING:
-    from .model import Catalog, Table
+    from .model import Catalog
+    from .objects import Table
     from .table_options import TableOptions
 
 Key = tuple[str, str]
 
-SCHEMA = "pg_incremental"
-"""This schema holds the storage of incremental views. PostgreSQL clients hide schemas with this prefix."""
 DELTA_COLUMNS = (Column("delta id", "BIGINT"), Column("delta weight", "BIGINT"))
 """These precede the captured columns: the transaction's `delta_id`, and how often it added or removed the row."""
 DECISIONS_TABLE = ("main", "group_decisions")

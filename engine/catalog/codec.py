@@ -23,8 +23,8 @@ from ..errors import Error
 from ..types import Column
 from .alert_rules import AlertRule, AlertRules
 from .archive_settings import ArchiveSettings
-from .model import (
-    Catalog,
+from .model import Catalog, Image, Level, Uncommitted
+from .objects import (
     Comment,
     Definition,
     DistributedDdl,
@@ -41,7 +41,6 @@ from .standby import Source
 from .stored_keys import from_stored, to_stored
 from .subscriptions import MirroredTable, SourceTable, Subscription
 from .table_options import TableOptions
-from .uncommitted import Image, Level, Uncommitted
 
 _T = TypeVar("_T")
 

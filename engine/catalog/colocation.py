@@ -6,7 +6,7 @@ import json
 from functools import lru_cache
 from typing import TYPE_CHECKING
 
-from .model import Table
+from .objects import Table
 
 if TYPE_CHECKING:
     from ..sharding import Strategy

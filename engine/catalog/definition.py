@@ -26,7 +26,8 @@ from ..sharding import (
 )
 from ..types import Column, fold
 from .colocation import are_equivalent
-from .model import REFERENCE_SHARD, Catalog, Table
+from .model import Catalog
+from .objects import REFERENCE_SHARD, Table
 
 Evaluate = Callable[[str, str], Any]
 """This function evaluates an SQL expression and casts it to a DuckDB type."""

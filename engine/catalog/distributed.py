@@ -8,7 +8,8 @@ from typing import TYPE_CHECKING, Any
 
 from ..lazy import dataclass
 from ..sharding import SpreadStrategy
-from .model import REFERENCE_SHARD, Catalog, DistributedTable, Table
+from .model import Catalog
+from .objects import REFERENCE_SHARD, DistributedTable, Table
 
 if TYPE_CHECKING:
     from ..sharding import Strategy

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 from ..lazy import dataclass
 
 if TYPE_CHECKING:
-    from .model import Table
+    from .objects import Table
 
 TableKey = tuple[str, str]
 """A table key is the lowercase schema and name."""

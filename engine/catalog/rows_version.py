@@ -14,8 +14,9 @@ from dataclasses import replace
 from ..parser.alter import Action
 from ..parser.statement import Statement
 from ..types import fold
-from .capture import SCHEMA, delta_columns, is_delta_of
-from .model import Catalog, Table
+from .capture import delta_columns, is_delta_of
+from .model import Catalog
+from .objects import SCHEMA, Table
 
 _COLUMN_CHANGES = frozenset({Action.DROP_COLUMN, Action.RENAME_COLUMN, Action.SET_TYPE})
 _HARMLESS = frozenset(

@@ -13,7 +13,8 @@ from dataclasses import replace
 from ..access.roles import COLUMN, NEW_SEQUENCES, NEW_TABLES, RELATION, Object
 from ..types import fold
 from .capture import Key, capture_setting, lowered, streamed_keys
-from .model import Catalog, Table
+from .model import Catalog
+from .objects import Table
 
 
 def to_stored(catalog: Catalog) -> Catalog:

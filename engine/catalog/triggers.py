@@ -15,7 +15,8 @@ from ..errors import InternalError
 from ..lazy import dataclass
 from ..parser.triggers import TriggerParts, parse_trigger
 from ..types import fold, quote_identifier
-from .model import Catalog, Definition
+from .model import Catalog
+from .objects import Definition
 
 TRIGGER = "TRIGGER"
 """This is the `Definition.kind` of a trigger."""

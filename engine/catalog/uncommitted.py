@@ -1,4 +1,4 @@
-"""This module defines the undo information for a transaction's uncommitted DDL.
+"""This module finds what a transaction's uncommitted DDL has changed, from its undo information (`model.Uncommitted`).
 
 DDL takes effect immediately, as it does outside a transaction. The catalog saves the undo information along with it, so
 that it survives a crash or failover. `commands/ddl/transactional/` maintains it and performs the rollback.
@@ -6,103 +6,17 @@ that it survives a crash or failover. `commands/ddl/transactional/` maintains it
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from ..lazy import dataclass
 from ..types import fold
+from .model import Key
 
 if TYPE_CHECKING:
-    from .model import Catalog, Definition, Sequence, Table
+    from .model import Catalog
+    from .objects import Definition, Table
     from .table_options import TableOptions
-
-Key = tuple[str, str]
-
-
-@dataclass(frozen=True, slots=True)
-class Image:
-    """This is the before-image of a table. `blueprint` is the JSON from which the empty table is recreated.
-
-    `copy` numbers the shards' copy of its rows, or is 0 while the table still has them unchanged. `is_altered` means
-    that an ALTER has begun, which a replica's shards show before its catalog does.
-    """
-
-    schema: str
-    name: str
-    blueprint: str
-    copy: int = 0
-    is_altered: bool = False
-
-    @property
-    def key(self) -> Key:
-        """Return the table's lowercase (schema, name)."""
-        return (fold(self.schema), fold(self.name))
-
-
-@dataclass(frozen=True, slots=True)
-class Level:
-    """A level is a state that the transaction can roll back to: its start or a savepoint.
-
-    `before` is the catalog at that point. `images` and `sequences` have the earlier state of the tables and sequences
-    that were changed before the next level began, including how far the sequences had advanced.
-    """
-
-    before: Catalog
-    images: tuple[Image, ...] = ()
-    sequences: tuple[Sequence, ...] = ()
-
-    @classmethod
-    def of(cls, catalog: Catalog) -> Level:
-        """Return a new DDL rollback point (a transaction's start or a savepoint) that remembers this catalog."""
-        return cls(replace(catalog, uncommitted=None, pending=None))
-
-
-@dataclass(frozen=True, slots=True)
-class Uncommitted:
-    """This holds a transaction's id and its undo levels, earliest first. There is at least one level."""
-
-    transaction: str
-    levels: tuple[Level, ...]
-
-    def all_images(self) -> Iterator[Image]:
-        """Yield every earlier table state that was saved to undo the transaction's DDL, for all savepoints."""
-        return (image for level in self.levels for image in level.images)
-
-    def images_at(self, number: int) -> dict[Key, Image]:
-        """Return the saved earlier state of each table that DDL has changed since a savepoint (0: BEGIN).
-
-        Tables created since then are left out.
-        """
-        images = {image.key: image for level in reversed(self.levels[number:]) for image in level.images}
-        return {key: image for key, image in images.items() if self.levels[number].before.table(*key)}
-
-    def sequences_at(self, number: int) -> dict[Key, Sequence]:
-        """Return the earlier state of each sequence that existed at a savepoint (0: BEGIN) and has changed since."""
-        changed = {one.key: one for level in reversed(self.levels[number:]) for one in level.sequences}
-        return {key: one for key, one in changed.items() if self.levels[number].before.sequence(*key)}
-
-    def with_last(self, level: Level) -> Uncommitted:
-        """Return a copy in which the DDL undo information of the latest savepoint, or of BEGIN, is replaced."""
-        return replace(self, levels=(*self.levels[:-1], level))
-
-    def with_copy(self, key: Key, copy: int) -> Uncommitted:
-        """Return the DDL undo information with the number of a backup copy of a table's rows filled in.
-
-        Saved states of the table that already have a copy keep theirs.
-        """
-
-        def copied(image: Image) -> Image:
-            return replace(image, copy=copy) if image.key == key and not image.copy else image
-
-        levels = (replace(level, images=tuple(map(copied, level.images))) for level in self.levels)
-        return replace(self, levels=tuple(levels))
-
-    def with_altered(self, key: Key) -> Uncommitted:
-        """Return the DDL undo information with a table marked as altered since the latest savepoint."""
-        last = self.levels[-1]
-        images = tuple(replace(one, is_altered=True) if one.key == key else one for one in last.images)
-        return self.with_last(replace(last, images=images))
 
 
 def committed_options(catalog: Catalog) -> Mapping[Key, TableOptions]:

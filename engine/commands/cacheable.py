@@ -10,7 +10,8 @@ from __future__ import annotations
 import re
 from typing import Any
 
-from ..catalog.model import Catalog, Definition, Table
+from ..catalog.model import Catalog
+from ..catalog.objects import Definition, Table
 from ..gateway.home import HOME
 from ..gateway.shards.definitions import generation_expressions
 from ..lazy import dataclass

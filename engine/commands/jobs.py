@@ -16,8 +16,7 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
 
-from ..catalog.capture import SCHEMA
-from ..catalog.model import Table
+from ..catalog.objects import SCHEMA, Table
 from ..catalog.table_options import TableOptions
 from ..catalog.uncommitted import committed_options
 from ..errors import DataError, as_error

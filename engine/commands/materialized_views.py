@@ -12,7 +12,7 @@ from contextlib import closing, nullcontext, suppress
 from .. import interruption
 from ..access.roles import RELATION
 from ..catalog.capture import Key
-from ..catalog.model import Definition, Table
+from ..catalog.objects import Definition, Table
 from ..catalog.table_options import TableOptions, set_clause
 from ..errors import Error, LockTimeoutError, Notice, NotSupportedError, ProgrammingError
 from ..executor.context import Context

@@ -17,7 +17,7 @@ from decimal import Decimal
 from functools import partial
 from uuid import UUID
 
-from ..catalog.model import REFERENCE_SHARD
+from ..catalog.objects import REFERENCE_SHARD
 from ..errors import Error, QueryCanceledError
 from ..executor.context import Context
 from ..executor.queries.routed_queries import cached_shard

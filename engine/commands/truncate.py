@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 
 from ..catalog import model
-from ..catalog.model import Table
+from ..catalog.objects import Table
 from ..errors import Error
 from ..executor.context import Context
 from ..executor.dml import changes

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 from ..access.roles import RELATION
 from ..catalog.capture import Key, rollups_of
-from ..catalog.model import Table
+from ..catalog.objects import Table
 from ..catalog.table_options import TableOptions
 from ..errors import OperationalError, ProgrammingError
 from ..executor.derived_tables import ROLLUP_ALIAS, check_expiry_is_counted

@@ -15,7 +15,7 @@ from .relations import snippets
 if TYPE_CHECKING:
     import pyarrow as pa
 
-    from .connection import Connection
+    from .owner import Owner
 
 _MIN_CHUNK_ROWS = 2048
 """Batches below DuckDB's vector size are combined first, which makes ten-row batches four times faster to read."""
@@ -24,7 +24,7 @@ _MIN_CHUNK_ROWS = 2048
 class Appender:
     """An `Appender` buffers rows until `flush` or the successful end of a `with` block. Raises errors.Error."""
 
-    def __init__(self, connection: Connection, table: str, columns: Sequence[str] | None) -> None:
+    def __init__(self, connection: Owner, table: str, columns: Sequence[str] | None) -> None:
         self._connection = connection
         listed = ", ".join(map(quote_identifier, columns or connection.table(table).columns))
         self._width = len(snippets.split_list(listed))
@@ -108,7 +108,7 @@ def _concatenate(tables: Sequence[pa.Table]) -> pa.Table:
 
 
 @contextmanager
-def _atomic(connection: Connection) -> Iterator[None]:
+def _atomic(connection: Owner) -> Iterator[None]:
     """Run the block in a transaction of its own, unless it is part of the caller's."""
     if connection.in_transaction or not connection.autocommit:
         yield

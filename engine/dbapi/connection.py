@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from functools import partial
 from types import TracebackType
@@ -24,15 +24,26 @@ from ..errors import (
 from ..forking import guard_against_fork
 from ..gateway.results.query_start import WantsArrow
 from ..gateway.results.result import Result
+from ..parser.mentions import references_in
+from ..parser.references import ReferenceKind
 from ..session import Session
-from ..types import Parameters
+from ..storage import type_constructors
+from ..storage.type_constructors import DuckDBPyType
+from ..types import Parameters, quote_string
+from .appender import Appender
 from .calls import Calls
 from .cursor import Cursor, describe_result
-from .duckdb_methods import DuckDBMethods
-from .exceptions import with_duckdb_class
+from .exceptions import InvalidInputException, with_duckdb_class
 from .fetch_methods import FetchMethods
+from .missing import Missing
 from .progress_monitor import ProgressMonitor, is_interactive
+from .relations import snippets
+from .relations.expressions import Expression, operand
+from .relations.literals import literal
 from .relations.materialized import with_status_column
+from .relations.relation import Relation
+from .relations.sources import Sources
+from .relations.substitution import Source
 from .runner import Message, Runner
 from .sessions import AnyDatabase, AnySession
 from .shared_databases import DatabaseHandle
@@ -47,7 +58,12 @@ _RESULT_HANDLES: WeakKeyDictionary[Result, DatabaseHandle] = WeakKeyDictionary()
 """A streaming result keeps its database open, since an Arrow reader can outlive a garbage-collected connection."""
 
 
-class Connection(DuckDBMethods, FetchMethods):
+_NO_FILE_SYSTEMS = "Read the file with pyarrow or pandas, and reference the table or DataFrame in SQL."
+_NO_PROFILES = "Use EXPLAIN ANALYZE or relation.explain('analyze')."
+_NO_STATEMENTS = "execute() accepts a string with multiple statements."
+
+
+class Connection(FetchMethods):
     """A `Connection` is a database session that its cursors share. As a context manager, it closes on exit.
 
     With `owns`, closing the connection also closes the database.
@@ -64,6 +80,30 @@ class Connection(DuckDBMethods, FetchMethods):
     ProgrammingError = ProgrammingError
     NotSupportedError = NotSupportedError
 
+    register_filesystem, unregister_filesystem = Missing(_NO_FILE_SYSTEMS), Missing(_NO_FILE_SYSTEMS)
+    list_filesystems, filesystem_is_registered = Missing(_NO_FILE_SYSTEMS), Missing(_NO_FILE_SYSTEMS)
+    query_appender = Missing("Use executemany(), or reference a DataFrame in the statement.")
+    enable_profiling, disable_profiling = Missing(_NO_PROFILES), Missing(_NO_PROFILES)
+    get_profiling_information = Missing(_NO_PROFILES)
+    tf = Missing("Use fetchnumpy().")
+    extract_statements = Missing(_NO_STATEMENTS)
+    abort, complete = Missing("Use interrupt()."), Missing("Use fetchall().")
+
+    array_type, list_type = (
+        staticmethod(type_constructors.array_type),
+        staticmethod(type_constructors.list_type),
+    )
+    struct_type = row_type = staticmethod(type_constructors.struct_type)
+    map_type, union_type = (
+        staticmethod(type_constructors.map_type),
+        staticmethod(type_constructors.union_type),
+    )
+    decimal_type, string_type = (
+        staticmethod(type_constructors.decimal_type),
+        staticmethod(type_constructors.string_type),
+    )
+    enum_type = Missing("Use sqltype(\"ENUM ('a', 'b')\").")
+
     def __init__(self, database: AnyDatabase, *, owns: bool = True, autocommit: bool = True) -> None:
         self._database = database
         self._owns = owns
@@ -74,7 +114,7 @@ class Connection(DuckDBMethods, FetchMethods):
         self._settings: Mapping[str, str] = {}
         """These settings were passed to `connect`, and are applied to duplicates too."""
         # The reference is weak so that an unreferenced connection releases its database immediately.
-        self._runner.inline = partial(Connection._inline, proxy(self))
+        self._runner.inline = Sources(proxy(self)).inline
         self._calls = Calls(self._runner.lock)
         self._last: Result | None = None
         """This is the result of `execute` or `executemany`, until the next statement."""
@@ -251,6 +291,139 @@ class Connection(DuckDBMethods, FetchMethods):
             self, Subscribe(parse_table_names([table, *more]), after, snapshot, until_now), patience_s
         )
 
+    def sql(self, query: str, *, alias: str = "", params: Parameters = None) -> Relation:
+        """Return a lazy relation for a query, which runs when its rows are fetched.
+
+        Any other statement runs immediately, and its relation holds the result. Of several statements, all but the last
+        run immediately.
+        """
+        return Sources(self).sql(query, alias, params, {})
+
+    query = from_query = sql
+
+    def table(self, table_name: str) -> Relation:
+        """Return a relation for a table."""
+        return Sources(self).from_name(table_name, "TABLE_RELATION")
+
+    def view(self, view_name: str) -> Relation:
+        """Return a relation for a view."""
+        return Sources(self).from_name(view_name, "VIEW_RELATION")
+
+    def values(self, *args: Any) -> Relation:
+        """Return a relation of one row (a list or expressions) or several (tuples), with columns `col0`, `col1`, …"""
+        rows = [args] if args and all(isinstance(one, Expression) for one in args) else args
+        if not rows or not all(isinstance(row, (list, tuple)) and row for row in rows):
+            raise InvalidInputException("values() takes a list of values, or a tuple for each row")
+        listed = ", ".join(f"({', '.join(map(operand, row))})" for row in rows)
+        return Sources(self).from_source(
+            Source(f"(SELECT * FROM (VALUES {listed}))", {}), "VALUE_LIST_RELATION"
+        )
+
+    def table_function(self, name: str, parameters: Sequence[Any] | None = None) -> Relation:
+        """Return a relation for a call of a table function."""
+        call = f"{snippets.quoted(name)}({', '.join(map(literal, parameters or ()))})"
+        return Sources(self).from_call(call)
+
+    def read_csv(self, path_or_buffer: Any, **options: Any) -> Relation:
+        """Return a relation for CSV files, with the options of DuckDB's method or of the SQL function."""
+        return Sources(self).from_files("read_csv", path_or_buffer, options)
+
+    def read_parquet(self, path_or_buffer: Any, binary_as_string: bool = False, **options: Any) -> Relation:
+        """Return a relation for Parquet files, with the options of the SQL function."""
+        options["binary_as_string"] = binary_as_string or None
+        return Sources(self).from_files("read_parquet", path_or_buffer, options)
+
+    def read_json(self, path_or_buffer: Any, **options: Any) -> Relation:
+        """Return a relation for JSON files, with the options of the SQL function."""
+        return Sources(self).from_files("read_json", path_or_buffer, options)
+
+    from_csv_auto, from_parquet = read_csv, read_parquet
+
+    def from_df(self, df: object) -> Relation:
+        """Return a relation for a DataFrame."""
+        return Sources(self).from_source(self._source_of(df), "VIEW_RELATION")
+
+    def from_arrow(self, arrow_object: object) -> Relation:
+        """Return a relation for an Arrow table, dataset or stream."""
+        return self.from_df(arrow_object)
+
+    def append(self, table_name: str, df: object, *, by_name: bool = False) -> Connection:
+        """Insert a DataFrame into a table, matching columns by position or `by_name`."""
+        with self._between_statements():
+            self._runner.append(snippets.quoted(table_name), df, by_name=by_name)
+        return self
+
+    def register(self, view_name: str, python_object: object) -> Connection:
+        """Make a DataFrame, Arrow object or relation available to this connection's SQL under a name."""
+        with self._between_statements():
+            self._runner.register(view_name, python_object)
+        return self
+
+    def unregister(self, view_name: str) -> Connection:
+        """Remove a name that was added with `register`."""
+        with self._between_statements():
+            self._runner.unregister(view_name)
+        return self
+
+    def appender(
+        self, table: str, *, columns: Sequence[str] | None = None, action: str = "insert", key: object = None
+    ) -> Appender:
+        """Return an appender for a table. It takes values for `columns`, by default all."""
+        if action != "insert" or key is not None:
+            raise NotSupportedError(
+                "an appender only supports inserts", hint="Use executemany() for other statements."
+            )
+        return Appender(self, table, columns)
+
+    def create_function(
+        self,
+        name: str,
+        function: Callable[..., Any],
+        parameters: Sequence[Any] | None = None,
+        return_type: Any = None,
+        **options: Any,
+    ) -> Connection:
+        """Make a Python function callable from this connection's SQL, as in DuckDB. The database must be embedded."""
+        with self._between_statements():
+            self._runner.functions.create(name, function, parameters, {"return_type": return_type, **options})
+        return self
+
+    def remove_function(self, name: str) -> Connection:
+        """Remove a function that was added with `create_function`."""
+        with self._between_statements():
+            self._runner.functions.remove(name)
+        return self
+
+    def sqltype(self, type_str: str) -> DuckDBPyType:
+        """Return the type with this name, which may have been defined with CREATE TYPE."""
+        described = self.cursor().execute(
+            f"DESCRIBE SELECT CAST(NULL AS {snippets.checked_fragment(type_str)})"
+        )
+        return type_constructors.sqltype(described.fetchall()[0][1])
+
+    def checkpoint(self) -> Connection:
+        """Run CHECKPOINT, which writes committed data to the shard files, and return the connection."""
+        return self.execute("CHECKPOINT").connection
+
+    def install_extension(
+        self, extension: str, *, force_install: bool = False, repository: str | None = None
+    ) -> None:
+        """Install a DuckDB extension. `repository` is a URL, or a name such as `community`."""
+        source = repository and (repository if repository.isidentifier() else quote_string(repository))
+        self.execute(
+            f"{'FORCE ' * force_install}INSTALL {quote_string(extension)}"
+            + (f" FROM {source}" if source else "")
+        )
+
+    def load_extension(self, extension: str) -> None:
+        """Load an installed DuckDB extension by running LOAD."""
+        self.execute(f"LOAD {quote_string(extension)}")
+
+    def get_table_names(self, query: str, *, qualified: bool = False) -> set[str]:
+        """Return the names of the tables and views that a query references, whether or not they exist."""
+        tables = (one.name for one in references_in(query).names if one.sort is ReferenceKind.RELATION)
+        return {".".join(name) if qualified else name[-1] for name in tables}
+
     def close(self) -> None:
         """Roll back and close the session, and close the database unless another `connect` shares it.
 
@@ -342,6 +515,9 @@ class Connection(DuckDBMethods, FetchMethods):
         if self._last is not None and self._last.streaming and self._last.rowcount < 0:
             self._last = None
         self._runner.transact(sql, self.messages)
+
+    dtype: Any = sqltype
+    type: Any = sqltype
 
 
 def _percent_done(session: AnySession) -> float | None:

@@ -19,7 +19,7 @@ from .runner import Message
 from .type_objects import Description, description
 
 if TYPE_CHECKING:
-    from .connection import Connection
+    from .owner import Owner
 
 
 def describe_result(result: Result | None) -> list[Description] | None:
@@ -60,7 +60,7 @@ class Cursor(FetchMethods):
     create_function, remove_function = _delegated("create_function"), _delegated("remove_function")
     cursor, interrupt = _delegated("cursor"), _delegated("interrupt")
 
-    def __init__(self, connection: Connection, *, is_own: bool = False) -> None:
+    def __init__(self, connection: Owner, *, is_own: bool = False) -> None:
         self._is_own = is_own
         self.connection = connection
         self.messages: list[Message] = []

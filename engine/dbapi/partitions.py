@@ -31,7 +31,7 @@ from ..storage.row_files import RowFiles
 from ..types import Parameters
 
 if TYPE_CHECKING:
-    from .connection import Connection
+    from .owner import Owner
     from .sessions import AnySession
 
 
@@ -72,7 +72,7 @@ class Partition:
         node: str | None,
         schema: pa.Schema,
         sources: Sequence[_Source],
-        connection: Connection | None = None,
+        connection: Owner | None = None,
     ) -> None:
         self.shard = shard
         self.group = group
@@ -140,7 +140,7 @@ class Partitions(Sequence[Partition]):
     All partitions have the same `schema`. Raises errors.Error.
     """
 
-    def __init__(self, connection: Connection, sql: str, parameters: Parameters = None) -> None:
+    def __init__(self, connection: Owner, sql: str, parameters: Parameters = None) -> None:
         self._connection = connection
         database = connection.database
         connection.messages.clear()
@@ -184,7 +184,7 @@ class Partitions(Sequence[Partition]):
         self.close()
 
 
-def close_named(connection: Connection, name: str) -> None:
+def close_named(connection: Owner, name: str) -> None:
     """Have the database release a named parallel read or load. A closed or lost connection has already done so."""
     with suppress(InterfaceError, OperationalError):
         connection.cursor().execute(partitions_sql(Verb.CLOSE, name))

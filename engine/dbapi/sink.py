@@ -29,7 +29,7 @@ from ..types import fold
 from .partitions import close_named
 
 if TYPE_CHECKING:
-    from .connection import Connection
+    from .owner import Owner
     from .partitions import SessionFactory
     from .sessions import AnySession
 
@@ -39,9 +39,9 @@ OnConflict = Literal["error", "ignore", "replace"]
 class Sink:
     """A `Sink` comes from `Connection.sink`, and is a context manager. Any thread may write. Raises errors.Error."""
 
-    def __init__(self, connection: Connection, table: str, on_conflict: OnConflict = "error") -> None:
+    def __init__(self, connection: Owner, table: str, on_conflict: OnConflict = "error") -> None:
         self.table = table
-        self._connection: Connection | None = connection
+        self._connection: Owner | None = connection
         self._is_over = False
         if not isinstance(table, str) or on_conflict not in get_args(OnConflict):
             raise ProgrammingError(
@@ -143,7 +143,7 @@ class Sink:
     def __getstate__(self) -> dict[str, Any]:
         return self.__dict__ | {"_connection": None}
 
-    def _own_connection(self) -> Connection:
+    def _own_connection(self) -> Owner:
         """Return the connection that created the sink. Raises InterfaceError in a pickled copy."""
         if self._connection is None:
             raise InterfaceError(

@@ -33,7 +33,7 @@ from ..types import Row, quote_string
 from .exceptions import with_duckdb_class
 
 if TYPE_CHECKING:
-    from .connection import Connection
+    from .owner import Owner
 
 _POSITION, _TIME, _TRANSACTION, _TABLE, _KIND = range(len(METADATA_COLUMNS))
 _END_MARKERS = (RowKind.COMMIT, RowKind.PROGRESS)
@@ -82,7 +82,7 @@ class Subscription:
     change, `position_behind` is the position from which to resume.
     """
 
-    def __init__(self, connection: Connection, asked: Subscribe, patience_s: float) -> None:
+    def __init__(self, connection: Owner, asked: Subscribe, patience_s: float) -> None:
         """Connect and read the stream's first row. Programs use `Connection.subscribe` instead."""
         self.position = asked.position
         self.position_behind: str | None = None
@@ -90,7 +90,7 @@ class Subscription:
         self._request = asked
         self._reconnect_timeout_s = patience_s
         self._path = _search_path(connection)
-        self._connection: Connection | None = None
+        self._connection: Owner | None = None
         self._result: Result | None = None
         self._columns: dict[str | None, list[tuple[int, str]]] = {}
         self._current: Transaction | None = None
@@ -244,7 +244,7 @@ def parse_table_names(tables: Sequence[str]) -> tuple[tuple[str, ...], ...]:
     return tuple(names)
 
 
-def _search_path(connection: Connection) -> str:
+def _search_path(connection: Owner) -> str:
     """Query the connection's current `search_path` setting."""
     with connection._between_statements():
         return str(

@@ -10,7 +10,7 @@ import math
 from functools import partial
 
 from .. import interruption
-from ..catalog.model import Table
+from ..catalog.objects import Table
 from ..gateway.admission.policy import Scan
 from ..gateway.derived import ShapePart
 from ..gateway.gateway import Gateway

@@ -14,7 +14,7 @@ from .session_state import SessionState
 from .transaction_state import TransactionState
 
 if TYPE_CHECKING:
-    from ..catalog.model import Table
+    from ..catalog.objects import Table
     from ..gateway.gateway import Gateway
     from ..gateway.services.sessions import Client
     from ..transactions.locks import Resource

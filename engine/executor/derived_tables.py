@@ -23,7 +23,8 @@ from ..types import fold
 from .uncommitted_ddl import owns_uncommitted_ddl, used_names
 
 if TYPE_CHECKING:
-    from ..catalog.model import Catalog, Table
+    from ..catalog.model import Catalog
+    from ..catalog.objects import Table
     from ..catalog.table_options import TableOptions
     from ..gateway.gateway import Gateway
     from .context import Context

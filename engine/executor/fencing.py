@@ -7,10 +7,16 @@ rejected. `remote/stale_plans.py` explains which sessions rely on this.
 from __future__ import annotations
 
 from ..errors import Reason, SerializationError
+from ..parser.classify import ROW_WRITES, StatementKind
 from ..parser.statement import Statement
-from .layout_changes import ROW_STATEMENTS
 from .session_state import SessionState
 
+ROW_STATEMENTS = ROW_WRITES | {
+    StatementKind.QUERY,
+    StatementKind.ROW_LOCKS,
+    StatementKind.LOCK,
+    StatementKind.TRUNCATE,
+}
 SETTING = "duckraft_catalog_version"
 SWITCHES = "duckraft_switches"
 """Replicas get this setting instead of the catalog version, since they may lag in everything but the layout."""

@@ -18,7 +18,7 @@ from ..lazy import regex
 from ..parser.classify import StatementKind
 from ..parser.statement import Statement
 from .context import Context
-from .layout_changes import ROW_STATEMENTS
+from .fencing import ROW_STATEMENTS
 
 PLACEHOLDER = "CAST(NULL /* duckraft lastval */ AS BIGINT)"
 """`lastval()` is translated to this expression. It can be described, and is replaced on each execution."""

@@ -16,12 +16,14 @@ from ..catalog.triggers import triggers_of
 from ..errors import OperationalError, SerializationError
 from ..gateway.connections.referenced_names import reachable_tables
 from ..node_requests import Call
-from ..parser.classify import DML, ROW_WRITES, StatementKind
+from ..parser.classify import DML, StatementKind
 from ..retry import attempts
+from .fencing import ROW_STATEMENTS
 from .translations import is_outdated
 
 if TYPE_CHECKING:
-    from ..catalog.model import Catalog, Table
+    from ..catalog.model import Catalog
+    from ..catalog.objects import Table
     from ..parser.statement import Statement
     from .context import Context
 
@@ -38,12 +40,6 @@ _USES_NO_TABLE = frozenset(
 )
 _MAY_USE_ANY_TABLE = frozenset({StatementKind.DROP, StatementKind.COMMENT, StatementKind.FILES})
 """These statements may affect a table without naming it: through its index, its schema or the whole database."""
-ROW_STATEMENTS = ROW_WRITES | {
-    StatementKind.QUERY,
-    StatementKind.ROW_LOCKS,
-    StatementKind.LOCK,
-    StatementKind.TRUNCATE,
-}
 
 
 class MovedError(SerializationError):

@@ -9,7 +9,8 @@ from ..monitoring.execution import Execution
 from ..node_requests import Execute, Hint, Request
 
 if TYPE_CHECKING:
-    from ..catalog.model import Catalog, Table
+    from ..catalog.model import Catalog
+    from ..catalog.objects import Table
     from ..gateway.results.query_start import WantsArrow
     from ..parser.statement import Statement
 

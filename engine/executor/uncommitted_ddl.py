@@ -18,8 +18,8 @@ from functools import partial
 from itertools import product
 
 from .. import interruption
-from ..catalog.model import Catalog
-from ..catalog.uncommitted import Key, closed_names, locked_names
+from ..catalog.model import Catalog, Key
+from ..catalog.uncommitted import closed_names, locked_names
 from ..errors import (
     Error,
     LockTimeoutError,

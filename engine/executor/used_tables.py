@@ -11,10 +11,10 @@ from collections.abc import Iterable, Mapping
 from functools import partial
 from typing import TYPE_CHECKING
 
-from ..catalog.capture import SCHEMA, is_delta_of
-from ..catalog.model import Catalog, Definition
+from ..catalog.capture import is_delta_of
+from ..catalog.model import Catalog, Key
+from ..catalog.objects import SCHEMA, Definition
 from ..catalog.triggers import triggers_of
-from ..catalog.uncommitted import Key
 from ..gateway.connections.referenced_names import name_matcher, reachable_tables
 from ..gateway.connections.table_locks import Uses
 from ..gateway.derived import per_catalog_version

@@ -9,7 +9,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from .. import interruption
-from ..catalog.model import Table
+from ..catalog.objects import Table
 from ..errors import Error, QueryCanceledError
 from ..parser.parameters import parameters_in
 from ..planner.binder import Function

@@ -9,7 +9,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 from contextlib import suppress
 
-from ..catalog.model import Catalog, Definition, Table
+from ..catalog.model import Catalog
+from ..catalog.objects import Definition, Table
 from ..errors import Error
 from ..storage import duck
 from ..types import fold, quote_identifier

@@ -11,7 +11,7 @@ import re
 from collections.abc import Callable, Mapping
 from contextlib import AbstractContextManager
 
-from ..catalog.model import DistributedTable, Table
+from ..catalog.objects import DistributedTable, Table
 from ..storage import duck
 from .shards.definitions import table_ddl
 

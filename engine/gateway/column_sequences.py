@@ -7,7 +7,8 @@ from collections.abc import Sequence as Several
 from dataclasses import replace
 
 from ..cache import BoundedCache
-from ..catalog.model import Catalog, Sequence, Table
+from ..catalog.model import Catalog
+from ..catalog.objects import Sequence, Table
 from ..parser.sequences import sequence_names, unmask_nextval
 from ..types import fold
 from .derived import while_unchanged

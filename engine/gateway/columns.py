@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
 
-from ..catalog.model import Table
+from ..catalog.objects import Table
 from ..errors import ProgrammingError
 from ..lazy import dataclass
 from ..parser.constraints import uses_column

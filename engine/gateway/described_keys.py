@@ -6,7 +6,7 @@ temporary tables with the declared definitions. If that fails, it runs as it is,
 
 from __future__ import annotations
 
-from ..catalog.model import Table
+from ..catalog.objects import Table
 from ..errors import Error, QueryCanceledError
 from ..parser.constraints import text_after_name
 from ..parser.lexer import first_word, significant

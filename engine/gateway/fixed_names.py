@@ -14,7 +14,8 @@ import re
 from collections.abc import Callable, Iterable
 from urllib.parse import quote
 
-from ..catalog.model import Catalog, Definition
+from ..catalog.model import Catalog
+from ..catalog.objects import Definition
 from ..lazy import dataclass
 from ..parser.bodies import Body, bodies, qualified, view_query
 from ..storage import duck

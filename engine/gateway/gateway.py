@@ -18,7 +18,8 @@ from typing import TYPE_CHECKING, Any
 
 from ..catalog.archive_settings import ArchiveSettings
 from ..catalog.catalogs import Catalogs
-from ..catalog.model import Catalog, DistributedTable, Table
+from ..catalog.model import Catalog
+from ..catalog.objects import DistributedTable, Table
 from ..catalog.store import CatalogStore, MemoryCatalogStore
 from ..catalog.uncommitted import closed_tables
 from ..errors import Error, InternalError

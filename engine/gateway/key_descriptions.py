@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterator
 from functools import partial
 
 from ..catalog.declarations import TableIndex
-from ..catalog.model import ForeignKey, KeyKind, Table, UniqueKey
+from ..catalog.objects import ForeignKey, KeyKind, Table, UniqueKey
 from ..parser.constraints import column_list_offset, items_of
 from ..parser.lexer import matching_parenthesis, significant
 from ..storage import duck

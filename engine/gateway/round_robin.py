@@ -11,7 +11,7 @@ from collections.abc import Callable
 from contextlib import AbstractContextManager
 from itertools import count
 
-from ..catalog.model import Table
+from ..catalog.objects import Table
 from ..storage import duck
 from .connections.locked_rows import PinnedKey
 from .shards.definitions import row_counts

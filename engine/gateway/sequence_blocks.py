@@ -14,21 +14,22 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable
-from contextlib import suppress
+from contextlib import closing, suppress
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import Protocol
 
-from ..catalog.model import Catalog, Sequence
+from ..catalog.catalogs import Catalogs
+from ..catalog.model import Catalog
+from ..catalog.objects import Sequence
 from ..catalog.standby import standby_write_error
 from ..errors import Error
 from ..parser.sequences import may_advance_sequence, sequence_names
 from ..storage import duck
+from ..transactions.transactions import Transactions
 from ..types import fold, fold_sql, quote_identifier, quote_string
 from .home import HOME
-
-if TYPE_CHECKING:
-    from .gateway import Gateway
+from .versions import WriteLock
 
 BLOCK_SIZE = 1000
 """One save of the catalog reserves at most this many values ahead."""
@@ -37,10 +38,29 @@ _Key = tuple[str, str]
 _PREPARES = re.compile(r"\bprepare\b", re.IGNORECASE)
 
 
+class _Host(Protocol):
+    """This is the part of the gateway that sequences use."""
+
+    catalogs: Catalogs
+    transactions: Transactions
+    write_lock: WriteLock
+
+    @property
+    def catalog(self) -> Catalog:
+        """Return the current catalog."""
+
+    @property
+    def instance(self) -> duck.Connection:
+        """Return the root connection of the DuckDB instance. Raises errors.Error while the instance is down."""
+
+    def internal_connection(self, *, about_rows: bool = ...) -> closing[duck.Connection]:
+        """Return a new connection for internal queries. Any thread may call this at any time."""
+
+
 class SequenceBlocks:
     """This class manages a database's gateway sequences and their blocks. `make` and `drop` need the write lock."""
 
-    def __init__(self, gateway: Gateway) -> None:
+    def __init__(self, gateway: _Host) -> None:
         self._gateway = gateway
         self._blocks: dict[_Key, tuple[int, int]] = {}
         """This maps each sequence to the first and last value of the block that is reserved in the catalog."""

@@ -13,7 +13,8 @@ from contextlib import closing, contextmanager, nullcontext, suppress
 from pathlib import Path
 
 from ..catalog.catalogs import Catalogs
-from ..catalog.model import REFERENCE_SHARD, Catalog, Shard
+from ..catalog.model import Catalog
+from ..catalog.objects import REFERENCE_SHARD, Shard
 from ..errors import Error
 from ..storage import duck, shard
 from ..storage.directory import SHARDS_NAME, DataDirectory, file_error, sync_directory

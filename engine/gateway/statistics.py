@@ -14,21 +14,21 @@ import re
 import threading
 import time
 from collections.abc import Callable, Mapping, Sequence
-from contextlib import suppress
-from typing import TYPE_CHECKING, Any
+from contextlib import closing, suppress
+from typing import Any, Protocol
 
-from ..catalog.model import Table, UniqueKey
+from ..catalog.model import Catalog
+from ..catalog.objects import Table, UniqueKey
 from ..planner.estimates import Estimates
 from ..planner.statistics import Bounds, ShardBounds
 from ..storage import duck
 from ..storage.row_writes import RowFilter
 from ..storage_engine.failures import MemtablePinnedError
+from ..transactions.transactions import Transactions
 from ..types import quote_identifier
 from .shards.definitions import estimated_rows
 from .shards.names import shard_table
-
-if TYPE_CHECKING:
-    from .gateway import Gateway
+from .versions import ShardVersions
 
 _WIDTHS = {
     **dict.fromkeys(("BOOLEAN", "TINYINT", "UTINYINT"), 1),
@@ -44,10 +44,27 @@ _NESTED_BYTES = 64
 """This size is assumed for lists, structs and other nested types, which have no size statistics."""
 
 
+class _Host(Protocol):
+    """This is the part of the gateway that statistics use."""
+
+    transactions: Transactions
+    versions: ShardVersions
+
+    @property
+    def catalog(self) -> Catalog:
+        """Return the current catalog."""
+
+    def internal_connection(self, *, about_rows: bool = ...) -> closing[duck.Connection]:
+        """Return a new connection for internal queries. Any thread may call this at any time."""
+
+    def statistics_connection(self) -> closing[duck.Connection]:
+        """Flush the memtables that no checkpoint has pinned, and return a new connection for sizes and statistics."""
+
+
 class ShardStatistics:
     """This class implements `planner.statistics.Statistics` for all sessions of a database. It is thread-safe."""
 
-    def __init__(self, gateway: Gateway) -> None:
+    def __init__(self, gateway: _Host) -> None:
         self._gateway = gateway
         self.estimates = Estimates()
         self.locate: Callable[[Table, UniqueKey, Sequence[tuple[Any, ...]]], set[int] | None] = lambda *_: (

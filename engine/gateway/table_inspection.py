@@ -13,7 +13,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable
 
-from ..catalog.model import KeyKind, Table
+from ..catalog.objects import KeyKind, Table
 from ..parser.lexer import Lexeme, significant
 from ..parser.names import name_at
 from ..parser.sequences import unmask_nextval_sql

@@ -11,7 +11,8 @@ from contextlib import closing, suppress
 from dataclasses import replace
 
 from ..catalog.catalogs import Catalogs
-from ..catalog.model import Catalog, Comment, Definition, DistributedTable, Table
+from ..catalog.model import Catalog
+from ..catalog.objects import Comment, Definition, DistributedTable, Table
 from ..catalog.triggers import TRIGGER, Trigger, triggers_of
 from ..errors import Error, ProgrammingError
 from ..lazy import logger

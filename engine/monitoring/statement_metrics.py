@@ -2,39 +2,62 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from typing import TYPE_CHECKING
+from collections.abc import Callable, Mapping
+from typing import TYPE_CHECKING, Protocol
 
 from .metric import Metric, MetricKind, Readings, unlabeled
+from .slow_queries import SlowQueries
 from .statement_stats import StatementStats
 
 if TYPE_CHECKING:
-    from .monitor import Monitor
+    from .traces import Traces
 
 
-def _statements(monitor: Monitor) -> Readings:
+class Statistics(Protocol):
+    """These are the monitor's statistics that become metrics."""
+
+    slow_queries: SlowQueries
+    traces: Traces | None
+
+    @property
+    def cluster_events(self) -> Mapping[str, int]:
+        """Return how often each kind of cluster event has occurred."""
+
+    def kinds(self) -> dict[str, StatementStats]:
+        """Return cumulative statistics by statement kind."""
+
+    def errors(self) -> dict[str, int]:
+        """Return the number of failed statements by SQLSTATE."""
+
+    def shards(self) -> dict[int, int]:
+        """Return the number of statements that have used each database shard."""
+
+
+def _statements(monitor: Statistics) -> Readings:
     """Yield the number of successful and of failed statements of each kind, as metric readings."""
     for kind, stats in monitor.kinds().items():
         yield (kind, "ok"), stats.calls - stats.errors
         yield (kind, "error"), stats.errors
 
 
-def _errors(monitor: Monitor) -> Readings:
+def _errors(monitor: Statistics) -> Readings:
     """Return the number of failed statements per SQLSTATE, as metric readings."""
     return [((sqlstate,), count) for sqlstate, count in monitor.errors().items()]
 
 
-def _shards(monitor: Monitor) -> Readings:
+def _shards(monitor: Statistics) -> Readings:
     """Return the number of statements that have used each shard, as metric readings."""
     return [((str(shard),), count) for shard, count in sorted(monitor.shards().items())]
 
 
-def _by_kind(statistic: Callable[[StatementStats], float | StatementStats]) -> Callable[[Monitor], Readings]:
+def _by_kind(
+    statistic: Callable[[StatementStats], float | StatementStats],
+) -> Callable[[Statistics], Readings]:
     """Return a reader that reports one statistic for each statement kind."""
     return lambda monitor: [((kind,), statistic(stats)) for kind, stats in monitor.kinds().items()]
 
 
-STATEMENT_METRICS: tuple[Metric[Monitor], ...] = (
+STATEMENT_METRICS: tuple[Metric[Statistics], ...] = (
     Metric(
         "duckraft_statements_total",
         MetricKind.COUNTER,

@@ -1,4 +1,4 @@
-"""This module finds table references that a query filters by equalities, so that other rows can be skipped."""
+"""This module finds the table references of a query for which a subquery may stand, such as one that skips rows."""
 
 from __future__ import annotations
 
@@ -47,14 +47,52 @@ _SEES_OTHER_ROWS = frozenset(
 
 
 @dataclass(frozen=True, slots=True)
-class FilteredTable:
-    """This is the first table of a FROM clause, with the span of its name and the equalities that WHERE requires."""
+class ScannedTable:
+    """This is a table of a FROM clause, with the span of its name."""
 
     name: tuple[str, ...]
     start: int
     end: int
     has_alias: bool
+
+
+@dataclass(frozen=True, slots=True)
+class FilteredTable(ScannedTable):
+    """This is the first table of a FROM clause, with the equalities that WHERE requires."""
+
     equal: Equalities
+
+
+@cached_by_text
+def scanned_tables(sql: str) -> tuple[ScannedTable, ...]:
+    """Return the tables of all FROM clauses that a subquery with the same rows may replace, in text order."""
+    reader = Reader(sql)
+    words = [fold(lexeme.identifier) for lexeme in reader.lexemes]
+    found = []
+    for first in _from_clauses(reader) if _SEES_OTHER_ROWS.isdisjoint(words) else ():
+        depth = reader.depths[first]
+        for at in range(first, _next_keyword(reader, first + 1, depth, {"WHERE", "SELECT", *_ENDS_WHERE})):
+            is_before_table = at == first or reader.word(at) == "JOIN" or reader.symbol(at) == ","
+            named = (
+                name_at(reader.lexemes, at + 1) if is_before_table and reader.depths[at] == depth else None
+            )
+            if (
+                named is None
+                or reader.symbol(named[1]) in ("(", ":")
+                or _is_ambiguous(reader, words, fold(named[0][-1]))
+            ):
+                continue
+            name, after = named
+            has_alias = bool(_alias(reader, after)[0]) and reader.word(after) not in (
+                "ON",
+                "USING",
+                "SELECT",
+                *_ENDS_WHERE,
+            )
+            found.append(
+                ScannedTable(name, reader.lexemes[at + 1].start, reader.lexemes[after - 1].end, has_alias)
+            )
+    return tuple(sorted(found, key=lambda one: one.start))
 
 
 @cached_by_text

@@ -12,7 +12,8 @@ from dataclasses import field
 
 from sqlglot import exp
 
-from ..catalog.model import Catalog, Table
+from ..catalog.model import Catalog
+from ..catalog.objects import Table
 from ..lazy import dataclass
 from ..parser.lexer import significant
 from ..types import fold

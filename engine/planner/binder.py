@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Protocol
 
-from ..catalog.model import Table
+from ..catalog.objects import Table
 from ..lazy import dataclass
 from ..types import Column
 from .estimates import CardinalitySource

@@ -13,7 +13,7 @@ from itertools import takewhile
 
 from sqlglot import exp
 
-from ..catalog.model import Table
+from ..catalog.objects import Table
 from ..lazy import dataclass
 from ..types import INTEGER_TYPES, fold
 from .analysis import Analysis, TableRef, conjuncts, resolve

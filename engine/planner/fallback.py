@@ -13,7 +13,8 @@ from functools import partial
 
 from sqlglot import exp
 
-from ..catalog.model import Catalog, Table
+from ..catalog.model import Catalog
+from ..catalog.objects import Table
 from ..lazy import dataclass
 from ..parser.lexer import significant
 from ..types import Parameters, fold

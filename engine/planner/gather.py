@@ -11,7 +11,7 @@ from collections.abc import Callable, Sequence
 
 from sqlglot import exp
 
-from ..catalog.model import Table
+from ..catalog.objects import Table
 from ..lazy import dataclass
 from ..parser.lexer import Kind, significant
 from ..types import fold, quote_identifier

@@ -12,7 +12,7 @@ from dataclasses import field
 from enum import StrEnum
 from typing import TYPE_CHECKING
 
-from ..catalog.model import REFERENCE_SHARD, Table
+from ..catalog.objects import REFERENCE_SHARD, Table
 from ..lazy import dataclass
 from ..types import quote_identifier
 from .estimates import Estimate

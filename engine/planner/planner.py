@@ -20,7 +20,8 @@ from typing import TYPE_CHECKING, Any
 
 from sqlglot import exp
 
-from ..catalog.model import Catalog, Table, UniqueKey
+from ..catalog.model import Catalog
+from ..catalog.objects import Table, UniqueKey
 from ..lazy import dataclass
 from ..parser.fingerprint import number_parameters
 from ..storage.row_writes import RowFilter

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-from ..catalog.model import Table
+from ..catalog.objects import Table
 from .tier import Tier
 
 if TYPE_CHECKING:

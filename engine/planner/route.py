@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from ..catalog.model import REFERENCE_SHARD, Table
+from ..catalog.objects import REFERENCE_SHARD, Table
 from ..lazy import dataclass
 from ..sharding import Predicate
 from ..types import Parameters, fold

@@ -13,7 +13,8 @@ from collections.abc import Callable, Container, Iterator, Sequence
 
 from sqlglot import exp
 
-from ..catalog.model import Catalog, Table
+from ..catalog.model import Catalog
+from ..catalog.objects import Table
 from ..errors import NotSupportedError
 from ..parser.reader import Reader
 from ..types import fold, quote_identifier

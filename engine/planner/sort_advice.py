@@ -8,7 +8,8 @@ from contextlib import suppress
 
 from sqlglot import exp
 
-from ..catalog.model import Catalog, Table
+from ..catalog.model import Catalog
+from ..catalog.objects import Table
 from ..errors import Error
 from ..lazy import dataclass
 from ..parser.fingerprint import number_parameters

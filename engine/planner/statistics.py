@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any, Protocol
 
-from ..catalog.model import Table, UniqueKey
+from ..catalog.objects import Table, UniqueKey
 from ..lazy import dataclass
 from .estimates import Estimates
 

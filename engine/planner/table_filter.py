@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from ..catalog.model import Table
+from ..catalog.objects import Table
 from ..lazy import dataclass
 from ..sharding import OneOf
 from ..storage.row_writes import Field, RowFilter

@@ -10,7 +10,7 @@ from itertools import product
 from math import prod
 from typing import Any
 
-from ..catalog.model import Table, UniqueKey
+from ..catalog.objects import Table, UniqueKey
 from ..sharding.strategy import OneOf
 from ..types import Parameters, fold
 from .comparison import Comparison, Operator

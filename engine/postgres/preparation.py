@@ -19,8 +19,9 @@ from ..cache import BoundedCache
 from ..commands.describe import Described, parameter_count
 from ..errors import DataError, Error, NotSupportedError
 from ..executor.dml.repeated_writes import run_repeated
+from ..executor.fencing import ROW_STATEMENTS
 from ..executor.handles import Handle
-from ..executor.layout_changes import ROW_STATEMENTS, OutdatedTranslationError
+from ..executor.layout_changes import OutdatedTranslationError
 from ..executor.translations import has_same_definitions
 from ..gateway.listed_columns import DoubtfulError
 from ..gateway.results.result import Result

@@ -17,7 +17,7 @@ from decimal import Decimal
 from typing import Any
 
 from ..cache import BoundedCache
-from ..catalog.model import Table
+from ..catalog.objects import Table
 from ..commands.describe import parameter_count
 from ..errors import Error
 from ..lazy import dataclass

@@ -88,3 +88,37 @@ def query_batch(
         if earlier is None:
             query.number = min(set(range(_CAPACITY)) - {one.number for one in known.values()})
         known[key] = query
+
+
+_Source = tuple[_Slot, "duck.Source"]
+_sources: weakref.WeakKeyDictionary[duck.Connection, dict[Hashable, _Source]] = weakref.WeakKeyDictionary()
+
+
+class BoundBatches:
+    """`BoundBatches` lets one query on a connection read Arrow batches, until `release`.
+
+    The same sequence of schemas gets the same names each time, so that the query's text recurs.
+    """
+
+    def __init__(self, connection: duck.Connection) -> None:
+        self._connection = connection
+        self._used: list[tuple[_Source, pa.RecordBatch]] = []
+
+    def name_of(self, rows: pa.RecordBatch) -> str:
+        """Return the name under which the query can read these rows. Raises errors.Error."""
+        known, key = _sources.setdefault(self._connection, {}), (len(self._used), rows.schema)
+        if (source := known.pop(key, None)) is None:
+            duck.discard_result(self._connection)
+            source = (slot := _Slot(rows.schema)), duck.register_source(self._connection, slot)
+            if len(known) >= _CAPACITY:
+                del known[next(iter(known))]
+        known[key], source[0].rows = source, rows
+        self._used.append((source, rows))
+        return source[1].name
+
+    def release(self) -> None:
+        """Take the rows away, unless a later query has already put in its own."""
+        while self._used:
+            (slot, _), rows = self._used.pop()
+            if getattr(slot, "rows", None) is rows:
+                del slot.rows

@@ -119,6 +119,10 @@ class ChangeBatch:
         """Return whether applying the batch has to find stored rows."""
         return bool(self._deletes)
 
+    def has_width(self, columns: int) -> bool:
+        """Return whether all new rows have this many columns."""
+        return all(chunk.rows.num_columns == columns for chunk in self._inserts.values())
+
     def delete(self, chunk: Chunk, keys: Sequence[Key]) -> None:
         """Record the deletion of a chunk's keys. A key may have no row."""
         self._deletes.append(chunk)

@@ -38,6 +38,7 @@ if TYPE_CHECKING:
 
     Relation: TypeAlias = duckdb.DuckDBPyRelation
     Value: TypeAlias = duckdb.Value
+    Source: TypeAlias = _duckdb.SourceHandle
 
 _T = TypeVar("_T")
 

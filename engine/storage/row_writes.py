@@ -208,6 +208,14 @@ def rows_query(fields: Sequence[Field], rows: Sequence[Sequence[Any]]) -> tuple[
     return _unnested(fields), _columns(rows)
 
 
+def numbered_rows_query(
+    fields: Sequence[Field], rows: Sequence[Sequence[Any]], first: int
+) -> tuple[str, list[Any]]:
+    """Return what `rows_query` does, for use in another statement, in which its first parameter has this number."""
+    lists = (f"unnest(${at}::{kind}[]) AS {name}" for at, (name, kind) in enumerate(fields, first))
+    return f"SELECT {', '.join(lists)}", _columns(rows)
+
+
 def has_row_marker(sql: str) -> bool:
     """Return whether a WAL statement has the `/*row n*/` marker of a mergeable row write."""
     return _HEAD.match(sql) is not None

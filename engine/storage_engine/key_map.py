@@ -26,7 +26,8 @@ from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from ..catalog.model import Catalog, Definition, Table
+from ..catalog.model import Catalog
+from ..catalog.objects import Definition, Table
 from ..errors import DataError, Error, ProgrammingError, invariant
 from ..lazy import dataclass
 from ..storage import duck, shard

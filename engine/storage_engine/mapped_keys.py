@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
-from ..catalog.model import Table, UniqueKey
+from ..catalog.objects import Table, UniqueKey
 from ..lazy import dataclass
 from ..parser.mentions import identifiers
 from ..storage import duck

@@ -15,32 +15,43 @@ from __future__ import annotations
 
 import threading
 import time
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from functools import partial
+from typing import NamedTuple
 
 from .. import interruption
 from ..errors import Error, OperationalError, invariant
 from ..storage import duck, shard
 from ..storage.key_values import Key
 from ..storage.memory_budget import MemoryBudget
-from ..storage.row_writes import Filters
+from ..storage.row_writes import Filters, RowFilter
 from ..types import Parameters, Row
 from .failures import MemtablePinnedError
+from .flush_policy import FlushPolicy
 from .key_map import KeyMaps
 from .keyed_writes import KeyedWrites
 from .row_cache import RowCache
-from .write_set import UNKNOWN, PendingRows, RowLayout, TableKey, WriteSet
+from .write_set import UNKNOWN, PendingRows, RowLayout, SelectedWrites, TableKey, WriteSet
 
 FLUSH_BYTES = 1 << 20
 """This is about 2,000 short rows. A scan waits for no more than these, unless writers outrun the flush."""
 _FULL_BYTES = 4 * FLUSH_BYTES
 BATCH_FLUSH_BYTES = 24 << 20
 """This is about 60,000 short rows of batches. Deleting so many by key takes only twice as long as deleting 2,500."""
-_OVERLAY_S = 0.005
-"""An overlay adds about this much to a query."""
+_VIEWS_S = 0.02
+"""An overlay through temporary tables and views adds about this much to a query."""
+_SUBQUERY_S, _ROW_S = 0.0015, 0.000005
+"""An overlay within the query's own text adds about this much, and this much more for each row."""
 _BATCH_SHARE = 64
 """Batches are flushed earlier if they take more than `memory_limit` divided by this."""
+
+
+class Selection(NamedTuple):
+    """A `Selection` has the writes that one query may read, by table. They were buffered in `source`."""
+
+    tables: Mapping[TableKey, SelectedWrites]
+    source: WriteSet
 
 
 class Memtable:
@@ -69,7 +80,7 @@ class Memtable:
         self._frozen: tuple[WriteSet, int] | None = None
         """These writes, with their last sequence number, are being flushed or have failed to flush."""
         self._was_tried = False
-        self._overlay_budget_s = 0.0
+        self.policy = FlushPolicy()
         self._flushing = threading.Lock()
         """The holder of this lock decides what reaches DuckDB next."""
         self._writing = threading.Lock()
@@ -111,13 +122,38 @@ class Memtable:
             )
 
     def prefers_overlay(self, filters: Filters) -> bool:
-        """Return whether a query should lay the buffered writes over the stored rows, instead of flushing them.
+        """Return whether a query should lay the buffered writes over the gateway's views, instead of flushing them."""
+        with self._lock:
+            is_affordable = self.policy.prefers_overlay(_VIEWS_S)
+            return filters is not None and is_affordable and self._active.is_cheaper_to_overlay(filters)
 
-        That ends once the overlays have cost as much as the last flush, since the flush would serve later queries too.
+    def select(self, filters: Sequence[RowFilter]) -> Selection | None:
+        """Return the buffered writes that a query with these filters may read, if it should overlay them.
+
+        The selection is empty if it needs none. None means that it should flush, or wait for the flush in progress.
         """
         with self._lock:
-            is_affordable = self._overlay_budget_s >= _OVERLAY_S
-            return filters is not None and is_affordable and self._active.is_cheaper_to_overlay(filters)
+            active = self._active
+            if self._frozen is not None:
+                return None
+            if not active.affects(filters):
+                self.policy.note_query(0.0)
+                return Selection({}, active)
+            is_pinned = not self._unpinned.is_set()
+            if (
+                not (is_pinned or self.policy.prefers_overlay(_SUBQUERY_S))
+                or (tables := active.select(filters)) is None
+            ):
+                return None
+            self.policy.note_query(sum(_SUBQUERY_S + _ROW_S * len(one) for one in tables.values()))
+            return Selection(tables, active)
+
+    def is_unflushed(self, selection: Selection) -> bool:
+        """Return whether no flush has begun since a selection was made.
+
+        Every commit in DuckDB flushes first, so a snapshot that was taken meanwhile has exactly the earlier commits.
+        """
+        return self._active is selection.source
 
     @contextmanager
     def pinned(self) -> Iterator[None]:
@@ -169,6 +205,7 @@ class Memtable:
         with self._lock:
             self._active.extend(writes)
             self._sequence = sequence
+            self.policy.note_write()
 
     @property
     def is_flush_due(self) -> bool:
@@ -218,8 +255,8 @@ class Memtable:
                 if self._unpinned.is_set() and not self.prefers_overlay(filters):
                     self._freeze()
                 else:
-                    self._overlay_budget_s -= _OVERLAY_S
                     with self._lock:
+                        self.policy.note_query(_VIEWS_S)
                         copy = self._active.copy(filters)
             yield copy
 
@@ -263,7 +300,7 @@ class Memtable:
         with self._lock:
             self._frozen = None
             self.flushes += 1
-            self._overlay_budget_s = time.monotonic() - began_s - _OVERLAY_S
+            self.policy.note_flush(time.monotonic() - began_s)
 
     def _commit(self, writes: WriteSet, sequence: int) -> None:
         """Apply writes and their WAL position in one DuckDB transaction, unless an earlier attempt has."""

@@ -18,7 +18,8 @@ from pathlib import Path
 
 from .. import crashpoints, interruption
 from ..cache import BoundedCache
-from ..catalog.model import REFERENCE_SHARD, Catalog
+from ..catalog.model import Catalog
+from ..catalog.objects import REFERENCE_SHARD
 from ..errors import Error, InternalError, OperationalError
 from ..storage import duck, shard
 from ..storage.duck_errors import mentions_memory

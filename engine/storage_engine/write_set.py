@@ -57,6 +57,24 @@ class RowLayout:
         return f"{shard.alias(number)}.{self.name}"
 
 
+@dataclass(frozen=True, slots=True)
+class SelectedWrites:
+    """These are the writes to some keys of a table, in the order in which they apply.
+
+    Point writes have `deleted` some keys before the `batch`. Afterwards they have `updated` some, whose new versions
+    are among the `rows` that they have written. These keys and rows have the form of `layout`.
+    """
+
+    layout: RowLayout | None
+    deleted: Sequence[Key]
+    batch: ChangeBatch | None
+    updated: Sequence[Key]
+    rows: Sequence[Row]
+
+    def __len__(self) -> int:
+        return len(self.deleted) + len(self.rows) + (0 if self.batch is None else len(self.batch.locations))
+
+
 @dataclass(slots=True)
 class TableWrites:
     """A `TableWrites` holds the writes to one table. `name` is quoted and includes the schema.
@@ -94,6 +112,20 @@ class TableWrites:
             for at, field in enumerate(self.writes.key)
             if all(field in read.values for read in reads)
         }
+
+    def select(self, reads: Collection[RowFilter]) -> SelectedWrites | None:
+        """Return the writes to the keys that these filters allow, or None if they restrict no key column."""
+        if not (allowed := self.allowed_keys(reads)):
+            return None
+        writes, at = self.writes, min(allowed)
+        values = {value for read in reads for value in read.values[writes.key[at]]}
+        keys = [key for key in self.rows if key[at] in values]
+        batch = None if writes.batch is None else writes.batch.where(allowed)
+        deleted = [key for key in writes.deleted if key[at] in values]
+        updated = [key for key in keys if key in writes.updated]
+        return SelectedWrites(
+            self.layout, deleted, batch, updated, [row for key in keys if (row := self.rows[key])]
+        )
 
     def use(self, layout: RowLayout) -> None:
         """Record the layout of the point writes."""
@@ -159,6 +191,17 @@ class WriteSet:
             table.writes.batch is not None and table.writes.batch.has_deletes
             for table in self.tables.values()
         )
+
+    def select(self, filters: Sequence[RowFilter]) -> dict[TableKey, SelectedWrites] | None:
+        """Return the writes that a query may read, by table, or None if it does not select them by key columns."""
+        found = {}
+        for key, table in self.tables.items():
+            reads = [read for read in filters if read.table == key]
+            if any(map(table.affects, reads)):
+                if (selected := table.select(reads)) is None:
+                    return None
+                found[key] = selected
+        return found
 
     def copy(self, filters: Filters) -> WriteSet:
         """Return a copy of the writes to the tables that a query reads, without rows of batches that it filters out."""

@@ -14,12 +14,11 @@ from typing import TYPE_CHECKING
 from ..errors import SerializationError
 from ..lazy import dataclass
 from .locks import Mode, Resource
-from .snapshots import LockTarget
+from .snapshots import LockTarget, Snapshots
 
 if TYPE_CHECKING:
     from .lock_manager import Locks, WaitPolicy
     from .transaction import Transaction
-    from .transactions import Transactions
 
 Value = tuple[str, ...]
 
@@ -60,13 +59,18 @@ class ValueLock:
 
 
 def acquire(
-    shared: Transactions, transaction: Transaction, lock: ValueLock, timeout_s: float | None, wait: WaitPolicy
+    locks: Locks,
+    snapshots: Snapshots,
+    transaction: Transaction,
+    lock: ValueLock,
+    timeout_s: float | None,
+    wait: WaitPolicy,
 ) -> bool:
     """Lock values of a unique or foreign key for a transaction. Return False if a busy one is skipped.
 
     Raises errors.Error, such as SerializationError if a conflicting write came after the transaction's snapshot.
     """
-    locks, whole, referring = shared.locks, lock.whole, (_REFERRED, *lock.table)
+    whole, referring = lock.whole, (_REFERRED, *lock.table)
     take = partial(locks.acquire, transaction.id, timeout_s=timeout_s, wait=wait)
     is_shared = lock.purpose is Purpose.REFERRED
     mode = Mode.SHARED if is_shared else Mode.EXCLUSIVE
@@ -79,7 +83,7 @@ def acquire(
         if is_new and not ((value is None or take(whole, intention)) and take(resource, mode)):
             return False
         snapshot = transaction.snapshot
-        if snapshot is not None and any(shared.snapshots.is_stale(snapshot, one, value) for one in unseen):
+        if snapshot is not None and any(snapshots.is_stale(snapshot, one, value) for one in unseen):
             raise SerializationError(
                 "could not serialize access due to a concurrent update that affects a key of table "
                 f'"{lock.table[1]}"',

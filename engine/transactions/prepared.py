@@ -38,7 +38,8 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from ..catalog.capture import PREPARED_TABLE
-from ..catalog.model import REFERENCE_SHARD, Catalog
+from ..catalog.model import Catalog
+from ..catalog.objects import REFERENCE_SHARD
 from ..catalog.stored_keys import table_key
 from ..errors import LogDamagedError, OperationalError, ProgrammingError
 from ..lazy import dataclass

@@ -17,7 +17,8 @@ from threading import Lock
 from typing import TYPE_CHECKING, Protocol
 
 from .. import interruption
-from ..catalog.model import REFERENCE_SHARD, Catalog, Table
+from ..catalog.model import Catalog
+from ..catalog.objects import REFERENCE_SHARD, Table
 from ..catalog.standby import standby_write_error
 from ..errors import Error, OperationalError, SerializationError
 from ..parser.isolation import Isolation

@@ -19,7 +19,7 @@ from contextlib import ExitStack
 from pathlib import Path
 
 from .. import crashpoints
-from ..catalog.model import REFERENCE_SHARD
+from ..catalog.objects import REFERENCE_SHARD
 from ..errors import CatalogFileError, LogDamagedError
 from ..storage.directory import DataDirectory, file_error, replace_file, sync_directory
 from ..storage.log import Entry, EntryKind, SegmentedLog

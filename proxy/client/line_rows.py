@@ -7,11 +7,12 @@ values are not sufficient.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Protocol
 
 from duckraft.engine.errors import Error, InterfaceError, QueryCanceledError
 from duckraft.engine.gateway.results.exact import are_exact
 from duckraft.engine.gateway.results.row_source import ARROW_BATCH_ROWS
+from duckraft.engine.storage.rows import Piece
 from duckraft.engine.types import Column, Row
 
 from ..lines.framing import Frame
@@ -23,13 +24,42 @@ if TYPE_CHECKING:
 
     from duckraft.engine.gateway.results.arrow import ArrowRows
 
-    from .session import RemoteSession
+
+class _Session(Protocol):
+    """This is the part of a remote session through which its result is read."""
+
+    transaction_state: str
+    _running: int | None
+    _cancelled: int | None
+    _rows: LineRows | None
+
+    @property
+    def closed(self) -> bool:
+        """Return whether `close` was called or the connection was lost."""
+
+    def _resume(self, identifier: int | None, rows: LineRows) -> None:
+        """Mark the last statement as running again, so that its rows can be fetched a second time."""
+
+    def _discard_rows(self, *, waits: bool) -> None:
+        """Ask the server to stop sending the current result, without aborting the transaction."""
+
+    def _handle_end(self, reply: dict[str, Any]) -> int | None:
+        """Record the transaction state and notices of a statement's final reply; return its row count or None."""
+
+    def _request_line(self, request: dict[str, Any], identifier: int | None) -> bytes:
+        """Encode a statement or fetch request, asking for the fastest row framing that the server supports."""
+
+    def _send(self, line: bytes, *more: Piece) -> None:
+        """Send a line or a frame. Raises errors.Error."""
+
+    def _read(self, *, skips_rows: bool = ..., read_rows: Callable[[bytes | Frame], Any] = ...) -> Any:
+        """Read the next reply, and return an object, or the result of `read_rows` for a frame or line of rows."""
 
 
 class LineRows:
     """This `RowSource` reads the rows of one statement from the server's lines and frames."""
 
-    def __init__(self, session: RemoteSession, columns: tuple[Column, ...]) -> None:
+    def __init__(self, session: _Session, columns: tuple[Column, ...]) -> None:
         self._session = session
         self._id = session._running
         self._columns = columns

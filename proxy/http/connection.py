@@ -14,7 +14,7 @@ from uvicorn.protocols.http.h11_impl import H11Protocol, RequestResponseCycle
 from ..pending_connections import PendingConnections
 
 if TYPE_CHECKING:
-    from ..server import ListenerState
+    from ..client_connection import ListenerState
 
 MAX_CONNECTIONS = 100
 IDLE_TIMEOUT_S = 20.0

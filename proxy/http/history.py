@@ -14,7 +14,7 @@ from duckraft.engine.monitoring.shapes import Shape
 from duckraft.engine.monitoring.statement_stats import StatementStats
 
 if TYPE_CHECKING:
-    from duckraft.engine.gateway.gateway import Gateway
+    from duckraft.engine.api import Gateway
 
 STEP_S = 5.0
 POINTS = 180

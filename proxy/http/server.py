@@ -36,7 +36,7 @@ class HttpServer:
     """
 
     def __init__(self, server: Server, address: Address) -> None:
-        from ..server import ListenerState
+        from ..client_connection import ListenerState
 
         self._server = server
         self._socket = _listen(address)

@@ -23,7 +23,7 @@ from .history import History, Point
 
 if TYPE_CHECKING:
     from duckraft.engine.admin.sharding import ShardInfo
-    from duckraft.engine.gateway.gateway import Gateway
+    from duckraft.engine.api import Gateway
     from duckraft.engine.monitoring.slow_queries import SlowQuery
     from duckraft.engine.monitoring.statement_stats import StatementStats
 

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING, NoReturn
 
-from duckraft.engine.dispatch.name_resolution.repeatability import version_stamp
+from duckraft.engine.api import version_stamp
 from duckraft.engine.errors import (
     Error,
     InternalError,

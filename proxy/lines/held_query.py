@@ -9,7 +9,7 @@ read the same data as the first. Otherwise the client gets the first execution's
 
 from __future__ import annotations
 
-from duckraft.engine.dispatch.name_resolution.repeatability import VersionStamp, is_repeatable
+from duckraft.engine.api import VersionStamp, is_repeatable
 from duckraft.engine.errors import Error
 from duckraft.engine.gateway.results.result import Result
 from duckraft.engine.gateway.results.row_source import nests_too_deep

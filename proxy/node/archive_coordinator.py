@@ -19,9 +19,9 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from duckraft.engine.admin.cluster_lookup import cluster_of
+from duckraft.engine.api import Gateway
 from duckraft.engine.consensus.coordination.outline import GroupOutline, Outline
 from duckraft.engine.errors import Error, OperationalError, QueryCanceledError
-from duckraft.engine.gateway.gateway import Gateway
 from duckraft.engine.lazy import dataclass
 from duckraft.engine.retry import retried
 from duckraft.engine.settings import CLUSTER_SETTINGS

@@ -10,11 +10,10 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Mapping, Sequence
 
-from duckraft.engine.catalog.store import NEWEST_FORMAT
+from duckraft.engine.api import NEWEST_FORMAT, track_formats
 from duckraft.engine.cluster.replication.replica import Replica
 from duckraft.engine.consensus.coordination.configuration import ClusterConfiguration
 from duckraft.engine.consensus.coordination.membership import Member, MemberState
-from duckraft.engine.gateway.table_format import track_formats
 from duckraft.engine.parser.durations import milliseconds
 from duckraft.engine.storage import duck
 from duckraft.engine.storage.operations import VERSION_WITH_DIRECTIVES

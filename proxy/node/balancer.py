@@ -21,7 +21,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from duckraft.engine.admin.cluster_lookup import cluster_of
-from duckraft.engine.catalog.resharding import Stage
+from duckraft.engine.api import Stage
 from duckraft.engine.consensus.coordination.groups import GroupRecords
 from duckraft.engine.consensus.coordination.moves import begin_move, end_move, move_in_progress
 from duckraft.engine.errors import Error, ProgrammingError, QueryCanceledError
@@ -33,7 +33,7 @@ from duckraft.engine.sharding.rebalancing.schedule import AdviceScheduler
 from .periodic_task import PeriodicTask
 
 if TYPE_CHECKING:
-    from duckraft.engine.catalog.resharding import Task
+    from duckraft.engine.api import Task
     from duckraft.engine.database import Database
     from duckraft.engine.sharding.rebalancing.state import State
 

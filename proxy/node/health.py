@@ -10,9 +10,9 @@ import threading
 import time
 
 from duckraft.engine.admin.measurements.machine import HealthProblem, host_health_problems
+from duckraft.engine.api import Gateway
 from duckraft.engine.consensus.raft.driver import Status
 from duckraft.engine.errors import Error
-from duckraft.engine.gateway.gateway import Gateway
 from duckraft.engine.storage import duck
 from duckraft.engine.threads import start_thread
 

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from duckraft.engine.api import Gateway
 from duckraft.engine.errors import OperationalError
-from duckraft.engine.gateway.gateway import Gateway
 from duckraft.engine.storage.error_monitor import OUT_OF_MEMORY
 
 

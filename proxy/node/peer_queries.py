@@ -21,8 +21,8 @@ from .links.links import Links
 from .links.services import Peer
 
 if TYPE_CHECKING:
+    from duckraft.engine.api import Gateway
     from duckraft.engine.consensus.coordination.membership import Member
-    from duckraft.engine.gateway.gateway import Gateway
 
     from .background_tasks import BackgroundTasks
 

@@ -17,11 +17,11 @@ from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from contextlib import closing
 from typing import TYPE_CHECKING
 
+from duckraft.engine.api import Reader
 from duckraft.engine.cluster.replication.records import Kind, Record
 from duckraft.engine.cluster.replication.replica import Replica
 from duckraft.engine.consensus.coordination.membership import MemberState
 from duckraft.engine.errors import OperationalError
-from duckraft.engine.planner.load_balancer import Reader
 from duckraft.engine.settings import Balancer
 from duckraft.engine.storage.rows import deserialize_batches, serialize_batch
 

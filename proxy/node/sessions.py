@@ -25,12 +25,8 @@ from dataclasses import asdict, replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from duckraft.engine.cluster.distributed.connections.load_stream import LoadStream
+from duckraft.engine.api import LoadStream, fencing, is_coordinator, no_primary_error, primary_changed
 from duckraft.engine.errors import Error, InterfaceError, OperationalError, ProgrammingError
-from duckraft.engine.executor import fencing
-from duckraft.engine.executor.remote.failover_wait import no_primary_error
-from duckraft.engine.executor.remote.session import primary_changed
-from duckraft.engine.gateway.participants.markers import is_coordinator
 from duckraft.engine.gateway.results.lossless import lossless
 from duckraft.engine.gateway.results.query_start import AlwaysArrow, WantsArrow, exact_arrow
 from duckraft.engine.gateway.results.result import Result
@@ -522,7 +518,7 @@ class NodeConnection(LinesConnection):
             with rows:
                 return self._submit(batch, None, rows)
         # Imported lazily: it loads Arrow.
-        from duckraft.engine.cluster.distributed.queries.shuffle_source import offer
+        from duckraft.engine.api import offer
 
         self._withdraw()
         result = self._submit(batch, exact_arrow)

@@ -16,6 +16,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any
 
+from duckraft.engine.api import State
 from duckraft.engine.errors import Error, NotSupportedError, OperationalError, ProgrammingError, as_error
 from duckraft.engine.gateway.results.result import Result
 from duckraft.engine.parser.classify import StatementKind
@@ -31,18 +32,18 @@ from duckraft.engine.postgres.preparation import (
     returns_no_rows,
 )
 from duckraft.engine.tasks import BLOCKING, Task
-from duckraft.engine.transactions.transaction import State
 from duckraft.engine.types import Column
 
-from ..server import RUN_WHILE_PAUSED, ListenerState
+from ..client_connection import ListenerState
+from ..server import RUN_WHILE_PAUSED
 from ..wire_protocol import ConnectionLost
 from . import cached_series, messages, writer
 from .link import Link
 from .portal import Portal
-from .prepared_statements import Prepared, decode_parameters, record_execution
+from .prepared_statements import Prepared, decode_parameters, record_execution, shape_of
 from .repeated_writes import ANSWERS, batch_pipelined_writes
 from .row_stream import RowStream
-from .shapes import shape_of, shape_of_text
+from .shapes import shape_of_text
 from .state import ClientState
 from .statements.copy_statements import CopyIn, CopyOut
 from .statements.cursors import Fetch
@@ -69,7 +70,7 @@ class Backend:
         self._portals: dict[str, Portal] = {}
         self._implicit = False
         """This is True if the open transaction was begun by the backend rather than the client."""
-        self.is_cacheable = False
+        self.is_cacheable: bool = False
         """The connection sets this flag, and the backend clears it when a response is not safe to cache."""
 
     def handle(self, message: messages.Message) -> None:

@@ -25,7 +25,7 @@ from .state import ClientState
 from .statements.tags import exhausted_portal_tag, tag
 
 if TYPE_CHECKING:
-    from duckraft.engine.executor.handles import CachedPlan, Handle
+    from duckraft.engine.api import CachedPlan, Handle
 
 _QUERIES = {
     b"Q%b%b\0" % ((len(word + end) + 5).to_bytes(4), (word + end).encode()): word

@@ -13,8 +13,8 @@ from typing import Any, TypeAlias
 
 from sqlglot import exp
 
+from duckraft.engine.api import parse
 from duckraft.engine.lazy import dataclass
-from duckraft.engine.planner.sqlglot_parser import parse
 from duckraft.engine.types import fold
 
 

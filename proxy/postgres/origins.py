@@ -13,9 +13,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
+from duckraft.engine.api import Context, ShapePart
 from duckraft.engine.errors import Error
-from duckraft.engine.executor.context import Context
-from duckraft.engine.gateway.derived import ShapePart
 from duckraft.engine.postgres.dialect.column_names import column_names
 from duckraft.engine.postgres.pg_catalog.layout import INFORMATION, SCHEMA, relations
 from duckraft.engine.storage import duck

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from dataclasses import field
 from functools import partial
 from typing import TYPE_CHECKING, Any, NoReturn
@@ -31,14 +31,15 @@ from duckraft.engine.postgres.preparation import Preparer, types_of
 from duckraft.engine.postgres.values.inputs import normalized
 from duckraft.engine.postgres.values.options import InputOptions
 from duckraft.engine.storage.duck import typed_value
+from duckraft.engine.types import Column
 
 from .messages import Bind
-from .shapes import Shape, shape_of
+from .shapes import Shape, shape_of_text
 from .state import ClientState
 from .values import decode
 
 if TYPE_CHECKING:
-    from duckraft.engine.executor.handles import CachedPlan
+    from duckraft.engine.api import CachedPlan
 
 
 _TEXTS, _TIMES = (
@@ -102,6 +103,33 @@ def record_execution(
             return
         shape_of(state, prepared, columns, formats, keeps=True)
     prepared.cached = plan
+
+
+def shape_of(
+    state: ClientState,
+    prepared: Prepared,
+    columns: Sequence[Column],
+    formats: tuple[int, ...],
+    *,
+    keeps: bool = False,
+) -> Shape:
+    """Return a statement's RowDescription and row encoder. `keeps` says that they are stable and may be cached."""
+    # The shape of a FETCH is not cached, because another cursor may take the same name.
+    key = (formats, state.has_iso_intervals)
+    context = state.session.context
+    inputs = (key, tuple(columns), context.gateway.catalog.version, prepared.text)
+    may_repeat = prepared.own is None and not context.temporaries.names
+    if not keeps and may_repeat and prepared.last_shape is not None and prepared.last_shape[0] == inputs:
+        return prepared.last_shape[1]
+    known = prepared.shapes.get(key) if keeps and prepared.own is None else None
+    if known is None:
+        own = prepared.own
+        text = prepared.text if own is None else own.source
+        known = shape_of_text(state, "" if prepared.is_literal else text, columns, formats, prepared.query)
+        if keeps and prepared.own is None:
+            prepared.shapes[key] = known
+        prepared.last_shape = (inputs, known) if may_repeat else None
+    return known
 
 
 def decode_parameters(

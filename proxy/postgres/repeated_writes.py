@@ -11,11 +11,8 @@ from collections.abc import Callable, Iterator, Sequence
 from itertools import islice, repeat, takewhile
 from typing import Any
 
+from duckraft.engine.api import MAX_ROWS, MAX_SETS, MIN_SETS, multirow_inserts, triggers_by_table
 from duckraft.engine.errors import DataError, Error, IntegrityError
-from duckraft.engine.executor.dml.events import triggers_by_table
-from duckraft.engine.executor.dml.insert_batches import multirow_inserts
-from duckraft.engine.executor.dml.repeated_writes import MAX_SETS, MIN_SETS
-from duckraft.engine.gateway.round_robin import MAX_ROWS
 from duckraft.engine.parser.classify import StatementKind
 from duckraft.engine.parser.value_rows import parse_value_rows
 from duckraft.engine.postgres.insert_types import Destination, destination_of

@@ -20,7 +20,6 @@ from .values import RowEncoder, fields
 if TYPE_CHECKING:
     import pyarrow as pa
 
-    from .prepared_statements import Prepared
     from .state import ClientState
 
 
@@ -42,33 +41,6 @@ class _WithoutColumns(RowEncoder):
     def batch(self, batch: pa.RecordBatch) -> bytes:
         """Return one empty DataRow message per row of the batch."""
         return self.rows([()] * batch.num_rows)
-
-
-def shape_of(
-    state: ClientState,
-    prepared: Prepared,
-    columns: Sequence[Column],
-    formats: tuple[int, ...],
-    *,
-    keeps: bool = False,
-) -> Shape:
-    """Return a statement's RowDescription and row encoder. `keeps` says that they are stable and may be cached."""
-    # The shape of a FETCH is not cached, because another cursor may take the same name.
-    key = (formats, state.has_iso_intervals)
-    context = state.session.context
-    inputs = (key, tuple(columns), context.gateway.catalog.version, prepared.text)
-    may_repeat = prepared.own is None and not context.temporaries.names
-    if not keeps and may_repeat and prepared.last_shape is not None and prepared.last_shape[0] == inputs:
-        return prepared.last_shape[1]
-    known = prepared.shapes.get(key) if keeps and prepared.own is None else None
-    if known is None:
-        own = prepared.own
-        text = prepared.text if own is None else own.source
-        known = shape_of_text(state, "" if prepared.is_literal else text, columns, formats, prepared.query)
-        if keeps and prepared.own is None:
-            prepared.shapes[key] = known
-        prepared.last_shape = (inputs, known) if may_repeat else None
-    return known
 
 
 def shape_of_text(

@@ -11,8 +11,8 @@ from dataclasses import replace
 from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
+from duckraft.engine.api import State, on_commit
 from duckraft.engine.errors import Error, Notice
-from duckraft.engine.executor.settings import on_commit
 from duckraft.engine.gateway.results.result import Result
 from duckraft.engine.parser.isolation import Isolation
 from duckraft.engine.parser.lexer import first_word
@@ -23,7 +23,6 @@ from duckraft.engine.postgres.pg_catalog.types import with_catalog_types
 from duckraft.engine.postgres.settings.parameters import ROUND_NUMERIC
 from duckraft.engine.postgres.settings.session_values import ClientSettings, SettingsSnapshot
 from duckraft.engine.postgres.values.options import InputOptions, options_of
-from duckraft.engine.transactions.transaction import State
 from duckraft.engine.types import Column, Parameters
 
 from .statements.cursors import Cursors
@@ -31,11 +30,10 @@ from .values import takes_arrow, wants_arrow
 from .values.rows import ISO_INTERVAL
 
 if TYPE_CHECKING:
+    from duckraft.engine.api import Handle, Transaction
     from duckraft.engine.database import Database
-    from duckraft.engine.executor.handles import Handle
     from duckraft.engine.gateway.results.query_start import WantsArrow
     from duckraft.engine.session import Session
-    from duckraft.engine.transactions.transaction import Transaction
 
 _HIDDEN = {"warning": ("NOTICE",), **dict.fromkeys(("error", "fatal", "panic"), ("NOTICE", "WARNING"))}
 """This maps each value of `client_min_messages` to the severities that it suppresses."""
@@ -61,7 +59,7 @@ class ClientState:
         self._session: Session | None = None
         self._transaction: Transaction | None = None
         self.settings = ClientSettings(database.gateway, lambda: self.session, start or {}, facts or {})
-        self.cursors = Cursors(self)
+        self.cursors: Cursors = Cursors(self)
         self.statements: dict[str, Any] = {}
         """These are the protocol-level prepared statements by name. The backend decides their type."""
         self._keywords: dict[str, Handle] = {}
@@ -237,7 +235,7 @@ class ClientState:
         ):
             return False
         # Imported lazily: few databases have groups.
-        from duckraft.engine.cluster.distributed.routing import is_distributed_ddl
+        from duckraft.engine.api import is_distributed_ddl
 
         with suppress(Error):  # Executing the statement reports the error.
             return is_distributed_ddl(self.session.context, Statement(sql))

@@ -28,7 +28,8 @@ from .failures import interrupted
 from .tokens import Token
 
 if TYPE_CHECKING:
-    from ..server import ListenerState, Server
+    from ..client_connection import ListenerState
+    from ..server import Server
 
 T = TypeVar("T")
 

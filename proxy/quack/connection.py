@@ -21,8 +21,9 @@ import h11
 from duckraft.engine.access.login import is_loopback
 from duckraft.engine.errors import OperationalError
 
+from ..address import Address
+from ..client_connection import ListenerState
 from ..pending_connections import PendingConnections
-from ..server import Address, ListenerState
 from ..sockets import keep_alive, start_tls
 from . import wire
 from .attachment import PROTOCOL

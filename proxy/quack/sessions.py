@@ -21,7 +21,8 @@ from .request_handler import RequestHandler
 from .tokens import parse_token
 
 if TYPE_CHECKING:
-    from ..server import ListenerState, Server
+    from ..client_connection import ListenerState
+    from ..server import Server
 
 _ID_BYTES = 16
 _LEASE_S = 60

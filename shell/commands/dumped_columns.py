@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Any
 
+from duckraft.engine.api import unions
 from duckraft.engine.errors import NotSupportedError
-from duckraft.engine.gateway.connections import unions
 from duckraft.engine.lazy import dataclass
 from duckraft.engine.storage.file_types import has_type, replace_with_varchar
 from duckraft.engine.types import quote_identifier, quote_string

@@ -12,14 +12,14 @@ from dataclasses import field
 from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
-from duckraft.engine.catalog.capture import SCHEMA
+from duckraft.engine.api import SCHEMA
 from duckraft.engine.lazy import dataclass
 from duckraft.engine.types import Column, Row, fold, quote_identifier
 
 from .matcher import CALL, COLUMN, Candidate
 
 if TYPE_CHECKING:
-    from duckraft.engine.catalog.model import Catalog
+    from duckraft.engine.api import Catalog
 
 Query = Callable[[str], Iterator[Row]]
 """A `Query` runs a statement and yields its rows lazily."""

@@ -10,6 +10,7 @@ import sys
 from dataclasses import replace
 
 from duckraft.engine.database import Database
+from duckraft.shell.commands import run_command
 from duckraft.shell.interpreter import Interpreter
 from duckraft.shell.output import Output
 from duckraft.shell.prompt.loop import run_prompt
@@ -37,7 +38,7 @@ def main() -> None:
     """Run the interactive shell until the user exits."""
     settings = Settings(quiet=True)
     with database_with_tables(int(sys.argv[1])) as database:
-        shell = Interpreter(database, settings, Output(settings, interactive=True), None)
+        shell = Interpreter(database, settings, Output(settings, interactive=True), None, run_command)
         run_prompt(shell)
         shell.close()
 

@@ -12,10 +12,10 @@ from multiprocessing.connection import Connection
 
 import click
 
+from duckraft.proxy.address import Address
 from duckraft.proxy.node.links.identity import Credentials, NodeIdentity
 from duckraft.proxy.node.links.links import Links
 from duckraft.proxy.node.links.services import Peer
-from duckraft.proxy.server import Address
 
 from .measure import median_and_p99_us
 

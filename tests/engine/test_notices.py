@@ -18,6 +18,7 @@ from duckraft.engine.session import Session
 from duckraft.engine.types import Parameters
 from duckraft.proxy.client import connect_remote
 from duckraft.proxy.lines.connection import LinesConnection
+from duckraft.shell.commands import run_command
 from duckraft.shell.interpreter import Interpreter
 from duckraft.shell.output import Output
 from duckraft.shell.settings import Settings
@@ -104,7 +105,7 @@ def test_the_shell_tells_them_beside_the_rows(
     settings = Settings(format="csv", quiet=True)
     remote = connect_remote(f"duckraft://ada@127.0.0.1:{running.port}")
     for place in (database, remote):
-        shell = Interpreter(place, settings, Output(settings), None)
+        shell = Interpreter(place, settings, Output(settings), None, run_command)
         shell.run_text("SELECT 1 AS tell; SELECT 2 AS b", "load.sql")
         shell.close()
         assert capsys.readouterr() == ("tell\n1\nb\n2\n", "WARNING: it is late\nHINT: Go home.\n")

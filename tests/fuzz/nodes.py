@@ -11,11 +11,11 @@ import signal
 import struct
 from random import Random
 
+from duckraft.proxy.address import Address
 from duckraft.proxy.node.links.frames import HEADER_BYTES, Kind, frame, message_frames
 from duckraft.proxy.node.links.handshake import Handshake, Purpose
 from duckraft.proxy.node.links.identity import Credentials, NodeIdentity
 from duckraft.proxy.node.links.links import Links
-from duckraft.proxy.server import Address
 
 from .cases import Dialect
 

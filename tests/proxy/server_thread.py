@@ -11,9 +11,10 @@ from typing import Any
 import uvloop
 
 from duckraft.engine.database import Database
+from duckraft.proxy.address import Address
 from duckraft.proxy.connection import Connection
 from duckraft.proxy.limits import Limits
-from duckraft.proxy.server import Address, Server
+from duckraft.proxy.server import Server
 
 ANY_PORT = Address("127.0.0.1", 0)
 

@@ -12,9 +12,10 @@ import pytest
 
 from duckraft.engine.database import Database
 from duckraft.engine.errors import DataError, Error
+from duckraft.proxy.address import Address
 from duckraft.proxy.connection import Connection
 from duckraft.proxy.limits import Limits
-from duckraft.proxy.server import Address, Server
+from duckraft.proxy.server import Server
 from tests.engine.consensus.coordination.wait import until
 from tests.proxy.server_thread import serving
 

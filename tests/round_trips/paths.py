@@ -117,7 +117,7 @@ def by_dump(transfer: Transfer) -> None:
 
 def _shell(database: Database) -> Interpreter:
     settings = Settings(quiet=True)
-    return Interpreter(database, settings, Output(settings), None)
+    return Interpreter(database, settings, Output(settings), None, run_command)
 
 
 METHODS: dict[str, TransferMethod] = {

@@ -7,6 +7,7 @@ from collections.abc import Iterator
 import pytest
 
 from duckraft.engine.database import Database
+from duckraft.shell.commands import run_command
 from duckraft.shell.interpreter import Interpreter
 from duckraft.shell.output import Output
 from duckraft.shell.settings import Settings
@@ -22,6 +23,6 @@ def database(database_with) -> Database:
 def shell(database: Database) -> Iterator[Interpreter]:
     """Yield a shell interpreter on the test database. It prints to the standard streams, which capsys captures."""
     settings = Settings()
-    interpreter = Interpreter(database, settings, Output(settings), None)
+    interpreter = Interpreter(database, settings, Output(settings), None, run_command)
     yield interpreter
     interpreter.close()

@@ -10,6 +10,7 @@ import pytest
 
 from duckraft.engine.database import Database
 from duckraft.engine.session import Session
+from duckraft.shell.commands import run_command
 from duckraft.shell.interpreter import Interpreter
 from duckraft.shell.output import Output
 from duckraft.shell.plan_tree import render
@@ -112,7 +113,7 @@ def test_in_a_terminal_a_plan_is_drawn_unless_another_format_was_chosen(
     monkeypatch.setattr("duckraft.shell.output._terminal_size", lambda _: os.terminal_size((80, 24)))
     settings = Settings()
     with Database.open() as database:
-        shell = Interpreter(database, settings, Output(settings), None)
+        shell = Interpreter(database, settings, Output(settings), None, run_command)
         shell.run_text("EXPLAIN SELECT 1; EXPLAIN (FORMAT json) SELECT 1;")
         drawn, _, others = capsys.readouterr().out.partition("{")
         assert drawn.startswith("Local: the statement runs on the gateway only\n├── why: ")
@@ -126,7 +127,7 @@ def test_in_a_terminal_a_plan_is_drawn_unless_another_format_was_chosen(
 def test_without_a_terminal_a_plan_is_rows(capsys: pytest.CaptureFixture[str]) -> None:
     settings = Settings(format="jsonl")
     with Database.open() as database:
-        shell = Interpreter(database, settings, Output(settings), None)
+        shell = Interpreter(database, settings, Output(settings), None, run_command)
         shell.run_text("EXPLAIN SELECT 1;")
         settings.format = "table"
         shell.run_text("EXPLAIN SELECT 1;")

@@ -15,6 +15,7 @@ from duckraft.engine.database import Database
 from duckraft.proxy.client import connect_remote
 from duckraft.proxy.lines.connection import LinesConnection
 from duckraft.shell import reconnection
+from duckraft.shell.commands import run_command
 from duckraft.shell.exceptions import StopScript
 from duckraft.shell.interpreter import Interpreter
 from duckraft.shell.output import Output
@@ -46,7 +47,7 @@ def url(running: RunningServer) -> str:
 def shell_on(running: RunningServer, interactive: bool = False) -> Interpreter:
     remote = connect_remote(url(running))
     settings = Settings(format="csv", quiet=True)
-    return Interpreter(remote, settings, Output(settings, interactive), remote.url)
+    return Interpreter(remote, settings, Output(settings, interactive), remote.url, run_command)
 
 
 def hang_up(running: RunningServer) -> None:

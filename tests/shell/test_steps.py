@@ -9,6 +9,7 @@ import pytest
 
 from duckraft.engine.database import Database
 from duckraft.shell import exit_codes
+from duckraft.shell.commands import run_command
 from duckraft.shell.interpreter import Interpreter
 from duckraft.shell.output import Output
 from duckraft.shell.settings import Settings
@@ -36,7 +37,7 @@ def table() -> Iterator[Database]:
 )
 def test_a_single_transaction_is_kept_or_undone(table: Database, script: str, code: int, kept: bool) -> None:
     settings = Settings()
-    shell = Interpreter(table, settings, Output(settings), None)
+    shell = Interpreter(table, settings, Output(settings), None, run_command)
     shell.session.execute("delete from t").close()
     run_steps(shell, [Step(script, is_file=False)], single_transaction=True)
     assert shell.exit_code == code

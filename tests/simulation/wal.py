@@ -27,7 +27,7 @@ from typing import Any
 from unittest.mock import patch
 
 from duckraft.engine import crashpoints
-from duckraft.engine.catalog.model import REFERENCE_SHARD
+from duckraft.engine.catalog.objects import REFERENCE_SHARD
 from duckraft.engine.errors import Error
 from duckraft.engine.storage import duck, shard
 from duckraft.engine.storage import log as shard_log

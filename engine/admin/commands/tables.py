@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from contextlib import closing
 
-from ...catalog.model import LOCAL_NODE, Table
+from ...catalog.objects import LOCAL_NODE, Table
 from ...errors import ProgrammingError
 from ...gateway.constraints.verification import unmapped_rows, unstable_indexes, verifications
 from ...gateway.results.result import Result

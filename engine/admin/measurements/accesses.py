@@ -17,7 +17,8 @@ from typing import NamedTuple
 from sqlglot import exp
 
 from ...cache import BoundedCache
-from ...catalog.model import Catalog, Table
+from ...catalog.model import Catalog
+from ...catalog.objects import Table
 from ...errors import Error
 from ...lazy import dataclass
 from ...monitoring.samples import Sample

@@ -20,7 +20,7 @@ from ...storage import duck, settings
 from ...storage.checksum import Checksum, Checksums, TablePart, checksum
 
 if TYPE_CHECKING:
-    from ...catalog.model import Table
+    from ...catalog.objects import Table
     from ...gateway.gateway import Gateway
 
 

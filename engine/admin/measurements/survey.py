@@ -13,7 +13,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from ...catalog import model
+from ...catalog import model, objects
 from ...catalog.colocation import colocated
 from ...consensus.coordination.cluster_settings import replicas_of, with_defaults
 from ...errors import Error
@@ -53,7 +53,7 @@ class Survey:
 class _PlacedTable:
     """This pairs a table with the group of each part of its strategy. `groups` is empty if it is not distributed."""
 
-    table: model.Table
+    table: objects.Table
     groups: tuple[str, ...] = ()
 
     def is_colocated_with(self, other: _PlacedTable) -> bool:
@@ -102,7 +102,7 @@ def _readings(gateway: Gateway) -> dict[str, Reading]:
     """Collect the sampled table accesses, disk space and trends of each node that answers, by node name."""
     cluster, own = gateway.cluster, take_reading(gateway)
     if cluster is None:
-        return {model.LOCAL_NODE: own}
+        return {objects.LOCAL_NODE: own}
     replies = {node: decode(one) for node, one in cluster.peer_measurements(_REQUEST_TIMEOUT_S).items()}
     return {cluster.node: own, **{node: reading for node, reading in replies.items() if reading is not None}}
 
@@ -177,7 +177,7 @@ def _measure_colocated(
     return family, tables, combined
 
 
-def _local_shard_sizes(gateway: Gateway, table: model.Table) -> list[int]:
+def _local_shard_sizes(gateway: Gateway, table: objects.Table) -> list[int]:
     """Estimate the bytes in each shard of a non-distributed table. Concurrent DDL on it may give zeros.
 
     The rows are counted, because DuckDB's estimates still include rows that a split has moved away.
@@ -201,7 +201,7 @@ def _table_loads(one: _PlacedTable, uses: Sequence[TableAccess]) -> list[Shard]:
     return shard_loads(strategy, numbers, uses)
 
 
-def _sql_name(table: model.Table) -> str:
+def _sql_name(table: objects.Table) -> str:
     """Return a table's name for use in a statement, quoted only where necessary."""
     parts = (table.name,) if fold(table.schema) == "main" else (table.schema, table.name)
     return ".".join(part if _PLAIN.fullmatch(part) else quote_identifier(part) for part in parts)
@@ -230,7 +230,7 @@ def _nodes(gateway: Gateway, state: State, readings: Mapping[str, Reading]) -> I
         node: [use for use in reading.uses if (use.schema, use.table) not in grouped]
         for node, reading in readings.items()
     }
-    for node in nodes or [Node(model.LOCAL_NODE)]:
+    for node in nodes or [Node(objects.LOCAL_NODE)]:
         primary_shards = [
             shard for one in state.groups if one.primary == node.name for shard in state.shards_in(one.name)
         ]
@@ -254,7 +254,7 @@ def _nodes(gateway: Gateway, state: State, readings: Mapping[str, Reading]) -> I
 def _primary(gateway: Gateway) -> str | None:
     """Return the primary node's name, `local` without a cluster, or None if there is no primary."""
     if gateway.cluster is None:
-        return model.LOCAL_NODE
+        return objects.LOCAL_NODE
     return next((node.name for node in gateway.cluster.nodes() if node.is_primary), None)
 
 

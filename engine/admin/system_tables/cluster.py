@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from ...catalog.model import LOCAL_NODE
+from ...catalog.objects import LOCAL_NODE
 from ...settings import CLUSTER_SETTINGS
 from ...storage import duck
 from ...types import Row

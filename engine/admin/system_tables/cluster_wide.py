@@ -11,7 +11,7 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
 
-from ...catalog.model import LOCAL_NODE
+from ...catalog.objects import LOCAL_NODE
 from ...errors import Error
 from ...types import Row
 from .table import SystemColumn, SystemTable

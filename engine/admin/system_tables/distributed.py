@@ -19,7 +19,8 @@ from ...storage import duck
 from ...types import Row, fold_sql, quote_string
 
 if TYPE_CHECKING:
-    from ...catalog.model import Catalog, DistributedTable
+    from ...catalog.model import Catalog
+    from ...catalog.objects import DistributedTable
     from ...gateway.gateway import Gateway
     from .table import SystemTable
 

@@ -11,7 +11,7 @@ import re
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
-from ...catalog import capture
+from ...catalog import objects
 from ...parser.text_cache import cached_by_text
 from ...storage import duck
 from ...types import fold
@@ -57,7 +57,7 @@ def fill_system_tables(gateway: Gateway, text: str) -> None:
     if not names:
         return
     scans_shards = any(name not in _registry() for name in names)
-    _fill_named(gateway, names, asks_shards=scans_shards, with_states=capture.SCHEMA in fold(text))
+    _fill_named(gateway, names, asks_shards=scans_shards, with_states=objects.SCHEMA in fold(text))
 
 
 def fill_system_table(gateway: Gateway, name: str) -> None:

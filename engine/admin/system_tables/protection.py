@@ -6,7 +6,7 @@ import re
 from pathlib import PurePath
 
 from ...access.roles import BACKUP_ROLE, NO_USER
-from ...catalog import capture
+from ...catalog import objects
 from ...catalog.catalogs import CREATOR_ROLE
 from ...errors import ProgrammingError
 from ...gateway.home import HOME
@@ -86,8 +86,8 @@ def check_may_create_in(schema: str) -> None:
 
     A table there could receive any other table's changed rows.
     """
-    if fold(schema) == capture.SCHEMA and CREATOR_ROLE.get() not in ("", NO_USER):
-        raise ProgrammingError(f"permission denied for schema {capture.SCHEMA}", sqlstate="42501")
+    if fold(schema) == objects.SCHEMA and CREATOR_ROLE.get() not in ("", NO_USER):
+        raise ProgrammingError(f"permission denied for schema {objects.SCHEMA}", sqlstate="42501")
 
 
 def _system_object_error(lexeme: Lexeme) -> ProgrammingError:

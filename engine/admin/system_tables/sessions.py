@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from ...catalog.model import LOCAL_NODE
+from ...catalog.objects import LOCAL_NODE
 from ...gateway.services.sessions import session_state
 from ...types import Row
 from .table import SystemColumn, SystemTable, time_of

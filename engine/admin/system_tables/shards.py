@@ -10,9 +10,8 @@ from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Iterable, Sequence
 from typing import TYPE_CHECKING, TypeVar
 
-from ...catalog.capture import SCHEMA
 from ...catalog.colocation import colocation_key
-from ...catalog.model import Table
+from ...catalog.objects import SCHEMA, Table
 from ...errors import Error
 from ...gateway.shards.definitions import row_counts
 from ...gateway.shards.names import shard_table

@@ -17,7 +17,8 @@ from dataclasses import astuple, replace
 from itertools import groupby
 
 from ... import crashpoints
-from ...catalog.model import REFERENCE_SHARD, Catalog, PendingChange, TableState
+from ...catalog.model import Catalog
+from ...catalog.objects import REFERENCE_SHARD, PendingChange, TableState
 from ...catalog.standby import ReplayPosition, Source
 from ...catalog.store import decode, encode
 from ...cluster.replication.catalog_replay import apply_catalog

@@ -8,7 +8,8 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 
-from ...catalog.model import Catalog, KeyKind, Sequence, Table, UniqueKey
+from ...catalog.model import Catalog
+from ...catalog.objects import KeyKind, Sequence, Table, UniqueKey
 from ...catalog.triggers import Trigger, triggers_of
 from ...commands.ddl.blueprints import Blueprint, declared_blueprint
 from ...commands.ddl.sequences import sequences_used_by

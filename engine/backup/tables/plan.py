@@ -12,7 +12,7 @@ from itertools import chain, count
 
 from ...access.roles import RELATION, Object
 from ...admin.system_tables.distributed import groups_of, sharding_clause_of
-from ...catalog.model import DistributedTable
+from ...catalog.objects import DistributedTable
 from ...catalog.triggers import TRIGGER
 from ...errors import Notice, ProgrammingError
 from ...gateway.gateway import Gateway

@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Protocol
 
 from ... import interruption
 from ...access.roles import RELATION
-from ...catalog.model import KeyKind, Table
+from ...catalog.objects import KeyKind, Table
 from ...commands.ddl.constraint_names import stored_names
 from ...commands.ddl.definitions import locked_for_ddl
 from ...commands.ddl.local_keys import with_name

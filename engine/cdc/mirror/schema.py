@@ -7,7 +7,8 @@ from dataclasses import replace
 
 import pyarrow as pa
 
-from ...catalog.model import Catalog, Table
+from ...catalog.model import Catalog
+from ...catalog.objects import Table
 from ...catalog.subscriptions import MirroredTable, SourceColumn, SourceTable, Staleness
 from ...catalog.triggers import triggers_of
 from ...errors import DataError, NotSupportedError, ProgrammingError

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 
 from ...backup.replay import BATCH_BYTES
 from ...catalog.capture import is_streamed, lowered
-from ...catalog.uncommitted import Key
+from ...catalog.model import Key
 from ...errors import InternalError
 from ...gateway.columns import described_columns
 from ...storage import settings
@@ -30,7 +30,8 @@ from .row_buffer import ChangeBuffer
 from .snapshots import read_snapshot
 
 if TYPE_CHECKING:
-    from ...catalog.model import Catalog, Table
+    from ...catalog.model import Catalog
+    from ...catalog.objects import Table
     from ...storage.archive.timeline import Timeline
     from .privileges import Subscriber
 

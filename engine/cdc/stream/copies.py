@@ -16,8 +16,8 @@ from functools import partial
 from ... import interruption
 from ...backup.replay import ArchiveReplayer
 from ...backup.service import archiver_of
-from ...catalog.model import Catalog, Table
-from ...catalog.uncommitted import Key
+from ...catalog.model import Catalog, Key
+from ...catalog.objects import Table
 from ...errors import OperationalError, ProgrammingError
 from ...gateway.gateway import Gateway
 from ...parser.subscribe import format_table_name

@@ -17,8 +17,9 @@ from enum import Enum, auto
 
 from ... import interruption
 from ...backup.replay import BATCH_BYTES, BATCH_COMMITS, ArchiveReplayer, decode_catalog
-from ...catalog.model import REFERENCE_SHARD, Catalog, Table
-from ...catalog.uncommitted import Key, closed_tables
+from ...catalog.model import Catalog, Key
+from ...catalog.objects import REFERENCE_SHARD, Table
+from ...catalog.uncommitted import closed_tables
 from ...gateway.columns import without_generated_columns
 from ...gateway.shards.definitions import last_ddl_commit
 from ...lazy import dataclass

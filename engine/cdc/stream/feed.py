@@ -5,13 +5,15 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Protocol
 
-from ...catalog.uncommitted import Key, closed_tables
+from ...catalog.model import Key
+from ...catalog.uncommitted import closed_tables
 from ...lazy import dataclass
 from ...parser.lexer import significant
 from ...types import fold
 
 if TYPE_CHECKING:
-    from ...catalog.model import Catalog, Table
+    from ...catalog.model import Catalog
+    from ...catalog.objects import Table
     from ...storage import duck
     from ...storage.archive.changes import Change
 

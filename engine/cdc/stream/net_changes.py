@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
-from ...catalog.model import Table
+from ...catalog.objects import Table
 from ...parser.subscribe import RowKind
 from ...types import fold, quote_string
 

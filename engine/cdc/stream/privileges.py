@@ -10,8 +10,7 @@ from collections.abc import Sequence
 
 from ...access.privileges import TablePrivilege
 from ...access.roles import RELATION, Access
-from ...catalog.model import Catalog
-from ...catalog.uncommitted import Key
+from ...catalog.model import Catalog, Key
 from ...errors import NotSupportedError, ProgrammingError
 from ...executor.privileges.refusals import denied_on
 from ...gateway.gateway import Gateway

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import groupby
 
 from ... import interruption
-from ...catalog.model import Table
+from ...catalog.objects import Table
 from ...gateway.gateway import Gateway
 from ...gateway.participants import affected_rows
 from ...gateway.participants.row_changes import BEFORE_NEW_ROWS, RowChanges

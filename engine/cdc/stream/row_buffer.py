@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from ...catalog.model import Table
+from ...catalog.objects import Table
 from ...storage import duck
 from ...storage.row_writes import batch_insert
 from ...storage.rows import ROWS_NAME, Rows, bound

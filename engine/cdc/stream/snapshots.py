@@ -16,7 +16,7 @@ from ...transactions.distributed.steps import HOME
 from .replayed_rows import rows_of
 
 if TYPE_CHECKING:
-    from ...catalog.uncommitted import Key
+    from ...catalog.model import Key
     from ...gateway.gateway import Gateway
     from ...storage.archive.timeline import Timeline
     from .row_buffer import ChangeBuffer

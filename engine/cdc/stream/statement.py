@@ -8,7 +8,7 @@ from functools import partial
 
 from ...backup.service import archiver_of
 from ...catalog.capture import capture_setting, is_streamed, streamed_keys
-from ...catalog.uncommitted import Key
+from ...catalog.model import Key
 from ...errors import Error, LockTimeoutError, NotSupportedError, ProgrammingError
 from ...executor.context import Context
 from ...gateway.gateway import Gateway

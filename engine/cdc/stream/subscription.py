@@ -20,7 +20,7 @@ from operator import itemgetter
 
 from ... import interruption
 from ...catalog.capture import is_streamed
-from ...catalog.model import Table
+from ...catalog.objects import Table
 from ...errors import Error, ProgrammingError, QueryCanceledError
 from ...gateway.results.row_source import BATCH_ROWS
 from ...parser.subscribe import METADATA_COLUMNS, RESUME_DETAIL_PREFIX, RowKind, format_table_name

@@ -44,7 +44,7 @@ from .queries.query_execution import run_plan, with_pivot_values
 from .transactions.consistent_snapshots import enlist_if_needed
 
 if TYPE_CHECKING:
-    from ...catalog.model import DistributedTable
+    from ...catalog.objects import DistributedTable
     from ...executor.remote.group_sessions import GroupSessions
 
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from ...catalog.uncommitted import Key
+from ...catalog.model import Key
 from ...executor.dml.events import needs_several_statements
 from ...executor.dml.shapes import write_shape
 from ...executor.used_tables import nested_writes, reach_of, targets_of
@@ -20,7 +20,7 @@ from .names.named_tables import EXPLAINS, distributed_tables_of
 from .transactions.local_tables import local_tables_in
 
 if TYPE_CHECKING:
-    from ...catalog.model import DistributedTable, Table
+    from ...catalog.objects import DistributedTable, Table
     from ...executor.context import Context
 
 

@@ -61,7 +61,7 @@ from .transactions.consistent_snapshots import enlist
 if TYPE_CHECKING:
     import pyarrow as pa
 
-    from ...catalog.model import Table
+    from ...catalog.objects import Table
     from ...executor.context import Context
     from ...gateway.connections.locked_rows import Key, LockedRows
     from ...parser.statement import Statement

@@ -11,7 +11,8 @@ from contextlib import closing
 from functools import partial
 from typing import Any
 
-from ...catalog.model import Catalog, DistributedTable
+from ...catalog.model import Catalog
+from ...catalog.objects import DistributedTable
 from ...commands.ddl.user_types import inline_user_types
 from ...errors import Error
 from ...executor import derived_tables

@@ -37,7 +37,8 @@ from .views import inline_all_views
 if TYPE_CHECKING:
     import pyarrow as pa
 
-    from ...catalog.model import Catalog, DistributedTable
+    from ...catalog.model import Catalog
+    from ...catalog.objects import DistributedTable
     from ...executor.context import Context
 
 COLUMNS = (

@@ -37,7 +37,7 @@ from . import registry
 from .addresses import addresses
 
 if TYPE_CHECKING:
-    from ...catalog.model import Table
+    from ...catalog.objects import Table
     from ...executor.context import Context
 
 _OPENED = (

@@ -30,7 +30,7 @@ from ..distributed.transactions.consistent_snapshots import snapshot_consistentl
 from . import registry, snapshots
 
 if TYPE_CHECKING:
-    from ...catalog.model import DistributedTable
+    from ...catalog.objects import DistributedTable
     from ...executor.context import Context
     from ...gateway.services.cluster import Cluster, PrimarySession
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from ...catalog.model import Table, TableState
+from ...catalog.objects import Table, TableState
 from ...executor.context import Context
 from ...gateway.fixed_names import query_of_view
 from ...parser.fingerprint import number_parameters

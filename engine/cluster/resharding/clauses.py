@@ -11,7 +11,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from ...catalog.definition import Shape, check_keys
-from ...catalog.model import Table
+from ...catalog.objects import Table
 from ...catalog.resharding import Layout
 from ...commands.ddl import shape
 from ...errors import NotSupportedError, ProgrammingError

@@ -11,7 +11,8 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from ...catalog.model import Catalog, DistributedTable
+from ...catalog.model import Catalog
+from ...catalog.objects import DistributedTable
 from ...catalog.resharding import Layout, Outcome, Stage, Task, TaskProblem
 from ...commands.ddl.local_keys import without_local_keys
 from ...errors import Error, InternalError

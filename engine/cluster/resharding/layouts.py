@@ -8,7 +8,8 @@ from typing import TYPE_CHECKING
 from ...admin.system_tables.distributed import sharding_clause_of
 from ...catalog.colocation import are_equivalent, colocated
 from ...catalog.distributed import ByGroup
-from ...catalog.model import Catalog, DistributedTable, Table
+from ...catalog.model import Catalog
+from ...catalog.objects import DistributedTable, Table
 from ...catalog.resharding import Layout, TableKey
 from ...commands.ddl.foreign_keys import foreign_keys_to
 from ...errors import NotSupportedError, ProgrammingError

@@ -9,8 +9,8 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from ...catalog import capture
-from ...catalog.model import Table
+from ...catalog import objects
+from ...catalog.objects import Table
 from ...catalog.resharding import Layout, TableKey
 from ...commands.ddl.blueprints import blueprint_of, declared_blueprint
 from ...commands.ddl.definitions import locked_for_ddl
@@ -39,9 +39,9 @@ def legacy_layouts(sites: Sites, name: TableKey | None) -> list[Layout]:
     with gateway.internal_connection(about_rows=False) as connection:
         linked = linked_tables(connection)
     for key in [table.key for table in catalog.listed_tables()] if name is None else [name]:
-        if key in seen or key[0] == capture.SCHEMA or not _is_legacy(sites, key):
+        if key in seen or key[0] == objects.SCHEMA or not _is_legacy(sites, key):
             continue
-        family = [one for one in layouts.colocated_with(catalog, key) if one[0] != capture.SCHEMA]
+        family = [one for one in layouts.colocated_with(catalog, key) if one[0] != objects.SCHEMA]
         seen.update(family)
         movable = [one for one in family if _can_rewrite(sites, one, linked, is_required=one == name)]
         if any(_is_legacy(sites, one) for one in movable):

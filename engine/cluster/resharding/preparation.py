@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 from ...catalog.codec import table_to_json
 from ...catalog.colocation import are_equivalent
 from ...catalog.definition import placements_for
-from ...catalog.model import KeyKind
+from ...catalog.objects import KeyKind
 from ...catalog.resharding import Layout, Stage, Task, TaskProblem
 from ...commands.ddl.local_keys import without_local_keys
 from ...commands.ddl.user_types import inline_user_types
@@ -26,7 +26,8 @@ from ..distributed.ddl.macros import share_macros
 from . import layouts, planner, tasks
 
 if TYPE_CHECKING:
-    from ...catalog.model import Catalog, Table
+    from ...catalog.model import Catalog
+    from ...catalog.objects import Table
     from .planner import Plan
     from .sites import Sites
 

@@ -7,7 +7,7 @@ atomic. `alter.py` handles tables that already have a shard key.
 
 from __future__ import annotations
 
-from ...catalog.model import Table
+from ...catalog.objects import Table
 from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
 from ...gateway.shards.definitions import indexes_of, keys_of, referencing_tables, table_ddl

@@ -9,7 +9,7 @@ and recreates them afterwards.
 
 from __future__ import annotations
 
-from ...catalog.model import Table
+from ...catalog.objects import Table
 from ...gateway.composed import ComposedSql
 from ...gateway.shards.names import shard_table
 from ...lazy import dataclass

@@ -12,7 +12,8 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from ...catalog.definition import check_keys, with_key_column, with_renamed_key
-from ...catalog.model import Catalog, Definition, KeyKind, Table
+from ...catalog.model import Catalog
+from ...catalog.objects import Definition, KeyKind, Table
 from ...errors import NotSupportedError, ProgrammingError
 from ...executor.context import Context
 from ...gateway.collations import Collations

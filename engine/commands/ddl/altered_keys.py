@@ -13,7 +13,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
-from ...catalog.model import Catalog, ForeignKey, KeyKind, Table, UniqueKey
+from ...catalog.model import Catalog
+from ...catalog.objects import ForeignKey, KeyKind, Table, UniqueKey
 from ...errors import NotSupportedError, ProgrammingError
 from ...executor.context import Context
 from ...gateway.composed import ComposedSql

@@ -9,7 +9,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from ...catalog.codec import table_from_json, table_to_json
-from ...catalog.model import KeyKind
+from ...catalog.objects import KeyKind
 from ...errors import InternalError
 from ...gateway.gateway import Gateway
 from ...gateway.names import full_type_names
@@ -30,7 +30,7 @@ from .shape import column_list
 
 if TYPE_CHECKING:
     from ...catalog.definition import Shape
-    from ...catalog.model import Table
+    from ...catalog.objects import Table
     from ...storage import duck
 
 _STAGING_NAME = "__duckraft_rewritten"

@@ -11,7 +11,8 @@ from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import replace
 from functools import partial
 
-from ...catalog.model import Catalog, ForeignKey, Table, TableState
+from ...catalog.model import Catalog
+from ...catalog.objects import ForeignKey, Table, TableState
 from ...errors import ProgrammingError
 from ...gateway.gateway import Gateway
 from ...gateway.shards.definitions import default_name, unique_keys

@@ -8,7 +8,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from ...catalog.declarations import LocalDeclaration, TableIndex
-from ...catalog.model import KeyKind, Table, UniqueKey
+from ...catalog.objects import KeyKind, Table, UniqueKey
 from ...errors import InternalError, ProgrammingError
 from ...gateway.composed import ComposedSql, at_position, execute
 from ...gateway.constraints.enforced_keys import bind_unique_key

@@ -13,7 +13,7 @@ from collections.abc import Callable
 from functools import partial
 from itertools import pairwise
 
-from ...catalog.model import Table
+from ...catalog.objects import Table
 from ...executor.context import Context
 from ...executor.dml import changes
 from ...executor.dml.steps import one_transaction

@@ -8,7 +8,8 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from ...catalog.model import Catalog, Comment, Table
+from ...catalog.model import Catalog
+from ...catalog.objects import Comment, Table
 from ...executor.context import Context
 from ...gateway.composed import ComposedSql, execute
 from ...gateway.connections import SessionConnections

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from dataclasses import replace
 from itertools import repeat
 
-from ...catalog.model import Table
+from ...catalog.objects import Table
 from ...gateway.gateway import Gateway
 from ...gateway.shards.declarations import local_constraints
 from ...gateway.shards.definitions import constraints_of

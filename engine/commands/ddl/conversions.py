@@ -7,7 +7,7 @@ and the statement that the shards run and log converts with TRY, which cannot fa
 
 from __future__ import annotations
 
-from ...catalog.model import Table
+from ...catalog.objects import Table
 from ...errors import NotSupportedError, ProgrammingError
 from ...executor.dml.volatility import volatile_call
 from ...gateway.connections import SessionConnections

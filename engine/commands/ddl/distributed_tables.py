@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from ...access.native import native_names
-from ...catalog.model import Catalog, DistributedTable, Stray, Table
+from ...catalog.model import Catalog
+from ...catalog.objects import DistributedTable, Stray, Table
 from ...errors import OperationalError
 from ...executor.context import Context
 from ...executor.layout_changes import MovedError

@@ -9,7 +9,8 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 
-from ...catalog.model import Catalog, ForeignKey, Table
+from ...catalog.model import Catalog
+from ...catalog.objects import ForeignKey, Table
 from ...errors import ProgrammingError
 from ...gateway.gateway import Gateway
 from ...gateway.shards.definitions import referencing_tables

@@ -8,7 +8,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 
-from ...catalog.model import Catalog, Table
+from ...catalog.model import Catalog
+from ...catalog.objects import Table
 from ...errors import Error, IntegrityError, NotSupportedError, ProgrammingError
 from ...gateway.composed import ComposedSql
 from ...gateway.connections import SessionConnections

@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 
-from ...catalog.model import Definition, KeyKind, Table, UniqueKey
+from ...catalog.objects import Definition, KeyKind, Table, UniqueKey
 from ...errors import DataError, Error, IntegrityError, ProgrammingError
 from ...gateway.composed import ComposedSql
 from ...gateway.connections import SessionConnections

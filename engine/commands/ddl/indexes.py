@@ -8,7 +8,8 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from ...catalog.model import Catalog, KeyKind, Table
+from ...catalog.model import Catalog
+from ...catalog.objects import KeyKind, Table
 from ...errors import ProgrammingError
 from ...executor.context import Context
 from ...gateway.composed import ComposedSql

@@ -9,7 +9,7 @@ from collections.abc import Collection, Sequence
 from dataclasses import replace
 
 from ...catalog.declarations import LocalDeclaration
-from ...catalog.model import KeyKind, Table, UniqueKey
+from ...catalog.objects import KeyKind, Table, UniqueKey
 from ...gateway.shards.definitions import default_name
 from ...parser.constraints import (
     UniqueClause,

@@ -12,10 +12,10 @@ from collections.abc import Iterable, Set
 from dataclasses import replace
 
 from ...access.native import native_names
-from ...catalog import capture
-from ...catalog.model import Definition, Sequence
+from ...catalog import capture, objects
+from ...catalog.model import Key
+from ...catalog.objects import Definition, Sequence
 from ...catalog.triggers import triggers_of
-from ...catalog.uncommitted import Key
 from ...executor.context import Context
 from ...executor.used_tables import Name, key_of, read_by
 from ...gateway.connections.referenced_names import name_matcher
@@ -100,7 +100,7 @@ def _relation_scope(context: Context, statement: Statement, name: Name) -> DdlSc
         frozen |= read_by(context, text).read  # Its query runs outside the snapshot, and takes no row locks.
     # Creating or dropping a delta table changes what the writers of another table capture.
     affected = [key for key in changed if not drops_tables or gateway.catalog.listed_table(*key)]
-    for delta in [name for schema, name in affected if schema == capture.SCHEMA]:
+    for delta in [name for schema, name in affected if schema == objects.SCHEMA]:
         frozen |= {
             table.key for table in gateway.catalog.listed_tables() if capture.is_delta_of(delta, table.key)
         }
@@ -114,7 +114,7 @@ def _schema_scope(gateway: Gateway, schema: str) -> DdlScope:
     changed = {table.key for table in catalog.listed_tables() if table.key[0] == schema}
     changed |= {one.key[1:] for one in definitions if one.kind == "VIEW"}
     changed |= _sequences_and_users(gateway, [one for one in catalog.sequences if one.key[0] == schema])
-    return DdlScope(changed, is_global=schema == capture.SCHEMA or any(map(may_appear_in_wal, definitions)))
+    return DdlScope(changed, is_global=schema == objects.SCHEMA or any(map(may_appear_in_wal, definitions)))
 
 
 def _macro_or_type_scope(gateway: Gateway, statement: Statement, name: Name) -> DdlScope:

@@ -9,7 +9,8 @@ from collections.abc import Callable, Iterable
 from dataclasses import replace
 
 from ...admin.system_tables.protection import check_may_create_in
-from ...catalog.model import Catalog, Definition
+from ...catalog.model import Catalog
+from ...catalog.objects import Definition
 from ...errors import NotSupportedError, OperationalError, ProgrammingError
 from ...gateway.connections import SessionConnections
 from ...gateway.fixed_names import KnownNames, parse_definitions, qualified_ddl

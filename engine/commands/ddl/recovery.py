@@ -10,7 +10,7 @@ import logging
 from collections.abc import Callable
 from contextlib import suppress
 
-from ...catalog.model import Table, TableState
+from ...catalog.objects import Table, TableState
 from ...errors import Error, ProgrammingError
 from ...gateway.catalog_sync import tables_with_views
 from ...gateway.gateway import Gateway

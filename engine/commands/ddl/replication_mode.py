@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from ...catalog.model import Table
+from ...catalog.objects import Table
 from ...errors import NotSupportedError
 from ...gateway.gateway import Gateway
 from ...settings import CLUSTER_SETTINGS

@@ -11,7 +11,7 @@ import time
 from collections.abc import Callable
 from contextlib import suppress
 
-from ...catalog.model import Table
+from ...catalog.objects import Table
 from ...errors import Error, IntegrityError
 from ...gateway.gateway import Gateway
 from ...gateway.results.result import Result

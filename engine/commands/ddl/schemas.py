@@ -5,7 +5,8 @@ CASCADE drops the contents in the same catalog change, so after a crash the sche
 
 from __future__ import annotations
 
-from ...catalog.model import Catalog, Table
+from ...catalog.model import Catalog
+from ...catalog.objects import Table
 from ...errors import ProgrammingError
 from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway

@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import replace
 
-from ...catalog.model import Sequence
+from ...catalog.objects import Sequence
 from ...errors import DataError
 from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway

@@ -9,7 +9,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import replace
 
-from ...catalog.model import Catalog, Sequence, Table
+from ...catalog.model import Catalog
+from ...catalog.objects import Sequence, Table
 from ...errors import ProgrammingError
 from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway

@@ -15,7 +15,8 @@ from contextlib import suppress
 from dataclasses import replace
 
 from ... import crashpoints
-from ...catalog.model import Catalog, PendingChange
+from ...catalog.model import Catalog
+from ...catalog.objects import PendingChange
 from ...catalog.store import decode
 from ...errors import Error, invariant
 from ...gateway.composed import ComposedSql, execute

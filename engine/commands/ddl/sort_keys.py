@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from ...catalog.model import Table
+from ...catalog.objects import Table
 from ...errors import NotSupportedError, ProgrammingError
 from ...gateway.gateway import Gateway
 from ...gateway.table_format import check_upgraded

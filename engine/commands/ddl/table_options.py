@@ -12,7 +12,8 @@ from dataclasses import replace
 from typing import Any
 
 from ...catalog.capture import streamed_keys
-from ...catalog.model import Catalog, Definition, Table
+from ...catalog.model import Catalog
+from ...catalog.objects import Definition, Table
 from ...catalog.subscriptions import ORIGINS
 from ...catalog.table_options import TEXT_OPTIONS, TableOptions
 from ...errors import DataError, ProgrammingError

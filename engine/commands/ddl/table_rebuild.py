@@ -14,7 +14,7 @@ from __future__ import annotations
 import re
 from dataclasses import replace
 
-from ...catalog.model import Table
+from ...catalog.objects import Table
 from ...errors import Error, ProgrammingError
 from ...executor.dml.volatility import volatile_call
 from ...gateway.columns import insertable_columns

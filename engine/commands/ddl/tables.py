@@ -20,8 +20,9 @@ from ...admin.cluster_lookup import cluster_of
 from ...admin.system_tables.protection import check_may_create_in
 from ...catalog.capture import files_avoided
 from ...catalog.definition import Shape, placements_for
-from ...catalog.model import Catalog, DistributedTable, Table, TableState
-from ...catalog.model import Sequence as SequenceOfCatalog
+from ...catalog.model import Catalog
+from ...catalog.objects import DistributedTable, Table, TableState
+from ...catalog.objects import Sequence as SequenceOfCatalog
 from ...errors import Error, ProgrammingError
 from ...executor.dml.job import Load
 from ...executor.dml.load import load

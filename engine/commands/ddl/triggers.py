@@ -14,7 +14,7 @@ from contextlib import contextmanager, suppress
 from dataclasses import replace
 
 from ...access.roles import RELATION, Object
-from ...catalog.model import Definition
+from ...catalog.objects import Definition
 from ...catalog.triggers import TRIGGER, Trigger, trigger_catalog_name, triggers_of, with_triggers
 from ...errors import Error, NotSupportedError, ProgrammingError
 from ...gateway.composed import shown_as

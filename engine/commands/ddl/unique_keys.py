@@ -13,7 +13,7 @@ from dataclasses import replace
 from itertools import count
 
 from ...catalog.declarations import LocalDeclaration
-from ...catalog.model import KeyKind, Table, UniqueKey
+from ...catalog.objects import KeyKind, Table, UniqueKey
 from ...errors import NotSupportedError, ProgrammingError
 from ...executor.dml.volatility import volatile_call
 from ...gateway.columns import unstable_column_in

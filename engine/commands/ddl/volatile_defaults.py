@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from ...catalog.model import Table
+from ...catalog.objects import Table
 from ...errors import NotSupportedError
 from ...executor.dml.identity import Identity, identity_of, match_join, old_name
 from ...executor.dml.volatility import volatile_call

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from ...catalog.model import Definition, Table
+from ...catalog.objects import Definition, Table
 from ...errors import Error, ProgrammingError
 from ...gateway.gateway import Gateway
 from ...lazy import dataclass

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import field
 
-from ...catalog.model import Definition, Table
+from ...catalog.objects import Definition, Table
 from ...errors import Notice, NotSupportedError, ProgrammingError
 from ...executor.context import Context
 from ...executor.dml.subtransactions import atomic_block

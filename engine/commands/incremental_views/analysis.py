@@ -23,7 +23,7 @@ from .select_rewrite import SelectRewriter
 from .syntax import Node, Parser, condition_signature, nodes, signature, unsupported_error
 
 if TYPE_CHECKING:
-    from ...catalog.model import Definition
+    from ...catalog.objects import Definition
     from ...gateway.gateway import Gateway
 
 OWN_FUNCTIONS = frozenset(

@@ -34,7 +34,7 @@ from .syntax import (
 from .time_buckets import ZONED, from_bucket
 
 if TYPE_CHECKING:
-    from ...catalog.model import Table
+    from ...catalog.objects import Table
     from ...gateway.gateway import Gateway
 
 GROUPS = '"view groups"'

@@ -13,7 +13,7 @@ from ...parser.sort_keys import SortColumn, SortKey, usable_prefix
 from ...types import Column, fold
 
 if TYPE_CHECKING:
-    from ...catalog.model import Table
+    from ...catalog.objects import Table
 
 _SLOT_PREFIX = f"core_{uuid.uuid4().hex}_"
 """The prefix is random, so that no user can name a core and bypass the privilege checks."""

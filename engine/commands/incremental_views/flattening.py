@@ -32,7 +32,7 @@ from .syntax import (
 )
 
 if TYPE_CHECKING:
-    from ...catalog.model import Table
+    from ...catalog.objects import Table
     from ...gateway.gateway import Gateway
 
 Named = list[tuple[str, Node]]

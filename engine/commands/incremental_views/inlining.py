@@ -10,7 +10,8 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from ...access.roles import RELATION
-from ...catalog.capture import SCHEMA, Key
+from ...catalog.capture import Key
+from ...catalog.objects import SCHEMA
 from ...catalog.table_options import TableOptions
 from ...gateway.shards.names import user_table
 from ...parser.bodies import view_query
@@ -21,7 +22,8 @@ from ...types import fold, quote_identifier
 from .syntax import CLOCK_VALUES, SET_FUNCTIONS, Node, Parser, function_name, nodes, unsupported_error
 
 if TYPE_CHECKING:
-    from ...catalog.model import Catalog, Definition
+    from ...catalog.model import Catalog
+    from ...catalog.objects import Definition
     from ...gateway.gateway import Gateway
 
 _CLOCK_FUNCTIONS = {

@@ -10,7 +10,8 @@ import re
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from ...catalog.capture import DELTA_COLUMNS, SCHEMA, Key
+from ...catalog.capture import DELTA_COLUMNS, Key
+from ...catalog.objects import SCHEMA
 from ...errors import DataError, ProgrammingError
 from ...parser.sort_keys import SortKey, sort_clause
 from ...storage import settings
@@ -19,7 +20,7 @@ from .delta_merge import DELTA_ID, DeltaMerge
 from .storage import CoreStorage, full_name, incremental_views, stored_tables
 
 if TYPE_CHECKING:
-    from ...catalog.model import Table
+    from ...catalog.objects import Table
     from ...gateway.gateway import Gateway
     from ...gateway.services.cluster import PrimarySession
 

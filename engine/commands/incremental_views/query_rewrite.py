@@ -11,7 +11,8 @@ from collections.abc import Callable, Collection
 from contextlib import nullcontext, suppress
 from typing import TYPE_CHECKING
 
-from ...catalog.capture import SCHEMA, Key
+from ...catalog.capture import Key
+from ...catalog.objects import SCHEMA
 from ...errors import DataError, ProgrammingError, SerializationError
 from ...executor.dml.subtransactions import atomic_block
 from ...executor.uncommitted_ddl import used_names

@@ -28,7 +28,8 @@ from .inlining import view_of
 from .maintenance import placement
 
 if TYPE_CHECKING:
-    from ...catalog.model import Catalog, Definition, Table
+    from ...catalog.model import Catalog
+    from ...catalog.objects import Definition, Table
     from ...gateway.gateway import Gateway
 
 

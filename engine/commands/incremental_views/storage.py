@@ -14,7 +14,8 @@ from dataclasses import astuple, replace
 from typing import TYPE_CHECKING
 
 from ...cache import BoundedCache
-from ...catalog.capture import SCHEMA, Key, delta_name, digest
+from ...catalog.capture import Key, delta_name, digest
+from ...catalog.objects import SCHEMA
 from ...errors import NotSupportedError, ProgrammingError
 from ...gateway.derived import while_unchanged
 from ...lazy import dataclass
@@ -30,7 +31,8 @@ from .inlining import view_of
 from .syntax import unsupported_error
 
 if TYPE_CHECKING:
-    from ...catalog.model import Catalog, Table
+    from ...catalog.model import Catalog
+    from ...catalog.objects import Table
     from ...gateway.gateway import Gateway
 
 _CACHED_MATCHES = 512

@@ -13,7 +13,7 @@ from ...access.principal import RolePrincipal
 from ...access.privileges import Privilege
 from ...access.roles import RELATION, Object
 from ...cache import BoundedCache
-from ...catalog.model import Definition
+from ...catalog.objects import Definition
 from ...errors import NotSupportedError
 from ...executor.context import Context
 from ...executor.privileges.checker import temporary_view_texts

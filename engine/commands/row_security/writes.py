@@ -7,7 +7,7 @@ from dataclasses import replace
 
 from ...access.privileges import TablePrivilege
 from ...access.roles import Object
-from ...catalog.model import Table
+from ...catalog.objects import Table
 from ...executor.privileges.uses import Trace
 from ...gateway.columns import described_columns
 from ...gateway.connections.row_guard import Check, RowGuard

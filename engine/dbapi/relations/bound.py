@@ -28,7 +28,7 @@ from .query import Query
 from .substitution import Source
 
 if TYPE_CHECKING:
-    from ..connection import Connection
+    from ..owner import Owner
 
 _DESCRIBE = "DESCRIBE "
 
@@ -38,7 +38,7 @@ class BoundRelation(FetchMethods):
 
     def __init__(
         self,
-        connection: Connection,
+        connection: Owner,
         query: Query,
         alias: str,
         kind: str,
@@ -252,7 +252,7 @@ class BoundRelation(FetchMethods):
             error.position = (error.position or 0) - len(_DESCRIBE) if is_inside else None
             raise
 
-    def _as_query(self, connection: Connection) -> Source:
+    def _as_query(self, connection: Owner) -> Source:
         """Return the relation as SQL for another statement's FROM, with the DataFrames that it reads.
 
         Raises InvalidInputException if that statement is on another connection.
@@ -266,7 +266,7 @@ class BoundRelation(FetchMethods):
             inline_parameters(self._query.nested(self.alias).source, self._parameters), self._frames
         )
 
-    def _without_parameters(self, connection: Connection) -> Query:
+    def _without_parameters(self, connection: Owner) -> Query:
         """Return the query with its parameters inlined, for a statement that has another relation's parameters."""
         source = self._as_query(connection).sql
         if not self._parameters:

@@ -18,7 +18,7 @@ from .relation import Relation
 from .substitution import frame_source
 
 if TYPE_CHECKING:
-    from ..connection import Connection
+    from ..owner import Owner
 
 
 def with_status_column(result: Result) -> Result:
@@ -33,7 +33,7 @@ def with_status_column(result: Result) -> Result:
     return Result([column], result.tag)
 
 
-def outcome(connection: Connection, result: Result, alias: str) -> Relation:
+def outcome(connection: Owner, result: Result, alias: str) -> Relation:
     """Fetch all rows of a result, and return a relation that holds them in memory.
 
     An Arrow result must have been requested with `exact_arrow`.
@@ -44,7 +44,7 @@ def outcome(connection: Connection, result: Result, alias: str) -> Relation:
 class _ValuesRelation(Relation):
     """This relation holds Python rows. Fetching needs no database, and further steps read a VALUES list."""
 
-    def __init__(self, connection: Connection, result: Result, alias: str) -> None:
+    def __init__(self, connection: Owner, result: Result, alias: str) -> None:
         self._stored_columns, self._stored_rows = result.columns, result.fetchall()
         query = opaque(_values(result.columns, self._stored_rows), alias)
         super().__init__(connection, query, alias, "MATERIALIZED_RELATION")
@@ -66,7 +66,7 @@ class _ValuesRelation(Relation):
 class _ArrowRelation(Relation):
     """This relation holds Arrow rows, for values that Python may not represent. Further steps read them as a frame."""
 
-    def __init__(self, connection: Connection, result: Result, alias: str) -> None:
+    def __init__(self, connection: Owner, result: Result, alias: str) -> None:
         table = result.fetch_arrow_table()
         self._stored_columns = result.columns
         self._stored_rows = table.rename_columns([f"col{number}" for number in range(table.num_columns)])

@@ -15,11 +15,11 @@ from ...lazy import dataclass
 from ...types import fold, quote_identifier, quote_string
 from ..exceptions import InvalidInputException
 from ..missing import Missing
-from . import snippets
+from . import shortcuts, snippets
 from .bound import BoundRelation
 from .expressions import ColumnExpression, Expression, operand, type_text
+from .literals import literal
 from .query import Query, by_position, opaque, orders_by_position
-from .shortcuts import Shortcuts
 
 _JOINS = {
     **{how: how.upper() for how in ("inner", "left", "right", "full", "semi", "anti")},
@@ -43,7 +43,7 @@ def new_alias() -> str:
     return f"unnamed_relation_{next(_unnamed)}"
 
 
-class Relation(BoundRelation, Shortcuts):
+class Relation(BoundRelation):
     """A `Relation` is a lazy query from which further queries can be built. Its methods raise errors.Error."""
 
     pivot = Missing("Write the PIVOT in SQL, and reference the relation by its variable name.")
@@ -351,6 +351,135 @@ class Relation(BoundRelation, Shortcuts):
         """Return a new relation for a join or set operation, keeping the DataFrames that either side reads."""
         frames = {**self._frames, **other._frames}
         return Relation(self._connection, query, alias, f"{kind}_RELATION", self._parameters, frames)
+
+    def _apply_function(
+        self, function: str, expression: str | None, more: str, groups: str, window: str, projected: str
+    ) -> Relation:
+        """Return a relation that computes a function of each listed expression, per group or over a window.
+
+        `more` is the SQL that follows the expression inside the call.
+        """
+        if groups and window:
+            raise InvalidInputException("cannot specify both groups and window_spec")
+        arguments = [""] if expression is None else snippets.split_list(snippets.checked_fragment(expression))
+        over = f" {snippets.checked_fragment(window)}" if window else ""
+        items = [snippets.checked_fragment(projected)] if projected else []
+        items += [f"{function}({argument}{more}){over}" for argument in arguments]
+        return self.project(", ".join(items)) if window else self.aggregate(", ".join(items), groups)
+
+    def apply(
+        self,
+        function_name: str,
+        function_aggr: str,
+        group_expr: str = "",
+        function_parameter: str = "",
+        projected_columns: str = "",
+    ) -> Relation:
+        """Return a relation that computes a named SQL function of each listed expression, per group.
+
+        `function_parameter` holds the function's further arguments.
+        """
+        extra_arguments = f", {snippets.checked_fragment(function_parameter)}" if function_parameter else ""
+        return self._apply_function(
+            snippets.checked_fragment(function_name),
+            function_aggr,
+            extra_arguments,
+            group_expr,
+            "",
+            projected_columns,
+        )
+
+    def string_agg(
+        self,
+        expression: str,
+        sep: str = ",",
+        groups: str = "",
+        window_spec: str = "",
+        projected_columns: str = "",
+    ) -> Relation:
+        """Concatenate the values of each expression."""
+        return self._apply_function(
+            "string_agg", expression, f", {literal(sep)}", groups, window_spec, projected_columns
+        )
+
+    def bitstring_agg(
+        self,
+        expression: str,
+        min: int | None = None,  # noqa: A002  (the name is DuckDB's)
+        max: int | None = None,  # noqa: A002
+        groups: str = "",
+        window_spec: str = "",
+        projected_columns: str = "",
+    ) -> Relation:
+        """Compute a bit string with one bit per number from `min` to `max`, set if the number occurs."""
+        extra_arguments = "".join(f", {literal(bound)}" for bound in (min, max) if bound is not None)
+        return self._apply_function(
+            "bitstring_agg", expression, extra_arguments, groups, window_spec, projected_columns
+        )
+
+    def value_counts(self, expression: str, groups: str = "") -> Relation:
+        """Count how often each value occurs."""
+        return self._apply_function("count", expression, "", groups, "", expression)
+
+    def n_tile(self, window_spec: str, num_buckets: int, projected_columns: str = "") -> Relation:
+        """Assign each row to one of `num_buckets` equal parts of its window."""
+        return self._apply_function("ntile", literal(num_buckets), "", "", window_spec, projected_columns)
+
+    def nth_value(
+        self,
+        expression: str,
+        window_spec: str,
+        offset: int,
+        ignore_nulls: bool = False,
+        projected_columns: str = "",
+    ) -> Relation:
+        """Compute each expression for row number `offset` of the window."""
+        extra_arguments = f", {literal(offset)}{' IGNORE NULLS' * ignore_nulls}"
+        return self._apply_function(
+            "nth_value", expression, extra_arguments, "", window_spec, projected_columns
+        )
+
+    any_value = shortcuts.aggregate("any_value")
+    arg_max, arg_min = shortcuts.binary_aggregate("arg_max"), shortcuts.binary_aggregate("arg_min")
+    avg = mean = shortcuts.aggregate("avg")
+    bit_and, bit_or, bit_xor = (
+        shortcuts.aggregate("bit_and"),
+        shortcuts.aggregate("bit_or"),
+        shortcuts.aggregate("bit_xor"),
+    )
+    bool_and, bool_or = shortcuts.aggregate("bool_and"), shortcuts.aggregate("bool_or")
+    count, sum, product = (
+        shortcuts.aggregate("count"),
+        shortcuts.aggregate("sum"),
+        shortcuts.aggregate("product"),
+    )
+    favg, fsum = shortcuts.aggregate("favg"), shortcuts.aggregate("fsum")
+    first, last, geomean = (
+        shortcuts.aggregate_without_window("first"),
+        shortcuts.aggregate_without_window("last"),
+        shortcuts.aggregate_without_window("geomean"),
+    )
+    histogram, list = shortcuts.aggregate("histogram"), shortcuts.aggregate("list")
+    min, max, median, mode = (
+        shortcuts.aggregate("min"),
+        shortcuts.aggregate("max"),
+        shortcuts.aggregate("median"),
+        shortcuts.aggregate("mode"),
+    )
+    quantile = quantile_disc = shortcuts.quantile("quantile_disc")
+    quantile_cont = shortcuts.quantile("quantile_cont")
+    std = stddev = stddev_samp = shortcuts.aggregate("stddev_samp")
+    var = variance = var_samp = shortcuts.aggregate("var_samp")
+    stddev_pop, var_pop = shortcuts.aggregate("stddev_pop"), shortcuts.aggregate("var_pop")
+
+    row_number, rank = shortcuts.ranking("row_number"), shortcuts.ranking("rank")
+    dense_rank = rank_dense = shortcuts.ranking("dense_rank")
+    percent_rank, cume_dist = shortcuts.ranking("percent_rank"), shortcuts.ranking("cume_dist")
+    first_value, last_value = (
+        shortcuts.first_or_last_value("first_value"),
+        shortcuts.first_or_last_value("last_value"),
+    )
+    lag, lead = shortcuts.lag_or_lead("lag"), shortcuts.lag_or_lead("lead")
 
 
 @dataclass(frozen=True, slots=True)

@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Iterator
 
-from ...catalog.model import Definition
+from ...catalog.objects import Definition
 from ...errors import NotSupportedError
 from ...executor.context import Context
 from ...gateway.composed import at_position

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from ...catalog.model import Table
+from ...catalog.objects import Table
 from ...gateway.connections.locked_rows import naming_columns
 from ...gateway.results.result import Result
 from ...lazy import regex

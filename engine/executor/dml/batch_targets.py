@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from ...catalog.model import Table
+from ...catalog.objects import Table
 from ...gateway.connections.referenced_names import name_matcher
 from ...gateway.participants.lookup import participant_of
 from ...gateway.participants.unique_checks import takes_batches

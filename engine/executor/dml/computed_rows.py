@@ -13,7 +13,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import field, replace
 
-from ...catalog.model import Table
+from ...catalog.objects import Table
 from ...errors import NoShardError, Notice, NotSupportedError, ProgrammingError
 from ...gateway.columns import Insertable, TableColumns, column_of, described_columns, stand_in
 from ...gateway.composed import ComposedSql, check, execute, shown_as

@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections.abc import Sequence, Set
 from dataclasses import replace
 
-from ...catalog.model import KeyKind, Table
+from ...catalog.objects import KeyKind, Table
 from ...errors import NotSupportedError, ProgrammingError
 from ...gateway.columns import Insertable, insertable_columns, user_defined_names
 from ...gateway.composed import at_position

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext
 
-from ...catalog.model import Table
+from ...catalog.objects import Table
 from ...errors import NotSupportedError
 from ...gateway.columns import Insertable, TableColumns, column_of, described_columns, stand_in
 from ...gateway.composed import ComposedSql, at_position, check, numbered_from, shown_as

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING
 from sqlglot import exp
 
 from ...catalog.distributed import is_stored_with
-from ...catalog.model import Table, UniqueKey
+from ...catalog.objects import Table, UniqueKey
 from ...errors import NotSupportedError, ProgrammingError
 from ...gateway.collations import Collations
 from ...gateway.columns import sequence_defaults

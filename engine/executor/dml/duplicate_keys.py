@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from ...catalog.model import Table
+from ...catalog.objects import Table
 from ...errors import DataError, Notice
 from ...gateway.connections import SessionConnections
 from ...storage import duck

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
 
-from ...catalog.model import Table
+from ...catalog.objects import Table
 from ...catalog.triggers import Trigger, triggers_of
 from ...errors import NotSupportedError
 from ...gateway.derived import while_unchanged

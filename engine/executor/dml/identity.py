@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from ...catalog.model import KeyKind, Table
+from ...catalog.objects import KeyKind, Table
 from ...gateway.collations import Collations
 from ...gateway.columns import equal_is_same
 from ...gateway.gateway import Gateway

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Sequence, Set
 from contextlib import contextmanager
 from dataclasses import replace
 
-from ...catalog.model import Table
+from ...catalog.objects import Table
 from ...gateway.columns import Insertable, column_of, insertable_columns
 from ...gateway.composed import ComposedSql, at_position, shown_as
 from ...gateway.gateway import Gateway

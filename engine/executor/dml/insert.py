@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING
 
 from sqlglot import exp
 
-from ...catalog.model import Table
+from ...catalog.objects import Table
 from ...errors import invariant
 from ...gateway.columns import insertable_columns, sequence_defaults
 from ...gateway.composed import ComposedSql, at_position, check, execute, numbered_from

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Sequence
 from itertools import chain
 from typing import Any
 
-from ...catalog.model import Table
+from ...catalog.objects import Table
 from ...catalog.triggers import triggers_of
 from ...gateway.columns import insertable_columns
 from ...gateway.shards.names import user_table

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import Any
 
-from ...catalog.model import Table
+from ...catalog.objects import Table
 from ...errors import NoShardError
 from ...gateway.columns import column_of
 from ...gateway.participants.interface import Write

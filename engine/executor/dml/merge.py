@@ -13,7 +13,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
 
-from ...catalog.model import Table
+from ...catalog.objects import Table
 from ...errors import IntegrityError, invariant
 from ...gateway.composed import ComposedSql, execute
 from ...gateway.connections import SessionConnections

@@ -15,7 +15,7 @@ from dataclasses import replace
 from itertools import product
 from typing import Any
 
-from ...catalog.model import Table
+from ...catalog.objects import Table
 from ...errors import NoShardError
 from ...gateway.connections.locked_rows import (
     MAX_KEYS,

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager
 
-from ...catalog.model import Table
+from ...catalog.objects import Table
 from ...errors import NotSupportedError, ProgrammingError
 from ...gateway.columns import described_columns, stand_in
 from ...gateway.composed import ComposedSql

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 
-from ...catalog.model import Table
+from ...catalog.objects import Table
 from ...errors import DataError, Notice
 from ...gateway.connections import SessionConnections
 from ...storage import duck

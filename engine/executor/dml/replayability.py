@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from ...catalog.model import Table
+from ...catalog.objects import Table
 from ...gateway.columns import Insertable, insertable_columns, user_defined_names
 from ...gateway.gateway import Gateway
 from ...parser.determinism import is_replayable, is_replayable_expression, without_clock_calls

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from ...catalog.model import Table
+from ...catalog.objects import Table
 from ...gateway.results import query_start
 from ...gateway.results.query_start import WantsArrow
 from ...gateway.results.result import Result

@@ -13,7 +13,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from itertools import islice
 
-from ...catalog.model import Table
+from ...catalog.objects import Table
 from ...gateway.columns import insertable_columns, user_defined_names
 from ...gateway.connections.locked_rows import PinnedKey, PinnedRow
 from ...gateway.constraints.enforced_keys import TableKeys, enforced_keys

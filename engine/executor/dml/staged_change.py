@@ -15,7 +15,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import TypeAlias
 
-from ...catalog.model import Table
+from ...catalog.objects import Table
 from ...errors import invariant
 from ...gateway.columns import column_of
 from ...gateway.composed import at_position

@@ -14,7 +14,7 @@ import uuid
 from collections.abc import Hashable, Iterable, Iterator
 from typing import TYPE_CHECKING
 
-from ...catalog.model import Table
+from ...catalog.objects import Table
 from ...gateway.connections import SessionConnections
 from ...gateway.participants.interface import Participant
 from ...monitoring.recorder import CHANGE, work

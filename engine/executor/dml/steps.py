@@ -12,7 +12,7 @@ from contextlib import ExitStack, contextmanager, suppress
 from typing import Protocol
 
 from ... import interruption
-from ...catalog.model import Table
+from ...catalog.objects import Table
 from ...errors import Error, NotSupportedError
 from ...gateway.connections.row_transfer import create_table_like
 from ...gateway.connections.table_locks import FindUses, Uses

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from ...catalog.model import Table
+from ...catalog.objects import Table
 from ...errors import NotSupportedError
 from ...gateway.constraints.enforced_keys import RowChange, TableKeys, enforced_keys
 from ...gateway.derived import per_catalog_version

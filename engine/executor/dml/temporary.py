@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from ... import interruption
 from ...admin.system_tables.population import fill_system_tables
-from ...catalog.model import Definition
+from ...catalog.objects import Definition
 from ...errors import NotSupportedError
 from ...gateway.composed import ComposedSql
 from ...gateway.fixed_names import KnownNames, parse_definitions

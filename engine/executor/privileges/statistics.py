@@ -5,7 +5,7 @@ from __future__ import annotations
 from ...access.principal import Principal
 from ...access.privileges import TablePrivilege
 from ...access.roles import RELATION
-from ...catalog import capture
+from ...catalog import objects
 from ...catalog.model import Catalog
 from ...sharding import DirectoryStrategy, RangeStrategy
 from ...types import fold
@@ -57,7 +57,7 @@ def check_shows_no_values(catalog: Catalog, principal: Principal, name: str) -> 
     has_unreadable = name in _WITH_COLUMN_VALUES and not all(
         principal.has_table_privilege((RELATION, *table.key), TablePrivilege.SELECT)
         for table in catalog.listed_tables()
-        if table.key[0] != capture.SCHEMA
+        if table.key[0] != objects.SCHEMA
     )
     if has_bounds or has_unreadable or (restricted and name.removeprefix("all_") in _WITH_VALUES):
         raise denied(

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from ...catalog.model import Table
+from ...catalog.objects import Table
 from ...gateway.composed import ComposedSql, in_statement, numbered_from
 from ...gateway.results.result import Result
 from ...lazy import regex

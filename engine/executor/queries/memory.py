@@ -33,7 +33,7 @@ from ...storage.error_monitor import OUT_OF_MEMORY
 from ...types import Parameters, quote_identifier
 
 if TYPE_CHECKING:
-    from ...catalog.model import Table
+    from ...catalog.objects import Table
     from ...gateway.connections import SessionConnections
     from ...gateway.gateway import Gateway
     from ...gateway.results.result import Result

@@ -11,7 +11,8 @@ from contextlib import contextmanager
 from typing import Any
 
 from ...cache import BoundedCache
-from ...catalog.model import Catalog, Table
+from ...catalog.model import Catalog
+from ...catalog.objects import Table
 from ...errors import Error, QueryCanceledError
 from ...gateway.connections.referenced_names import name_matcher, reachable_tables
 from ...gateway.derived import per_catalog_version

@@ -7,7 +7,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from ...admin.system_tables.population import fill_system_tables
-from ...catalog.model import Table
+from ...catalog.objects import Table
 from ...errors import DataError, Error, IntegrityError, ProgrammingError
 from ...gateway import table_inspection
 from ...gateway.composed import at_position

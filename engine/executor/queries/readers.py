@@ -10,7 +10,7 @@ import itertools
 from collections.abc import Callable, Collection
 from typing import TYPE_CHECKING
 
-from ...catalog.model import REFERENCE_SHARD
+from ...catalog.objects import REFERENCE_SHARD
 from ...parser.isolation import Isolation
 from ..context import Context
 

@@ -16,7 +16,7 @@ from ...gateway.shards.names import shard_table
 from ...types import quote_identifier
 
 if TYPE_CHECKING:
-    from ...catalog.model import Table
+    from ...catalog.objects import Table
     from ..context import Context
 
 _CAPACITY = 8192

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from collections import Counter
 
-from ...catalog.model import Catalog, Table
+from ...catalog.model import Catalog
+from ...catalog.objects import Table
 from ...parser.sort_keys import sort_key_text
 from ...planner.costs import Scans, TableScan
 from ...planner.explain import Values

@@ -27,7 +27,7 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Protocol
 
-from ...catalog.model import REFERENCE_SHARD, Table
+from ...catalog.objects import REFERENCE_SHARD, Table
 from ...errors import Error, QueryCanceledError, invariant
 from ...gateway.connections import SessionConnections
 from ...gateway.results.query_start import QueryStart, WantsArrow

@@ -20,7 +20,7 @@ from ...parser.consistency import Consistency
 from .failover_wait import ATTEMPT_WAIT_S, retry_during_failover
 
 if TYPE_CHECKING:
-    from ...catalog.model import DistributedTable
+    from ...catalog.objects import DistributedTable
     from ..session_state import SessionState
 
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from ...catalog.model import Definition
+from ...catalog.objects import Definition
 from ...errors import ProgrammingError
 from ...gateway.fixed_names import ParsedDefinition, parse_definitions
 from ...gateway.mentions import Mention

@@ -8,13 +8,10 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from dataclasses import field
-from typing import TYPE_CHECKING, Any, Protocol, Self
+from typing import Any, Protocol, Self
 
 from ...lazy import dataclass
 from ...types import fold
-
-if TYPE_CHECKING:
-    from .transactions import SessionTransactions
 
 
 class Check(Protocol):
@@ -71,8 +68,8 @@ class PendingKeyWork:
 class CheckScheduler:
     """This class runs or defers the checks of one session's transactions. Only the session's thread uses it."""
 
-    def __init__(self, transactions: SessionTransactions) -> None:
-        self._transactions = transactions
+    def __init__(self, spill: Callable[[], None]) -> None:
+        self._spill = spill
         self._state = _INITIAL_STATE
         self.work: PendingKeyWork | None = None
         """This is the pending work of the running statement, if it can violate a key."""
@@ -114,7 +111,7 @@ class CheckScheduler:
     def _run(self, checks: Sequence[Check]) -> None:
         """Run constraint checks, after spilling the write sets into DuckDB so that the checks see those rows."""
         if checks:
-            self._transactions.write_sets.spill()
+            self._spill()
         for check in checks:
             check.run()
 

@@ -7,7 +7,7 @@ from datetime import MAXYEAR, MINYEAR, date, datetime
 from typing import Any
 from uuid import UUID
 
-from ...catalog.model import KeyKind, Table
+from ...catalog.objects import KeyKind, Table
 from ...lazy import dataclass
 from ...storage.key_values import plain_value
 from ...transactions.locks import RowName

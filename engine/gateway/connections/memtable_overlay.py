@@ -12,7 +12,8 @@ import os
 from collections.abc import Collection, Mapping, Sequence
 from typing import TYPE_CHECKING
 
-from ...catalog.model import Catalog, Table
+from ...catalog.model import Catalog
+from ...catalog.objects import Table
 from ...errors import InternalError
 from ...parser.target import find_target
 from ...storage import duck

@@ -26,9 +26,10 @@ from __future__ import annotations
 import itertools
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack, suppress
-from typing import TYPE_CHECKING
+from typing import Protocol
 
-from ...catalog.model import REFERENCE_SHARD, Table
+from ...catalog.model import Catalog
+from ...catalog.objects import REFERENCE_SHARD, Table
 from ...errors import Error, NotSupportedError
 from ...parser.parameters import check_parameters, parameters_in
 from ...planner.plan import Fragment, Plan, TableSlot
@@ -41,13 +42,21 @@ from .referenced_names import reachable_tables
 from .row_transfer import Source, create_table_like, transfer_rows
 from .transport import is_transferable
 
-if TYPE_CHECKING:
-    from ..gateway import Gateway
-
 ROW = "duckraft row"
 """This column of a copied table has the row's `rowid` on its shard, which is valid for the writer."""
 
 _numbers = itertools.count(1)
+
+
+class Definitions(Protocol):
+    """This is the part of the gateway that an overlay uses."""
+
+    @property
+    def catalog(self) -> Catalog:
+        """Return the current catalog."""
+
+    def calls_macro(self, sql: str) -> bool:
+        """Return whether SQL may call a user's scalar macro, which can read tables that no one shard has in full."""
 
 
 class Overlay:
@@ -62,7 +71,7 @@ class Overlay:
 
     def __init__(
         self,
-        gateway: Gateway,
+        gateway: Definitions,
         connection: duck.Connection,
         written: Mapping[int, duck.Connection],
         changed: Callable[[Table, int], bool] | None,

@@ -8,14 +8,15 @@ end a transaction.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import AbstractContextManager, ExitStack, contextmanager, suppress
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import Protocol
 
 from ... import interruption
 from ...catalog.capture import PREPARED_TABLE
 from ...errors import Error, SerializationError
 from ...storage.operations import CAPTURED, RUN_PREPARED, Operation, decode, merge_operations
+from ...storage.settings import Settings
 from ...storage_engine.pinned_parts import Bodies
 from ...tasks import BLOCKING, Task
 from ...transactions import prepared as stored
@@ -23,16 +24,45 @@ from ...transactions.distributed.names import PREFIX
 from ...transactions.prepared import Head, Owner, Prepared
 from ...transactions.transaction import State, Transaction
 from ...transactions.writer import ShardWriter
+from .interfaces import Connections, Scope
+from .session_ddl import SessionDdl
+from .snapshots import SessionSnapshots
 
-if TYPE_CHECKING:
-    from .session_connections import SessionConnections
-    from .transactions import SessionTransactions
+
+class _Owner(Scope, Protocol):
+    """This is the session's transaction, with all that preparing and ending it needs."""
+
+    snapshots: SessionSnapshots
+    definitions: SessionDdl
+
+    @property
+    def explicit(self) -> Transaction | None:
+        """Return the open transaction if it was started by BEGIN."""
+
+    @property
+    def is_in_memory(self) -> bool:
+        """Return whether the open transaction can commit or be prepared without DuckDB."""
+
+    def implicit(self, statement: str, *, waits: bool) -> AbstractContextManager[Transaction]:
+        """Begin a transaction for one statement, and roll it back unless the block has committed it."""
+
+    def commit_implicit(self, transaction: Transaction) -> Task[None]:
+        """Commit a statement's autocommit transaction, with its buffered writes, as a task. Raises errors.Error."""
+
+    def leave(self) -> None:
+        """Detach the open transaction from the session, in order to prepare it. Raises errors.Error."""
+
+    def roll_back(self) -> None:
+        """Roll back the current transaction, in whatever state it is. Raises errors.Error."""
+
+    def nondefault_settings(self) -> Settings:
+        """Return the session's non-default DuckDB settings that are logged with writes."""
 
 
 class TransactionPreparer:
     """This class prepares transactions and ends prepared ones for one session. Only the session's thread uses it."""
 
-    def __init__(self, transactions: SessionTransactions) -> None:
+    def __init__(self, transactions: _Owner) -> None:
         self._transactions = transactions
 
     def prepare(self, name: str, owner: Owner) -> Task[bool]:
@@ -65,7 +95,7 @@ class TransactionPreparer:
             own.definitions.settle()
         return True
 
-    def stage(self, transaction: Transaction, writer: ShardWriter, connections: SessionConnections) -> None:
+    def stage(self, transaction: Transaction, writer: ShardWriter, connections: Connections) -> None:
         """Detach a shard's open DuckDB transaction at PREPARE, and keep it so that COMMIT PREPARED needs no replay.
 
         It is rolled back instead if it has no writes, or the database is in memory. Raises errors.Error.

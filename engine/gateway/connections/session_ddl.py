@@ -15,10 +15,10 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from dataclasses import field
-from typing import TYPE_CHECKING
+from typing import Protocol
 
 from ... import interruption
-from ...catalog.model import REFERENCE_SHARD
+from ...catalog.objects import REFERENCE_SHARD
 from ...errors import DeadlockError, Error, InternalError
 from ...lazy import dataclass
 from ...storage.operations import Operation
@@ -27,14 +27,21 @@ from ...transactions.locks import Mode
 from ...transactions.snapshots import LockTarget
 from ...transactions.transaction import Transaction
 from ...transactions.transactions import CATALOG, DDL_RESOURCE, Undo, tables_of
+from .interfaces import Scope
 from .savepoints import Savepoint, Savepoints
+from .snapshots import SessionSnapshots
 from .table_locks import DdlScope, Lock, Uses
-
-if TYPE_CHECKING:
-    from .transactions import SessionTransactions
+from .write_sets import SessionWriteSets
 
 _DEADLOCK_RETRIES = 16
 _DDL_LOCK: Lock = (DDL_RESOURCE, Mode.EXCLUSIVE)
+
+
+class _Owner(Scope, Protocol):
+    """This is the session's transaction, with the parts that DDL must reset."""
+
+    snapshots: SessionSnapshots
+    write_sets: SessionWriteSets
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,7 +59,7 @@ class SessionDdl:
     """
 
     def __init__(
-        self, transactions: SessionTransactions, savepoints: Savepoints, before_commit: Callable[[], None]
+        self, transactions: _Owner, savepoints: Savepoints, before_commit: Callable[[], None]
     ) -> None:
         self._transactions = transactions
         self._savepoints = savepoints

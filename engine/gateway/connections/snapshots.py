@@ -19,7 +19,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING
 
-from ...catalog.model import REFERENCE_SHARD
+from ...catalog.objects import REFERENCE_SHARD
 from ...errors import Error, SerializationError, invariant
 from ...parser.isolation import Isolation
 from ...storage import duck
@@ -29,11 +29,11 @@ from ...transactions.transaction import State, Transaction
 from ...transactions.transactions import Transactions, tables_of
 from ...transactions.writer import ShardWriter
 from ..shards.snapshot_start import start_snapshot
+from .interfaces import Connections
 
 if TYPE_CHECKING:
     from ...storage.row_writes import Filters
     from .memtable_overlay import MemtableOverlay
-    from .session_connections import SessionConnections
 
 
 class SessionSnapshots:
@@ -44,13 +44,15 @@ class SessionSnapshots:
 
     def __init__(
         self,
-        connections: SessionConnections,
+        connections: Connections,
         shared: Transactions,
         current: Callable[[], Transaction | None],
+        check_layout: Callable[[], None],
     ) -> None:
         self._connections = connections
         self._shared = shared
         self._current = current
+        self._check_layout = check_layout
         self._reading: duck.Connection | None = None
         """The snapshot of this connection lasts until `end_reading`."""
         self._held: list[duck.Connection] = []
@@ -294,7 +296,7 @@ class SessionSnapshots:
 
         The block must only query the gateway's views, to which unflushed writes are added.
         """
-        self.read_overlaid(list(self._shared.stores), None, self._connections.transactions.check_layout)
+        self.read_overlaid(list(self._shared.stores), None, self._check_layout)
         try:
             yield
         finally:
@@ -337,7 +339,7 @@ class SessionSnapshots:
         with self._shared.gate.snapshot():
             self._begin_reading(self._connections.gateway, list(self._shared.stores))
         try:
-            self._connections.transactions.check_layout()
+            self._check_layout()
             yield
         except BaseException:
             self.end_reading()

@@ -15,7 +15,7 @@ from __future__ import annotations
 from collections.abc import Callable, Set
 from functools import cached_property
 
-from ...catalog.uncommitted import Key
+from ...catalog.model import Key
 from ...errors import Reason, SerializationError
 from ...lazy import dataclass
 from ...transactions.locks import Mode, Resource, relation

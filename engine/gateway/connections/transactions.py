@@ -15,7 +15,7 @@ from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING
 
 from ... import interruption
-from ...catalog.model import Table
+from ...catalog.objects import Table
 from ...errors import (
     DeadlockError,
     Error,
@@ -38,6 +38,7 @@ from ...transactions.writer import ShardWriter
 from ..shards.names import shard_table
 from ..shards.stub_tables import rowid_view
 from .deferred_checks import Check, CheckScheduler, DeferredChecks
+from .interfaces import Connections
 from .prepared_transactions import TransactionPreparer
 from .savepoints import Savepoint, Savepoints
 from .session_ddl import SessionDdl
@@ -48,10 +49,8 @@ from .write_sets import SessionWriteSets
 
 if TYPE_CHECKING:
     from ...transactions.lock_manager import WaitPolicy
-    from ..gateway import Gateway
     from .locked_rows import LockedRows
-    from .overlay import Overlay
-    from .session_connections import SessionConnections
+    from .overlay import Definitions, Overlay
 
 _FATAL_SQLSTATES = frozenset({DeadlockError.sqlstate, SerializationError.sqlstate})
 """Errors with these SQLSTATEs abort the whole transaction, regardless of its savepoints."""
@@ -67,7 +66,7 @@ class SessionTransactions:
 
     def __init__(
         self,
-        connections: SessionConnections,
+        connections: Connections,
         shared: Transactions,
         session: str,
         before_commit: Callable[[], None],
@@ -82,12 +81,14 @@ class SessionTransactions:
         """This is true if the running statement locks and writes only distributed tables, whose groups block DDL."""
         self._connections = connections
         self._before_commit = before_commit
-        self.snapshots = SessionSnapshots(connections, shared, lambda: self.current)
+        self.snapshots = SessionSnapshots(
+            connections, shared, lambda: self.current, lambda: self.check_layout()
+        )
         self.own: Overlay | None = None
         """This overlay has the transaction's earlier writes while a write runs at the gateway."""
         self._savepoints = Savepoints()
         self._began_at = 0
-        self.keys = CheckScheduler(self)
+        self.keys = CheckScheduler(lambda: self.write_sets.spill())
         self.write_sets = SessionWriteSets(self, connections)
         self.preparer = TransactionPreparer(self)
         self.undo_log = UndoLog()
@@ -516,7 +517,7 @@ class SessionTransactions:
         return {number: writer.connection for number, writer in found.items() if writer.changed}
 
     def overlay(
-        self, gateway: Gateway, *, has_own_names: bool, is_collated: Callable[[Table], bool]
+        self, gateway: Definitions, *, has_own_names: bool, is_collated: Callable[[Table], bool]
     ) -> Overlay:
         """Return an overlay of the transaction's writes on the gateway connection, for one statement."""
         from .overlay import Overlay

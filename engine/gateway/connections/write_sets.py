@@ -7,17 +7,13 @@ Any other statement first *spills* them into the transaction's writers. After th
 from __future__ import annotations
 
 from functools import partial
-from typing import TYPE_CHECKING
 
 from ...storage import duck
 from ...storage_engine.memtable import FLUSH_BYTES
 from ...storage_engine.row_cache import RowCache
 from ...transactions.transaction import State
 from ...transactions.writer import ShardWriter
-
-if TYPE_CHECKING:
-    from .session_connections import SessionConnections
-    from .transactions import SessionTransactions
+from .interfaces import Connections, Scope
 
 _INSERT_RUN_ROWS = 3
 """After this many rows are inserted with no other statement between them, more are likely to follow."""
@@ -26,7 +22,7 @@ _INSERT_RUN_ROWS = 3
 class SessionWriteSets:
     """This class manages the write sets of one session. Only the session's thread uses it."""
 
-    def __init__(self, transactions: SessionTransactions, connections: SessionConnections) -> None:
+    def __init__(self, transactions: Scope, connections: Connections) -> None:
         self._transactions = transactions
         self._connections = connections
         self._inserts = 0

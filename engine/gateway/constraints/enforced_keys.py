@@ -13,7 +13,7 @@ from functools import cached_property
 from typing import TYPE_CHECKING, Any
 from uuid import UUID
 
-from ...catalog.model import ForeignKey, Table, UniqueKey
+from ...catalog.objects import ForeignKey, Table, UniqueKey
 from ...errors import ProgrammingError
 from ...lazy import dataclass
 from ...parser.mentions import identifiers

@@ -12,7 +12,7 @@ from contextlib import contextmanager
 from itertools import count
 from typing import TYPE_CHECKING, Any
 
-from ...catalog.model import Table
+from ...catalog.objects import Table
 from ...errors import InternalError, NoShardError
 from ...sharding import UNDECIDED
 from ...sharding.keys import coerce

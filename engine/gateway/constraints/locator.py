@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Sequence
 from typing import TYPE_CHECKING, Any
 
-from ...catalog.model import Table, UniqueKey
+from ...catalog.objects import Table, UniqueKey
 from ...lazy import dataclass
 from ...storage import duck
 from ...storage_engine.duckdb_hash import hash_value, is_computable

@@ -32,7 +32,9 @@ def lock_referenced(
     )
     whole, acquire = (
         replace(lock, values=None),
-        partial(key_locks.acquire, transactions.shared, transactions.open()),
+        partial(
+            key_locks.acquire, transactions.shared.locks, transactions.shared.snapshots, transactions.open()
+        ),
     )
     if is_brief and len(values) > _FEW_VALUES and acquire(whole, None, "skip"):
         return True

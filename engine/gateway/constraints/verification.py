@@ -6,7 +6,7 @@ relies on what it verifies: values are compared across all shards and without an
 
 from __future__ import annotations
 
-from ...catalog.model import KeyKind, Table
+from ...catalog.objects import KeyKind, Table
 from ...lazy import dataclass
 from ...parser.constraints import text_after_name
 from ..columns import unstable_column_in

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 
-from ...catalog.model import Table
+from ...catalog.objects import Table
 from ...errors import IntegrityError, Violated
 from ...parser.constraints import indexed_columns
 from ...parser.lexer import significant

@@ -25,7 +25,7 @@ from .logged_rows import logged_rows
 from .row_changes import RowChanges
 
 if TYPE_CHECKING:
-    from ...catalog.model import Table
+    from ...catalog.objects import Table
     from ...transactions.writer import ShardWriter
     from ...types import Column
     from ..connections.transactions import SessionTransactions

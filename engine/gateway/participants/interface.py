@@ -19,7 +19,7 @@ from ..results.result import Result
 if TYPE_CHECKING:
     import pyarrow as pa
 
-    from ...catalog.model import Table
+    from ...catalog.objects import Table
     from ...parser.statement import Statement
     from ...storage import duck
     from ...transactions.key_locks import ValueLock

@@ -14,7 +14,7 @@ import pyarrow as pa
 from numpy.typing import NDArray
 
 from ...catalog.distributed import ByGroup
-from ...catalog.model import Table
+from ...catalog.objects import Table
 from ...lazy import dataclass
 from ...sharding import HashStrategy
 from ...sharding.arrow_keys import TYPES, hashed_in_arrow, shard_numbers

@@ -49,7 +49,7 @@ from .time_literals import with_time_literals
 if TYPE_CHECKING:
     import pyarrow as pa
 
-    from ...catalog.model import Table
+    from ...catalog.objects import Table
     from ...transactions.lock_manager import WaitPolicy
     from ...transactions.writer import ShardWriter
     from ..connections import SessionConnections
@@ -123,7 +123,9 @@ class LocalParticipant:
         if wait == "pass":
             key_locks.await_shared(own.shared.locks, own.open().id, lock, own.lock_timeout_s)
             return True
-        return key_locks.acquire(own.shared, own.open(), lock, own.lock_timeout_s, wait)
+        return key_locks.acquire(
+            own.shared.locks, own.shared.snapshots, own.open(), lock, own.lock_timeout_s, wait
+        )
 
     def can_evaluate(self, sql: str) -> bool:
         """Return True for any SQL, since local shards have all of the gateway's functions."""

@@ -9,7 +9,7 @@ from ...errors import InternalError, SerializationError
 from .local import LocalParticipant
 
 if TYPE_CHECKING:
-    from ...catalog.model import Table
+    from ...catalog.objects import Table
     from ...transactions.writer import ShardWriter
     from ..connections import SessionConnections
     from ..gateway import Gateway

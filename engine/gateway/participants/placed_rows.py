@@ -15,7 +15,7 @@ from ...types import quote_identifier
 if TYPE_CHECKING:
     import pyarrow as pa
 
-    from ...catalog.model import Table
+    from ...catalog.objects import Table
 
 UNPLACED = "duckraft unplaced"
 """The extra column has this name if it is to be ignored, because the group finds the shards faster than SQL."""

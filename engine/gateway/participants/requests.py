@@ -33,7 +33,7 @@ from .placed_rows import placement_sql
 from .unique_checks import takes_batches
 
 if TYPE_CHECKING:
-    from ...catalog.model import Table
+    from ...catalog.objects import Table
     from ...transactions.lock_manager import WaitPolicy
     from ..connections import SessionConnections
     from ..gateway import Gateway

@@ -26,7 +26,7 @@ from ..shards.names import table_on
 from . import affected_rows
 
 if TYPE_CHECKING:
-    from ...catalog.model import Table
+    from ...catalog.objects import Table
     from ..gateway import Gateway
 
 BEFORE_NEW_ROWS = duck.FIRST_NEW_ROW - 1

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from ...catalog.model import Table, UniqueKey
+from ...catalog.objects import Table, UniqueKey
 from ...errors import ProgrammingError
 from ...lazy import regex
 from ...parser.insert import parse_insert

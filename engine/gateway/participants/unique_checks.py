@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
-from ...catalog.model import KeyKind, Table, UniqueKey
+from ...catalog.objects import KeyKind, Table, UniqueKey
 from ...errors import Error, IntegrityError, Violated
 from ...parser.reader import Reader
 from ...storage import duck, settings

@@ -10,7 +10,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from ...catalog.model import Table, UniqueKey
+from ...catalog.objects import Table, UniqueKey
 from ...errors import NotSupportedError
 from ...lazy import dataclass
 from ...parser.constraints import substitute_columns

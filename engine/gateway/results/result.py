@@ -31,7 +31,7 @@ from ...retry import until
 from ...storage import duck
 from ...types import Column, Row
 from .exact import are_exact
-from .row_source import ARROW_BATCH_ROWS, BATCH_ROWS, RowSource, nests_too_deep
+from .row_source import ARROW_BATCH_ROWS, BATCH_ROWS, RowObserver, RowSource, nests_too_deep
 
 if TYPE_CHECKING:
     import pyarrow as pa
@@ -39,7 +39,6 @@ if TYPE_CHECKING:
     from ...interruption import Running
     from ...monitoring.execution import Execution
     from .arrow import ArrowRows
-    from .cached_result import ResultCopy
 
 _READER_STOP_S = 10.0
 
@@ -117,7 +116,7 @@ class Result:
         self._interrupt = interrupt
         self._before_rows: Callable[[], None] | None = None
         self._count = 0
-        self._copy: ResultCopy | None = None
+        self._copy: RowObserver | None = None
         self._failure: Error | None = None
         self._closed = False
 
@@ -238,7 +237,7 @@ class Result:
         self._finish()
         return taken
 
-    def copy_to(self, copy: ResultCopy) -> None:
+    def copy_to(self, copy: RowObserver) -> None:
         """Pass the rows to the result cache's `copy` as they are fetched. No row may have been read yet."""
         if self._arrow is None:
             self._copy = copy

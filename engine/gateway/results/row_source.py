@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from typing import Protocol
+from collections.abc import Iterator, Sequence
+from typing import TYPE_CHECKING, Protocol
 
 from ...types import Column, Row
+
+if TYPE_CHECKING:
+    import pyarrow as pa
 
 BATCH_ROWS = 2048
 ARROW_BATCH_ROWS = 16_384
@@ -31,3 +34,16 @@ class RowSource(Protocol):
     def fetchall(self) -> list[Row]:
         """Return all remaining rows."""
         ...
+
+
+class RowObserver(Protocol):
+    """A `RowObserver` sees a result's rows on their way to the reader, as the result cache does."""
+
+    def add(self, rows: Sequence[Row]) -> None:
+        """Copy rows of Python values, or abandon the copy if they are too large or inexact."""
+
+    def passing(self, schema: pa.Schema, batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
+        """Pass Arrow batches on, and store a copy in the result cache at their end, unless it grows too large."""
+
+    def end(self) -> None:
+        """After the last row, store the copied rows in the result cache, unless the copy was abandoned."""

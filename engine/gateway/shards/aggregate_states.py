@@ -10,7 +10,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from itertools import pairwise
 
-from ...catalog.model import Table
+from ...catalog.objects import Table
 from ...errors import NotSupportedError
 from ...parser.lexer import Kind, significant
 from ...storage import duck

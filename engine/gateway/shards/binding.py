@@ -13,7 +13,7 @@ from ...types import quote_identifier
 from .names import shard_table
 
 if TYPE_CHECKING:
-    from ...catalog.model import Table
+    from ...catalog.objects import Table
     from ...planner.plan import Fragment, Plan, PlannedExchange
 
 MAX_UNION_BRANCHES = 16

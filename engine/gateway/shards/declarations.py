@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from itertools import zip_longest
 
 from ...catalog.declarations import LocalDeclaration
-from ...catalog.model import KeyKind, Table, UniqueKey
+from ...catalog.objects import KeyKind, Table, UniqueKey
 from ...parser.constraints import column_list_offset, is_table_constraint, items_of, keyword_spans
 from ...parser.lexer import Lexeme, significant
 from ...storage import duck

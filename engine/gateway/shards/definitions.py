@@ -9,7 +9,8 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 
-from ...catalog.model import Catalog, ForeignKey, KeyKind, Table, UniqueKey
+from ...catalog.model import Catalog
+from ...catalog.objects import ForeignKey, KeyKind, Table, UniqueKey
 from ...lazy import dataclass
 from ...parser.constraints import index_clause, indexed_columns
 from ...parser.lexer import significant

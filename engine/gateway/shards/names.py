@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from ...catalog.model import Table
+from ...catalog.objects import Table
 from ...parser.lexer import significant
 from ...parser.names import name_at
 from ...storage import duck, shard

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from ...catalog.definition import ForeignKey, Shape
-from ...catalog.model import Table
+from ...catalog.objects import Table
 from ...storage import duck, shard
 from ...storage.table_info import generated_columns
 from ...types import Column

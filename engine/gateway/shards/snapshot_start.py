@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from ...catalog.model import REFERENCE_SHARD
+from ...catalog.objects import REFERENCE_SHARD
 from ...storage import duck, shard
 
 

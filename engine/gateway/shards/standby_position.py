@@ -11,7 +11,7 @@ from __future__ import annotations
 from dataclasses import astuple
 from typing import TYPE_CHECKING
 
-from ...catalog.model import REFERENCE_SHARD
+from ...catalog.objects import REFERENCE_SHARD
 from ...catalog.standby import ReplayPosition
 from ...errors import SerializationError
 from ...storage import duck, shard

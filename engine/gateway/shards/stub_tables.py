@@ -28,7 +28,7 @@ from .names import shard_table
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from ...catalog.model import DistributedTable, Table
+    from ...catalog.objects import DistributedTable, Table
 
 log = logger("duckraft.recovery")
 

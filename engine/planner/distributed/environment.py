@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Protocol
 
-from ...catalog.model import Table
+from ...catalog.objects import Table
 from ...lazy import dataclass
 from ...types import Parameters
 from ..binder import Function

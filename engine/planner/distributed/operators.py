@@ -11,7 +11,7 @@ from dataclasses import replace
 from enum import StrEnum
 from functools import cached_property, reduce
 
-from ...catalog.model import Table
+from ...catalog.objects import Table
 from ...lazy import dataclass
 from ..mergeable import ORDERLESS
 from ..plan import ExchangeKind, TableRoute

@@ -12,7 +12,7 @@ from enum import Enum
 from functools import cached_property
 
 from ...catalog.colocation import colocated
-from ...catalog.model import Table
+from ...catalog.objects import Table
 from ...lazy import dataclass
 from ..plan import ExchangeKind
 from .cardinality import Estimator

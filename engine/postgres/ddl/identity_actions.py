@@ -8,7 +8,7 @@
 
 from __future__ import annotations
 
-from ...catalog.model import Sequence
+from ...catalog.objects import Sequence
 from ...errors import Notice, ProgrammingError
 from ...gateway.column_sequences import column_sequences
 from ...lazy import dataclass

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from ...catalog.model import Sequence, Table
+from ...catalog.objects import Sequence, Table
 from ...errors import ProgrammingError
 from ...gateway.column_sequences import column_sequences
 from ...gateway.results.result import Result

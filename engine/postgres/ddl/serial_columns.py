@@ -11,7 +11,7 @@ import re
 from dataclasses import replace
 from itertools import count
 
-from ...catalog.model import Sequence, Table
+from ...catalog.objects import Sequence, Table
 from ...lazy import dataclass
 from ...parser.lexer import Lexeme, matching_parenthesis
 from ...parser.names import name_at

@@ -18,10 +18,9 @@ from typing import TYPE_CHECKING, Any
 
 from duckraft.engine import interruption
 from duckraft.engine.admin.cluster_lookup import cluster_of
-from duckraft.engine.catalog.archive_settings import ArchiveSettings
+from duckraft.engine.api import ArchiveSettings, Gateway
 from duckraft.engine.cluster.replication.failures import not_primary
 from duckraft.engine.errors import Error, LockTimeoutError, OperationalError, ProgrammingError
-from duckraft.engine.gateway.gateway import Gateway
 from duckraft.engine.lazy import dataclass
 
 from ..clock_propagation import CLOCK

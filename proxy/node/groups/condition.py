@@ -10,9 +10,8 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, fields
 
 from duckraft.engine.admin.measurements.inactive_alerts import is_healthy
+from duckraft.engine.api import Gateway, no_primary_error
 from duckraft.engine.errors import ProgrammingError
-from duckraft.engine.executor.remote.failover_wait import no_primary_error
-from duckraft.engine.gateway.gateway import Gateway
 
 from ..links.links import Links
 from .group_client import GroupClient

@@ -12,16 +12,20 @@ from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress
 from functools import partial
 
-from duckraft.engine.cluster.distributed.connections.metadata_group import is_primary
-from duckraft.engine.cluster.distributed.ddl.schema_changes import finish
-from duckraft.engine.cluster.distributed.transactions.commit_driver import forget_decisions, resolve_abandoned
-from duckraft.engine.cluster.distributed.transactions.deadlocks import RECOVERY, break_deadlocks
+from duckraft.engine.api import (
+    HOME,
+    RECOVERY,
+    Context,
+    break_deadlocks,
+    finish,
+    forget_decisions,
+    groups_of,
+    is_primary,
+    resolve_abandoned,
+)
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
-from duckraft.engine.executor.context import Context
-from duckraft.engine.executor.remote.group_sessions import groups_of
 from duckraft.engine.gateway.services.sessions import Client
-from duckraft.engine.transactions.distributed.steps import HOME
 
 from ..periodic_task import PeriodicTask
 from .condition import Condition, condition_of

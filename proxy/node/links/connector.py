@@ -16,7 +16,7 @@ from collections.abc import Callable
 from duckraft.engine.errors import Error, OperationalError
 from duckraft.engine.lazy import dataclass
 
-from ...server import Address
+from ...address import Address
 from .encryption import Encryption, tls_failed
 from .handshake import Handshake, Hello, Purpose
 from .handshake_io import accept_handshake, initiate_handshake

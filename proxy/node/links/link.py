@@ -17,7 +17,7 @@ from contextlib import suppress
 
 from duckraft.engine.errors import Error
 
-from ...server import Address
+from ...address import Address
 from .connector import Connector
 from .handshake import Purpose
 from .wire import SHORT_BYTES, PeerTraffic, Wire

@@ -36,7 +36,7 @@ from duckraft.engine.errors import OperationalError, invariant
 from duckraft.engine.lazy import dataclass
 from duckraft.engine.threads import start_thread
 
-from ...server import Address
+from ...address import Address
 from . import requests
 from .connector import Connected, Connector, unreachable
 from .handshake import Hello, Purpose

@@ -17,7 +17,7 @@ from functools import partial
 from duckraft.engine.cache import BoundedCache
 from duckraft.engine.errors import Error, OperationalError
 
-from ...server import Address
+from ...address import Address
 from ..ports import resolve_host
 
 PENDING_MAX = 200

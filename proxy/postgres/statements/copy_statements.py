@@ -12,9 +12,8 @@ from collections.abc import Iterator, Sequence
 from contextlib import closing
 from typing import TYPE_CHECKING
 
+from duckraft.engine.api import Insertable, insertable_columns, with_defaults
 from duckraft.engine.errors import DataError, Error, IntegrityError, ProgrammingError
-from duckraft.engine.executor.dml.input_rows import with_defaults
-from duckraft.engine.gateway.columns import Insertable, insertable_columns
 from duckraft.engine.gateway.results.result import Result
 from duckraft.engine.parser.lexer import significant
 from duckraft.engine.postgres.client import engine_name_of

@@ -10,7 +10,7 @@ Cursors are forward-only: fetched rows are discarded, and a backward FETCH is re
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Protocol
 
 from duckraft.engine.errors import ProgrammingError
 from duckraft.engine.gateway.results.query_start import AlwaysArrow, WantsArrow
@@ -22,6 +22,7 @@ from duckraft.engine.parser.lexer import Kind
 from duckraft.engine.parser.words import Words
 from duckraft.engine.postgres.dialect.additions import translated
 from duckraft.engine.postgres.statement import Statement, refuse_parameters
+from duckraft.engine.session import Session
 from duckraft.engine.types import Column, Parameters, Row, fold
 
 from ..values.rows import wants_arrow
@@ -29,7 +30,6 @@ from ..values.rows import wants_arrow
 if TYPE_CHECKING:
     import pyarrow as pa
 
-    from ..state import ClientState
 
 _DECLARE_USAGE = (
     "DECLARE name [BINARY] [ASENSITIVE | INSENSITIVE] [[NO] SCROLL] CURSOR [{WITH | WITHOUT} HOLD] FOR query"
@@ -38,6 +38,30 @@ _FETCH_USAGE = (
     "FETCH [NEXT | count | ALL | FORWARD [count | ALL] | ABSOLUTE n | RELATIVE n] [FROM | IN] cursor"
 )
 _ALL = 1 << 62
+
+
+class _Client(Protocol):
+    """This is the part of a client's protocol state that its cursors use."""
+
+    cursors: Cursors
+
+    @property
+    def session(self) -> Session:
+        """Return the client's session, opening it and applying the client's settings on first use."""
+
+    @property
+    def in_transaction(self) -> bool:
+        """Return whether an explicit transaction is open."""
+
+    @property
+    def savepoints(self) -> int:
+        """Return the number of savepoints in the open transaction."""
+
+    def run(self, sql: str, parameters: Parameters = ..., arrow: WantsArrow | None = ...) -> Result:
+        """Translate PostgreSQL SQL to DuckDB's dialect, run it in the client's session, and return the result."""
+
+    def check_usable(self) -> None:
+        """Raise OperationalError 25P02 in a transaction in which a statement has failed."""
 
 
 @dataclass(slots=True)
@@ -84,7 +108,7 @@ class Cursor:
 class Cursors:
     """`Cursors` holds one client's open cursors by name."""
 
-    def __init__(self, state: ClientState) -> None:
+    def __init__(self, state: _Client) -> None:
         self._state = state
         self._open: dict[str, Cursor] = {}
 
@@ -164,7 +188,7 @@ class Cursors:
 class Declare(Statement):
     """This statement is DECLARE name CURSOR FOR query."""
 
-    def __init__(self, state: ClientState, name: str, query: str, *, holds: bool, binary: bool) -> None:
+    def __init__(self, state: _Client, name: str, query: str, *, holds: bool, binary: bool) -> None:
         self.query = query
         self._state = state
         self._name = name
@@ -192,7 +216,7 @@ class Fetch(Statement):
 
     def __init__(
         self,
-        state: ClientState,
+        state: _Client,
         verb: str,
         name: str,
         count: int,
@@ -245,7 +269,7 @@ class Fetch(Statement):
 class Close(Statement):
     """This statement is CLOSE name, or CLOSE ALL if `name` is None."""
 
-    def __init__(self, state: ClientState, name: str | None) -> None:
+    def __init__(self, state: _Client, name: str | None) -> None:
         self._state = state
         self._name = name
 
@@ -288,7 +312,7 @@ def _batches(cursor: Cursor, count: int) -> Iterator[pa.RecordBatch]:
         yield batch
 
 
-def find_declare(state: ClientState, sql: str) -> Statement:
+def find_declare(state: _Client, sql: str) -> Statement:
     """Parse DECLARE … CURSOR into a statement that opens the cursor when it runs. Raises ProgrammingError."""
     words = Words(sql, _DECLARE_USAGE)
     words.expect("DECLARE")
@@ -325,7 +349,7 @@ def find_declare(state: ClientState, sql: str) -> Statement:
     return Declare(state, name, query, holds=holds, binary="BINARY" in options)
 
 
-def find_fetch(state: ClientState, sql: str) -> Statement | None:
+def find_fetch(state: _Client, sql: str) -> Statement | None:
     """Parse FETCH or MOVE. Return None for MOVE SHARD, which the engine handles. Raises ProgrammingError."""
     words = Words(sql, _FETCH_USAGE)
     verb = words.name().upper()
@@ -338,7 +362,7 @@ def find_fetch(state: ClientState, sql: str) -> Statement | None:
     return Fetch(state, verb, name, count, skipped=skipped, absolute=absolute)
 
 
-def find_close(state: ClientState, sql: str) -> Statement:
+def find_close(state: _Client, sql: str) -> Statement:
     """Parse CLOSE into a statement that closes one cursor or all when it runs. Raises ProgrammingError."""
     words = Words(sql, "CLOSE name, or CLOSE ALL")
     words.expect("CLOSE")

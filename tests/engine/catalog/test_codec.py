@@ -16,9 +16,9 @@ from duckraft.engine.access.roles import RELATION, Access, Role
 from duckraft.engine.access.verifiers import Verifier
 from duckraft.engine.catalog.alert_rules import AlertRule, AlertRules, Level
 from duckraft.engine.catalog.codec import MalformedCatalogError, catalog_from_json, catalog_to_json
-from duckraft.engine.catalog.model import (
+from duckraft.engine.catalog.model import Catalog
+from duckraft.engine.catalog.objects import (
     REFERENCE_SHARD,
-    Catalog,
     Comment,
     Definition,
     DistributedDdl,

@@ -8,7 +8,8 @@ from typing import Any
 import pytest
 
 from duckraft.engine.catalog.definition import Shape, check_keys, placements_for, strategy_for
-from duckraft.engine.catalog.model import Catalog, Table, TableState
+from duckraft.engine.catalog.model import Catalog
+from duckraft.engine.catalog.objects import Table, TableState
 from duckraft.engine.errors import Error
 from duckraft.engine.parser.clauses import parse_create_table
 from duckraft.engine.types import Column

@@ -6,7 +6,8 @@ from dataclasses import replace
 
 import pytest
 
-from duckraft.engine.catalog.model import Catalog, Definition, Shard, Table, TableState
+from duckraft.engine.catalog.model import Catalog
+from duckraft.engine.catalog.objects import Definition, Shard, Table, TableState
 from duckraft.engine.errors import InternalError
 from duckraft.engine.sharding import HashStrategy, KeyColumn, ReferenceStrategy
 from duckraft.engine.types import Column

@@ -17,7 +17,8 @@ from typing import Any
 import pytest
 
 from duckraft.engine.catalog import store as store_module
-from duckraft.engine.catalog.model import Catalog, Definition, Shard
+from duckraft.engine.catalog.model import Catalog
+from duckraft.engine.catalog.objects import Definition, Shard
 from duckraft.engine.catalog.store import (
     FORMAT,
     NEWEST_FORMAT,

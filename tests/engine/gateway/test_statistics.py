@@ -14,7 +14,7 @@ from random import Random
 
 import pytest
 
-from duckraft.engine.catalog.model import Table
+from duckraft.engine.catalog.objects import Table
 from duckraft.engine.database import Database
 from duckraft.engine.executor.queries import queries
 from duckraft.engine.planner.statistics import Bounds

@@ -25,10 +25,10 @@ from duckraft.engine.errors import (
     QueryCanceledError,
 )
 from duckraft.engine.session import Session
+from duckraft.proxy.address import Address
 from duckraft.proxy.client import RemoteDatabase, RemoteSession, connect_remote
 from duckraft.proxy.lines.connection import LinesConnection
 from duckraft.proxy.postgres.connection import PostgresConnection
-from duckraft.proxy.server import Address
 from duckraft.proxy.tls import server_context
 from tests.engine.executor.support import cancelling, until
 from tests.engine.two_nodes import two_nodes

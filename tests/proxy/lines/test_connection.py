@@ -17,12 +17,12 @@ import pytest
 
 from duckraft.engine.database import Database
 from duckraft.engine.storage.rows import serialize_batch
+from duckraft.proxy.address import Address
 from duckraft.proxy.limits import Limits
 from duckraft.proxy.lines import connection
 from duckraft.proxy.lines.connection import LinesConnection
 from duckraft.proxy.lines.framing import MARKER
 from duckraft.proxy.lines.jobs import Job
-from duckraft.proxy.server import Address
 from duckraft.proxy.tls import server_context
 from tests.engine.executor.support import until
 from tests.engine.two_nodes import two_nodes

@@ -11,11 +11,11 @@ import pytest
 
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
+from duckraft.proxy.address import Address
 from duckraft.proxy.node.links.identity import Credentials, NodeIdentity
 from duckraft.proxy.node.links.links import Links
 from duckraft.proxy.node.links.services import Peer
 from duckraft.proxy.node.peer_queries import PeerQueries
-from duckraft.proxy.server import Address
 
 CREDENTIALS = Credentials(b"only the nodes of this cluster know it")
 

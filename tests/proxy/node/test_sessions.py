@@ -21,6 +21,7 @@ from duckraft.engine.gateway.results.query_start import exact_arrow
 from duckraft.engine.gateway.services.sessions import Client
 from duckraft.engine.node_requests import Execute
 from duckraft.engine.storage.log_clock import LogClock
+from duckraft.proxy.address import Address
 from duckraft.proxy.client.session import RemoteSession
 from duckraft.proxy.limits import Limits
 from duckraft.proxy.lines import upload_buffer
@@ -29,7 +30,6 @@ from duckraft.proxy.node.clock_propagation import ClockPropagator, ClockWire
 from duckraft.proxy.node.links.identity import Credentials, NodeIdentity
 from duckraft.proxy.node.links.links import Links
 from duckraft.proxy.node.sessions import NodeSession, NodeSessions
-from duckraft.proxy.server import Address
 from tests.engine.cluster.replication.in_process import wait_for
 from tests.proxy.server_thread import RunningServer, serving
 

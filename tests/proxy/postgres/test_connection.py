@@ -20,13 +20,13 @@ import pytest
 
 from duckraft.engine.database import Database
 from duckraft.engine.errors import OperationalError
+from duckraft.proxy.address import Address
 from duckraft.proxy.authentication import certificate_hash
 from duckraft.proxy.lifecycle import ClientOptions, reload
 from duckraft.proxy.limits import Limits
 from duckraft.proxy.logins import Logins
 from duckraft.proxy.postgres.connection import PostgresConnection
 from duckraft.proxy.rate_limit import FREE_FAILURES_OF_USER
-from duckraft.proxy.server import Address
 from duckraft.proxy.tls import server_context
 from tests.engine.executor.support import cancelling
 from tests.proxy.certificates import make_certificate

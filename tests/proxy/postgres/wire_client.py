@@ -5,10 +5,11 @@ from __future__ import annotations
 from collections import deque
 
 from duckraft.engine.session import Session
+from duckraft.proxy.address import Address
+from duckraft.proxy.client_connection import ListenerState
 from duckraft.proxy.postgres import messages as m
 from duckraft.proxy.postgres.backend import Backend
 from duckraft.proxy.postgres.state import ClientState
-from duckraft.proxy.server import Address, ListenerState
 
 
 class Client:

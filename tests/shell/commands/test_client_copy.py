@@ -32,13 +32,13 @@ def shell(database: Database, request: pytest.FixtureRequest) -> Iterator[Interp
         )
     settings = Settings(quiet=True)
     if request.param == "here":
-        yield Interpreter(database, settings, Output(settings), None)
+        yield Interpreter(database, settings, Output(settings), None, run_command)
         return
     with (
         serving(database, LinesConnection) as running,
         connect_remote(f"duckraft://ada@127.0.0.1:{running.port}") as remote,
     ):
-        yield Interpreter(remote, settings, Output(settings), remote.url)
+        yield Interpreter(remote, settings, Output(settings), remote.url, run_command)
 
 
 @pytest.mark.parametrize(

@@ -22,7 +22,7 @@ def shell() -> Iterator[Interpreter]:
     """A shell that closes the database that it ends with, as the program does."""
     settings = Settings(format="csv", header=False, quiet=True)
     database, place = open_database(None, 2, settings)
-    interpreter = Interpreter(database, settings, Output(settings), place)
+    interpreter = Interpreter(database, settings, Output(settings), place, run_command)
     yield interpreter
     interpreter.close()
     interpreter.database.close()

@@ -44,7 +44,7 @@ INSERT INTO farm."Odd.one" VALUES ('*/'), (E'one\n\\q\n:x ; --');
 def dump(database: Database, script: str, capsys: Capture) -> str:
     """What `.dump` prints after a script."""
     settings = Settings(quiet=True)
-    shell = Interpreter(database, settings, Output(settings), None)
+    shell = Interpreter(database, settings, Output(settings), None, run_command)
     try:
         shell.run_text(script)
         run_command(shell, ".dump")

@@ -36,7 +36,7 @@ def farm() -> Iterator[Database]:
     """A database with one of everything."""
     with Database.open(None, shards=2) as opened:
         settings = Settings(quiet=True)
-        shell = Interpreter(opened, settings, Output(settings), None)
+        shell = Interpreter(opened, settings, Output(settings), None, run_command)
         shell.run_text(SCRIPT)
         shell.close()
         yield opened
@@ -45,7 +45,7 @@ def farm() -> Iterator[Database]:
 @pytest.fixture
 def shell(farm: Database) -> Iterator[Interpreter]:
     settings = Settings(format="csv", header=False)
-    interpreter = Interpreter(farm, settings, Output(settings), None)
+    interpreter = Interpreter(farm, settings, Output(settings), None, run_command)
     yield interpreter
     interpreter.close()
 

@@ -29,6 +29,7 @@ from pylatexenc.latex2text import LatexNodes2Text, MacroTextSpec, get_default_la
 
 from duckraft.engine.database import Database
 from duckraft.engine.types import Column, quote_identifier
+from duckraft.shell.commands import run_command
 from duckraft.shell.formats import BINARY_FORMATS, FORMATS
 from duckraft.shell.formats.cells import CONTROLS, show_controls
 from duckraft.shell.interpreter import Interpreter
@@ -165,7 +166,7 @@ def shell() -> Iterator[Interpreter]:
     """On a database with the rows as a table."""
     settings = Settings()
     with Database.open(shards=2) as database:
-        interpreter = Interpreter(database, settings, Output(settings), None)
+        interpreter = Interpreter(database, settings, Output(settings), None, run_command)
         columns = ", ".join(f"{quote_identifier(name)} VARCHAR" for name in NAMES)
         interpreter.session.execute(f"CREATE TABLE t ({columns}, number INTEGER) SHARD BY HASH (number)")
         insert = f"INSERT INTO t VALUES ({', '.join('?' * (WIDTH + 1))})"

@@ -24,7 +24,7 @@ from ....tasks import complete
 from ....types import Column, quote_identifier, quote_string
 
 if TYPE_CHECKING:
-    from ....catalog.model import DistributedTable, Table
+    from ....catalog.objects import DistributedTable, Table
     from ....executor.remote.group_sessions import GroupSessions
     from ....gateway.gateway import Gateway
 

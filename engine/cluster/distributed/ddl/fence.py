@@ -27,7 +27,7 @@ from ..names.named_tables import distributed_tables_of, find
 from .transactional_ddl import enlist_groups, wait_in_groups
 
 if TYPE_CHECKING:
-    from ....catalog.model import DistributedTable, Table
+    from ....catalog.objects import DistributedTable, Table
     from ....executor.context import Context
 
 # Each gives a group's catalog a new version. In groups of earlier releases, a new type also keeps all writers away.

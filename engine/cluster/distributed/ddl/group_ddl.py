@@ -22,7 +22,7 @@ from .tables import drop_leftovers
 from .transactional_ddl import ddl_in_groups
 
 if TYPE_CHECKING:
-    from ....catalog.model import DistributedTable, Table
+    from ....catalog.objects import DistributedTable, Table
     from ....executor.context import Context
     from ....parser.statement import Statement
 

@@ -12,7 +12,8 @@ from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING
 
 from ....access.native import native_names
-from ....catalog.model import Catalog, Definition, DistributedDdl, DistributedTable
+from ....catalog.model import Catalog
+from ....catalog.objects import Definition, DistributedDdl, DistributedTable
 from ....commands.ddl.user_types import inline_user_types
 from ....errors import DataError, Error, IntegrityError, NotSupportedError, ProgrammingError
 from ....executor.remote.group_sessions import GroupSessions, groups_of

@@ -28,7 +28,7 @@ from ....gateway.services.groups import GroupState, tables_in
 from ....parser.clauses import CreateTable, ShardClause
 
 if TYPE_CHECKING:
-    from ....catalog.model import DistributedTable
+    from ....catalog.objects import DistributedTable
     from ....gateway.gateway import Gateway
     from ....sharding import Strategy
 

@@ -11,7 +11,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from ....catalog.model import DistributedDdl, DistributedTable, Table
+from ....catalog.objects import DistributedDdl, DistributedTable, Table
 from ....commands.ddl.distributed_tables import staging_name
 from ....errors import Error, OperationalError
 from ....executor.remote.group_sessions import GroupSessions

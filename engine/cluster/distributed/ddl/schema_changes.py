@@ -17,7 +17,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from .... import crashpoints
-from ....catalog.model import DistributedDdl, DistributedTable, Table
+from ....catalog.objects import DistributedDdl, DistributedTable, Table
 from ....commands.ddl.alter import keeps_type
 from ....errors import Error, OperationalError, SerializationError
 from ....executor.context import Context

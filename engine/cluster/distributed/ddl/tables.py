@@ -23,7 +23,7 @@ from .... import interruption
 from ....admin.system_tables.population import fill_system_tables
 from ....catalog.definition import Shape
 from ....catalog.distributed import executor_table
-from ....catalog.model import DistributedTable, Stray, Table, TableState
+from ....catalog.objects import DistributedTable, Stray, Table, TableState
 from ....commands.ddl.definitions import define
 from ....commands.ddl.distributed_tables import staging_name, without_distributed_table
 from ....commands.ddl.tables import Creation, create_table_result, plan_table, should_create

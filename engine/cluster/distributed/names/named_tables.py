@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from ....catalog.model import DistributedTable
+from ....catalog.objects import DistributedTable
 from ....commands.ddl.distributed_tables import distributed_table_of_index
 from ....executor.context import Context
 from ....gateway.connections.referenced_names import reachable_tables

@@ -36,7 +36,7 @@ from ..connections.fan_out import run_in_parallel
 if TYPE_CHECKING:
     import pyarrow as pa
 
-    from ....catalog.model import Table
+    from ....catalog.objects import Table
     from ....executor.context import Context
     from ....executor.remote.group_sessions import GroupSessions
     from ....gateway.services.groups import Offer

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 from ....cache import BoundedCache
 from ....catalog.distributed import groups_for, planner_catalog
-from ....catalog.model import REFERENCE_SHARD, DistributedTable, Table
+from ....catalog.objects import REFERENCE_SHARD, DistributedTable, Table
 from ....commands.ddl.user_types import inline_user_types
 from ....commands.explain import check_binds
 from ....executor.context import Context

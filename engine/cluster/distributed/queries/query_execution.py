@@ -46,7 +46,7 @@ from .statistics import GroupStatistics
 if TYPE_CHECKING:
     import pyarrow as pa
 
-    from ....catalog.model import DistributedTable
+    from ....catalog.objects import DistributedTable
     from ....executor.queries.scan_counts import FragmentRun
     from ....gateway.connections import SessionConnections
     from ....planner.plan import Fragment

@@ -60,7 +60,7 @@ from .query_execution import run_query
 from .query_sinks import buffer_query
 
 if TYPE_CHECKING:
-    from ....catalog.model import Table
+    from ....catalog.objects import Table
     from ....executor.context import Context
     from ....gateway.results.result import Result
 

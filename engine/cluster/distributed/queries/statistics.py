@@ -18,7 +18,7 @@ from ....types import fold, quote_identifier
 from ..connections.fan_out import run_in_parallel
 
 if TYPE_CHECKING:
-    from ....catalog.model import Table
+    from ....catalog.objects import Table
     from ....executor.context import Context
     from ....executor.remote.group_sessions import GroupSessions
 

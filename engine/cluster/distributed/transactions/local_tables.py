@@ -37,7 +37,7 @@ from ..connections.metadata_group import is_bound_at_primary, is_primary, may_la
 from . import consistent_snapshots
 
 if TYPE_CHECKING:
-    from ....catalog.model import Table
+    from ....catalog.objects import Table
     from ....executor.context import Context
     from ....executor.remote.group_sessions import GroupSessions
     from ....gateway.results.result import Result

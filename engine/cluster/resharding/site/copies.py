@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 
     import pyarrow as pa
 
-    from ....catalog.model import Table
+    from ....catalog.objects import Table
     from ....executor.context import Context
     from ....transactions.writer import ShardWriter
 

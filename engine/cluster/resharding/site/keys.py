@@ -15,7 +15,7 @@ from ....sharding.keys import types_of
 from ....types import quote_identifier
 
 if TYPE_CHECKING:
-    from ....catalog.model import Table
+    from ....catalog.objects import Table
     from ....sharding import Strategy
     from ....sharding.strategy import Value
 

@@ -39,7 +39,7 @@ from .keys import have_literals
 from .routes import Route, outdated_task_error
 
 if TYPE_CHECKING:
-    from ....catalog.model import Table
+    from ....catalog.objects import Table
     from ....executor.context import Context
     from ....gateway.gateway import Gateway
     from ....transactions.watches import Watch

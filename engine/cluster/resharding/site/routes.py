@@ -20,7 +20,7 @@ from ....types import Column, quote_identifier
 from . import keys
 
 if TYPE_CHECKING:
-    from ....catalog.model import Table
+    from ....catalog.objects import Table
     from ....errors import Error
     from ....sharding import Strategy
     from ..protocol.steps import Scope

@@ -15,7 +15,8 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from ....catalog.definition import placements_for
-from ....catalog.model import REFERENCE_SHARD, Catalog, Table
+from ....catalog.model import Catalog
+from ....catalog.objects import REFERENCE_SHARD, Table
 from ....catalog.resharding import Resharding, Shadow
 from ....errors import Error
 from ....gateway import table_format

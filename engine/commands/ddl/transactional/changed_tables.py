@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from ....catalog.model import Definition, Table
+from ....catalog.objects import Definition, Table
 from ....gateway.connections.referenced_names import name_matcher
 from ....gateway.gateway import Gateway
 from ....gateway.shards.definitions import owners_of_index

@@ -16,8 +16,8 @@ from dataclasses import replace
 from functools import partial
 from graphlib import TopologicalSorter
 
-from ....catalog.model import Table
-from ....catalog.uncommitted import Image, Key, Uncommitted
+from ....catalog.model import Image, Key, Uncommitted
+from ....catalog.objects import Table
 from ....errors import NotSupportedError, ProgrammingError
 from ....gateway.gateway import Gateway
 from ....gateway.names import full_type_names

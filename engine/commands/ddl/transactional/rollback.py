@@ -15,16 +15,9 @@ from contextlib import closing, contextmanager
 from dataclasses import replace
 
 from .... import crashpoints
-from ....catalog.model import REFERENCE_SHARD, Catalog, DistributedTable, Sequence
-from ....catalog.uncommitted import (
-    Image,
-    Key,
-    Level,
-    Uncommitted,
-    affects_only_locked_names,
-    locked_names,
-    redefined_objects,
-)
+from ....catalog.model import Catalog, Image, Key, Level, Uncommitted
+from ....catalog.objects import REFERENCE_SHARD, DistributedTable, Sequence
+from ....catalog.uncommitted import affects_only_locked_names, locked_names, redefined_objects
 from ....errors import SerializationError
 from ....executor.layout_changes import MovedError
 from ....gateway.catalog_sync import sync_with_catalog

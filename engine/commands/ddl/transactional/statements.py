@@ -12,9 +12,8 @@ from dataclasses import replace
 from functools import partial
 
 from ....catalog import model
-from ....catalog.model import Catalog
+from ....catalog.model import Catalog, Level, Uncommitted
 from ....catalog.resharding import Stage
-from ....catalog.uncommitted import Level, Uncommitted
 from ....errors import InternalError, OperationalError
 from ....executor.context import Context
 from ....executor.uncommitted_ddl import check_visible

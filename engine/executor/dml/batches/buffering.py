@@ -11,7 +11,7 @@ import numpy as np
 import pyarrow as pa
 
 from ....catalog.capture import DELTA_COLUMNS, delta_columns, delta_id, lowered
-from ....catalog.model import Table
+from ....catalog.objects import Table
 from ....gateway.constraints.enforced_keys import Value
 from ....gateway.participants.key_hashes import Shards, by_shard
 from ....gateway.shards.names import user_table

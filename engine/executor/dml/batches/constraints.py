@@ -9,7 +9,7 @@ from collections.abc import Callable, Sequence
 
 import pyarrow as pa
 
-from ....catalog.model import Table
+from ....catalog.objects import Table
 from ....gateway.constraints.checks import UniqueCheck
 from ....gateway.constraints.enforced_keys import (
     MAX_LISTED_VALUES,

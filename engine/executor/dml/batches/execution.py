@@ -10,7 +10,7 @@ from contextlib import contextmanager, nullcontext, suppress
 
 import pyarrow as pa
 
-from ....catalog.model import Table
+from ....catalog.objects import Table
 from ....errors import InternalError
 from ....gateway.results.result import Result
 from ....gateway.shards.names import user_table

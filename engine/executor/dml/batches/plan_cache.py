@@ -9,7 +9,7 @@ from dataclasses import replace
 import pyarrow as pa
 
 from ....cache import BoundedCache
-from ....catalog.model import Table
+from ....catalog.objects import Table
 from ....errors import ProgrammingError
 from ....gateway.connections.row_guard import RowGuard
 from ....gateway.derived import per_catalog_version

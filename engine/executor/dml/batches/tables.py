@@ -8,7 +8,7 @@ from functools import cached_property
 import pyarrow as pa
 
 from ....catalog.capture import Capture, capture_of
-from ....catalog.model import KeyKind, Table, UniqueKey
+from ....catalog.objects import KeyKind, Table, UniqueKey
 from ....gateway.columns import described_columns, user_defined_names
 from ....gateway.connections.transport import are_plain
 from ....gateway.constraints.enforced_keys import TableKeys, enforced_keys

@@ -12,7 +12,7 @@ import re
 from collections.abc import Sequence
 from dataclasses import replace
 
-from ....catalog.model import Table, UniqueKey
+from ....catalog.objects import Table, UniqueKey
 from ....errors import ProgrammingError
 from ....gateway.composed import ComposedSql
 from ....gateway.connections import SessionConnections

@@ -13,7 +13,7 @@ from contextlib import ExitStack
 from dataclasses import replace
 from typing import Any
 
-from ....catalog.model import Table
+from ....catalog.objects import Table
 from ....errors import DataError
 from ....gateway.connections.locked_rows import PinnedKey
 from ....gateway.constraints.enforced_keys import MAX_LISTED_VALUES, Key, Value

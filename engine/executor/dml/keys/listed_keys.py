@@ -10,7 +10,7 @@ from collections.abc import Sequence
 
 from sqlglot import exp
 
-from ....catalog.model import Table
+from ....catalog.objects import Table
 from ....gateway.columns import insertable_columns
 from ....gateway.connections.locked_rows import MAX_KEYS
 from ....gateway.constraints.enforced_keys import Key, Value

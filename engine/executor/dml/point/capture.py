@@ -14,7 +14,7 @@ from ....transactions.transactions import note_append
 from ....types import Column, Row, quote_identifier
 
 if TYPE_CHECKING:
-    from ....catalog.model import Table
+    from ....catalog.objects import Table
     from ....transactions.transaction import Transaction
 
 

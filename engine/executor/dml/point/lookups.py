@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from ....catalog.model import Table
+from ....catalog.objects import Table
 from ....lazy import dataclass
 from ....parser.fingerprint import fingerprint
 from ....storage.row_writes import type_name

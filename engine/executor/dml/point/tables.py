@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 from sqlglot import exp
 
 from ....catalog.capture import capture_of
-from ....catalog.model import KeyKind, Table
+from ....catalog.objects import KeyKind, Table
 from ....errors import NoShardError
 from ....gateway.columns import described_columns
 from ....gateway.connections.locked_rows import PinnedKey

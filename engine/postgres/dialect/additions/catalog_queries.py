@@ -22,7 +22,7 @@ import re
 from collections.abc import Callable, Generator, Iterator
 
 from ....access.builtin import SEQUENCE_FUNCTIONS
-from ....catalog.model import Table
+from ....catalog.objects import Table
 from ....errors import NotSupportedError
 from ....executor.last_value import PLACEHOLDER
 from ....gateway.services.databases import MAIN

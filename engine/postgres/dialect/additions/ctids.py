@@ -13,7 +13,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 
-from ....catalog.model import Table
+from ....catalog.objects import Table
 from ....errors import NotSupportedError
 from ....executor.context import Context
 from ....lazy import dataclass

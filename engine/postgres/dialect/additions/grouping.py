@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 
-from ....catalog.model import Table
+from ....catalog.objects import Table
 from ....lazy import dataclass
 from ....parser.edits import Edit, edited
 from ....parser.lexer import Kind

@@ -12,7 +12,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Sequence
 
-from ....catalog.model import Table
+from ....catalog.objects import Table
 from ....errors import NotSupportedError, ProgrammingError
 from ....executor.context import Context
 from ....gateway.column_sequences import column_sequences

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 
-from ....catalog.model import Table
+from ....catalog.objects import Table
 from ....parser.edits import Edit, text_at
 from ....parser.lexer import Lexeme
 from ....parser.names import name_at

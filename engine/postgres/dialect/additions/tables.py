@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from ....catalog.model import Sequence, Table
+from ....catalog.objects import Sequence, Table
 from ....executor.context import Context
 from ....gateway.columns import insertable_columns
 from ....gateway.home import HOME as HOME_DATABASE

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from ....catalog.model import Table
+from ....catalog.objects import Table
 from ....commands.ddl.foreign_keys import foreign_keys_to
 from ....executor.context import Context
 from ....gateway.shards.definitions import referencing_tables

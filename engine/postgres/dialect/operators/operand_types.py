@@ -16,7 +16,8 @@ from functools import cached_property
 from itertools import pairwise
 
 from ....cache import BoundedCache
-from ....catalog.model import Catalog, Table
+from ....catalog.model import Catalog
+from ....catalog.objects import Table
 from ....commands.describe import binder_errors
 from ....errors import Error, QueryCanceledError
 from ....executor.context import Context

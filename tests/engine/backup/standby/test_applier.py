@@ -17,7 +17,7 @@ import pytest
 from duckraft.engine import crashpoints
 from duckraft.engine.backup.standby import standby
 from duckraft.engine.backup.standby.applier import BATCH_BYTES, Applier
-from duckraft.engine.catalog.model import DistributedTable
+from duckraft.engine.catalog.objects import DistributedTable
 from duckraft.engine.catalog.store import encode
 from duckraft.engine.errors import NotSupportedError, SerializationError
 from duckraft.engine.storage import operations

@@ -10,7 +10,8 @@ import pytest
 import duckraft
 from duckraft.engine.backup.standby.bootstrap import make_standby
 from duckraft.engine.catalog.catalogs import Catalogs
-from duckraft.engine.catalog.model import Catalog, DistributedTable
+from duckraft.engine.catalog.model import Catalog
+from duckraft.engine.catalog.objects import DistributedTable
 from duckraft.engine.errors import DataError, NotSupportedError
 from duckraft.shell.restore import restore_command
 from tests.engine.backup.standby.pair import Pair, contents, run

@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from duckraft.engine.catalog.capture import SCHEMA
+from duckraft.engine.catalog.objects import SCHEMA
 from duckraft.engine.commands import jobs
 from duckraft.engine.commands.incremental_views import maintenance, storage
 from duckraft.engine.commands.incremental_views.storage import IncrementalViews

@@ -7,7 +7,7 @@ from contextlib import closing, contextmanager
 
 import pytest
 
-from duckraft.engine.catalog.model import Table
+from duckraft.engine.catalog.objects import Table
 from duckraft.engine.database import Database
 from duckraft.engine.errors import DataError, ProgrammingError
 from duckraft.engine.executor.queries import queries

@@ -8,7 +8,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager, nullcontext
 from typing import Any
 
-from duckraft.engine.catalog.model import Catalog, Table, TableState
+from duckraft.engine.catalog.model import Catalog
+from duckraft.engine.catalog.objects import Table, TableState
 from duckraft.engine.gateway.binder import GatewayBinder
 from duckraft.engine.planner.analysis import DIALECT, analyse
 from duckraft.engine.planner.estimates import Estimates

@@ -7,9 +7,9 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from typing import Any
 
+from duckraft.proxy.address import Address
 from duckraft.proxy.node.links.identity import Credentials, NodeIdentity
 from duckraft.proxy.node.links.links import Links
-from duckraft.proxy.server import Address
 
 CREDENTIALS = Credentials(b"a secret of the tests")
 ANY_PORT = Address("127.0.0.1", 0)

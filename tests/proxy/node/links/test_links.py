@@ -20,12 +20,12 @@ from duckraft.engine.errors import (
     ProgrammingError,
     SerializationError,
 )
+from duckraft.proxy.address import Address
 from duckraft.proxy.node.links.connector import Connected, Connector
 from duckraft.proxy.node.links.identity import Credentials, NodeIdentity, NodeTls
 from duckraft.proxy.node.links.link import Link
 from duckraft.proxy.node.links.links import Links
 from duckraft.proxy.node.links.services import Peer
-from duckraft.proxy.server import Address
 from tests.proxy.certificates import make_certificate
 
 from .nodes import ANY_PORT, CREDENTIALS, TIMEOUT_S, connected_nodes, identity, until

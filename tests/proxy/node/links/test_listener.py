@@ -7,11 +7,11 @@ from contextlib import ExitStack, suppress
 
 import pytest
 
+from duckraft.proxy.address import Address
 from duckraft.proxy.node.links import links
 from duckraft.proxy.node.links.frames import Kind, frame
 from duckraft.proxy.node.links.listener import PENDING_MAX
 from duckraft.proxy.node.ports import free_ports, is_free
-from duckraft.proxy.server import Address
 
 from .nodes import ANY_PORT, CREDENTIALS, TIMEOUT_S, identity
 

@@ -289,7 +289,7 @@ def test_a_selective_query_overlays_batches_and_a_full_scan_flushes_them(own):
     write(own, "merge", range(50, 150), amount=100)
     memtables = [store.memtable for store in own.database.gateway.transactions.stores.values()]
     for memtable in memtables:
-        memtable._overlay_budget_s = 60  # This is as if the last flush had taken a minute.
+        memtable.policy.note_flush(60)
     before = [memtable.flushes for memtable in memtables]
     query = "SELECT id, twice FROM t WHERE tenant {}= 1 ORDER BY id"
     overlaid = rows(own, query.format(""))
