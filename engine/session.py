@@ -14,6 +14,7 @@ import warnings
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
+from types import SimpleNamespace
 from typing import TYPE_CHECKING, Protocol
 
 from . import forking
@@ -24,7 +25,7 @@ from .dispatch.referencing_writes import run_referencing
 from .errors import Notice, QueryCanceledError
 from .executor.context_factory import new_context
 from .executor.dml import frame_views, temporary
-from .executor.handles import CachedPlan, Handle
+from .executor.handles import Handle
 from .executor.privileges import permission
 from .executor.queries import routed_queries
 from .executor.settings import emulated_settings, paths
@@ -138,19 +139,28 @@ class Session:
         """Return an object that is replaced when a definition, a privilege or a setting may have changed."""
         return self._lifecycle.plans.stamp()
 
-    def cached_plan(self, handle: Handle, parameters: Parameters = None) -> CachedPlan | None:
-        """Return the plan that `try_cached` and `run_cached` may use right now, or None. This never waits."""
-        return self._lifecycle.plan_of(handle, parameters)
+    def try_cached(
+        self, plan: Handle, parameters: Parameters, arrow: WantsArrow | None = None
+    ) -> Result | None:
+        """Run a prepared statement in memory by its cached plan, or return None without an effect.
 
-    def try_cached(self, handle: Handle, plan: CachedPlan, parameters: Parameters = None) -> Result | None:
-        """Run a plan in memory, or return None without an effect. It never waits or raises, as an event loop needs."""
-        return self._lifecycle.try_run(handle, plan, parameters, _PLAIN_CALL)
+        It never waits or raises, so an event loop may call it.
+        """
+        return self._lifecycle.try_run(plan, parameters, _PLAIN_CALL if arrow is None else Call(arrow))
 
     def run_cached(
-        self, handle: Handle, plan: CachedPlan, parameters: Parameters = None
+        self, plan: Handle, parameters: Parameters, arrow: WantsArrow | None = None
     ) -> Task[Result | None]:
-        """Run a plan as a task that may wait. None means that `run` has to be called. Raises errors.Error."""
-        return self._lifecycle.run_task(handle, plan, parameters, _PLAIN_CALL)
+        """Run a prepared statement by its cached plan, as a task that may wait. Raises errors.Error.
+
+        The result is None, without an effect, if the statement needs `run`.
+        """
+        return self._lifecycle.run_task(plan, parameters, _PLAIN_CALL if arrow is None else Call(arrow))
+
+    @property
+    def cached_plans(self) -> SimpleNamespace:
+        """Return an object whose `get` is `prepare`. Earlier releases found the argument of `try_cached` this way."""
+        return SimpleNamespace(get=self.prepare)
 
     def resume(self) -> None:
         """Wait for any pending restart of DuckDB and reconnect, between statements. Raises errors.Error."""
@@ -180,14 +190,9 @@ class Session:
             request.parameters,
             Call(arrow, request),
         )
-        plan = lifecycle.plan_of(handle, parameters) if rows is None and not request.hints else None
-        if plan is not None and (plan.is_exact or arrow is None):
-            if (result := lifecycle.try_run(handle, plan, parameters, call)) is not None:
-                return result
-            if (
-                plan.task
-                and (result := (yield from lifecycle.run_task(handle, plan, parameters, call))) is not None
-            ):
+        if rows is None and not request.hints:
+            result = lifecycle.try_run(handle, parameters, call)
+            if result or (result := (yield from lifecycle.run_task(handle, parameters, call))):
                 return result
         yield BLOCKING
         return lifecycle.run(Handle(request.sql), parameters, rows, call)

@@ -39,6 +39,9 @@ _PAUSE_POLL_S = 0.1
 _SOCKET_RECLAIM_S = 0.5
 """If a worker has not read the socket for this long, the event loop takes the socket back."""
 
+_FAST_ANSWERS = 3
+"""After so many answers in a row that needed no worker, the next is left to the event loop."""
+
 _CLOSE_TIMEOUT_S = 5.0
 """A client has this long to read the error that ends its connection."""
 
@@ -90,7 +93,7 @@ class Connection(asyncio.Protocol, WireProtocol[M]):
         self._is_reading = False
         """This is true while the worker is in a direct read."""
         self._owned_at = 0.0
-        self._used_fast_path = False
+        self._fast_answers = 0
         self._writable = True
         self._output: list[Piece] = []
         self._output_bytes = 0
@@ -246,8 +249,7 @@ class Connection(asyncio.Protocol, WireProtocol[M]):
     @property
     def in_transaction(self) -> bool:
         """Return whether the client has an open explicit transaction."""
-        session = self._session
-        return session is not None and session.context.connections.transactions.explicit is not None
+        return self._session is not None and self._session.in_transaction
 
     def evict(self) -> None:
         """Disconnect a client that has not logged in, to make room for others. Runs in the event loop."""
@@ -294,7 +296,7 @@ class Connection(asyncio.Protocol, WireProtocol[M]):
             return
         # Only a worker waits for a client that does not read its answers.
         if not self._working and self._writable and (answer := self.try_fast_path(data)) is not None:
-            self._used_fast_path = True
+            self._fast_answers += 1
             if isinstance(answer, bytes):
                 self._write(answer)
             else:
@@ -381,9 +383,11 @@ class Connection(asyncio.Protocol, WireProtocol[M]):
             limits = self.server.limits
             self._is_full = len(self._inbox) >= limits.inbox or self._received_bytes >= limits.inbox_bytes
         if starts:
-            if not self._used_fast_path:  # Otherwise the next message is likely to be for the loop again.
+            if (
+                self._fast_answers < _FAST_ANSWERS
+            ):  # Otherwise the next message is likely to be for the loop again.
                 self._lend_socket()
-            self._used_fast_path = False
+            self._fast_answers = 0
             self.server.workers.start(self._work)
         self._pause_or_resume()
 
@@ -427,8 +431,7 @@ class Connection(asyncio.Protocol, WireProtocol[M]):
 
     def _pause_or_resume(self) -> None:
         """Pause reading while the queue is full or a worker has the socket, else resume. Runs in the event loop."""
-        transport = self.transport
-        if transport is None or transport.is_closing():
+        if (transport := self.transport) is None or transport.is_closing():
             return
         wanted = not self._is_full and not self._worker_has_socket
         if wanted != transport.is_reading():
@@ -442,8 +445,8 @@ class Connection(asyncio.Protocol, WireProtocol[M]):
             self._is_reading = True
         direct = self._direct
         data = direct.read() if direct is not None else None
-        # After a fast answer, the loop can give the next as well.
         answer = self.try_fast_path(data) if data and not is_ahead else None
+        self._fast_answers = 0 if answer is None else self._fast_answers + 1
         if isinstance(answer, bytes):
             self.send(answer)
             self.flush()
@@ -460,7 +463,7 @@ class Connection(asyncio.Protocol, WireProtocol[M]):
         if answer is not None and not isinstance(answer, bytes):
             complete(answer)
             self.flush()
-        return data is not None and answer is None
+        return data is not None and self._fast_answers < _FAST_ANSWERS
 
     def _release_worker(self) -> bool:
         """Release the worker and return the socket to the event loop. Return False if there is more work."""
@@ -556,12 +559,11 @@ class Connection(asyncio.Protocol, WireProtocol[M]):
 
     def _clean_up(self) -> None:
         """Close the session and other resources of a disconnected client. Runs in a worker."""
-        session = self._session
         if self._direct is not None:
             self._direct.close()
         self.ended()
-        if session is not None:
-            session.close()
+        if self._session is not None:
+            self._session.close()
 
     def _resume_reading_later(self) -> None:
         """Resume reading if the inbox has enough space after a message was removed."""

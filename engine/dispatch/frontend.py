@@ -14,12 +14,13 @@ from ..executor import last_value, prepared_statements
 from ..executor.context import Context
 from ..executor.dml.uploaded_rows import with_received_rows
 from ..executor.queries import fragments
-from ..executor.settings import invalidation, on_commit
+from ..executor.settings import on_commit
 from ..gateway.results.result import Result
 from ..parser.dialect import Dialect
 from ..parser.show import UNRESERVED_LISTS
+from ..parser.statement import Statement
 from ..types import Parameters
-from . import pipeline
+from . import invalidation, pipeline
 
 if TYPE_CHECKING:
     import pyarrow as pa
@@ -67,8 +68,6 @@ def may_need_resolution(context: Context, sql: str, *, only_names: bool = False)
 class SqlFrontend:
     """This implements `executor.context.Frontend` for one session. Its methods raise errors.Error."""
 
-    run = staticmethod(pipeline.run)
-
     def __init__(self, session: Owner) -> None:
         self._session = session
         self._resolver: Resolver | None = None
@@ -93,6 +92,10 @@ class SqlFrontend:
         """Let the replica catch up and detach the open result, so that a name can be looked up."""
         self._session.catch_up()
         self._session.set_aside()
+
+    def run(self, context: Context, statement: Statement, parameters: Parameters, /) -> Result:
+        """Run a statement through the pipeline."""
+        return pipeline.run(context, statement, parameters)
 
     def translate_with(self, protocol: Callable[[str], str]) -> None:
         """Leave `in_duckdb` to a protocol that translates its client's statements itself."""

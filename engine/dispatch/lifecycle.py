@@ -86,28 +86,29 @@ class Lifecycle:
         self, handle: Handle, parameters: Parameters, rows: pa.RecordBatchReader | None, call: Call
     ) -> Result:
         """Run a statement by its cached plan if possible, and otherwise through the pipeline."""
-        plan = self.plan_of(handle, parameters) if rows is None else None
+        plan = self._plan_of(handle, parameters, call) if rows is None else None
         if plan is not None and not plan.is_exact:
             plan = None
-        if plan is not None and (result := self.try_run(handle, plan, parameters, call)) is not None:
+        if plan is not None and (result := self._run_in_memory(handle, plan, parameters, call)) is not None:
             return result
-        result = complete(self._live(handle, plan, parameters, rows, call, may_block=True))
-        return cast("Result", result)
+        return cast("Result", complete(self._live(handle, plan, parameters, rows, call, may_block=True)))
 
-    def plan_of(self, handle: Handle, parameters: Parameters) -> CachedPlan | None:
+    def _plan_of(self, handle: Handle, parameters: Parameters, call: Call) -> CachedPlan | None:
         """Return the cached plan by which a statement may run now, or None."""
-        is_final = handle.written is not None or not self._frontend.translates
-        return (
-            self.plans.find(handle, parameters)
-            if is_final and not self.reconnection.has_lost_temporaries
-            else None
-        )
+        if (handle.written is None and self._frontend.translates) or self.reconnection.has_lost_temporaries:
+            return None
+        plan = self.plans.find(handle, parameters)
+        return plan if plan is not None and (plan.is_exact or call.wants_arrow is None) else None
 
-    def try_run(self, handle: Handle, plan: CachedPlan, parameters: Parameters, call: Call) -> Result | None:
-        """Run a valid plan and return its result, or None, with no effect, if it cannot finish in memory.
+    def try_run(self, handle: Handle, parameters: Parameters, call: Call) -> Result | None:
+        """Run a statement by its cached plan, or return None, with no effect, if it cannot finish in memory."""
+        plan = self._plan_of(handle, parameters, call)
+        return None if plan is None else self._run_in_memory(handle, plan, parameters, call)
 
-        It never waits or raises, so nothing can cancel it, and an event loop may call it.
-        """
+    def _run_in_memory(
+        self, handle: Handle, plan: CachedPlan, parameters: Parameters, call: Call
+    ) -> Result | None:
+        """Try the form of a plan that never waits or raises. Nothing can cancel it, so it needs no `Running`."""
         context = self._context
         if plan.run is None or (plan.task and context.connections.transactions.current is None):
             return None
@@ -128,14 +129,11 @@ class Lifecycle:
             context.gateway.monitor.finish(execution, time.monotonic() - began_s)
         return result
 
-    def run_task(
-        self, handle: Handle, plan: CachedPlan, parameters: Parameters, call: Call
-    ) -> Task[Result | None]:
-        """Run the task of a valid plan, which an event loop may do. None means that the statement needs `run`.
-
-        Raises errors.Error.
-        """
-        return self._live(handle, plan, parameters, None, call, may_block=False)
+    def run_task(self, handle: Handle, parameters: Parameters, call: Call) -> Task[Result | None]:
+        """Run a statement by the task of its cached plan, or return None if it needs `run`. Raises errors.Error."""
+        if (plan := self._plan_of(handle, parameters, call)) is None or plan.task is None:
+            return None
+        return (yield from self._live(handle, plan, parameters, None, call, may_block=False))
 
     def _live(
         self,

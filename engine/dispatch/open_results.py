@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import weakref
+from functools import partial
 
 from ..executor.context import Context
 from ..gateway.results.result import Result
@@ -39,6 +40,12 @@ class OpenResults:
     def add(self, result: Result) -> None:
         """Record the streaming result of a statement."""
         self._latest, self._source, self.may_occupy = weakref.ref(result), result.source, True
+        result.on_drained = partial(self._forget, self._latest)
+
+    def _forget(self, drained: weakref.ref[Result]) -> None:
+        """Drop the record of a result whose last row has been read, if it is still the latest."""
+        if self._latest is drained:
+            self.forget_latest()
 
     def forget_latest(self) -> None:
         """Drop the record of the latest result, whose connection is free or closed."""

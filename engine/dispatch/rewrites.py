@@ -12,7 +12,7 @@ from ..catalog.rows_version import running_ddl
 from ..executor import derived_tables
 from ..executor.context import Context, Handler
 from ..executor.queries import fragments
-from ..executor.settings import dependencies, paths
+from ..executor.settings import paths
 from ..gateway.lock_waits import report_waits
 from ..gateway.results.result import Result
 from ..node_requests import HasWaiters
@@ -22,6 +22,7 @@ from ..parser.locks import may_lock_rows
 from ..parser.policies import VIEW_OPTIONS
 from ..parser.statement import Statement
 from ..types import Column, Parameters
+from . import dependencies
 from .handlers import HANDLERS
 
 

@@ -7,6 +7,7 @@ reached their rows again. Both costs are CPU time of the same node, so the polic
 from __future__ import annotations
 
 _RECENT_WEIGHT = 1 / 32
+_PROBE_SHARE = 0.05
 
 
 class FlushPolicy:
@@ -41,7 +42,7 @@ class FlushPolicy:
 
         A flush is due when overlays have cost as much as a flush since the last write, since it then lasts. It is also
         due when the last flush has saved as much as it cost, judging by what queries pay now. If writes soon reach the
-        rows of all queries again, it never has.
+        rows of all queries again, it never has. Flushes then get only a small share of the time, to notice a change.
         """
         saved_s = self._recent_s * self._queries - self._total_s
-        return max(self._since_write_s, saved_s) + overlay_s < self._flush_s
+        return max(self._since_write_s, saved_s, _PROBE_SHARE * self._total_s) + overlay_s < self._flush_s

@@ -9,7 +9,7 @@ outcome, an embedded database accepts no writes or locks until it is reopened.
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Sequence, Set
+from collections.abc import Callable, Collection, Hashable, Iterator, Sequence, Set
 from contextlib import AbstractContextManager, ExitStack, contextmanager, suppress
 from functools import partial
 from pathlib import Path
@@ -38,7 +38,14 @@ from .commit_pauses import CommitPauses
 from .expression_indexes import ExpressionIndex, check_new_rows
 from .ids import TransactionIds
 from .lock_manager import Locks, WaitPolicy
-from .locks import Mode, Resource, RowName, hierarchy, rows_on
+from .lock_resources import (
+    DDL_RESOURCE,
+    is_table_lock,
+    lock_hierarchy,
+    rows_of,
+    tables_of,
+)
+from .locks import Mode, RowName
 from .prepared import PreparedTransactions
 from .quiesce import Quiescer
 from .snapshots import Snapshots
@@ -61,11 +68,6 @@ DDL_WAIT_S = 1.0
 _CHECKPOINT_RETRY_S = 0.01
 _QUIET_S = 0.25
 """A distributed query that is still blocked in another group retries sooner than this."""
-
-CATALOG = ("catalog",)
-"""Every transaction with table locks shares this resource. A change that can affect any table locks it exclusively."""
-DDL_RESOURCE = ("definitions",)
-"""A transaction locks this resource from its first DDL until it ends, so only one runs DDL at a time."""
 
 STANDBY = "standby"
 """A standby applies the commits of its source under this session name."""
@@ -372,7 +374,7 @@ class Transactions:
             self.check_accepts_writes(transaction)
         whole = rows_of(table, shard)
         owner = transaction.id
-        for resource, mode in _lock_hierarchy(transaction, whole, key, row, shared=shared):
+        for resource, mode in lock_hierarchy(transaction, whole, key, row, shared=shared):
             if not self.locks.acquire(owner, resource, mode, timeout_s=timeout_s, wait=wait):
                 return False
         self.stores[shard].check()
@@ -398,7 +400,7 @@ class Transactions:
     ) -> None:
         """Release a lock early. Nothing that the transaction has read or written may depend on it."""
         whole = rows_of(table, shard)
-        for resource, mode in _lock_hierarchy(transaction, whole, key, row, shared=shared):
+        for resource, mode in lock_hierarchy(transaction, whole, key, row, shared=shared):
             self.locks.release(transaction.id, resource, mode)
         if not shared:
             transaction.locked.remove((whole, key))
@@ -564,39 +566,3 @@ class Transactions:
         """Increment the count of finished transactions for an outcome, "committed" or "rolled back"."""
         with self._outcomes_lock:
             self.outcomes[outcome] += 1
-
-
-def is_table_lock(resource: Resource) -> bool:
-    """Return whether a lock is on the catalog or a relation's definition, and so only excludes DDL."""
-    return resource == CATALOG or resource[0] == "relation"
-
-
-def note_append(transaction: Transaction, table: Table, shard: int) -> None:
-    """Record that a transaction appends to a table without a lock, so that the rows still count as written."""
-    transaction.locked.append((rows_of(table, shard), None))
-
-
-def _lock_hierarchy(
-    transaction: Transaction, whole: Resource, key: Hashable | None, row: RowName | None, *, shared: bool
-) -> list[tuple[Resource, Mode]]:
-    """Return the locks that a transaction needs for a row, a shard key value or all rows."""
-    # Write conflicts are detected by shard key, so a concurrent writer of another row would abort such a transaction.
-    locks_rows = transaction.isolation is not Isolation.REPEATABLE_READ
-    return hierarchy(whole, key, row if locks_rows else None, shared=shared)
-
-
-def rows_of(table: Table, shard: int) -> Resource:
-    """Return the lock resource for a table's rows on a shard."""
-    return rows_on(table.key, shard)
-
-
-def tables_of(
-    resources: Iterable[Hashable], shards: Collection[int] | None = None
-) -> frozenset[tuple[str, str]]:
-    """Return (schema, name) of the tables whose rows these lock resources cover, optionally on `shards`."""
-    found = set()
-    for resource in resources:
-        match resource:
-            case ("rows", str(schema), str(name), number) if shards is None or number in shards:
-                found.add((schema, name))
-    return frozenset(found)

@@ -95,7 +95,7 @@ class Backend:
         if (series := cached_series.find(data, self._state, self._portals)) is None:
             return None
         if (answer := series.try_answer()) is None:
-            return None if series.plan.task is None else self._run_cached(series, data)
+            return self._run_cached(series, data) if series.may_wait else None
         self._counts.statements += 1
         return answer
 
@@ -362,7 +362,7 @@ class Backend:
         """Execute a prepared statement with its parameter values, and return the result with its rows unread."""
         self._begin_statement(prepared)
         if prepared.kind is StatementKind.TRANSACTION:
-            return self._run_transaction_control(prepared.sql)
+            return self._run_transaction_control(prepared)
         if prepared.kind not in DDL_KINDS:
             return self._preparer.run(prepared, values)
         with self._state.ddl_scope(prepared.sql):
@@ -374,12 +374,13 @@ class Backend:
         if prepared.kind not in RUN_WHILE_PAUSED and not self._state.in_transaction:
             self._link.wait_while_paused()
 
-    def _run_transaction_control(self, sql: str) -> Result:
+    def _run_transaction_control(self, prepared: Prepared) -> Result:
         """Run BEGIN, COMMIT, SAVEPOINT or the like, whose effect depends on the current transaction state."""
-        before = self._state.transaction
+        before, sql, session = self._state.transaction, prepared.sql, self._state.session
         own = find_transaction(self._state, sql, is_implicit=self._implicit)
-        written = sql if _BARE_WORDS.fullmatch(sql) else None  # Bare keywords need no translation.
-        result = self._state.session.execute(sql, written=written) if own is None else own.run()
+        if prepared.handle is None:  # Bare keywords need no translation.
+            prepared.handle = session.prepare(sql, written=sql if _BARE_WORDS.fullmatch(sql) else None)
+        result = session.run(prepared.handle) if own is None else own.run()
         if own is None:
             self._state.follow(sql)
         if self._implicit and begins_or_ends(sql):

@@ -25,7 +25,7 @@ from .state import ClientState
 from .statements.tags import exhausted_portal_tag, tag
 
 if TYPE_CHECKING:
-    from duckraft.engine.api import CachedPlan, Handle
+    from duckraft.engine.api import Handle
 
 _QUERIES = {
     b"Q%b%b\0" % ((len(word + end) + 5).to_bytes(4), (word + end).encode()): word
@@ -46,16 +46,20 @@ class CachedSeries:
     state: ClientState
     portals: dict[str, Portal]
     handle: Handle
-    plan: CachedPlan
     head: bytes = b""
     prepared: Prepared | None = None
     values: list[Any] | None = None
     formats: tuple[int, ...] = ()
     shape: Shape | None = None
 
+    @property
+    def may_wait(self) -> bool:
+        """Return whether `task` may succeed where `try_answer` has declined."""
+        return self.handle.plan is not None and self.handle.plan.task is not None
+
     def try_answer(self) -> bytes | None:
         """Run the cached plan without blocking, and return the response bytes, or None if that is not possible."""
-        result = self.state.session.try_cached(self.handle, self.plan, self.values)
+        result = self.state.session.try_cached(self.handle, self.values)
         return None if result is None else self._answer(result)
 
     def task(self) -> Task[bytes | None]:
@@ -64,7 +68,7 @@ class CachedSeries:
         None means that the statement must take the normal path. Raises errors.Error.
         """
         try:
-            result = yield from self.state.session.run_cached(self.handle, self.plan, self.values)
+            result = yield from self.state.session.run_cached(self.handle, self.values)
         except Error as error:
             raise (error if self.prepared is None else self.prepared.client_error(error)) from None
         return None if result is None else self._answer(result)
@@ -109,14 +113,14 @@ def find(data: bytes, state: ClientState, portals: dict[str, Portal]) -> CachedS
     if (series := match_single_execution(data)) is None:
         if (sql := _QUERIES.get(data[:16])) is None or not _ends_cheaply(state, portals):
             return None
-        plan = state.session.cached_plan(keyword := state.keyword_handle(sql))
-        return None if plan is None else CachedSeries(state, portals, keyword, plan)
+        keyword = state.keyword_handle(sql)
+        return CachedSeries(state, portals, keyword)
     bind, is_described = series
     prepared: Prepared | None = state.statements.get(bind.statement)
     if prepared is None or (plan := prepared.cached) is None or len(bind.values) != len(prepared.types):
         return None
     replaced, handle = portals.get(""), prepared.handle
-    if handle is None or (replaced and replaced.result):
+    if handle is None or handle.plan is not plan or (replaced and replaced.result):
         return None
     if not prepared.is_fresh(state) or (
         prepared.kind is StatementKind.TRANSACTION and not _ends_cheaply(state, portals)
@@ -131,10 +135,8 @@ def find(data: bytes, state: ClientState, portals: dict[str, Portal]) -> CachedS
             return None
     except Error:
         return None
-    if state.session.cached_plan(handle, values) is not plan:
-        return None
     head = _BOUND + (shape.description if shape else _NO_DATA) if is_described else _BOUND
-    return CachedSeries(state, portals, handle, plan, head, prepared, values, bind.result_formats, shape)
+    return CachedSeries(state, portals, handle, head, prepared, values, bind.result_formats, shape)
 
 
 def messages_of(data: bytes) -> Sequence[messages.Message]:

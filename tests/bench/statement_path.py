@@ -3,13 +3,18 @@
 from __future__ import annotations
 
 import sys
-from collections import Counter
+from collections import Counter, OrderedDict
 
 import click
 
 import duckraft
 from duckraft.engine.database import Database
+from duckraft.engine.gateway.services.sessions import Client as Identity
+from duckraft.proxy.postgres import messages as m
 from tests.engine.cluster.distributed.in_process import InProcess
+from tests.proxy.postgres.wire_client import Client
+
+from . import tenants
 
 _TABLE = "CREATE TABLE {} (id INT PRIMARY KEY, v INT) SHARD BY HASH (id)"
 STATEMENTS = {
@@ -20,6 +25,8 @@ STATEMENTS = {
     "distributed SELECT": "SELECT v, count(*) FROM d WHERE v < {} GROUP BY v",
 }
 _TOKENIZERS = ("read_lexemes", "fingerprint")
+_CACHE_FUNCTIONS = ("reading", "memoized", "shared")
+"""These look up a text, what is derived from the catalog, and in earlier releases a service."""
 _WARM_UP_RUNS = 4
 
 
@@ -49,12 +56,66 @@ def trace(session, sql):
     return list(files), +reads
 
 
+def count_calls(run):
+    """Return how often a function enters each Python function of duckraft, and how often it looks something up."""
+    calls, lookups = Counter(), 0
+
+    def note(frame, event, called):
+        nonlocal lookups
+        code = frame.f_code
+        if code.co_filename.startswith(duckraft.__path__[0]):
+            if event == "call":
+                calls[f"{code.co_filename.rpartition('/')[2]}:{code.co_name}"] += 1
+                lookups += code.co_name in _CACHE_FUNCTIONS
+            elif event == "c_call":
+                lookups += (
+                    isinstance(getattr(called, "__self__", None), OrderedDict) and called.__name__ == "get"
+                )
+
+    sys.setprofile(note)
+    try:
+        run()
+    finally:
+        sys.setprofile(None)
+    return calls, lookups
+
+
+def dashboards(database):
+    """Return functions that send a tenant's prepared query over PostgreSQL's protocol, without and with a policy."""
+    database.gateway.access.allow_files = True
+    client = Client(database.session(Identity(protocol="postgres")))
+    table = f"{tenants._TABLE} SHARD BY HASH (tenant)"
+    rows = "INSERT INTO event SELECT range % 9, range, '2026-01-01', 'page', 1, 1 FROM range(999)"
+    client.say(*map(m.Query, (table, rows, *tenants._POLICY)))
+    sql = tenants.QUERIES[1].format("2026-01-01")
+    client.say(
+        m.Parse("plain", sql % "$1", ()), m.Parse("secured", tenants._without_tenant(sql), ()), m.Sync()
+    )
+    rest = m.Describe("P", ""), m.Execute("", 0), m.Sync()
+    request = ("BEGIN", "SET LOCAL ROLE dashboard", "SET LOCAL app.tenant = 7")
+    return {
+        "dashboard": lambda: client.say(m.Bind("", "plain", (), (b"7",), ()), *rest),
+        "request with a policy": lambda: client.say(
+            *map(m.Query, request), m.Bind("", "secured", (), (), ()), *rest, m.Query("COMMIT")
+        ),
+    }
+
+
 @click.command("path")
 @click.option(
     "--files", "lists_files", is_flag=True, help="List the files, in the order of their first call."
 )
 def path_command(lists_files):
-    """The files and parsers that a new text of a known shape passes through."""
+    """The calls of a warm dashboard, and the files and parsers that a new text of a known shape passes through."""
+    with Database.open() as database:
+        for name, run in dashboards(database).items():
+            for _ in range(_WARM_UP_RUNS):
+                if "D(page)" not in (answer := run()):
+                    raise click.ClickException(f"{name}: {answer}")
+            calls, lookups = count_calls(run)
+            click.echo(f"{name}: {calls.total()} Python calls, {lookups} cache lookups")
+            if lists_files:
+                click.echo(f"  {' '.join(f'{one}×{count}' for one, count in calls.items())}")
     with Database.open() as database, Database.open() as east, Database.open() as west:
         session = database.session()
         session.execute(_TABLE.format("t"))

@@ -37,9 +37,10 @@ from ...gateway.shards.standby_position import (
 from ...parser.lexer import first_word
 from ...storage.archive.changes import CatalogChange, Change, Commit
 from ...storage.operations import Operation, expanded, merge_operations
+from ...transactions.lock_resources import rows_of
 from ...transactions.locks import Mode
 from ...transactions.transaction import Transaction
-from ...transactions.transactions import STANDBY, rows_of
+from ...transactions.transactions import STANDBY
 from ...transactions.writer import LARGE_BYTES, ShardWriter
 
 BATCH_COMMITS = 512

@@ -17,8 +17,8 @@ from typing import TYPE_CHECKING, Any
 from ...catalog.resharding import Progress, Stage, Task, TaskProblem
 from ...errors import LockTimeoutError
 from ...transactions.distributed.steps import HOME
+from ...transactions.lock_resources import CATALOG
 from ...transactions.locks import Mode
-from ...transactions.transactions import CATALOG
 from ..distributed.connections.step_requests import drive_blocking
 from . import cutover, layouts, tasks
 from .comparison import differing_buckets

@@ -21,7 +21,7 @@ from ...parser.references import Reference, ReferenceKind
 from ...parser.statement import Statement
 from ...parser.text_cache import cached_by_text
 from ...planner.mergeable import AGGREGATES
-from ...transactions.transactions import tables_of
+from ...transactions.lock_resources import tables_of
 from ...types import Parameters, fold, quote_identifier
 from .analysis import match
 from .definition import ViewDefinition

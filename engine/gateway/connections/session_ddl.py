@@ -23,10 +23,11 @@ from ...errors import DeadlockError, Error, InternalError
 from ...lazy import dataclass
 from ...storage.operations import Operation
 from ...threads import start_thread
+from ...transactions.lock_resources import CATALOG, DDL_RESOURCE, tables_of
 from ...transactions.locks import Mode
 from ...transactions.snapshots import LockTarget
 from ...transactions.transaction import Transaction
-from ...transactions.transactions import CATALOG, DDL_RESOURCE, Undo, tables_of
+from ...transactions.transactions import Undo
 from .interfaces import Scope
 from .savepoints import Savepoint, Savepoints
 from .snapshots import SessionSnapshots

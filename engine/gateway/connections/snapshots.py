@@ -24,9 +24,10 @@ from ...errors import Error, SerializationError, invariant
 from ...parser.isolation import Isolation
 from ...storage import duck
 from ...storage_engine.failures import MemtablePinnedError
+from ...transactions.lock_resources import tables_of
 from ...transactions.locks import Mode, relation
 from ...transactions.transaction import State, Transaction
-from ...transactions.transactions import Transactions, tables_of
+from ...transactions.transactions import Transactions
 from ...transactions.writer import ShardWriter
 from ..shards.snapshot_start import start_snapshot
 from .interfaces import Connections

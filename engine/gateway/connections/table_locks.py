@@ -18,9 +18,9 @@ from functools import cached_property
 from ...catalog.model import Key
 from ...errors import Reason, SerializationError
 from ...lazy import dataclass
+from ...transactions.lock_resources import CATALOG
 from ...transactions.locks import Mode, Resource, relation
 from ...transactions.transaction import Transaction
-from ...transactions.transactions import CATALOG
 
 Lock = tuple[Resource, Mode]
 

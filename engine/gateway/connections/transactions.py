@@ -31,9 +31,10 @@ from ...storage.settings import Settings
 from ...storage_engine import key_map
 from ...tasks import Task, complete
 from ...transactions.expression_indexes import check_new_rows
+from ...transactions.lock_resources import is_table_lock, rows_of
 from ...transactions.locks import Resource
 from ...transactions.transaction import State, Transaction
-from ...transactions.transactions import Transactions, is_table_lock, rows_of
+from ...transactions.transactions import Transactions
 from ...transactions.writer import ShardWriter
 from ..shards.names import shard_table
 from ..shards.stub_tables import rowid_view

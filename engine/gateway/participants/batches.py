@@ -16,8 +16,8 @@ from ...storage import duck
 from ...storage_engine.hash_runs import NONE, Words
 from ...storage_engine.mapped_keys import mapped_key
 from ...transactions.batch_keys import BatchKeys
+from ...transactions.lock_resources import note_append, rows_of
 from ...transactions.locks import Mode
-from ...transactions.transactions import note_append, rows_of
 from ...types import fold
 from .interface import Write
 from .key_hashes import (

@@ -17,7 +17,7 @@ from ...catalog.capture import Capture, capture_of, delta_columns, delta_id, low
 from ...storage.operations import CAPTURED, Operation, apply
 from ...storage.rows import ROWS_NAME, Rows, arrow_batches, arrow_rows, chunked, round_trips_in_arrow
 from ...threads import run_in_background
-from ...transactions.transactions import note_append
+from ...transactions.lock_resources import note_append
 from ..columns import without_generated_columns
 from ..derived import while_unchanged
 from ..shards.names import table_on

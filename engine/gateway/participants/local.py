@@ -30,8 +30,8 @@ from ...storage_engine.key_lookups import find_candidates
 from ...storage_engine.key_map import KeyMaps
 from ...storage_engine.mapped_keys import hides_rowid
 from ...transactions import key_locks
+from ...transactions.lock_resources import rows_of
 from ...transactions.locks import Mode
-from ...transactions.transactions import rows_of
 from ...types import Parameters, Row, quote_identifier
 from ..composed import ComposedSql
 from ..connections.row_transfer import BATCH_ROWS, create_table_like, describe_query, transfer_rows

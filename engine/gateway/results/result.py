@@ -88,6 +88,8 @@ class Result:
         """This callback receives any error raised during a fetch."""
         self.on_last_row: Callable[[], None] | None = None
         """This is called after the last row has left the connection, before the connection runs anything else."""
+        self.on_drained: Callable[[], None] | None = None
+        """This is called once all rows have been fetched, and the stream has released its connection."""
         self.on_counted: Callable[[int], None] | None = None
         """This callback receives the total row count if the last row is read."""
         self.again: Callable[[Sequence[str]], Result] | None = None
@@ -563,6 +565,8 @@ class Result:
         if self.on_last_row is not None:
             self.on_last_row()
         self._end()
+        if self.on_drained is not None:
+            self.on_drained()
 
     def _end(self) -> None:
         """End the stream and release its source."""

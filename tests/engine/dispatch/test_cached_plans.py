@@ -34,8 +34,7 @@ def warm(session):
 
 
 def tried(session, sql, *parameters):
-    plan = session.cached_plan(handle := session.prepare(sql), parameters)
-    result = plan and session.try_cached(handle, plan, parameters)
+    result = session.try_cached(session.prepare(sql), parameters)
     return result and (result.fetchall() or result.tag)
 
 

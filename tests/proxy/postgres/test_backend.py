@@ -26,10 +26,9 @@ def test_a_query_is_answered_with_its_rows(client: Client) -> None:
 def test_a_client_is_told_what_it_wants_to_know(client: Client) -> None:
     for least, told in (("notice", "N(00000) N(01000) "), ("warning", "N(01000) "), ("error", "")):
         client.say(m.Query(f"SET client_min_messages = {least}"))
-        client.session.context.notices += [
-            Notice("by the way"),
-            Notice("careful", "01000", severity="WARNING"),
-        ]
+        client.session.context.notices.extend(
+            [Notice("by the way"), Notice("careful", "01000", severity="WARNING")]
+        )
         assert client.say(m.Query("SELECT 1")) == f"T D(1) {told}C(SELECT 1) ZI"
 
 

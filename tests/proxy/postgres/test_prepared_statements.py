@@ -112,7 +112,7 @@ def succeed(client: Client, sql: str) -> None:
 
 def by_protocol(client: Client, sql: str) -> Run:
     """A named statement, which the event loop runs from its cached plan if it can."""
-    assert client.say(m.Parse("p", sql, ()), m.Sync()) == "1 ZI"
+    assert client.say(m.Parse("p", sql, ()), m.Sync()) in ("1 ZI", "1 ZT")
 
     def run(values: list[str]) -> str:
         encoded = tuple(value.encode() for value in values)

@@ -75,11 +75,11 @@ def test_executions_that_are_still_arriving_join_the_batch(
     client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     client.say(m.Query("CREATE TABLE u (id BIGINT PRIMARY KEY, n TEXT) SHARD BY HASH (id)"))
-    sent, ran, execute = runs((number, "a") for number in range(40)), [], client.session.execute
+    sent, ran, execute = runs((number, "a") for number in range(40)), [], client.session.run
     pieces = [sent[at : at + 30] for at in range(4, len(sent), 30)]
     monkeypatch.setattr(client, "read_ahead", lambda: client.inbox.extend(pieces.pop(0)) or True)
     monkeypatch.setattr(
-        client.session, "execute", lambda sql, *a, **k: ran.append(sql) or execute(sql, *a, **k)
+        client.session, "run", lambda handle, *a, **k: ran.append(handle.sql) or execute(handle, *a, **k)
     )
     assert client.say(*sent[:4]) == f"1 {' '.join([_DONE] * 40)} ZI"
     assert sum(sql.startswith("INSERT") for sql in ran) == 1

@@ -6,7 +6,7 @@ from unittest.mock import patch
 
 import pytest
 
-from duckraft.engine.session import Session
+from duckraft.engine.dispatch.lifecycle import Lifecycle
 from duckraft.proxy.postgres import messages as m
 
 
@@ -22,7 +22,9 @@ from duckraft.proxy.postgres import messages as m
 def test_a_routed_query_is_rerun_for_arrow_at_most_once(client, kind, text, count, reruns):
     client.say(m.Query(f"CREATE TABLE e (k INT, v {kind}) SHARD BY HASH (k)"))
     client.say(m.Query(f"INSERT INTO e SELECT 1, '{text}' FROM range({count})"))
-    with patch.object(Session, "_execute_again", autospec=True, side_effect=Session._execute_again) as again:
+    with patch.object(
+        Lifecycle, "_run_for_arrow", autospec=True, side_effect=Lifecycle._run_for_arrow
+    ) as again:
         answers = {client.say(m.Query("SELECT v FROM e WHERE k = 1")) for _ in range(4)}
     assert answers == {f"T {f'D({text}) ' * count}C(SELECT {count}) ZI"}
     assert again.call_count == reruns

@@ -30,8 +30,8 @@ from ....tasks import complete
 from ....transactions.deadlock import Deadlock, Wait
 from ....transactions.distributed.steps import HOME
 from ....transactions.lock_manager import deadlock_error
+from ....transactions.lock_resources import DDL_RESOURCE
 from ....transactions.locks import Mode
-from ....transactions.transactions import DDL_RESOURCE
 
 if TYPE_CHECKING:
     from ....executor.context import Context

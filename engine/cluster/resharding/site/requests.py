@@ -29,8 +29,8 @@ from ....lazy import dataclass
 from ....monitoring.host.cpu import CpuHeadroom
 from ....storage import duck, settings
 from ....storage.value_codec import read_value, write_value
+from ....transactions.lock_resources import CATALOG
 from ....transactions.locks import Mode
-from ....transactions.transactions import CATALOG
 from ....types import Column, Parameters
 from ..protocol.steps import Scope
 from . import shadows

@@ -21,8 +21,8 @@ from ....storage.change_batches import ChangeBatch, Chunk, insert_sql, take
 from ....storage.key_values import Key, plain_keys
 from ....storage.operations import CAPTURED, Operation
 from ....storage.rows import arrow_rows
+from ....transactions.lock_resources import note_append
 from ....transactions.transaction import Transaction
-from ....transactions.transactions import note_append
 from .tables import BatchTable
 
 

@@ -22,8 +22,8 @@ from ....storage.input_stream import registered_batch
 from ....storage.returning import run_returning
 from ....storage.rows import ROWS_NAME, empty_batch
 from ....storage_engine.failures import UnsupportedError
+from ....transactions.lock_resources import rows_of
 from ....transactions.locks import Mode
-from ....transactions.transactions import rows_of
 from ....types import fold
 from ..duplicate_keys import report_duplicates
 from ..returning import exact_result, wants_exact

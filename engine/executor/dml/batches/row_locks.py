@@ -13,8 +13,8 @@ from ....gateway.participants.key_hashes import shard_key_types
 from ....sharding import UNDECIDED
 from ....storage_engine.failures import UnsupportedError
 from ....transactions.batch_keys import BatchKeys
+from ....transactions.lock_resources import note_append, rows_of
 from ....transactions.locks import NEW_ROW, Mode
-from ....transactions.transactions import note_append, rows_of
 from .row_lookup import KeyValues
 from .tables import BatchTable
 

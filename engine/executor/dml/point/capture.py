@@ -10,7 +10,7 @@ from ....gateway.shards.names import user_table
 from ....storage.operations import CAPTURED, Operation
 from ....storage.row_writes import type_name
 from ....storage_engine.write_set import RowLayout
-from ....transactions.transactions import note_append
+from ....transactions.lock_resources import note_append
 from ....types import Column, Row, quote_identifier
 
 if TYPE_CHECKING:

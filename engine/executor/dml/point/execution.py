@@ -28,9 +28,9 @@ from ....storage_engine.memtable import FLUSH_BYTES
 from ....storage_engine.row_cache import page_of
 from ....storage_engine.write_set import INEXACT, UNKNOWN
 from ....tasks import BLOCKING, Task
+from ....transactions.lock_resources import rows_of
 from ....transactions.locks import RowName
 from ....transactions.transaction import Transaction
-from ....transactions.transactions import rows_of
 from ....types import Parameters, Row
 from ...context import Context
 from ...queries.memory import limit_bytes

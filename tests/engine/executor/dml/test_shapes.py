@@ -12,7 +12,7 @@ import pytest
 
 from duckraft.engine.database import Database
 from duckraft.engine.executor.dml.shapes import BoundWrite, bound_write, learn_write
-from duckraft.engine.executor.dml.targets import WriteTargets
+from duckraft.engine.executor.dml.targets import write_targets
 from duckraft.engine.gateway.gateway import Gateway
 from duckraft.engine.parser.statement import Statement
 from duckraft.engine.session import Session
@@ -70,7 +70,7 @@ def test_a_known_shape_tells_what_parsing_tells(
     assert bound_write(gateway, then, values) is None
     learn_write(gateway, first, first_values)
     found = known(gateway, then, values)
-    (target,) = WriteTargets(database.gateway).of(Statement(then), values)
+    (target,) = write_targets(database.gateway, Statement(then), values)
     assert (found.shard,) == target.shards
     assert found.keys == target.keys
     assert found.shape.table is target.table

@@ -8,7 +8,7 @@ from decimal import Decimal
 import pytest
 
 from duckraft.engine.database import Database
-from duckraft.engine.executor.dml.targets import WriteTarget, WriteTargets
+from duckraft.engine.executor.dml.targets import WriteTarget, write_targets
 from duckraft.engine.gateway.round_robin import MAX_ROWS
 from duckraft.engine.parser.statement import Statement
 from duckraft.engine.session import Session
@@ -30,7 +30,7 @@ def database(database_with) -> Database:
 
 
 def targets(database: Database, sql: str, parameters: Parameters = None) -> tuple[WriteTarget, ...]:
-    return WriteTargets(database.gateway).of(Statement(sql), parameters)
+    return write_targets(database.gateway, Statement(sql), parameters)
 
 
 def only(database: Database, sql: str, parameters: Parameters = None) -> WriteTarget:
@@ -250,23 +250,22 @@ def test_foreign_keys_of_duckdb_lock_whole_shards_of_both_tables(
     database: Database, session: Session
 ) -> None:
     session.execute("CREATE TABLE parent (k INT PRIMARY KEY, p INT) SHARD BY HASH (k)")
-    found = WriteTargets(database.gateway)
     sql = "INSERT INTO parent VALUES (?, 1)"
-    (alone,) = found.of(Statement(sql), [7])
+    (alone,) = write_targets(database.gateway, Statement(sql), [7])
     assert alone.keys is not None
     create_legacy_table(
         session,
         "CREATE TABLE child (k INT REFERENCES parent (k), n INT) SHARD BY HASH (k) COLOCATE WITH parent",
     )
-    both = found.of(Statement(sql), [7])
+    both = write_targets(database.gateway, Statement(sql), [7])
     assert [target.table.name for target in both] == ["parent", "child"]
     assert all(target.keys is None and target.shards == alone.shards for target in both)
     sql = "DELETE FROM child WHERE k = 7"
-    both = found.of(Statement(sql), None)
+    both = write_targets(database.gateway, Statement(sql), None)
     assert [(target.table.name, target.shards) for target in both] == [
         ("child", alone.shards),
         ("parent", alone.shards),
     ]
     session.execute("DROP TABLE child")
     sql = "DELETE FROM parent WHERE k = 7"
-    assert found.of(Statement(sql), None) == (alone,)
+    assert write_targets(database.gateway, Statement(sql), None) == (alone,)

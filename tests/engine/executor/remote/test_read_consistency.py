@@ -35,8 +35,7 @@ def test_cached_plans_keep_to_it(node: Node, replica: Session) -> None:
         assert rows(replica, by_key, [1]) == [("a",)]
 
     def tried():
-        plan = replica.cached_plan(handle := replica.prepare(by_key), [1])
-        return plan and replica.try_cached(handle, plan, [1])
+        return replica.try_cached(replica.cached_plans.get(by_key), [1])
 
     assert tried() is None
     replica.execute("SET consistency = bounded")

@@ -121,7 +121,7 @@ def test_what_takes_long_on_another_node_is_found(database: Database, session: S
 @pytest.mark.quick
 def test_a_subscription_is_no_long_statement(database: Database, session: Session) -> None:
     session.execute("BEGIN")
-    session.statement = "subscribe to t"
+    session._lifecycle.statement = "subscribe to t"
     database.gateway.cluster = cluster = FakeCluster()
     cluster.elsewhere = {
         "n2": [_long_ago(row) for row in LOCAL_TABLES["sessions"].contents(database.gateway)]

@@ -134,7 +134,7 @@ def test_a_wait_for_the_write_lock_is_part_of_the_graph(bank):
         with bank.gateway.write_lock:
             return other.context.nodes.in_groups().execute("west", "UPDATE accounts SET id = id")
 
-    other._run_resolved = wait_in_a_group
+    other.context.frontend.run = wait_in_a_group
     with ThreadPoolExecutor() as pool:
         ddl = pool.submit(other.execute, "SELECT 1")
         until(lambda: bank.gateway.groups.databases["west"].gateway.transactions.locks.has_waiters)

@@ -179,6 +179,6 @@ def test_a_group_caches_the_plans_of_a_client_in_either_dialect(home, session):
     for number in range(30):
         session.execute("UPDATE t SET v = $1 WHERE id = 7", [number])
     assert any(
-        one.cached_plan(one.prepare("UPDATE t SET v = $1 WHERE id = 7"), [0])
+        one._lifecycle.plans.find(one.prepare("UPDATE t SET v = $1 WHERE id = 7"), [0])
         for one in home.gateway.groups.opened
     )

@@ -8,13 +8,13 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from ...gateway.results.result import Result
-from ...gateway.results.row_source import BATCH_ROWS
-from ...parser.classify import StatementKind
-from ...parser.statement import Statement
-from ..context import Context
-from ..dml.subtransactions import under_savepoint
-from .emulated_settings import CURRENT_POLICY, DEFAULT_POLICY
+from ..executor.context import Context
+from ..executor.dml.subtransactions import under_savepoint
+from ..executor.settings.emulated_settings import CURRENT_POLICY, DEFAULT_POLICY
+from ..gateway.results.result import Result
+from ..gateway.results.row_source import BATCH_ROWS
+from ..parser.classify import StatementKind
+from ..parser.statement import Statement
 
 _LENIENT_POLICY = "SYNTACTIC_ERRORS_DO_NOT_INVALIDATE"
 

@@ -8,17 +8,17 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from ...catalog.objects import Definition
-from ...errors import ProgrammingError
-from ...gateway.fixed_names import ParsedDefinition, parse_definitions
-from ...gateway.mentions import Mention
-from ...gateway.results.result import Result
-from ...parser.classify import StatementKind
-from ...parser.statement import Statement
-from ...types import fold, quote_identifier
-from ..context import Context
-from ..dml.subtransactions import atomic_block
-from . import emulated_settings
+from ..catalog.objects import Definition
+from ..errors import ProgrammingError
+from ..executor.context import Context
+from ..executor.dml.subtransactions import atomic_block
+from ..executor.settings import emulated_settings
+from ..gateway.fixed_names import ParsedDefinition, parse_definitions
+from ..gateway.mentions import Mention
+from ..gateway.results.result import Result
+from ..parser.classify import StatementKind
+from ..parser.statement import Statement
+from ..types import fold, quote_identifier
 
 _SETTINGS = {
     "VIEW": "enable_view_dependencies",
