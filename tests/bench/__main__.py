@@ -348,7 +348,11 @@ def wire_command(
 @options.shards
 @click.option("--clients", default=8, show_default=True, type=click.IntRange(min=1))
 @click.option(
-    "--seconds", default=5, show_default=True, type=click.IntRange(min=1), help="How long each run takes."
+    "--seconds",
+    default=10,
+    show_default=True,
+    type=click.IntRange(min=1),
+    help="How long a run goes on when warm.",
 )
 @click.option(
     "--mode",

@@ -1,7 +1,8 @@
 """This benchmark runs pgbench's TPC-B-like script, four writes and a read, on `duckraft serve` and PostgreSQL.
 
 `pgbench -i` fills both databases. Both are stored in the system's temporary directory and fsync each commit, and their
-runs alternate.
+runs alternate. duckraft's server is started anew for each run, and its first seconds are reported separately.
+PostgreSQL stays up.
 """
 
 from __future__ import annotations
@@ -12,8 +13,8 @@ import statistics
 import subprocess
 import tempfile
 from collections.abc import Mapping, Sequence
-from contextlib import ExitStack
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 
 import click
@@ -24,6 +25,8 @@ from .server_process import served
 
 MODES = ("simple", "extended", "prepared")
 """pgbench sends a statement as plain text, with parameters, or as a prepared statement."""
+
+COLD_S = 10
 
 MISSING = (
     "this needs PostgreSQL's server and pgbench: `apt install postgresql`, or"
@@ -36,9 +39,13 @@ _FAILED = re.compile(r"^number of failed transactions: (\d+)", re.MULTILINE)
 
 @dataclass(frozen=True, slots=True)
 class Outcome:
-    """This is the result of one pgbench run: transactions per second, failures, and each transaction's latency."""
+    """This is the result of one pgbench run: transactions per second, failures, and each transaction's latency.
 
-    rate: float
+    `cold_rate` is the rate in the first `COLD_S` seconds, and `warm_rate` the rate in the rest.
+    """
+
+    cold_rate: float
+    warm_rate: float
     failed: int
     took_ms: Sequence[float]
 
@@ -47,46 +54,51 @@ def run(scale: int, shards: int, clients: int, seconds: int, runs: int, modes: S
     """Print both servers' throughput, latency and failures, and return whether no transaction failed."""
     if shutil.which("pgbench") is None or not postgresql.is_installed():
         raise click.ClickException(MISSING)
-    with tempfile.TemporaryDirectory(prefix="duckraft-bench-") as folder, ExitStack() as stack:
+    with (
+        tempfile.TemporaryDirectory(prefix="duckraft-bench-") as folder,
+        postgresql.private_server() as theirs,
+    ):
         path = Path(folder)
-        sides = {
-            "PostgreSQL": stack.enter_context(postgresql.private_server()),
-            "duckraft": stack.enter_context(served(path / "sharded", ["--shards", str(shards)])).address,
-        }
-        for address in sides.values():
-            pgbench("-i", "-q", "-s", str(scale), address)
+        serve = partial(served, path / "sharded", ["--shards", str(shards)])
+        with serve() as server:
+            for address in (theirs, server.address):
+                pgbench("-i", "-q", "-s", str(scale), address)
         passed = True
         for mode in modes:
-            found: dict[str, list[Outcome]] = {name: [] for name in sides}
+            found: dict[str, list[Outcome]] = {"PostgreSQL": [], "duckraft": []}
             for _ in range(runs):
-                for name, address in sides.items():
-                    found[name].append(transactions(address, path, clients, seconds, ["-M", mode]))
+                found["PostgreSQL"].append(_transactions(theirs, path, clients, seconds, mode))
+                with serve() as server:
+                    found["duckraft"].append(_transactions(server.address, path, clients, seconds, mode))
             click.echo(
-                f"pgbench -s {scale} -c {clients} -M {mode}, {shards} shards, {runs} runs of {seconds} s in turn:"
+                f"pgbench -s {scale} -c {clients} -M {mode}, {shards} shards,"
+                f" medians of {runs} runs of {COLD_S} + {seconds} s in turn:"
             )
             passed &= _report(found)
     return passed
 
 
-def transactions(
-    address: str, folder: Path, clients: int, seconds: int, options: Sequence[str] = ()
-) -> Outcome:
-    """Run pgbench for a given time, and return its throughput, failures and latencies.
+def _transactions(address: str, folder: Path, clients: int, warm_s: int, mode: str) -> Outcome:
+    """Run pgbench for `COLD_S` and then `warm_s` seconds, and return its throughput, failures and latencies.
 
     Its log is written to `folder`. Raises RuntimeError if a client aborted or no transaction finished.
     """
     log = folder / "transactions"
-    command = ["-c", str(clients), "-T", str(seconds), "-l", "--log-prefix", str(log), *options, address]
-    output = pgbench(*command)
-    took_ms: list[float] = []
+    options = ["-c", str(clients), "-T", str(COLD_S + warm_s), "-M", mode, "-l", "--log-prefix", str(log)]
+    output = pgbench(*options, address)
+    took_ms, ended_at = [], []
     for file in folder.glob(f"{log.name}.*"):
-        times = (line.split()[2] for line in file.read_text().splitlines())
-        took_ms += [int(time) / 1000 for time in times if time.isdecimal()]  # Failures have no latency.
+        for _, _, took_us, _, epoch_s, epoch_us in map(str.split, file.read_text().splitlines()):
+            if took_us.isdecimal():  # Failures have no latency.
+                took_ms.append(int(took_us) / 1000)
+                ended_at.append(int(epoch_s) + int(epoch_us) / 1e6)
         file.unlink()
     failed = _FAILED.search(output)
     if failed is None or not took_ms:
         raise RuntimeError(f"pgbench finished no transaction: {output}")
-    return Outcome(parse_tps(output), int(failed[1]), took_ms)
+    warm_at = min(end - took / 1000 for end, took in zip(ended_at, took_ms, strict=True)) + COLD_S
+    cold = sum(end < warm_at for end in ended_at)
+    return Outcome(cold / COLD_S, (len(ended_at) - cold) / warm_s, int(failed[1]), took_ms)
 
 
 def parse_tps(output: str) -> float:
@@ -107,17 +119,19 @@ def pgbench(*arguments: str) -> str:
 
 def _report(found: Mapping[str, Sequence[Outcome]]) -> bool:
     """Print each server's median throughput and latency, and return whether no transaction failed."""
-    rates = {
-        name: statistics.median(outcome.rate for outcome in outcomes) for name, outcomes in found.items()
-    }
+    cold = {name: statistics.median(one.cold_rate for one in outcomes) for name, outcomes in found.items()}
+    warm = {name: statistics.median(one.warm_rate for one in outcomes) for name, outcomes in found.items()}
     failed = 0
     for name, outcomes in found.items():
         latency_ms = statistics.median(took for outcome in outcomes for took in outcome.took_ms)
         failures = sum(outcome.failed for outcome in outcomes)
         failed += failures
         click.echo(
-            f"  {name:<10}  {rates[name]:8.1f} transactions a second   median {latency_ms:8.2f} ms"
-            f"   {failures} failed"
+            f"  {name:<10}  {cold[name]:8.1f}, then {warm[name]:8.1f} transactions a second"
+            f"   median {latency_ms:8.2f} ms   {failures} failed"
         )
-    click.echo(f"  ratio {rates['duckraft'] / rates['PostgreSQL']:.3f} × PostgreSQL's rate\n")
+    click.echo(
+        f"  ratio {cold['duckraft'] / cold['PostgreSQL']:.3f} in the first {COLD_S} s,"
+        f" then {warm['duckraft'] / warm['PostgreSQL']:.3f} × PostgreSQL's rate\n"
+    )
     return failed == 0
