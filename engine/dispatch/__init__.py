@@ -2,6 +2,6 @@
 
 It also has what a session needs between statements: cached plans, open results, and reconnection after a restart.
 
-Start with `pipeline.py`.
-It may import `cluster`, `postgres` and the layers below.
+Start with `lifecycle.py`, then `pipeline.py`.
+It may import `cdc` and the layers below.
 """

@@ -5,6 +5,7 @@ The gateway stores nothing on disk, so it cannot disagree with the catalog after
 - `gateway.py` holds the instance, the current catalog and the write lock. `shard_files.py` creates shards, and
   `views.py` a view for every table.
 - `statistics.py` and `versions.py` track what the shards contain and whether it has changed.
+- `derived.py` caches what sessions compute from the catalog, until that changes.
 - `user_catalog.py` wraps DuckDB's catalog functions so that they show the user's tables instead of shards. `outline.py`
   presents the whole schema as one plain DuckDB database, for exports.
 - `fixed_names.py` keeps a session's temporary objects from changing the meaning of views and macros.
