@@ -11,15 +11,17 @@ from ..errors import (
     ProgrammingError,
 )
 from ..gateway.results.result import Result
-from ..types import Parameters, Row
+from ..types import Parameters, Row, quote_identifier
 from .exceptions import with_duckdb_class
 from .fetch_methods import FetchMethods
-from .ingestion import ingest
-from .runner import Message
+from .runner import Message, Runner
 from .type_objects import Description, description
 
 if TYPE_CHECKING:
     from .owner import Owner
+
+
+_MODES = ("create", "append", "replace", "create_append")
 
 
 def describe_result(result: Result | None) -> list[Description] | None:
@@ -117,7 +119,7 @@ class Cursor(FetchMethods):
         self._check_open()
         with self.connection._between_statements():
             place = (catalog_name, db_schema_name)
-            return ingest(self.connection._runner, table_name, data, mode, place, temporary=temporary)
+            return _ingest(self.connection._runner, table_name, data, mode, place, temporary=temporary)
 
     def __iter__(self) -> Iterator[Row]:
         """Iterate over the remaining rows. Rows that are not consumed can still be fetched."""
@@ -182,3 +184,29 @@ class Cursor(FetchMethods):
         if self._result is None or not self._result.columns:
             raise ProgrammingError("the last statement did not return rows", sqlstate="24000")
         return self._result
+
+
+def _ingest(
+    runner: Runner, table: str, frame: object, mode: str, within: Sequence[str | None], *, temporary: bool
+) -> int:
+    """Create or replace a table from a DataFrame, or append its rows by column name, and return their count.
+
+    `within` holds the database and schema names, each of which may be None. Raises errors.Error.
+
+    The modes are those of ADBC's `adbc_ingest`. One statement inserts all rows atomically. If `replace` fails, the old
+    table remains.
+    """
+    if mode not in _MODES:
+        raise ProgrammingError(
+            f"invalid mode {mode!r}", sqlstate="22023", hint=f"Valid modes are: {', '.join(_MODES)}."
+        )
+    name = ".".join(map(quote_identifier, [*filter(None, ["temp"] if temporary else within), table]))
+    kind = "TEMP TABLE" if temporary else "TABLE"
+    if mode == "create":
+        return runner.fill(f"CREATE {kind} {name} AS", frame)
+    if mode == "replace":
+        return runner.fill(f"CREATE OR REPLACE {kind} {name} AS", frame)
+    with runner.lock:
+        if mode == "create_append":
+            runner.fill(f"CREATE {kind} IF NOT EXISTS {name} AS", frame, has_rows=False)
+        return runner.append(name, frame, by_name=True)

@@ -21,13 +21,12 @@ from ..cache import BoundedCache
 from ..catalog.model import Catalog
 from ..catalog.objects import REFERENCE_SHARD
 from ..errors import Error, InternalError, OperationalError
-from ..storage import duck, shard
+from ..storage import duck, settings, shard
 from ..storage.duck_errors import mentions_memory
 from ..storage.log import EntryKind
 from ..storage.memory_budget import MemoryBudget
 from ..types import Parameters
 from .commit_log import CommitLog
-from .connection_pool import ConnectionPool
 from .failures import REOPEN_HINT
 from .key_map import KeyMaps
 from .keyed_writes import KeyedWrites
@@ -53,6 +52,36 @@ _MAX_DOUBLINGS = 4
 STATEMENT_CACHE_SIZE = 128
 MAX_CACHED_SQL_LENGTH = 8192
 """These limit the number of cached parsed statements, and the length of each in characters."""
+
+
+class ConnectionPool:
+    """This thread-safe pool lends connections that have the settings with which the WAL is replayed."""
+
+    def __init__(self, instance: duck.Connection, number: int) -> None:
+        self._instance = instance
+        self._number = number
+        self._idle: list[duck.Connection] = []
+
+    @contextmanager
+    def connect(self) -> Iterator[duck.Connection]:
+        """Lend a connection. An exception closes it, which rolls its transaction back. Raises errors.Error."""
+        try:
+            connection = self._idle.pop()
+        except IndexError:
+            connection = duck.cursor(self._instance)
+            settings.apply_baseline(connection)
+            shard.use(connection, self._number)
+        try:
+            yield connection
+        except BaseException:
+            connection.close()
+            raise
+        self._idle.append(connection)
+
+    def close(self) -> None:
+        """Close the idle connections."""
+        while self._idle:
+            self._idle.pop().close()
 
 
 class ShardStore:

@@ -8,23 +8,30 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from contextlib import ExitStack, closing
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from ... import interruption
 from ...catalog.distributed import groups_for, planner_catalog
+from ...catalog.objects import Table, TableState
 from ...commands.ddl.user_types import inline_user_types
 from ...commands.row_security.enforcement import apply_policies
 from ...errors import Error, Notice, ProgrammingError
+from ...executor.context import Context
 from ...executor.dml import temporary
 from ...executor.privileges import permission
+from ...gateway.fixed_names import query_of_view
 from ...gateway.results.query_start import always
 from ...gateway.results.result import Result
 from ...gateway.services.access_control import EMBEDDED
 from ...lazy import dataclass
 from ...parser.classify import StatementKind
+from ...parser.fingerprint import number_parameters
 from ...parser.statement import Statement
+from ...planner.analysis import analyse
 from ...planner.shardwise import shardwise
-from ...types import Column, Parameters
+from ...sharding import SpreadStrategy
+from ...types import Column, Parameters, quote_identifier
 from ..distributed.connections.metadata_group import is_participant
 from ..distributed.names.named_tables import distributed_tables_of
 from . import registry
@@ -32,14 +39,15 @@ from .addresses import addresses
 from .reader import BufferedResult, Ticket
 from .snapshot_holders import SnapshotHolders, snapshot_groups, snapshot_local_shards
 from .snapshots import WHOLE, DefinitionsChangedError
-from .views import inline_all_views
 
 if TYPE_CHECKING:
     import pyarrow as pa
 
     from ...catalog.model import Catalog
     from ...catalog.objects import DistributedTable
-    from ...executor.context import Context
+
+
+_MAX_VIEW_DEPTH = 32
 
 COLUMNS = (
     Column("name", "VARCHAR"),
@@ -162,7 +170,7 @@ def _attempt(
     """Try once to partition a query by shard. Return its schema and partitions, or the reason why not."""
     if apply_policies(context, statement, parameters) is not None:
         return "row-level security applies to it"
-    catalog, viewed = context.gateway.catalog, inline_all_views(context, statement)
+    catalog, viewed = context.gateway.catalog, _inline_all_views(context, statement)
     if (why := _session_dependency(context, viewed.text)) is not None:
         return why
     tables = distributed_tables_of(context, viewed) if catalog.grouped else []
@@ -240,3 +248,29 @@ def _as_single_partition(
 def _run(context: Context, sql: str, parameters: Parameters) -> Result:
     """Run a query in the session with its result in Arrow format."""
     return context.with_format(always).run(sql, parameters)
+
+
+def _inline_all_views(context: Context, query: Statement) -> Statement:
+    """Return a query with all permanent views inlined."""
+    catalog = context.gateway.catalog
+    views = {
+        one.key[1:]: one
+        for one in catalog.definitions
+        if one.kind == "VIEW" and one.key[2] not in context.temporaries.names
+    }
+    tables = {
+        key: Table(one.schema, one.name, (), (), SpreadStrategy(1), (0,), TableState.READY, 0)
+        for key, one in views.items()
+    }
+    for _ in range(_MAX_VIEW_DEPTH if views else 0):
+        text = number_parameters(query.text)
+        analysis = analyse(text, replace(catalog, tables=tables, grouped={}))
+        if analysis is None or not analysis.refs:
+            break
+        for ref in sorted(analysis.refs, key=lambda ref: -ref.start):
+            alias = "" if ref.has_alias else f" AS {quote_identifier(ref.table.name)}"
+            text = (
+                f"{text[: ref.start]}({query_of_view(catalog, views[ref.table.key])}){alias}{text[ref.end :]}"
+            )
+        query = query.with_text(text)
+    return query

@@ -4,7 +4,7 @@ Each step is an ordinary write with its own locks, execution path and WAL entrie
 trigger fires once per statement, however many shards are written. Triggers of the same timing fire in name order.
 Whatever DuckDB rejects on a table with triggers is rejected too.
 
-`steps.py` manages the transaction and the rows between steps, and `row_triggers.py` rewrites FOR EACH ROW bodies.
+`steps.py` manages the transaction and the rows between steps.
 """
 
 from __future__ import annotations
@@ -15,17 +15,20 @@ from dataclasses import replace
 from functools import partial
 
 from ...catalog.triggers import Trigger
-from ...errors import Error, Notice, NotSupportedError, ProgrammingError
+from ...errors import Error, InternalError, Notice, NotSupportedError, ProgrammingError
 from ...gateway.composed import ComposedSql, at_position, check
+from ...gateway.gateway import Gateway
 from ...gateway.results.result import Result
 from ...lazy import dataclass
 from ...parser.classify import StatementKind
+from ...parser.dml import DmlParts, parse_dml
+from ...parser.insert import InsertParts, parse_insert
 from ...parser.parameters import check_parameters, parameters_in
 from ...parser.statement import Statement
 from ...parser.writable_ctes import find_writable_ctes, materialized_ctes_before, prepend_ctes
 from ...storage import duck
 from ...storage.returning import WantsExact, run_returning
-from ...types import Parameters
+from ...types import Parameters, fold, quote_identifier
 from ..context import Context
 from ..privileges.triggers import check_may_fire
 from ..queries.own_writes import own_writes_overlay
@@ -33,12 +36,15 @@ from ..queries.row_numbers import with_rowids
 from ..used_tables import uses_of
 from .copy_from import as_insert, reporting_rejects
 from .events import Event, defers_returning, events_of
+from .input_rows import typed_rows
 from .keys.enforcement import constraint_scope
 from .policy_checks import without_row_security
 from .returning import exact_result, wants_exact
-from .row_triggers import for_all_rows
 from .steps import Step, capture_into, create_temp_table, empty_like, one_transaction
 from .temporary import shadowed_table_error, shadows_table, targets_temporary
+
+_ROW = '"duckraft fired"'
+_BODY = '"duckraft body"'
 
 
 def run_with_triggers(context: Context, statement: Statement, parameters: Parameters, step: Step) -> Result:
@@ -254,5 +260,48 @@ class _Steps:
         """Return a trigger's body as SQL that reads the affected rows from the tables `old` and `new`."""
         parts = trigger.parts
         if parts.for_each_row:
-            return for_all_rows(self.context.gateway, trigger, new)
+            return _for_all_rows(self.context.gateway, trigger, new)
         return parts.body_with_transition_tables(f"SELECT * FROM {old}", f"SELECT * FROM {new}")
+
+
+def _for_all_rows(gateway: Gateway, trigger: Trigger, rows: str) -> str:
+    """Return the SQL that runs a trigger's body for all rows of the table `rows`.
+
+    DuckDB runs it the same way, so the body does not see its effects for earlier rows. It accepts only INSERT and
+    DELETE as bodies.
+    """
+    body = trigger.parts.body
+    row = "new" if trigger.parts.event == "INSERT" else "old"
+    inserted = parse_insert(body)
+    if inserted is not None:
+        return _insert(gateway, inserted, f"{rows} AS {row}")
+    deleted = parse_dml(body)
+    if deleted is None:
+        raise InternalError(f"could not parse the body of {trigger}")
+    # Select the row as one column, plus those of its columns that a bare name in the body can refer to.
+    own, fired = gateway.find_placed(deleted.target), gateway.find_placed(trigger.table[1:])
+    taken = {row, *(fold(column.name) for column in own.columns)} if own else {row}
+    columns = fired.columns if fired and deleted.source is None else ()
+    bare = "".join(f", {quote_identifier(one.name)}" for one in columns if fold(one.name) not in taken)
+    return _delete(deleted, body, f"(SELECT {_ROW} AS {row}{bare} FROM {rows} AS {_ROW}) AS {_ROW}")
+
+
+def _insert(gateway: Gateway, parts: InsertParts, rows: str) -> str:
+    """Rewrite a row trigger's INSERT as one INSERT … SELECT over all the rows that fired it."""
+    target = ".".join(map(quote_identifier, parts.name))
+    listed = "" if parts.columns is None else f"({', '.join(map(quote_identifier, parts.columns))})"
+    head = f"{parts.verb} {target} {'BY NAME' * parts.by_name} {listed}"
+    values = typed_rows(gateway, parts) if parts.is_values else None
+    if values is None:
+        return f"{head} SELECT {_BODY}.* FROM {rows}, LATERAL ({parts.query}\n) AS {_BODY}"
+    # Avoid a join, which would evaluate `nextval` and `random` only once for identical rows.
+    query = " UNION ALL ".join(f"SELECT {one} FROM {rows}" for one in values)
+    return f"{parts.prefix}{head} {query}"
+
+
+def _delete(parts: DmlParts, body: str, rows: str) -> str:
+    """Rewrite a row trigger's DELETE as one DELETE … USING all the rows that fired it."""
+    alias = "" if parts.alias is None else f" AS {quote_identifier(parts.alias)}"
+    source = "" if parts.source is None else f", {parts.source.text}"
+    condition = "" if parts.condition is None else f"\nWHERE {parts.condition.text}"
+    return f"{body[: parts.target_end]}{alias} USING {rows}{source}{condition}"

@@ -20,7 +20,6 @@ from duckraft.engine.types import Column
 
 from ..writer import MAX_COLUMNS, Field
 from .arrays import array_binary, array_text
-from .arrow_types import arrow_types
 from .framing import checked_length
 from .json_text import json_text
 from .numbers import numeric_binary, numeric_text, without_padding
@@ -30,6 +29,19 @@ if TYPE_CHECKING:
     import pyarrow as pa
 
     from ..origin_resolver import Origin
+
+
+_QUOTED = r"""("(?:[^"]|"")*"|'(?:[^']|'')*')"""
+"""Quoted names and strings within a type are matched first, so that their content is not mistaken for a type."""
+_LOSSY_TYPE = re.compile(rf"{_QUOTED}|\b(BIT|UHUGEINT|BIGNUM|TIME WITH TIME ZONE)(?=[\[,)]|$)")
+_NESTED_CASTS = {
+    "BIT": "VARCHAR",
+    "UHUGEINT": "BIGNUM",
+    "BIGNUM": "VARCHAR",
+    "TIME WITH TIME ZONE": "VARCHAR",
+}
+_VARIANT_INSIDE = re.compile(r"\bVARIANT(?=[\[,)])")
+_SENT_AS_JSON = re.compile(r"\b(?:STRUCT|MAP|UNION|TUPLE)\(")
 
 ISO_INTERVAL = "interval in ISO 8601"
 """Used as a column's declared type, this marker makes the encoder write ISO 8601 intervals."""
@@ -175,3 +187,29 @@ def _formats(count: int, formats: Sequence[int]) -> tuple[int, ...]:
             f"bind message has {len(formats)} result formats but query has {count} columns", sqlstate="08P01"
         )
     return tuple(formats)
+
+
+def arrow_types(columns: Sequence[Column]) -> Sequence[str] | None:
+    """Return the type to cast each column to for a lossless Arrow export, with "" where no cast is needed.
+
+    Return None if some column cannot go through Arrow.
+
+    Unlike Python's types, Arrow preserves the months of intervals and infinite dates and timestamps. It loses a time's
+    UTC offset and some nested types, so those are cast to text, BIGNUM or JSON.
+    """
+    types = [_arrow_type(column.type) for column in columns]
+    return None if None in types else [kind or "" for kind in types]
+
+
+def _arrow_type(kind: str) -> str | None:
+    """Return the type to cast to for an exact Arrow export, "" if no cast is needed, or None if none helps."""
+    if kind == "VARIANT":
+        return "JSON"
+    if _VARIANT_INSIDE.search(kind):
+        return None
+    if not _SENT_AS_JSON.search(
+        kind
+    ):  # `columns.py` knows the DuckDB type of a list element, but not of a struct field.
+        return re.sub(r"^TIME WITH TIME ZONE", "VARCHAR", kind) if kind.startswith("TIME WITH") else ""
+    found = _LOSSY_TYPE.sub(lambda part: part[1] or _NESTED_CASTS[part[2]], kind)
+    return "" if found == kind else found

@@ -25,7 +25,7 @@ from ....executor.queries.cardinality_feedback import learn_from_run
 from ....executor.remote.failover_wait import is_no_primary_error
 from ....executor.remote.group_sessions import GroupSessions, is_node_unavailable
 from ....gateway.composed import at_position
-from ....gateway.results.query_start import exact_arrow
+from ....gateway.results.query_start import AlwaysArrow, exact_arrow
 from ....gateway.results.result import Result
 from ....lazy import logger
 from ....monitoring.recorder import recording
@@ -36,7 +36,6 @@ from ....storage import duck
 from ....storage.rows import INPUT_ROWS
 from ....types import Parameters
 from ..connections import replicas
-from ..connections.result_format import arrow_wanted
 from ..transactions import consistent_snapshots
 from ..transactions.local_tables import read_with_local_tables
 from .exchanges import GroupExchanges, stand_in
@@ -50,6 +49,7 @@ if TYPE_CHECKING:
     from ....executor.queries.scan_counts import FragmentRun
     from ....gateway.connections import SessionConnections
     from ....planner.plan import Fragment
+
 
 log = logger("duckraft.planner")
 
@@ -258,7 +258,7 @@ def _run_in_group(
 
     def run(by: GroupSessions) -> Result:
         return wrap_group_result(
-            by.execute(group, sql, parameters, arrow=arrow_wanted(context), is_harmless=True)
+            by.execute(group, sql, parameters, arrow=_arrow_wanted(context), is_harmless=True)
         )
 
     if consistent_snapshots.enlist_if_needed(context, sessions, [group]):
@@ -310,3 +310,9 @@ def wrap_group_result(result: Result) -> Result:
     from ....gateway.results.arrow import ArrowRows  # Imported lazily: it needs Arrow.
 
     return own(arrow=ArrowRows(result.fetch_record_batch().schema, result.batches(), waits=True))
+
+
+def _arrow_wanted(context: Context) -> AlwaysArrow | None:
+    """Return the client's Arrow format if another node can produce it, or None to request Python values."""
+    wants = context.call.wants_arrow
+    return wants if isinstance(wants, AlwaysArrow) and not wants.types else None

@@ -11,22 +11,26 @@ from __future__ import annotations
 
 import json
 import logging
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator
 from dataclasses import replace
 from functools import partial
 from graphlib import TopologicalSorter
 
 from ....catalog.model import Image, Key, Uncommitted
 from ....catalog.objects import Table
-from ....errors import NotSupportedError, ProgrammingError
+from ....errors import DataError, NotSupportedError, ProgrammingError
 from ....gateway.gateway import Gateway
 from ....gateway.names import full_type_names
 from ....gateway.shards.definitions import referencing_tables, tables_with_prefix
 from ....gateway.shards.names import schema_on, table_on, use_shard
+from ....parser.constraints import items_of
+from ....parser.lexer import significant
 from ....storage import duck
 from ....types import fold, quote_identifier
 from ..blueprints import Blueprint, blueprint_of
-from .checks import failing_checks, failing_columns
+
+_FORCE_EVALUATION = "system.main.hash({0}) = system.main.hash([{0}][1])"
+"""This is true for any value, but forces DuckDB to evaluate it."""
 
 log = logging.getLogger("duckraft.recovery")
 
@@ -110,7 +114,7 @@ def _without_failing_checks(gateway: Gateway, blueprint: Blueprint, copy: int) -
 
     That can happen after a time zone change, and the rows matter more. A warning is logged.
     """
-    for check in failing_checks(gateway, blueprint, lambda home: _copy_on(home, copy)):
+    for check in _failing_checks(gateway, blueprint, lambda home: _copy_on(home, copy)):
         log.warning(
             'restored table "%s" without %s because some of its rows violate it', blueprint.table.name, check
         )
@@ -145,8 +149,8 @@ def _capture_definition(gateway: Gateway, table: Table) -> tuple[Blueprint, list
             _check_can_recreate(gateway, connection, blueprint)
         rows_on = partial(table_on, schema=table.schema, name=table.name)
         for what in (
-            *failing_checks(gateway, blueprint, rows_on),
-            *failing_columns(gateway, blueprint, rows_on),
+            *_failing_checks(gateway, blueprint, rows_on),
+            *_failing_columns(gateway, blueprint, rows_on),
         ):
             raise _not_restorable_error(table, f"Some of its rows could not be reinserted because of {what}.")
         names = [*blueprint.parents, *referencing_tables(connection, table)]
@@ -194,3 +198,43 @@ def _blueprint(image: Image) -> Blueprint:
 def _copy_on(home: int, copy: int) -> str:
     """Return the qualified name of the numbered table on a shard that keeps rows for a DDL rollback."""
     return table_on(home, _SCHEMA, f"{_COPY}{copy}")
+
+
+def _failing_checks(gateway: Gateway, blueprint: Blueprint, rows_on: Callable[[int], str]) -> list[str]:
+    """Return the SQL of a table's CHECK constraints that some existing row fails now. Raises errors.Error.
+
+    `rows_on` gives the name of the table that has a shard's rows.
+    """
+    text, homes = blueprint.columns_sql.removesuffix(")"), blueprint.table.shard_numbers
+    items = (item for item in items_of(significant(text)) if item[0].upper == "CHECK")
+    checks = (text[item[0].start : item[-1].end] for item in items)
+    return [check for check in checks if any(_fails(gateway, check, home, rows_on(home)) for home in homes)]
+
+
+def _failing_columns(gateway: Gateway, blueprint: Blueprint, rows_on: Callable[[int], str]) -> list[str]:
+    """Return the generated columns that cannot be evaluated for some row.
+
+    An UPDATE does not evaluate generated columns, whereas the INSERT that restores a table does.
+    """
+    homes = blueprint.table.shard_numbers
+    return [
+        name
+        for name in blueprint.generated
+        if any(
+            _fails(gateway, _FORCE_EVALUATION.format(quote_identifier(name)), home, rows_on(home))
+            for home in homes
+        )
+    ]
+
+
+def _fails(gateway: Gateway, check: str, home: int, rows: str) -> bool:
+    """Return whether a CHECK condition is false, or cannot be evaluated, for some row of a shard's table."""
+    condition = full_type_names(gateway, check.removeprefix("CHECK"))
+    with gateway.internal_connection() as connection:
+        use_shard(connection, home)
+        try:
+            return bool(
+                duck.rows(connection, f"SELECT 1 FROM {rows} WHERE NOT CAST({condition} AS BOOLEAN) LIMIT 1")
+            )
+        except (DataError, ProgrammingError):
+            return True

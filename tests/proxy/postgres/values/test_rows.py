@@ -14,7 +14,7 @@ from duckraft.engine.postgres.pg_catalog.types import pg_type
 from duckraft.engine.storage import duck
 from duckraft.engine.types import Column
 from duckraft.proxy.postgres.values import RowEncoder, decode, fields, takes_arrow, wants_arrow
-from duckraft.proxy.postgres.values.arrow_types import arrow_types
+from duckraft.proxy.postgres.values.rows import arrow_types
 from tests.proxy.postgres.values.cases import CASES, DUCKDB_ONLY
 
 _ZONE = "Europe/Berlin"
