@@ -42,6 +42,7 @@ _SEES_OTHER_ROWS = frozenset(
         "unpivot",
         "match_recognize",
         "stats",
+        "current_query",
     }
 )
 

@@ -1,7 +1,8 @@
 """This module computes a statement's shape, which is its text with the literals replaced by placeholders.
 
 Texts of one shape have the same lexemes, apart from literal values, whitespace and comments. A number never matches a
-string. Computing a shape takes a few microseconds. `planner/cache.py` uses shapes only for routing.
+string. No constant is left in a shape: text with one that the pattern cannot read, such as `.5`, has no shape.
+Computing a shape takes a few microseconds.
 """
 
 from __future__ import annotations
@@ -21,7 +22,7 @@ _PART = regex(
       (?P<fixed>(?:
           [^\W\d][\w$]*(?!['\w$])
         | "[^"]*(?:""[^"]*)*"
-        | [(),;:|\[\]{}] | [-=<>*.+%?](?!-) | \$\d+ | \$[^\W\d]\w*+(?!\$)
+        | [(),;:|\[\]{}] | [-=<>*+%?](?!-) | \.(?![-\d]) | /(?![-*]) | !(?==) | \$\d+ | \$[^\W\d]\w*+(?!\$)
         | [ ](?!\s)
       )+)
     | (?P<string>'[^']*(?:''[^']*)*')

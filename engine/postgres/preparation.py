@@ -154,6 +154,19 @@ class Prepared:
         session, stamp = state.session, self.stamp
         return stamp is not None and stamp[0] is session.stamp() and stamp[1] == session.context.client.role
 
+    def is_reusable(self, state: PostgresClient) -> bool:
+        """Return whether preparing the same text now would give the same statement.
+
+        One without a cached plan may depend on more than the stamp covers, such as the columns of a file.
+        """
+        session, plan = state.session, None if self.handle is None else self.handle.plan
+        return (
+            plan is not None
+            and plan.stamp is session.stamp()
+            and self.dialect is session.context.settings.dialect
+            and self.is_fresh(state)
+        )
+
     def forget_columns(self) -> None:
         """Discard the cached result columns and inferred parameter types, so that the statement is described again."""
         self.described = None
@@ -214,7 +227,7 @@ class Preparer(Generic[_P]):
         if self._is_console:
             return self._prepare_admin(sql)
         context = self._state.session.context
-        self._catch_up(sql)
+        self.catch_up(sql)
         catalog, session_state = context.gateway.catalog, _session_state(self._state, sql)
         path, resolution = context.settings.search_path, None
         listed = None if is_whole or guards_all else find_value_list(sql)
@@ -231,7 +244,7 @@ class Preparer(Generic[_P]):
             prepared.catalog, prepared.session_state = catalog, session_state
         return prepared
 
-    def _catch_up(self, sql: str) -> None:
+    def catch_up(self, sql: str) -> None:
         """On a replica, wait for committed DDL before translating a write, as the primary will not check it again.
 
         Writes to distributed tables do not wait for the metadata group, since their replication groups reject outdated
@@ -254,7 +267,7 @@ class Preparer(Generic[_P]):
         """
         if self._is_console:
             return prepared
-        self._catch_up(prepared.source)
+        self.catch_up(prepared.source)
         if prepared.is_fresh(self._state):
             return prepared
         session = self._state.session

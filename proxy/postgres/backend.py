@@ -55,6 +55,8 @@ _BARE_WORDS = re.compile(r"[A-Za-z ,;]+")
 
 log = logging.getLogger("duckraft.postgres")
 
+_REUSED_CHARS_MAX = 16_384
+
 
 class Backend:
     """A `Backend` handles the messages of one client, in one thread at a time."""
@@ -183,16 +185,21 @@ class Backend:
             self._statements.pop("", None)
         elif message.name in self._statements:
             raise ProgrammingError(f'prepared statement "{message.name}" already exists', sqlstate="42P05")
-        statements = _statements(message.sql)
-        if len(statements) > 1:
-            raise ProgrammingError(
-                "cannot insert multiple commands into a prepared statement",
-                sqlstate="42601",
-                hint="Send each statement in a separate Parse message, or all of them in one simple Query.",
-            )
-        self._statements[message.name] = self._preparer.prepare(
-            statements[0] if statements else "", message.types
-        )
+        prepared = None if message.name else self._state.unnamed.get((message.sql, message.types))
+        if prepared is not None:
+            self._preparer.catch_up(prepared.source)
+        if prepared is None or not prepared.is_reusable(self._state):
+            statements = _statements(message.sql)
+            if len(statements) > 1:
+                raise ProgrammingError(
+                    "cannot insert multiple commands into a prepared statement",
+                    sqlstate="42601",
+                    hint="Send each statement in a separate Parse message, or all of them in one simple Query.",
+                )
+            prepared = self._preparer.prepare(statements[0] if statements else "", message.types)
+            if not message.name and len(message.sql) <= _REUSED_CHARS_MAX:
+                self._state.unnamed[message.sql, message.types] = prepared
+        self._statements[message.name] = prepared
         self._link.send(writer.parse_complete())
 
     def _bind(self, message: messages.Bind) -> None:

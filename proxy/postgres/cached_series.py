@@ -1,8 +1,8 @@
 """This module answers a statement that has a cached plan in one step, which the event loop can do itself.
 
-Such a *series* is Bind, perhaps Describe, Execute and Sync, or a Query that begins or commits a transaction. Handing it
-to a worker thread and back would take longer than a point statement. The answer is, byte for byte, what `backend.py`
-would send. A series that is declined has had no effect.
+Such a *series* is perhaps a Parse of a recent text, Bind, perhaps Describe, Execute and Sync, or else a Query that
+begins or commits a transaction. Handing it to a worker thread and back would take longer than a point statement. The
+answer is, byte for byte, what `backend.py` would send. A series that is declined has had no effect.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from duckraft.engine.tasks import Task
 from . import messages, writer
 from .portal import Portal
 from .prepared_statements import Prepared, decode_parameters
-from .reader import match_single_execution
+from .reader import match_single_execution, split_unnamed_parse
 from .shapes import Shape
 from .state import ClientState
 from .statements.tags import exhausted_portal_tag, tag
@@ -32,7 +32,7 @@ _QUERIES = {
     for word in ("BEGIN", "COMMIT", "END", "begin", "commit")
     for end in ("", ";")
 }
-_BOUND, _NO_DATA = writer.bind_complete(), writer.no_data()
+_PARSED, _BOUND, _NO_DATA = writer.parse_complete(), writer.bind_complete(), writer.no_data()
 _IDLE, _IN_TRANSACTION = writer.ready_for_query(b"I"), writer.ready_for_query(b"T")
 
 
@@ -107,16 +107,16 @@ class CachedSeries:
 def find(data: bytes, state: ClientState, portals: dict[str, Portal]) -> CachedSeries | None:
     """Match raw client bytes to a cached plan, and return it ready to run, or None if there is no usable one.
 
-    The bytes must be exactly Bind, an optional Describe, Execute and Sync, or a BEGIN or COMMIT Query. Call this only
-    between two query cycles.
+    The bytes must be exactly one series. Call this only between two query cycles.
     """
-    if (series := match_single_execution(data)) is None:
+    parse, rest = split_unnamed_parse(data)
+    if (series := match_single_execution(rest)) is None:
         if (sql := _QUERIES.get(data[:16])) is None or not _ends_cheaply(state, portals):
             return None
         keyword = state.keyword_handle(sql)
         return CachedSeries(state, portals, keyword)
     bind, is_described = series
-    prepared: Prepared | None = state.statements.get(bind.statement)
+    prepared = _bound_statement(state, parse, bind.statement)
     if prepared is None or (plan := prepared.cached) is None or len(bind.values) != len(prepared.types):
         return None
     replaced, handle = portals.get(""), prepared.handle
@@ -136,15 +136,30 @@ def find(data: bytes, state: ClientState, portals: dict[str, Portal]) -> CachedS
     except Error:
         return None
     head = _BOUND + (shape.description if shape else _NO_DATA) if is_described else _BOUND
+    if parse is not None:
+        state.statements[""], head = (
+            prepared,
+            _PARSED + head,
+        )  # If the plan declines, the Parse is handled again.
     return CachedSeries(state, portals, handle, head, prepared, values, bind.result_formats, shape)
 
 
+def _bound_statement(state: ClientState, parse: messages.Parse | None, name: str) -> Prepared | None:
+    """Return the statement that a Bind of this name refers to, or None if it would have to be prepared first."""
+    known: Prepared | None = (
+        state.statements.get(name) if parse is None else state.unnamed.get((parse.sql, parse.types))
+    )
+    return known if parse is None or (known is not None and not name and known.is_reusable(state)) else None
+
+
 def messages_of(data: bytes) -> Sequence[messages.Message]:
-    """Decode bytes that matched a cached plan into their messages: one Query, or Bind through Sync."""
-    if (series := match_single_execution(data)) is None:
+    """Decode bytes that matched a cached plan into their messages: one Query, or all through Sync."""
+    parse, rest = split_unnamed_parse(data)
+    if (series := match_single_execution(rest)) is None:
         return [messages.Query(_QUERIES[data])]
     bind, is_described = series
-    return [bind, *[messages.Describe("P", "")] * is_described, messages.Execute("", 0), messages.Sync()]
+    described = [messages.Describe("P", "")] * is_described
+    return [*filter(None, [parse]), bind, *described, messages.Execute("", 0), messages.Sync()]
 
 
 def _ends_cheaply(state: ClientState, portals: dict[str, Portal]) -> bool:

@@ -63,7 +63,7 @@ _EMPTY: dict[int, Message] = {
 _LONG_KINDS = frozenset(b"QPBdFp")
 _PORTAL_DESCRIPTION = Describe("P", "")
 _WHOLE_EXECUTION = Execute("", 0)
-_BIND, _BIND_HEAD_BYTES = ord("B"), 5
+_PARSE, _BIND, _BIND_HEAD_BYTES = ord("P"), ord("B"), 5
 _EXECUTE_AND_SYNC = b"E\0\0\0\x09\0\0\0\0\0S\0\0\0\x04"
 _USUAL_FORMATS: dict[bytes, tuple[int, ...]] = {b"\0\0": (), b"\0\1\0\0": (0,), b"\0\1\0\1": (1,)}
 _TAILS = {_EXECUTE_AND_SYNC: False, b"D\0\0\0\x06P\0" + _EXECUTE_AND_SYNC: True}
@@ -169,6 +169,17 @@ class Reader:
             messages.append(_startup(code, body))
             self._started = True
         return length
+
+
+def split_unnamed_parse(data: bytes) -> tuple[Parse | None, bytes]:
+    """Return the Parse of the unnamed statement with which the bytes begin, if any, and the bytes after it."""
+    if not _BIND_HEAD_BYTES < len(data) <= MAX_SHORT_BYTES or data[0] != _PARSE or data[5]:
+        return None, data
+    end = 1 + _header(data, 0)[1]
+    try:
+        return (_parse(data[5:end]), data[end:]) if 5 < end <= len(data) else (None, data)
+    except (ValueError, struct.error, Error):
+        return None, data
 
 
 def match_single_execution(data: bytes) -> tuple[Bind, bool] | None:

@@ -12,6 +12,7 @@ from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
 from duckraft.engine.api import State, on_commit
+from duckraft.engine.cache import BoundedCache
 from duckraft.engine.errors import Error, Notice
 from duckraft.engine.gateway.results.result import Result
 from duckraft.engine.parser.isolation import Isolation
@@ -38,6 +39,8 @@ if TYPE_CHECKING:
 _HIDDEN = {"warning": ("NOTICE",), **dict.fromkeys(("error", "fatal", "panic"), ("NOTICE", "WARNING"))}
 """This maps each value of `client_min_messages` to the severities that it suppresses."""
 
+_UNNAMED_STATEMENTS_MAX = 64
+
 
 class ClientState:
     """A `ClientState` is one client's protocol state. It is used by one thread at a time.
@@ -60,6 +63,8 @@ class ClientState:
         self._transaction: Transaction | None = None
         self.settings = ClientSettings(database.gateway, lambda: self.session, start or {}, facts or {})
         self.cursors: Cursors = Cursors(self)
+        self.unnamed: BoundedCache[tuple[str, tuple[int, ...]], Any] = BoundedCache(_UNNAMED_STATEMENTS_MAX)
+        """These are recent unnamed statements, by text and types. Many drivers parse one anew for each execution."""
         self.statements: dict[str, Any] = {}
         """These are the protocol-level prepared statements by name. The backend decides their type."""
         self._keywords: dict[str, Handle] = {}

@@ -15,6 +15,7 @@ from ...gateway.connections.transport import decoding_list
 from ...parser.edits import Edit, edited
 from ...parser.filtered_tables import scanned_tables
 from ...parser.fingerprint import number_parameters
+from ...parser.parameters import parameter_names
 from ...storage.arrow_queries import BoundBatches
 from ...storage.row_writes import Field, RowFilter, numbered_rows_query
 from ...types import Parameters, quote_identifier
@@ -42,6 +43,8 @@ def overlaid_query(
     if isinstance(parameters, Mapping):
         return None
     text, values = number_parameters(sql), list(parameters or ())
+    if parameter_names(text) != {str(number) for number in range(1, len(values) + 1)}:
+        return None  # DuckDB must report this, and not fill the gap with the overlay's parameters.
     scans = [(one, table) for one in scanned_tables(text) if (table := context.gateway.find_table(one.name))]
     scans = [(one, table) for one, table in scans if table.key in selected]
     if Counter(table.key for _, table in scans) != Counter(

@@ -6,6 +6,7 @@ import re
 
 import pytest
 
+from duckraft.engine.database import Database
 from duckraft.engine.gateway.services.sessions import Client as Identity
 from duckraft.proxy.postgres import messages as m
 from tests.proxy.postgres.test_prepared_statements import by_protocol, succeed
@@ -164,3 +165,13 @@ def test_a_string_that_may_name_an_object_is_part_of_the_plan(database):
         reader.execute(sql.format("a", tenant, "x")).fetchall()
     assert reader._lifecycle.plans.find(reader.prepare(sql.format("a", 0, "y")), None) is not None
     assert reader._lifecycle.plans.find(reader.prepare(sql.format("b", 0, "x")), None) is None
+
+
+def test_a_key_with_a_leading_dot_is_not_taken_for_another_literal():
+    with Database.open(shards=4) as database, database.session() as session:
+        session.execute("CREATE TABLE d (k DECIMAL(6, 2) PRIMARY KEY, v INT) SHARD BY HASH (k)")
+        session.execute("INSERT INTO d SELECT range / 10, 1 FROM range(10)")
+        for bound in ("0.5", "0.6", "0.7", "0.8"):
+            assert session.execute(f"SELECT count(*) FROM d WHERE k = .5 AND v > {bound}").fetchall() == [
+                (1,)
+            ]

@@ -39,11 +39,17 @@ def test_other_lexemes_are_another_shape(other: str) -> None:
         "select 1 -- one",
         "select /* one */ 1",
         "select 'a",
+        "select .5",
+        "select 1 /-- one",
         r"select e'\\a'",
     ],
 )
 def test_what_is_unusual_has_no_shape(text: str) -> None:
     assert fingerprint(text) is None
+
+
+def test_division_and_inequality_are_part_of_a_shape():
+    assert fingerprint("select a/2 where b != 'x'") == ("select a/0 where b != '?'", ("2", "'x'"))
 
 
 @pytest.mark.parametrize(

@@ -15,7 +15,7 @@ import pytest
 from duckraft.engine.database import Database
 from duckraft.proxy.postgres.backend import Backend
 from duckraft.proxy.postgres.connection import PostgresConnection
-from duckraft.proxy.postgres.reader import match_single_execution
+from duckraft.proxy.postgres.reader import match_single_execution, split_unnamed_parse
 from tests.engine.executor.support import until
 from tests.proxy.server_thread import RunningServer, serving
 
@@ -52,7 +52,7 @@ def asked(monkeypatch: pytest.MonkeyPatch) -> list[Any]:
 
     def try_cached(backend: Backend, data: bytes) -> bytes | None:
         answer = usual(backend, data)
-        if answer is not None and (series := match_single_execution(data)):
+        if answer is not None and (series := match_single_execution(split_unnamed_parse(data)[1])):
             values.append(series[0].values)
         return answer
 
@@ -119,6 +119,45 @@ def test_a_lookup_is_answered_byte_by_byte_like_any_query(
     answers = [client.ask(series) for _ in range(5)]
     assert asked == [(str(key).encode(),)] * 2
     assert answers == answers[:1] * 5
+
+
+def unnamed(sql, *values):
+    return frames.parse(sql) + frames.bind(values) + LOOKUP
+
+
+@pytest.mark.quick
+def test_a_lookup_that_is_parsed_each_time_needs_no_worker(client, asked):
+    answers = [client.ask(unnamed(QUERY, b"1")) for _ in range(6)]
+    assert asked == [(b"1",)] * 2
+    assert answers == answers[:1] * 6
+    assert client.ask(frames.bind([b"1"]) + LOOKUP) == answers[0][1:]
+
+
+def test_a_statement_that_is_parsed_each_time_follows_ddl(database, client):
+    series = unnamed("SELECT * FROM account WHERE id = $1", b"1")
+    for _ in range(4):
+        client.ask(series)
+    database.session().execute("ALTER TABLE account ADD COLUMN more INTEGER DEFAULT 42")
+    assert all(client.ask(series)[3][1].endswith(b"42") for _ in range(4))
+    database.session().execute("DROP TABLE account")
+    assert b"42P01" in client.ask(series)[-2][1]
+
+
+def test_a_write_that_is_parsed_each_time_reports_its_error_in_place(database, client):
+    for key in range(100, 105):
+        client.ask(unnamed("INSERT INTO account (id) VALUES ($1)", str(key).encode()))
+    refused = client.ask(unnamed("INSERT INTO account (id) VALUES ($1)", b"104"))
+    assert [kind for kind, _ in refused] == [b"1", b"2", b"n", b"E", b"Z"]
+    assert b"23505" in refused[-2][1]
+    assert database.session().execute("SELECT count(*) FROM account").fetchall() == [(105,)]
+
+
+def test_a_statement_that_is_parsed_each_time_sees_a_changed_temporary_table(client):
+    for columns in ("1 AS a", "1 AS a, 2 AS b"):
+        client.ask(frames.query(f"CREATE OR REPLACE TEMP TABLE account AS SELECT {columns}"))
+        for _ in range(4):
+            row = client.ask(unnamed("SELECT * FROM account WHERE a = $1", b"1"))[3][1]
+            assert row.endswith(columns[-6].encode())
 
 
 def test_a_lookup_counts_as_a_statement(database: Database, client: Client, asked: list[Any]) -> None:

@@ -29,10 +29,8 @@ def test_each_is_answered_and_few_statements_run(
     client.say(m.Query(f"CREATE TABLE u ({columns})"))
     rows = [(number, None if number % 7 == 0 else f"it's {number}") for number in range(100)]
     ran: list[str] = []
-    execute = client.session.execute
-    monkeypatch.setattr(
-        client.session, "execute", lambda sql, *a, **k: ran.append(sql) or execute(sql, *a, **k)
-    )
+    run, execute = client.session.run, client.session.execute
+    monkeypatch.setattr(client.session, "run", lambda one, *a, **k: ran.append(one.sql) or run(one, *a, **k))
     assert client.say(*runs(rows)) == f"1 {' '.join([_DONE] * 100)} ZI"
     assert sum(sql.startswith("INSERT") for sql in ran) == 1
     assert execute("SELECT id, n FROM u ORDER BY id").fetchall() == rows

@@ -7,7 +7,7 @@ import duckdb
 import pytest
 
 from duckraft.engine.database import Database
-from duckraft.engine.errors import DataError
+from duckraft.engine.errors import DataError, Error
 from duckraft.engine.executor.queries import overlaid_queries
 from duckraft.engine.storage_engine.memtable import Memtable
 
@@ -134,6 +134,22 @@ def test_a_flush_before_the_snapshot_tears_no_commit(written, monkeypatch, is_pl
     if is_planted:
         monkeypatch.setattr(Memtable, "is_unflushed", lambda *_: True)
     assert written.execute(TOTAL, [1]).fetchall() == [(total,)]
+
+
+def test_a_missing_parameter_is_not_taken_from_the_overlay(written):
+    for _ in range(3):
+        with pytest.raises(Error, match="not provided"):
+            written.execute("SELECT $2, count(*) FROM t WHERE tenant = $1", [1]).fetchall()
+        memtable_of(written)
+        written.execute("UPDATE t SET v = '6' WHERE tenant = 1 AND id = 0")
+
+
+def test_a_query_sees_its_own_text(written):
+    sql = "SELECT current_query(), count(*) FROM t WHERE tenant = 1"
+    for _ in range(3):
+        assert written.execute(sql).fetchall() == [(sql, 2)]
+        memtable_of(written)
+        written.execute("UPDATE t SET v = '6' WHERE tenant = 1 AND id = 0")
 
 
 def test_an_error_in_a_pending_row_is_reported_for_the_users_text(written):
