@@ -19,11 +19,11 @@ from typing import TYPE_CHECKING, Protocol
 
 from . import forking
 from .commands.settings import set_initial
+from .dispatch.context_factory import new_context
 from .dispatch.frontend import SqlFrontend
 from .dispatch.lifecycle import Lifecycle
 from .dispatch.referencing_writes import run_referencing
 from .errors import Notice, QueryCanceledError
-from .executor.context_factory import new_context
 from .executor.dml import frame_views, temporary
 from .executor.handles import Handle
 from .executor.privileges import permission

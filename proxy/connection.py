@@ -38,7 +38,6 @@ if TYPE_CHECKING:
 _PAUSE_POLL_S = 0.1
 _SOCKET_RECLAIM_S = 0.5
 """If a worker has not read the socket for this long, the event loop takes the socket back."""
-
 _FAST_ANSWERS = 3
 """After so many answers in a row that needed no worker, the next is left to the event loop."""
 
@@ -383,9 +382,7 @@ class Connection(asyncio.Protocol, WireProtocol[M]):
             limits = self.server.limits
             self._is_full = len(self._inbox) >= limits.inbox or self._received_bytes >= limits.inbox_bytes
         if starts:
-            if (
-                self._fast_answers < _FAST_ANSWERS
-            ):  # Otherwise the next message is likely to be for the loop again.
+            if self._fast_answers < _FAST_ANSWERS:  # Otherwise the next message is likely for the loop.
                 self._lend_socket()
             self._fast_answers = 0
             self.server.workers.start(self._work)

@@ -13,7 +13,7 @@ a transaction. Autocommit is on by default, as in DuckDB's client, so a script t
 
 Threads may share the module but should not share connections; `duplicate()` opens another connection to the same
 database. Calls on a shared connection are serialized. Connections also offer the extensions of DuckDB's client, such as
-lazy relations (`duckdb_methods.py`, `members.py`).
+lazy relations (`relations/`, `members.py`).
 
 The connection, never the session, looks up the DataFrames that a statement names (`variables.py`) and registers them as
 temporary views or tables (`frame_registry.py`). Plans, logs, replicas and privileges therefore need no support for

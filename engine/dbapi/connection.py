@@ -299,6 +299,10 @@ class Connection(FetchMethods):
         """
         return Sources(self).sql(query, alias, params, {})
 
+    def _sql_over(self, query: str, relations: Mapping[str, object]) -> Relation:
+        """Return a relation for SQL that reads other relations under the given names."""
+        return Sources(self).sql(query, "", None, relations)
+
     query = from_query = sql
 
     def table(self, table_name: str) -> Relation:
@@ -341,7 +345,8 @@ class Connection(FetchMethods):
 
     def from_df(self, df: object) -> Relation:
         """Return a relation for a DataFrame."""
-        return Sources(self).from_source(self._source_of(df), "VIEW_RELATION")
+        sources = Sources(self)
+        return sources.from_source(sources.source_of(df), "VIEW_RELATION")
 
     def from_arrow(self, arrow_object: object) -> Relation:
         """Return a relation for an Arrow table, dataset or stream."""

@@ -62,6 +62,9 @@ class Owner(Protocol):
     def close(self) -> None:
         """Roll back and close the session, and close the database unless another `connect` shares it."""
 
+    def _sql_over(self, query: str, relations: Mapping[str, object]) -> Any:
+        """Return a relation for SQL that reads other relations under the given names."""
+
     def _check_open(self) -> None:
         """Raise InterfaceError if the connection is closed."""
 

@@ -249,7 +249,8 @@ class Relation(BoundRelation):
 
     def query(self, virtual_table_name: str, sql_query: str) -> Relation:
         """Return a relation for SQL that reads this relation under the name `virtual_table_name`."""
-        return self._connection._sql(sql_query, "", None, {virtual_table_name: self})
+        relation: Relation = self._connection._sql_over(sql_query, {virtual_table_name: self})
+        return relation
 
     def map(self, map_function: Callable[[Any], Any], *, schema: Mapping[str, Any] | None = None) -> Relation:
         """Immediately apply a function to all rows as one DataFrame. `schema` gives the result's columns and types."""

@@ -55,7 +55,7 @@ class Sources:
         with connection._between_statements():
             captured = connection._runner.capture(f"FROM {table}")
         if name in captured:
-            return self.from_source(self._source_of(captured[name]), "VIEW_RELATION", name)
+            return self.from_source(self.source_of(captured[name]), "VIEW_RELATION", name)
         return self.from_source(Source(table, captured), kind, snippets.qualified(name)[-1])
 
     def sql(self, text: str, alias: str, parameters: Parameters, named: Mapping[str, object]) -> Relation:
@@ -112,7 +112,7 @@ class Sources:
         if not objects:
             return text, {}
         named = tables_in(text)
-        sources = {name: self._source_of(one) for name, one in objects.items() if fold(name) in named}
+        sources = {name: self.source_of(one) for name, one in objects.items() if fold(name) in named}
         text, frames = inline_sources(text, sources)
         return text, frames | {
             name: one
@@ -132,7 +132,7 @@ class Sources:
             frames | {name: one for name, one in objects.items() if name not in relations},
         )
 
-    def _source_of(self, named: object) -> Source:
+    def source_of(self, named: object) -> Source:
         """Return the FROM item for a relation or DataFrame, and the DataFrames it reads. Raises ProgrammingError."""
         if isinstance(named, BoundRelation):
             return named._as_query(self._connection)

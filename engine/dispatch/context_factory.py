@@ -5,13 +5,13 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING
 
+from ..executor import layout_changes
+from ..executor.context import Context, Frontend
+from ..executor.remote.nodes import Nodes
+from ..executor.session_state import SessionState
+from ..executor.transaction_state import TransactionState
 from ..gateway.connections.transaction_limits import TransactionLimits
 from ..settings import REVOCABLE_READS
-from . import layout_changes
-from .context import Context, Frontend
-from .remote.nodes import Nodes
-from .session_state import SessionState
-from .transaction_state import TransactionState
 
 if TYPE_CHECKING:
     from ..catalog.objects import Table
