@@ -6,7 +6,8 @@ import pytest
 
 from duckraft.engine.database import Database
 from duckraft.engine.session import Session
-from tests.engine.commands.ddl.transactional.migration import run
+from tests.engine.commands.ddl.transactional.migration import orphaned_objects, run
+from tests.engine.gateway.support import error_of, rows
 
 
 @pytest.mark.slow
@@ -39,3 +40,54 @@ def test_what_is_copied(
 ) -> None:
     run(session, "BEGIN", *statements)
     assert {image.name for image in database.catalog.uncommitted.all_images() if image.copy} == copied
+
+
+# No ROLLBACK is stopped by a CHECK that rows have passed once.
+
+LOCAL_TABLES = pytest.mark.sql("embedded", "server")  # Distributed tables roll DDL back in another way.
+AT_NINE = ("CREATE TABLE t (a TIMESTAMPTZ CHECK (hour(a) = 9))", "INSERT INTO t VALUES ('2020-01-01 09:00')")
+
+
+@pytest.mark.parametrize(
+    "statements",
+    [
+        ("SET GLOBAL TimeZone = 'UTC'", "SET TimeZone = 'Asia/Tokyo'", *AT_NINE),
+        (
+            *(
+                "CREATE MACRO ok(x) AS x > 0",
+                "CREATE TABLE t (a INTEGER CHECK (ok(a)))",
+                "INSERT INTO t VALUES (1)",
+            ),
+            "CREATE OR REPLACE MACRO ok(x) AS x > 5",
+        ),
+        (
+            "CREATE TABLE t (a TEXT, g INTEGER AS (a::INTEGER))",
+            "INSERT INTO t VALUES ('1')",
+            "UPDATE t SET a = 'x'",
+        ),
+    ],
+)
+@LOCAL_TABLES
+def test_a_table_that_could_not_be_filled_again_is_not_changed(
+    database: Database, statements: tuple[str]
+) -> None:
+    session = database.session()
+    run(
+        session,
+        "CREATE TABLE fine (a INTEGER CHECK (a > 0), b AS (nullif(a, 1)))",
+        "INSERT INTO fine VALUES (1)",
+    )
+    run(session, *statements, "BEGIN", "DROP TABLE fine")
+    error = error_of(session, "DROP TABLE t")
+    assert (error.sqlstate, "not be reinserted" in error.detail) == ("25001", True)
+    run(session, "ROLLBACK", "DROP TABLE t")
+
+
+@LOCAL_TABLES
+def test_rows_come_back_if_it_turns_out_later(database: Database, caplog: pytest.LogCaptureFixture) -> None:
+    session = database.session()
+    run(session, "SET GLOBAL TimeZone = 'UTC'", *AT_NINE, "BEGIN", "DROP TABLE t")
+    run(database.session(), "SET GLOBAL TimeZone = 'Asia/Tokyo'")
+    run(session, "ROLLBACK")
+    assert (rows(session, "SELECT count(*) FROM t"), orphaned_objects(database)) == ([(1,)], [])
+    assert 'restored table "t" without CHECK' in caplog.text
