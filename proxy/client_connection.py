@@ -57,6 +57,10 @@ class ClientConnection(Protocol):
     def is_busy(self) -> bool:
         """Return whether a worker or task is serving this client."""
 
+    @property
+    def session_name(self) -> str | None:
+        """Return the name of the client's session, if it has one."""
+
     def abort(self) -> None:
         """Close the connection immediately, discarding unsent output. Runs in the event loop."""
 

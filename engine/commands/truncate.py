@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from contextlib import suppress
 
-from ..catalog import model
+from ..catalog import objects
 from ..catalog.objects import Table
 from ..errors import Error
 from ..executor.context import Context
@@ -53,7 +53,7 @@ def _restart_identity(context: Context, tables: Sequence[Table]) -> None:
         change_options(gateway, context.connections, sequence, [("RESTART", None)])
 
 
-def restarted_sequences(gateway: Gateway, tables: Sequence[Table]) -> list[model.Sequence]:
+def restarted_sequences(gateway: Gateway, tables: Sequence[Table]) -> list[objects.Sequence]:
     """Return the sequences that `tables` use, except those owned by another table, whose rows have their values."""
     from .ddl.sequences import sequences_used_by
 

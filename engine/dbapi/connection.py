@@ -408,7 +408,8 @@ class Connection(FetchMethods):
 
     def checkpoint(self) -> Connection:
         """Run CHECKPOINT, which writes committed data to the shard files, and return the connection."""
-        return self.execute("CHECKPOINT").connection
+        self.execute("CHECKPOINT")
+        return self
 
     def install_extension(
         self, extension: str, *, force_install: bool = False, repository: str | None = None

@@ -41,11 +41,20 @@ class Owner(Protocol):
     def cursor(self) -> Any:
         """Return a new cursor. Cursors share the session and transaction, but each has its own result."""
 
+    def execute(self, sql: str, parameters: Parameters = None, /) -> Any:
+        """Run a statement on a new cursor and return it. Raises errors.Error."""
+
     def executemany(self, sql: str, seq_of_parameters: Iterable[Parameters]) -> Any:
         """Run one statement for each set of parameters on a new cursor and return it. Raises errors.Error."""
 
     def table(self, table_name: str) -> Any:
         """Return a relation for a table."""
+
+    def from_df(self, df: object) -> Any:
+        """Return a relation for a DataFrame."""
+
+    def sqltype(self, type_str: str) -> object:
+        """Return the type with this name."""
 
     def begin(self) -> None:
         """Begin a transaction, regardless of `autocommit`. Raises ProgrammingError if one is open."""

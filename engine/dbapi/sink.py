@@ -110,7 +110,7 @@ class Sink:
         connection = self._own_connection()
         if not connection.autocommit and not connection.in_transaction:
             connection.begin()
-        count = (
+        count: int = (
             connection.cursor()
             .execute(partitions_sql(Verb.COMMIT, self._name, *filter(None, listed)))
             .rowcount

@@ -140,7 +140,7 @@ def run(
 def begin_at_primary(context: Context, cluster: Cluster, transaction: Transaction) -> None:
     """Begin the session's transaction on the primary, waiting for a primary if necessary. Raises errors.Error."""
     retry_during_failover(
-        partial(context.nodes.at_primary.begin, context, cluster, transaction),
+        partial(context.nodes.at_primary.begin, context.session, cluster, transaction),
         context.settings.failover_timeout_s,
         cluster,
     )
@@ -429,7 +429,7 @@ def _forward(
         at_primary.begin(context.session, cluster, transaction)
         at_primary.has_only_read &= statement.kind in _ONLY_READS
         at_primary.has_run_ddl |= statement.kind in CATALOG_CHANGES
-    execute = partial(at_primary.execute, context, cluster)
+    execute = partial(at_primary.execute, context.session, cluster)
     is_harmless = statement.kind in _SAFE_TO_RETRY
     sources = sources_of(context, sql) if sources is None else sources
     with shipped_to_primary(context, cluster, sources):

@@ -70,7 +70,7 @@ def shipped_to_primary(context: Context, cluster: Cluster, sources: list[Source]
 
     Raises errors.Error.
     """
-    execute = partial(context.nodes.at_primary.execute, context, cluster, is_harmless=True)
+    execute = partial(context.nodes.at_primary.execute, context.session, cluster, is_harmless=True)
     if left := context.nodes.at_primary.left:
         _drop(execute, left)
     try:

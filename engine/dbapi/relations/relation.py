@@ -254,7 +254,7 @@ class Relation(BoundRelation):
 
     def map(self, map_function: Callable[[Any], Any], *, schema: Mapping[str, Any] | None = None) -> Relation:
         """Immediately apply a function to all rows as one DataFrame. `schema` gives the result's columns and types."""
-        mapped = self._connection.from_df(map_function(self.df()))
+        mapped: Relation = self._connection.from_df(map_function(self.df()))
         if schema is None:
             return mapped
         return mapped.project(

@@ -18,7 +18,14 @@ class _Applies(Protocol):
     """This is a relation, as its generated methods use it."""
 
     def _apply_function(
-        self, function: str, expression: str, parameter: str, groups: str, window: str, projected: str, /
+        self,
+        function: str,
+        expression: str | None,
+        parameter: str,
+        groups: str,
+        window: str,
+        projected: str,
+        /,
     ) -> Self:
         """Apply a function to each expression, per group or over a window."""
 

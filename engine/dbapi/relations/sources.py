@@ -37,7 +37,9 @@ class Sources:
     def from_files(self, function: str, path: Any, options: Mapping[str, Any]) -> Relation:
         """Return a relation that reads paths with a table function. An open file is read locally at once."""
         if hasattr(path, "read"):
-            return self.from_arrow(files.read_locally(function, path, options))
+            return self.from_source(
+                self.source_of(files.read_locally(function, path, options)), "VIEW_RELATION"
+            )
         return self.from_call(files.reader_call(function, path, options))
 
     def from_call(self, call: str) -> Relation:

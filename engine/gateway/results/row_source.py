@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import TYPE_CHECKING, Protocol
 
 from ...types import Column, Row
@@ -38,6 +38,9 @@ class RowSource(Protocol):
 
 class RowObserver(Protocol):
     """A `RowObserver` sees a result's rows on their way to the reader, as the result cache does."""
+
+    taken: Callable[[], None]
+    """This is called if the rows are fetched all at once, in a format that cannot be observed."""
 
     def add(self, rows: Sequence[Row]) -> None:
         """Copy rows of Python values, or abandon the copy if they are too large or inexact."""

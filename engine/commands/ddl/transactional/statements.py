@@ -11,7 +11,7 @@ from contextlib import contextmanager
 from dataclasses import replace
 from functools import partial
 
-from ....catalog import model
+from ....catalog import objects
 from ....catalog.model import Catalog, Level, Uncommitted
 from ....catalog.resharding import Stage
 from ....errors import InternalError, OperationalError
@@ -82,7 +82,9 @@ def _build_undo_record(context: Context, transaction: Transaction, statement: St
     return uncommitted
 
 
-def _with_undo_for_dropped(gateway: Gateway, sequences: Sequence[model.Sequence], after: Catalog) -> Catalog:
+def _with_undo_for_dropped(
+    gateway: Gateway, sequences: Sequence[objects.Sequence], after: Catalog
+) -> Catalog:
     """Add undo information for dropped tables and changed sequences to a catalog that is about to be saved.
 
     `sequences` holds the sequences and their positions from before the statement.
@@ -99,7 +101,7 @@ def _with_undo_for_dropped(gateway: Gateway, sequences: Sequence[model.Sequence]
     return replace(after, uncommitted=uncommitted.with_last(replace(level, sequences=kept)))
 
 
-def _is_unchanged(before: model.Sequence, after: model.Sequence | None) -> bool:
+def _is_unchanged(before: objects.Sequence, after: objects.Sequence | None) -> bool:
     """Return whether a sequence is unchanged, apart from its owner."""
     return after is not None and (after.sql, after.reserved, after.first) == (
         before.sql,
