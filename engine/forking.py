@@ -28,7 +28,7 @@ def guard_against_fork(instance: Any, release: Callable[[Any], None] | None = No
 
 
 class _Inherited:
-    """This mixin disables an inherited object in a forked child. It is the first base class, so no lock is reached."""
+    """These methods override those of an inherited object in a forked child, so that no lock is reached."""
 
     def __getattribute__(self, name: str) -> Any:
         if name == "close":
@@ -75,7 +75,9 @@ def disable_inherited(instance: Any) -> None:
     ctypes.pythonapi.Py_IncRef(ctypes.py_object(instance))
     if hasattr(instance, "__dict__"):  # DuckDB's objects have no __dict__, and only our objects call them.
         kind = type(instance)
-        instance.__class__ = type(kind.__name__, (_Inherited, kind), {})
+        # A second base class could change the memory layout, which `__class__` must keep.
+        refusals = {name: one for name, one in vars(_Inherited).items() if callable(one)}
+        instance.__class__ = type(kind.__name__, (kind,), refusals)
 
 
 def _disable_all_in_child() -> None:

@@ -15,7 +15,6 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, TypeVar
 
-from ..sharding.rebalancing.trends import History
 from .execution import Execution
 from .metric import Metric, exposition, families
 from .samples import Samples
@@ -29,6 +28,7 @@ from .tally import Tallies
 if TYPE_CHECKING:
     from prometheus_client import Metric as Family
 
+    from ..sharding.rebalancing.trends import History
     from .traces import Traces
 
 S = TypeVar("S")
@@ -49,7 +49,7 @@ class Monitor:
         self.traces: Traces | None = None
         """If tracing is enabled, this also receives every statement."""
         self.samples = Samples()
-        self._history = History()
+        self._history: History | None = None
         self._history_lock = threading.Lock()
         self._finished: deque[Execution] = deque()
         """These executions are not aggregated yet."""
@@ -141,7 +141,13 @@ class Monitor:
 
     def trends(self, amounts: Mapping[str, float | None] | None = None) -> Mapping[str, float]:
         """Return the change per second of each size, load and free space, after recording any new measurements."""
+        from ..sharding.rebalancing.trends import (
+            History,  # Imported lazily: it loads the sharding strategies.
+        )
+
         with self._history_lock:
+            if self._history is None:
+                self._history = History()
             if amounts is not None:
                 self._history.note(time.monotonic(), amounts)
             return self._history.trends()

@@ -22,8 +22,6 @@ from ..context import Context
 from ..queries.own_writes import own_writes_overlay
 from ..queries.row_numbers import with_rowids
 from ..used_tables import lock_used
-from .shapes import learn_write
-from .targets import write_targets
 from .temporary import record_native_write, targets_temporary
 
 if TYPE_CHECKING:
@@ -57,6 +55,8 @@ def run_write(context: Context, statement: Statement, parameters: Parameters) ->
                 context, sql, draws_keys=keyed is not statement and not context.gateway.catalog.grouped
             )
             if not context.temporaries.has_macros:
+                from .shapes import learn_write  # Imported lazily: it needs sqlglot.
+
                 learn_write(context.gateway, sql, parameters)
             return result
         if transaction.implicit:
@@ -147,6 +147,8 @@ def _run(
     with connections.transactions.changing(sql) as transaction, ExitStack() as stack:
         transaction.check_may_write(statement.kind.value.upper())
         last_value.before_write(context, statement)
+        from .targets import write_targets  # Imported lazily: it needs sqlglot.
+
         targets = write_targets(context.gateway, statement, parameters)
         for target in targets:
             derived_tables.check_write(context, target.table, sql)
