@@ -33,7 +33,7 @@ from typing import Any, NamedTuple, cast
 
 from ..errors import LogDamagedError, OperationalError
 from ..lazy import dataclass
-from ..types import Parameters
+from ..types import Parameters, Row
 from . import duck
 from .change_batches import ChangeBatch, marked_table
 from .row_writes import RowWrites, Step, add_logged, has_row_marker
@@ -307,16 +307,18 @@ def apply(
     operation: Operation,
     deviating: Settings = (),
     running: Callable[[str, Parameters], AbstractContextManager[str]] = lambda sql, _: nullcontext(sql),
-) -> None:
-    """Run an operation on its shard's connection, inside a transaction. Raises errors.Error.
+) -> list[Row]:
+    """Run an operation in a transaction on its shard, and return its last statement's rows. Raises errors.Error.
 
     `connection` must have the settings of `settings.apply_baseline`, except for `deviating`. The context manager
     `running` wraps each statement and supplies its text; a shard that may have key maps needs `KeyedWrites.running`.
     """
+    returned: list[Row] = []
     for one in expanded(connection, operation):
         with (
             overridden(connection, one.settings, deviating),
             nullcontext() if one.rows is None else bound(connection, one.rows),
             running(one.sql, one.parameters) as sql,
         ):
-            duck.rows(connection, sql, one.parameters)
+            returned = duck.rows(connection, sql, one.parameters)
+    return returned

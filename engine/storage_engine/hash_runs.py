@@ -77,9 +77,9 @@ class HashRuns:
                         return None
         return sorted(found)
 
-    def all_rowids(self, hashes: Words) -> Words:
+    def all_rowids(self, hashes: Words | list[int]) -> Words:
         """Return the rowids that may have one of many hashes, in any order."""
-        lowest, found = np.sort(hashes & ~_OFFSET), [NONE]
+        lowest, found = np.sort(np.asarray(hashes, np.uint64) & ~_OFFSET), [NONE]
         for number, runs in self.segments.items():
             for run in runs:
                 if len(hits := lowest[_has(run, lowest)]):

@@ -20,7 +20,7 @@ import itertools
 import math
 import threading
 from collections import deque
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager, suppress
 from functools import cached_property
 from pathlib import Path
@@ -34,6 +34,7 @@ from ..storage import duck, shard
 from ..storage.table_info import generated_columns, unstable_columns
 from ..types import fold, quote_string
 from .mapped_keys import MappedKey, hashed_rows, mapped_keys
+from .outdated_rows import OutdatedRows
 from .write_set import TableKey
 
 if TYPE_CHECKING:
@@ -109,6 +110,7 @@ class TableMaps:
 
     def __init__(self, owner: KeyMaps, number: int, table: Table, keys: tuple[MappedKey, ...]) -> None:
         self.name = shard.qualified(number, table.schema, table.name)
+        self.bare_name = table.key[1]
         self._name_parts = shard.alias(number), table.schema, table.name
         self.keys = keys
         self._may_compute_keys = may_compute_keys(table)
@@ -121,6 +123,10 @@ class TableMaps:
         self._is_large = False
         self._counted_at = (-1, -1)
         self._calls_since_count = 0
+
+    def key_on(self, columns: Sequence[str]) -> MappedKey | None:
+        """Return the key that consists of these quoted columns and covers all rows, if there is one."""
+        return next((key for key in self.keys if key.parts == tuple(columns) and key.is_plain), None)
 
     def is_large(self) -> bool:
         """Return whether the table has enough rows on this shard for a hash index lookup to beat a scan."""
@@ -301,6 +307,7 @@ class KeyMaps:
         self.catalog = catalog
         self.commits = self.loads = self.epoch = 0
         self.changed_at: float = 0
+        self.on_commit: Callable[[OutdatedRows], None] = lambda _: None
         self._number = number
         self._lock = threading.Lock()
         self._tables: dict[TableKey, tuple[Table, tuple[Definition, ...], TableMaps | None]] = {}
@@ -333,17 +340,24 @@ class KeyMaps:
         return epoch == self.epoch and epoch % 2 == 0
 
     @contextmanager
-    def committing(self, redefined: Collection[str] = (), *, is_load: bool = False) -> Iterator[None]:
+    def committing(
+        self, redefined: Collection[str] = (), *, is_load: bool = False, outdated: OutdatedRows | None = None
+    ) -> Iterator[None]:
         """Wrap a DuckDB commit, marking the shard's hash indexes as outdated and dropping those that DDL affects.
 
-        Every commit on the shard needs this. `redefined` has the lowercase, bare names of its DDL's tables.
+        Every commit on the shard needs this. `redefined` has the lowercase, bare names of its DDL's tables. Without
+        `outdated`, it may have changed any row.
         """
         with self._lock:
             self.epoch += bool(redefined)
             self.changed_at = math.inf
         try:
             yield
+        except BaseException:
+            outdated = None  # The commit may or may not have happened.
+            raise
         finally:
+            self.on_commit(outdated or OutdatedRows(is_unknown=True))
             with self._lock:
                 if redefined:
                     self._tables = {key: one for key, one in self._tables.items() if key[1] not in redefined}

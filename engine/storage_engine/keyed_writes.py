@@ -7,8 +7,10 @@ caller has locked the rows, or is the shard's only writer, so the latest map als
 
 from __future__ import annotations
 
+from array import array
 from collections.abc import Iterator
 from contextlib import AbstractContextManager, contextmanager
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from ..errors import Error
@@ -21,23 +23,28 @@ from ..parser.reader import Reader
 from ..parser.target import name_of_target
 from ..parser.text_cache import cached_by_text
 from ..storage import duck, operations
+from ..storage.change_batches import marked_table
 from ..storage.operations import Operation
 from ..storage.settings import Settings
 from ..types import Parameters, fold, quote_identifier
 from .key_lookups import key_for, lookup_hashes
 from .key_map import MAX_LISTED_ROWIDS, KeyMaps, TableMaps, may_compute_keys
 from .mapped_keys import MappedKey, hashed_rows
-from .write_set import TableKey
+from .outdated_rows import OutdatedRows
+from .write_set import TableKey, TableWrites
 
 if TYPE_CHECKING:
     from .hash_runs import HashRuns, Words
 
 _MAY_CHANGE_ROWS = regex(r"(?i)\b(?:update|delete|merge|replace)\b")
+_WRITING_VERB = regex(r"(?i)\b(?:insert|update|delete|merge)\b")
 _DML = regex(r"(?i)\s*(?:insert|update|delete|merge|with|captured)\b")
 _INTERNAL_SOURCE = regex(r'AS "duckraft \w+"$')
 """The relations that duckraft joins to a target can be read twice, and have no collations."""
 _MOVE_UPDATED_ROWS = "SET SESSION force_update_to_del_and_insert"
 _LOAD_BYTES, _LOAD_ROWS = 1 << 15, 1 << 11
+_MAX_RETURNED_ROWS = 1 << 15
+"""DuckDB fetches whole rows to return their rowids. For more than these, a later scan of all rowids is cheaper."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,6 +102,7 @@ class KeyedWrites:
         self._maps = maps
         self.connection = connection
         self._redefined: set[str] = set()
+        self._outdated = OutdatedRows()
         self._is_load = False
         self._moves_rows = False
         self._added: dict[tuple[str, MappedKey], tuple[HashRuns, int]] = {}
@@ -109,12 +117,27 @@ class KeyedWrites:
         self._is_load |= sql == operations.RUN_PREPARED or (
             rows is not None and len(rows.data) >= _LOAD_BYTES
         )
+        self._note_outdated(sql)
         if not _DML.match(sql) and Reader(sql).word(0) in ("CREATE", "ALTER", "DROP"):
             self._redefined.update(fold(name) for name in (name_of_target(sql) or ())[-1:])
 
+    def _note_outdated(self, sql: str) -> None:
+        """Record the table whose rows a statement may delete or update. In any doubt, that is every table."""
+        if sql in (operations.STORE_PREPARED, operations.CAPTURED):
+            return
+        is_nested = sql.lstrip()[:4].upper() == "WITH" and len(_WRITING_VERB.findall(sql)) > 1
+        effect = effect_of(sql) if _DML.match(sql) and not is_nested else Effect()
+        if effect.target:
+            tables = self._outdated.deleted_from if effect.sets == frozenset() else self._outdated.updated_in
+            tables.add(fold(effect.target[-1]))
+        elif effect != Effect(inserts=True):
+            self._outdated.is_unknown = True
+
     def committing(self) -> AbstractContextManager[None]:
         """Return the context manager around COMMIT that reports this transaction to the shard's hash indexes."""
-        return self._maps.committing(self._redefined, is_load=self._is_load or self.added_rows > _LOAD_ROWS)
+        return self._maps.committing(
+            self._redefined, is_load=self._is_load or self.added_rows > _LOAD_ROWS, outdated=self._outdated
+        )
 
     def begin(self) -> None:
         """Begin the DuckDB transaction, noting the shard's commit count and forgetting earlier added keys."""
@@ -131,6 +154,35 @@ class KeyedWrites:
         operations.apply(self.connection, operation, deviating, self.running)
         self.note(operation)
 
+    def apply_by_rowid(self, maps: TableMaps, writes: TableWrites, steps: Iterator[Operation]) -> None:
+        """Apply the statements of a table's buffered writes, and find out exactly which stored rows they change."""
+        from .duckdb_hash import (  # Imported lazily: it loads the sharding strategies.
+            hash_value,
+            is_computable,
+        )
+
+        outdated, deleted = self._outdated, array("q")
+        key = maps.key_on([name for name, _ in writes.writes.key])
+        single = [*writes.writes.deleted, *writes.writes.updated]
+        if single and key is not None and is_computable(key, self._maps.connect):
+            hashes = [hash_value(key, value) for value in single]
+            outdated.changed[maps.name] = maps.current(key).runs.all_rowids(hashes)
+        elif single:
+            outdated.updated_in.add(maps.bare_name)
+        batch = writes.writes.batch
+        if is_large := batch is not None and batch.has_deletes and len(batch.locations) > _MAX_RETURNED_ROWS:
+            outdated.deleted_from.add(maps.bare_name)
+        self._outdated = OutdatedRows()  # The statements' texts would blame the whole table.
+        for operation in steps:
+            if not is_large and operation.sql.startswith("DELETE") and marked_table(operation.sql):
+                returning = replace(operation, sql=f"{operation.sql} RETURNING target.rowid")
+                deleted.extend(
+                    rowid for (rowid,) in operations.apply(self.connection, returning, (), self.running)
+                )
+            else:
+                self.apply(operation)
+        self._outdated, outdated.deleted[maps.name] = outdated, deleted
+
     @contextmanager
     def running(self, sql: str, parameters: Parameters) -> Iterator[str]:
         """Yield a write's SQL for the caller to run, with a rowid filter from a hash index added if possible.
@@ -138,6 +190,7 @@ class KeyedWrites:
         During the block, which must include fetching the result, an update of an indexed column or sort key runs as a
         delete and an insert.
         """
+        self._note_outdated(sql)
         effect = effect_of(sql)
         table = self._table(effect.target)
         maps = None if table is None else self.maps_of(table)

@@ -27,6 +27,7 @@ from ..storage.key_values import Key
 from ..storage.memory_budget import MemoryBudget
 from ..storage.row_writes import Filters, RowFilter
 from ..types import Parameters, Row
+from .extent_cache import ExtentCache
 from .failures import MemtablePinnedError
 from .flush_policy import FlushPolicy
 from .key_map import KeyMaps
@@ -41,7 +42,7 @@ BATCH_FLUSH_BYTES = 24 << 20
 """This is about 60,000 short rows of batches. Deleting so many by key takes only twice as long as deleting 2,500."""
 _VIEWS_S = 0.02
 """An overlay through temporary tables and views adds about this much to a query."""
-_SUBQUERY_S, _ROW_S = 0.0015, 0.000005
+_SUBQUERY_S, _ROW_S = 0.003, 0.00002
 """An overlay within the query's own text adds about this much, and this much more for each row."""
 _BATCH_SHARE = 64
 """Batches are flushed earlier if they take more than `memory_limit` divided by this."""
@@ -60,13 +61,15 @@ class Memtable:
     def __init__(
         self,
         key_maps: KeyMaps,
+        extents: ExtentCache,
         number: int,
         applied: Callable[[int], None],
         memory: MemoryBudget,
         *,
         has_log: bool,
     ) -> None:
-        self.cache = RowCache(number, self._query, key_maps=key_maps)
+        self.cache = RowCache(number, self._query, key_maps=key_maps, extents=extents)
+        self._extents = extents
         self.flushes = 0
         self.was_flush_blocked = False
         """This is true if a flush was needed during the latest checkpoint."""
@@ -130,8 +133,10 @@ class Memtable:
     def select(self, filters: Sequence[RowFilter]) -> Selection | None:
         """Return the buffered writes that a query with these filters may read, if it should overlay them.
 
-        The selection is empty if it needs none. None means that it should flush, or wait for the flush in progress.
+        The selection is empty if it needs none. None means that it should flush, if it needs any.
         """
+        if self._frozen is not None and self.affects(filters):
+            self.wait_for_flush()  # Otherwise the query would flush again right afterwards.
         with self._lock:
             active = self._active
             if self._frozen is not None:
@@ -286,7 +291,7 @@ class Memtable:
 
     def _write(self, writes: WriteSet, sequence: int) -> None:
         """Commit the frozen writes to DuckDB and drop them. Raises a retryable OperationalError."""
-        began_s = time.monotonic()
+        began_s = time.thread_time()  # The policy weighs CPU time, which load does not inflate.
         try:
             self._memory.run_with_reserve(partial(self._commit, writes, sequence))
         except Error as error:
@@ -300,7 +305,7 @@ class Memtable:
         with self._lock:
             self._frozen = None
             self.flushes += 1
-            self.policy.note_flush(time.monotonic() - began_s)
+            self.policy.note_flush(time.thread_time() - began_s)
 
     def _commit(self, writes: WriteSet, sequence: int) -> None:
         """Apply writes and their WAL position in one DuckDB transaction, unless an earlier attempt has."""
@@ -314,8 +319,12 @@ class Memtable:
             if not is_retry or shard.last_applied(connection, number) < sequence:
                 keyed = KeyedWrites(self._key_maps, connection)
                 keyed.begin()
-                for operation in writes.batched(number):
-                    keyed.apply(operation)
+                for name, table in writes.tables.items():
+                    if (maps := self._key_maps.of(name)) is not None and self._extents.has(maps):
+                        keyed.apply_by_rowid(maps, table, table.batched(number))
+                    else:
+                        for operation in table.batched(number):
+                            keyed.apply(operation)
                 shard.record_applied(connection, number, sequence)
                 if not self._has_log:
                     # Without a WAL, no checkpoint does this.

@@ -28,9 +28,10 @@ from ..errors import invariant
 from ..lazy import dataclass
 from ..storage.key_values import Key
 from ..types import Parameters, Row, fold
-from .key_map import Candidates, KeyMaps
+from .extent_cache import ExtentCache
+from .key_map import Candidates, KeyMaps, TableMaps
 from .mapped_keys import MappedKey
-from .shared_reads import SharedReads, rowid_query
+from .shared_reads import Selection, SharedReads, rowid_query
 from .write_set import ENTRY_BYTES, INEXACT, UNKNOWN, RowLayout, TableKey, WriteSet, size_of
 
 MAX_VALUE_BYTES = 4000
@@ -125,7 +126,7 @@ class _Table:
 class RowCache:
     """A `RowCache` caches the rows of one shard, which it reads with `query`.
 
-    `clock` returns the calling thread's CPU time. `sees_latest` is false if `query` runs inside a transaction.
+    `clock` returns the calling thread's CPU time. `extents` is None if `query` runs inside a transaction.
     """
 
     def __init__(
@@ -135,9 +136,9 @@ class RowCache:
         clock: Callable[[], float] = time.thread_time,
         *,
         key_maps: KeyMaps,
-        sees_latest: bool = True,
+        extents: ExtentCache | None,
     ) -> None:
-        self._sees_latest = sees_latest
+        self._extents = extents
         self._key_maps = key_maps
         self.limit_bytes = 1 << 20
         self.size_bytes = self.hits = self.misses = 0
@@ -203,23 +204,58 @@ class RowCache:
                     self._store_block((layout.name, page), block)
                 if not is_whole:
                     self._store(self._page(name), key, row)
+        epoch = self._key_maps.epoch
+        if not is_whole and self._extents is not None and (located := self._locate(layout, key)) is not None:
+            self._extents.note_query(
+                located[0], located[1].rowids, _selection(layout), located[1].covered, epoch
+            )
         return row
 
-    def is_free(self, layout: RowLayout, key: Key) -> bool:
-        """Return whether a key map that is up to date shows that DuckDB has no row for a key. This never waits."""
-        from .duckdb_hash import hash_value, is_verified
+    def peek(self, layout: RowLayout, key: Key, *, expects_row: bool) -> Row | None:
+        """Answer a miss from the key map and the extents: the row, None if it is absent, or else UNKNOWN.
 
+        This never waits. If it `expects_row`, it leaves a page that is worth reading to `load`.
+        """
+        maps, name = self._key_maps, (layout.name, page_of(key))
+        epoch, changed_at = maps.epoch, maps.changed_at
+        with self._lock:
+            table = self._table(layout)
+            generation = self._generation
+            if expects_row and type(key[-1]) is int and self._should_read_page(table, name):
+                return UNKNOWN
+        if self._extents is None or (located := self._locate(layout, key)) is None:
+            return UNKNOWN
+        if not located[1].rowids:
+            return None
+        found, missed = self._extents.read(located[0], located[1].rowids, _selection(layout))
+        rows = [layout.from_arrow(batch.slice(at)) for batch in found for at in range(len(batch))]
+        if (
+            missed
+            or any(row is INEXACT for row in rows)
+            or not maps.changed_at == changed_at < math.inf
+            or not maps.is_unchanged(epoch)
+        ):
+            return UNKNOWN
+        row = next((row for row in rows if row[: len(key)] == key), None)
+        with self._lock:
+            if generation == self._generation and not self._changing:
+                self._store(self._page(name), key, row)
+        return row
+
+    def _locate(self, layout: RowLayout, key: Key) -> tuple[TableMaps, Candidates] | None:
+        """Return a table's maps and the rowids that may have a key, or None if that would need DuckDB."""
         maps, mapped = self._key_maps.of(layout.table), self._mapped_key(layout)
-        if maps is None or mapped is None or not self._sees_latest or not is_verified(mapped):
-            return False
-        known = maps.if_current(mapped)
-        found = None if known is None else known.candidates([hash_value(mapped, key)])
-        return found is not None and not found.rowids
+        if maps is None or mapped is None or (known := maps.if_current(mapped)) is None:
+            return None
+        from .duckdb_hash import hash_value, is_verified  # Imported lazily: it loads the sharding strategies.
+
+        found = known.candidates([hash_value(mapped, key)]) if is_verified(mapped) else None
+        return None if found is None else (maps, found)
 
     def _mapped_key(self, layout: RowLayout) -> MappedKey | None:
         """Return the description of the key map for a table's primary key, or None if it can have none."""
-        maps, names = self._key_maps.of(layout.table), tuple(name for name, _ in layout.key)
-        return next((one for one in maps.keys if one.parts == names and one.is_plain), None) if maps else None
+        maps = self._key_maps.of(layout.table)
+        return None if maps is None else maps.key_on([name for name, _ in layout.key])
 
     def _read_max_key(self, table: _Table) -> Key | None:
         """Return the greatest VARCHAR primary key of a small table, or None.
@@ -368,9 +404,9 @@ class RowCache:
         epoch, changed_at = maps.epoch, maps.changed_at
         if (found := self._candidates(layout, key)) is None:
             return None
-        if self._sees_latest and len(found.rowids) <= _SINGLE_READS:
+        if self._extents is not None and len(found.rowids) <= _SINGLE_READS:
             # Unless DuckDB commits meanwhile, no row is uncovered, and the simplest query takes half the time.
-            read = partial(self._by_rowid, found.table, ", ".join(name for name, _ in layout.fields))
+            read = partial(self._by_rowid, found.table, _selection(layout).sql)
             # The earlier versions of a row that has moved come last.
             versions = (row for one in reversed(found.rowids) for row in read(one))
             own = islice((row for row in versions if row[: len(key)] == key), 1)
@@ -468,6 +504,11 @@ def page_of(key: Key) -> Key:
     """Return the ID of a key's cache page: its range of 1,024 integers, or for other types the key itself."""
     last = key[-1]
     return (*key[:-1], last >> PAGE_BITS) if type(last) is int else key
+
+
+def _selection(layout: RowLayout) -> Selection:
+    """Return the columns of a cached row."""
+    return Selection(tuple([name for name, _ in layout.fields]), is_plain=True)
 
 
 def _row_sql(layout: RowLayout) -> str:

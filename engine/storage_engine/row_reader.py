@@ -1,8 +1,10 @@
 """A row reader fetches a shard's stored rows by the hashes of a key, for change batches.
 
-A hash that no key map has costs no query. All others cost one, which also serves the sessions that were waiting for the
-previous one. The result has every row with one of the hashes that was committed in DuckDB before the call, even if
-compaction moves it meanwhile. It may have other rows too, so the caller compares the keys.
+A hash that no key map has costs no query, nor does a row in the extent cache. All others cost one, which also serves
+the sessions that were waiting for the previous one.
+
+The result has every row with one of the hashes that was committed in DuckDB before the call, even if compaction moves
+it meanwhile. It may have other rows too, so the caller compares the keys.
 """
 
 from __future__ import annotations
@@ -14,12 +16,12 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from .. import interruption
-from ..lazy import dataclass
 from ..storage import duck
 from ..storage.arrow_queries import query_batch
+from .extent_cache import ExtentCache
 from .key_map import MAX_LISTED_ROWIDS, Candidates, KeyMaps, TableMaps
 from .mapped_keys import MappedKey
-from .shared_reads import SharedReads, rowid_query
+from .shared_reads import Selection, SharedReads, rowid_query
 
 if TYPE_CHECKING:
     import pyarrow as pa
@@ -29,18 +31,11 @@ if TYPE_CHECKING:
 _ROWIDS = "__duckraft_rowids"
 
 
-@dataclass(frozen=True, slots=True)
-class Selection:
-    """A `Selection` is the select list of a read. `is_plain` is as in `duck.arrow_stream`."""
-
-    columns: str
-    is_plain: bool
-
-
 class RowReader:
     """A `RowReader` is thread-safe, and its methods raise errors.Error."""
 
-    def __init__(self, maps: KeyMaps) -> None:
+    def __init__(self, maps: KeyMaps, extents: ExtentCache) -> None:
+        self._extents = extents
         self._maps = maps
         self._shared: SharedReads[list[pa.RecordBatch]] = SharedReads()
 
@@ -58,19 +53,24 @@ class RowReader:
             interruption.check()
             epoch, changed_at = maps.epoch, maps.changed_at
             known = table.current(key)
-            rowids = known.runs.all_rowids(hashes)
-            rowids = rowids[rowids < known.covered]
-            if writer is None and not len(rowids):
-                rows = []
+            rowids = sorted(
+                {rowid for rowid in known.runs.all_rowids(hashes).tolist() if rowid < known.covered}
+            )
+            if writer is None and not rowids:
+                rows: list[pa.RecordBatch] = []
             elif writer is None and not is_changing:
-                fetch = partial(self._by_rowid, table.name, selection)
-                rows = self._shared.read(table.name, selection.columns, rowids.tolist(), fetch)
+                rows, missed = self._extents.read(table, rowids, selection)
+                if missed:
+                    fetch = partial(self._by_rowid, table.name, selection)
+                    rows += self._shared.read(table.name, selection.sql, missed, fetch)
                 if is_changing := not maps.changed_at == changed_at < math.inf:
                     continue
+                if missed:
+                    self._extents.note_query(table, missed, selection, known.covered, epoch)
             else:
-                condition = Candidates(table.name, rowids.tolist(), known.covered).condition()
+                condition = Candidates(table.name, rowids, known.covered).condition()
                 wanted = f"{key.row_hash} IN (SELECT unnest(CAST('{hashes.tolist()}' AS UBIGINT[])))"
-                query = f"SELECT {selection.columns} FROM {table.name} WHERE {condition} AND {wanted}"
+                query = f"SELECT {selection.sql} FROM {table.name} WHERE {condition} AND {wanted}"
                 if writer is not None:
                     return self._rows(writer, query, selection)  # Its transaction has pinned the rowids.
                 with maps.connect() as connection:
@@ -84,12 +84,12 @@ class RowReader:
 
         with self._maps.connect() as connection:
             if len(rowids) <= MAX_LISTED_ROWIDS:
-                return self._rows(connection, rowid_query(table, selection.columns, rowids), selection)
+                return self._rows(connection, rowid_query(table, selection.sql, rowids), selection)
             column = pa.Array.from_buffers(pa.int64(), len(rowids), [None, pa.py_buffer(array("q", rowids))])
             return list(
                 query_batch(
                     connection,
-                    f"SELECT {selection.columns} FROM {table} WHERE rowid IN (FROM {_ROWIDS})",
+                    f"SELECT {selection.sql} FROM {table} WHERE rowid IN (FROM {_ROWIDS})",
                     _ROWIDS,
                     pa.RecordBatch.from_arrays([column], ["id"]),
                     duck.ROW_GROUP_ROWS,

@@ -8,11 +8,31 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable, Iterable, Sequence
-from typing import Generic, TypeVar
+from typing import Generic, NamedTuple, TypeVar
 
 _Rows = TypeVar("_Rows")
-_FEW_ROWIDS = 3
+FEW_ROWIDS = 3
 """Up to this many rows are fetched faster one by one than by a join."""
+
+
+class Selection(NamedTuple):
+    """A `Selection` has the quoted names of the columns of a read. `is_plain` is as in `duck.arrow_stream`."""
+
+    columns: tuple[str, ...]
+    is_plain: bool
+
+    @property
+    def sql(self) -> str:
+        """Return the select list."""
+        return ", ".join(self.columns)
+
+    def has(self, other: Selection) -> bool:
+        """Return whether all columns of another selection are among these."""
+        return {*other.columns}.issubset(self.columns)
+
+    def joined(self, other: Selection) -> Selection:
+        """Return the selection of the columns of both."""
+        return Selection(tuple(dict.fromkeys(self.columns + other.columns)), self.is_plain and other.is_plain)
 
 
 class _Read(Generic[_Rows]):
@@ -55,6 +75,6 @@ class SharedReads(Generic[_Rows]):
 def rowid_query(table: str, columns: str, rowids: Sequence[int]) -> str:
     """Return the fastest query for a select list of the rows with some rowids, which are listed in its text."""
     select = f"SELECT {columns} FROM {table} WHERE rowid"
-    if len(rowids) <= _FEW_ROWIDS:
+    if len(rowids) <= FEW_ROWIDS:
         return " UNION ALL ".join(f"{select} = {rowid}" for rowid in rowids)
     return f"{select} IN (SELECT unnest(CAST('{list(rowids)}' AS BIGINT[])))"

@@ -12,6 +12,7 @@ failures of DuckDB.
 
 from __future__ import annotations
 
+import shutil
 from collections.abc import Callable, Iterator, Set
 from contextlib import contextmanager, nullcontext, suppress
 from pathlib import Path
@@ -27,6 +28,7 @@ from ..storage.log import EntryKind
 from ..storage.memory_budget import MemoryBudget
 from ..types import Parameters
 from .commit_log import CommitLog
+from .extent_cache import ExtentCache
 from .failures import REOPEN_HINT
 from .key_map import KeyMaps
 from .keyed_writes import KeyedWrites
@@ -48,6 +50,9 @@ _RETRY_DIVISOR = 16
 _INDEX_DIVISOR = 64
 """The interval is divided by this while indexes exceed the memory limit, as a checkpoint frees their blocks."""
 _MAX_DOUBLINGS = 4
+
+_EXTENT_MEMORY_SHARE, _EXTENT_DISK_SHARE, _MAX_EXTENT_BYTES = 4, 8, 16 << 30
+"""The extents of all shards take at most these fractions of `memory_limit` and of the free disk, and this size."""
 
 STATEMENT_CACHE_SIZE = 128
 MAX_CACHED_SQL_LENGTH = 8192
@@ -144,11 +149,30 @@ class ShardStore:
         self._instance = instance
         self._pool = ConnectionPool(instance, self.number)
         self.key_maps = KeyMaps(self.number, self._pool.connect, self._catalog, self._scratch)
-        self.rows = RowReader(self.key_maps)
+        self.extents = ExtentCache(self.key_maps, self._extent_limit_bytes)
+        self.key_maps.on_commit = self.extents.note_commit
+        self.rows = RowReader(self.key_maps, self.extents)
         self.memtable = Memtable(
-            self.key_maps, self.number, self._note_applied, self.memory, has_log=self.log is not None
+            self.key_maps,
+            self.extents,
+            self.number,
+            self._note_applied,
+            self.memory,
+            has_log=self.log is not None,
         )
         self.pinned = PinnedParts(instance, self.mutex, self.memory)
+
+    def _extent_limit_bytes(self) -> int:
+        """Return this shard's part of the space for extents. Raises errors.Error or OSError."""
+        catalog, scratch = self._catalog(), self._scratch()
+        if catalog is None or scratch is None:
+            return 0
+        total_bytes = min(
+            (self.memory.limit_bytes or 0) // _EXTENT_MEMORY_SHARE or _MAX_EXTENT_BYTES,
+            shutil.disk_usage(scratch).free // _EXTENT_DISK_SHARE,
+            _MAX_EXTENT_BYTES,
+        )
+        return total_bytes // max(1, len(catalog.shards))
 
     def read_applied(self) -> None:
         """Set `applied` to the last WAL sequence number stored in the shard's file. Raises errors.Error."""

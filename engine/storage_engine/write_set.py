@@ -127,6 +127,10 @@ class TableWrites:
             self.layout, deleted, batch, updated, [row for key in keys if (row := self.rows[key])]
         )
 
+    def batched(self, number: int) -> Iterator[Operation]:
+        """Yield the bulk SQL statements that apply these writes to shard `number` in DuckDB."""
+        return map(Operation.of, self.writes.bulk_statements(f"{shard.alias(number)}.{self.name}"))
+
     def use(self, layout: RowLayout) -> None:
         """Record the layout of the point writes."""
         if self.layout is None:
@@ -311,7 +315,7 @@ class WriteSet:
     def batched(self, number: int) -> Iterator[Operation]:
         """Yield the bulk SQL statements that apply the buffered writes to shard `number` in DuckDB."""
         for table in self.tables.values():
-            yield from map(Operation.of, table.writes.bulk_statements(f"{shard.alias(number)}.{table.name}"))
+            yield from table.batched(number)
 
     def _table(self, key: TableKey, name: str) -> TableWrites:
         """Return the buffered writes of a table, creating an empty entry if needed."""

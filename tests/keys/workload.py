@@ -21,7 +21,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from duckraft.engine.database import Database
-from duckraft.engine.storage_engine import key_map
+from duckraft.engine.storage_engine import extent_cache, key_map
 from duckraft.engine.storage_engine.compaction import policy, service
 from duckraft.engine.transactions import transactions
 from duckraft.proxy.client import connect_remote
@@ -199,6 +199,7 @@ class Embedded:
 
     def __init__(self, folder):
         key_map.SMALL_ROWS, key_map.VERIFY = 1, True
+        extent_cache.EXTENT_ROWS, extent_cache.QUERY_COST = 1024, 10**7
         policy.AUTOMATIC = replace(policy.AUTOMATIC, dead_weight=0, small_groups=4)
         service.PERIOD_S = service.MAX_WAIT_S = transactions.CHECKPOINT_WAIT_S = 1.0
         self._folder, self._database = folder, Database.open(folder / "data", shards=2, threads=1)

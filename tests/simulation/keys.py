@@ -1,8 +1,8 @@
 """This simulation runs the real key maps and compaction on one shard, interleaving three sessions by a seed.
 
 Sessions also run whenever compaction waits, and before and after it has moved rows in its open transaction. Compaction
-also runs between a key map's answer and the query that fetches the rows. There is one thread, so a statement that would
-have to wait is canceled. Each session writes the rows of its own tenant.
+also runs between a key map's answer and the query that fetches the rows, and sessions while an extent is copied. There
+is one thread, so a statement that would have to wait is canceled. Each session writes the rows of its own tenant.
 
 Breaking one of these invariants raises Violation:
 - An insert fails if and only if its key exists, and a change batch finds exactly the rows that exist.
@@ -15,7 +15,7 @@ import random
 import tempfile
 from collections import Counter
 from contextlib import ExitStack, contextmanager, nullcontext, suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from enum import Enum, auto
 from types import SimpleNamespace
 from unittest.mock import patch
@@ -23,11 +23,10 @@ from unittest.mock import patch
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, QueryCanceledError
 from duckraft.engine.session import Session
-from duckraft.engine.storage_engine import key_map
+from duckraft.engine.storage_engine import extent_cache, extents, key_map
 from duckraft.engine.storage_engine.compaction import steps
 from duckraft.engine.storage_engine.compaction.policy import EAGER
 from duckraft.engine.storage_engine.compaction.rounds import Round, ShardHistory
-from duckraft.engine.storage_engine.shared_reads import SharedReads
 
 from .events import Violation
 
@@ -47,6 +46,10 @@ class Bug(Enum):
     FLUSHES_DURING_MOVE = auto()
     LOOKUP_MISSES_MOVED_ROW = auto()
     """A change batch trusts the rowids that it got before compaction moved their rows."""
+    EXTENT_MISSES_UPDATE = auto()
+    EXTENT_MISSES_DELETE = auto()
+    COPY_MISSES_COMMIT = auto()
+    """An extent is installed without the commits that came while it was copied."""
 
 
 @dataclass
@@ -87,8 +90,9 @@ class Simulation:
                     self._checkpoint,
                     self._free_tail,
                     self._move_under_writer,
+                    self._write_after_copy,
                 )
-                for action in self._random.choices(actions, (24, 4, 2, 2, 1, 2), k=STEPS):
+                for action in self._random.choices(actions, (24, 4, 2, 2, 1, 2, 2), k=STEPS):
                     with suppress(steps.ShardBusyError):
                         action()
             self._commit_all()
@@ -110,7 +114,13 @@ class Simulation:
 
     @contextmanager
     def _patched(self):
-        shared, store, begin_move, read = self._shared, self._store, steps._begin_move, SharedReads.read
+        shared, store, begin_move, read = (
+            self._shared,
+            self._store,
+            steps._begin_move,
+            extent_cache.ExtentCache.read,
+        )
+        read_extent, after = extents.read_extent, extent_cache._after
 
         def interleaved(*arguments):
             self._interleave_statements()
@@ -119,17 +129,34 @@ class Simulation:
             return count
 
         def read_after_move(reads, *arguments):
-            if not self._is_moving and self._random.random() < 0.5:
+            if not self._is_moving and self._random.random() < 0.3:
                 self.counts["moves during a lookup"] += 1
                 with suppress(steps.ShardBusyError):
                     self._move(is_whole=True)
             return read(reads, *arguments)
+
+        def copy_before_commits(*arguments):
+            extent = read_extent(*arguments)
+            self.counts["copied extents"] += 1
+            self._interleave_statements()
+            shared.flush_unpinned()
+            return extent
+
+        def ignoring(**ignored):
+            return [(extent_cache, "_after", lambda commit, *rest: after(replace(commit, **ignored), *rest))]
+
+        def note_commit_too_early(commit):
+            with patch.object(store.extents, "_concurrent", None):
+                store.extents.note_commit(commit)
 
         unchanging = SimpleNamespace(
             epoch=0, changed_at=0, is_unchanged=lambda _: True, connect=store.key_maps.connect
         )
         planted = {
             Bug.LOOKUP_MISSES_MOVED_ROW: [(store.rows, "_maps", unchanging)],
+            Bug.EXTENT_MISSES_UPDATE: ignoring(updated_in=set()),
+            Bug.EXTENT_MISSES_DELETE: ignoring(deleted_from=set(), deleted={}),
+            Bug.COPY_MISSES_COMMIT: [(store.key_maps, "on_commit", note_commit_too_early)],
             Bug.STALE_MAP: [(store.key_maps, "after_checkpoint", lambda: None)],
             Bug.COMPACTS_UNDER_WRITER: [(shared.pins, "is_pinned", lambda _: False)],
             Bug.KEEPS_STAGED_WRITES: [(shared.staged, "discard", lambda *_: None)],
@@ -140,7 +167,9 @@ class Simulation:
             for replaced in (
                 (key_map, "SMALL_ROWS", 1),
                 (steps, "_begin_move", interleaved),
-                (SharedReads, "read", read_after_move),
+                (extent_cache.ExtentCache, "read", read_after_move),
+                (extent_cache, "QUERY_COST", self._random.choice((10**6, 10**9, 10**9))),
+                (extents, "read_extent", copy_before_commits),
                 *((one, "wait", _cancel) for one in waits),
                 *planted.get(self._bug, ()),
             ):
@@ -198,7 +227,7 @@ class Simulation:
         return False
 
     def _interleave_statements(self):
-        for _ in range(self._random.randrange(4)):
+        for _ in range(self._random.randrange(4) if len(self._running) < TENANTS else 0):
             self.counts["statements during compaction"] += self._statement()
 
     # Sequences that rarely occur at random
@@ -221,6 +250,19 @@ class Simulation:
             self._prepare(client)
         self._move()
         self._commit_all()
+
+    def _write_after_copy(self):
+        """Have stored rows copied into an extent, change some, and look them up again."""
+        self._commit_all()
+        for action in (
+            self._upsert,
+            self._upsert,
+            self._random.choice((self._update, self._delete)),
+            self._upsert,
+        ):
+            self._shared.flush_unpinned()
+            for client in self._clients:
+                self._attempt(client, action)
 
     # Sessions
 
@@ -252,6 +294,9 @@ class Simulation:
         (action,) = self._random.choices(
             actions, (4, 4, 1, 5, 2, 3, *((2, 0) if client.state == "idle" else (0, 7)))
         )
+        return self._attempt(client, action)
+
+    def _attempt(self, client, action):
         try:
             (self._end if client.state == "prepared" else action)(client)
         except Error as error:

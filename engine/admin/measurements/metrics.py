@@ -298,6 +298,14 @@ DATABASE_METRICS: tuple[Metric[Gateway], ...] = (
         lambda gateway: unlabeled(sum(one.cache.size_bytes for one in _memtables(gateway))),
     ),
     Metric(
+        "duckraft_extent_cache_bytes",
+        MetricKind.GAUGE,
+        "Size of the extent cache, most of which is in memory-mapped scratch files.",
+        lambda gateway: unlabeled(
+            sum(store.extents.size_bytes for store in list(gateway.transactions.stores.values()))
+        ),
+    ),
+    Metric(
         "duckraft_memtable_flushes_total",
         MetricKind.COUNTER,
         "Flushes of committed point writes and change batches to DuckDB.",

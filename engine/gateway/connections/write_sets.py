@@ -44,7 +44,7 @@ class SessionWriteSets:
                 writer.number,
                 partial(duck.rows, writer.connection),
                 key_maps=writer.store.key_maps,
-                sees_latest=False,
+                extents=None,
             )
             known = self._caches[writer.number] = writer.base, cache
         return known[1]

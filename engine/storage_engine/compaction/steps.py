@@ -15,10 +15,12 @@ from typing import Protocol
 from ... import interruption
 from ...errors import Error, IntegrityError, invariant
 from ...lazy import dataclass
+from ...parser.target import name_of_target
 from ...storage import duck, shard
 from ...storage.table_info import generated_columns
 from ...types import fold, quote_identifier
 from ..gate import CommitGate
+from ..outdated_rows import OutdatedRows
 from ..rowid_pins import RowidPins
 from ..staged_writes import StagedWrites
 from ..store import ShardStore
@@ -85,7 +87,8 @@ class ShardSteps:
 
     def move(self, table: str, step: Step, wait: Wait, lowest: TopN | None = None) -> int:
         """Delete a table's rows in the given rowid ranges, append them again, commit, and return their count."""
-        store = self._store
+        store, name = self._store, name_of_target(f"DELETE FROM {table}")
+        outdated = OutdatedRows(deleted_from={fold(name[-1])}) if name else None
         with self._without_writers(wait), store.mutex:
             self._check()
             store.memtable.flush()
@@ -102,7 +105,7 @@ class ShardSteps:
                 ):
                     self._check()
                     _require(not self._is_among(table, tasks))
-                    with interruption.uninterruptible(), store.key_maps.committing():
+                    with interruption.uninterruptible(), store.key_maps.committing(outdated=outdated):
                         duck.execute(connection, "COMMIT")
         return count
 

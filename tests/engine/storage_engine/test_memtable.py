@@ -23,7 +23,7 @@ from duckraft.engine.storage_engine import store
 from duckraft.engine.storage_engine.memtable import Memtable
 from duckraft.engine.storage_engine.row_cache import RowCache
 from duckraft.engine.storage_engine.row_reader import RowReader
-from duckraft.engine.storage_engine.write_set import WriteSet
+from duckraft.engine.storage_engine.write_set import TableWrites
 
 TABLE = "CREATE TABLE t (id BIGINT PRIMARY KEY, v INTEGER) SHARD BY HASH (id) SHARDS 2"
 INSERT = "INSERT INTO t VALUES (?, ?)"
@@ -324,7 +324,7 @@ def test_a_flush_that_fails_loses_nothing(
         raise OperationalError("no room", sqlstate="53200")
 
     with monkeypatch.context() as patched:
-        patched.setattr(WriteSet, "batched", no_room)
+        patched.setattr(TableWrites, "batched", no_room)
         with pytest.raises(Error, match=r"could not make committed rows visible on .*: no room") as raised:
             session.execute("SELECT count(*) FROM t")
         assert raised.value.sqlstate == "53200"

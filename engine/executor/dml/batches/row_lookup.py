@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from functools import cached_property
+from itertools import groupby
 
 import numpy as np
 import pyarrow as pa
@@ -21,7 +22,7 @@ from ....storage.rows import empty_batch
 from ....storage_engine.failures import UnsupportedError
 from ....storage_engine.hash_runs import Words
 from ....storage_engine.key_map import Connect, TableMaps
-from ....storage_engine.row_reader import Selection
+from ....storage_engine.shared_reads import Selection
 from ....storage_engine.write_set import PendingRows
 from ....types import quote_identifier
 from .tables import BatchTable, LocalKey
@@ -193,11 +194,12 @@ class RowLookup:
         """Return some columns of the rows in DuckDB that may have these hashes of a key."""
         target, writer = self.target, self._transaction.writers.get(number)
         selection = Selection(
-            ", ".join(map(quote_identifier, target.names(columns))), are_plain(target.at(columns))
+            tuple(map(quote_identifier, target.names(columns))), are_plain(target.at(columns))
         )
         connection = None if writer is None else writer.connection
         found = self._stores[number].rows.read(self._maps(number), key.mapped, hashes, selection, connection)
-        return [target.conformed(rows.columns, columns) for rows in found if len(rows)]
+        alike = groupby(filter(len, found), key=lambda rows: rows.schema)
+        return [target.conformed(pa.concat_batches([*parts]).columns, columns) for _, parts in alike]
 
     def _only(self, found: Sequence[pa.RecordBatch], keys: dict[Key, int]) -> Iterator[pa.RecordBatch]:
         """Yield the rows that have one of these identifying keys."""

@@ -525,8 +525,8 @@ class _Execution:
         memtable, writer = stores[number].memtable, transaction and transaction.writers.get(number)
         cache = self._transactions.write_sets.cache_of(writer) if writer else memtable.cache
         row = (cache if writer else memtable).get(layout, key)
-        if row is UNKNOWN and self._plan.verb == "INSERT" and cache.is_free(layout, key):
-            return None
+        if row is UNKNOWN:
+            row = cache.peek(layout, key, expects_row=self._plan.verb != "INSERT")
         if row is UNKNOWN:
             if not self._reads:
                 raise _CacheMissError

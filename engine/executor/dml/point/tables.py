@@ -32,7 +32,7 @@ from ..targets import related_tables
 from .capture import PointCapture
 from .expressions import Compiler, Evaluate
 from .syntax import FUNCTIONS, parsed
-from .values import cast_to, checked, has_inexact, is_inexact_sql
+from .values import Cast, cast_to, checked, has_inexact, is_inexact_sql
 
 if TYPE_CHECKING:
     import pyarrow as pa
@@ -144,7 +144,7 @@ def describe(gateway: Gateway, table: Table) -> PointTable:
             fields[: len(key)],
             is_inexact,
             global_keys,
-            partial(_from_arrow, columns),
+            partial(_from_arrow, [(column.name, cast_to(type_name(column.type))) for column in columns]),
             partial(has_inexact, [kind for _, kind in fields]),
         ),
         columns,
@@ -163,10 +163,10 @@ def describe(gateway: Gateway, table: Table) -> PointTable:
     )
 
 
-def _from_arrow(columns: Sequence[Column], rows: pa.RecordBatch) -> Row:
+def _from_arrow(columns: Sequence[tuple[str, Cast | None]], rows: pa.RecordBatch) -> Row:
     """Return these columns of the first row of a change batch, or INEXACT if Python cannot represent a value."""
     try:
-        values = ((cast_to(type_name(one.type)), rows.column(one.name)[0].as_py()) for one in columns)
+        values = ((cast, rows.column(name)[0].as_py()) for name, cast in columns)
         return tuple(None if value is None or cast is None else cast(value) for cast, value in values)
     except (UnsupportedError, OverflowError, ValueError):
         return INEXACT
