@@ -32,6 +32,7 @@ from ....types import Column, fold, quote_identifier
 from ..write_target import WriteTarget
 from .constraints import key_texts
 from .evaluation import Evaluation, declining
+from .normalization import with_conflict_columns
 from .plans import SOURCE, BatchPlan
 from .row_lookup import distinct_prefix, values_in
 from .syntax import copies
@@ -125,6 +126,7 @@ def _write(evaluation: Evaluation, source: pa.RecordBatch) -> tuple[Write, pa.Re
     plan, statement = evaluation.plan, evaluation.statement.numbered
     target, connection = plan.target, evaluation.context.connections.gateway
     statement = statement.with_text(with_time_literals(connection, statement.text).sql)
+    statement = with_conflict_columns(target, statement)
     if plan.verb == "INSERT" and statement.insert is not None:
         sql, columns = _insert_sql(plan, statement.insert), list(target.columns)
     elif statement.change is None:

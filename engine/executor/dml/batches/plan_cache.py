@@ -29,6 +29,7 @@ from ...context import Context
 from ..events import has_triggers
 from ..input_rows import with_names
 from ..point.plans import MAX_SHAPE_LENGTH
+from .normalization import with_conflict_columns, without_schema
 from .plans import BatchPlan, plan_change, plan_insert
 from .syntax import may_change_columns
 from .tables import BatchTable, describe
@@ -112,6 +113,7 @@ def _plan(
     if statement.nested_writes or has_triggers(gateway, statement):
         raise UnsupportedError("it fires a trigger, or has another write in its WITH clause")
     numbered = Statement(rewrite_current_setting(statement.text)).numbered
+    numbered = without_schema(target, with_conflict_columns(target, numbered))
     duck.parse(
         context.connections.gateway, numbered.text
     )  # DuckDB gets only parts of the statement from now on.

@@ -332,7 +332,8 @@ def _returning_query(target: BatchTable, alias: str, returning: str) -> str:
             and reader.word(end - 2) != "AS"
         ):
             raise UnsupportedError("a computed result column has no alias")
-    check_scalar(target, alias, returning)
+        if not (is_column and reader.symbol(end - 1) == "*"):
+            check_scalar(target, alias, returning[reader.lexemes[first].start : reader.lexemes[end - 1].end])
     rows = _with_generated(target, f"SELECT {decoding_list(target.columns, {})} FROM {ROWS_NAME}")
     ordered = ", ".join(quote_identifier(column.name) for column in target.table.columns)
     return f"SELECT {returning}\nFROM (SELECT {ordered} FROM ({rows})) AS {quote_identifier(alias)}"

@@ -5,7 +5,7 @@ Expressions stay text. All functions raise UnsupportedError for a statement that
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from itertools import pairwise
 
@@ -184,12 +184,8 @@ def _with_key(target: BatchTable, merge: Merge, reader: Reader) -> Merge:
             }
             used += 1
     for span in spans:
-        if (
-            not merge.source
-            and (membership := _membership(reader, span))
-            and (found := positions(membership[0]))
-        ):
-            query, is_untyped = _listed_query(reader, membership[1], len(found))
+        if not merge.source and (keys := _listed_keys(reader, span, positions)):
+            found, query, is_untyped = keys
             given |= {at: KeyPart(f"{LISTED}.k{number}", is_untyped) for number, at in enumerate(found)}
             names, listed, used = (
                 ", ".join(f"k{number}" for number in range(len(found))),
@@ -245,16 +241,37 @@ def _equalities(reader: Reader, span: Span) -> Iterator[tuple[Span, Span]]:
     if (
         len(signs) == 1
         and reader.symbol(signs[0]) == "="
-        and reader.find(start, *_LOOSER_THAN_EQUALITY, end=end) is None
+        and not _words(reader, span, *_LOOSER_THAN_EQUALITY)
     ):
         sides = (start, signs[0]), (signs[0] + 1, end)
         yield from (sides, sides[::-1]) if start < signs[0] < end - 1 else ()
 
 
+def _listed_keys(
+    reader: Reader, span: Span, positions: Callable[[Span], list[int]]
+) -> tuple[list[int], str, bool] | None:
+    """Return the key columns whose values a condition lists by IN, ANY or OR, and what `_listed_query` returns.
+
+    `positions` returns those of the key columns that a span names.
+    """
+    if (membership := _membership(reader, span)) and (found := positions(membership[0])):
+        return found, *_listed_query(reader, membership[1], len(found))
+    rows: list[dict[int, Span]] = []
+    for before, after in pairwise([span[0] - 1, *_words(reader, span, "OR"), span[1]]):
+        terms = list(_conjuncts(reader, (before + 1, after)))
+        sides = (
+            pair for term in terms for pair in _equalities(reader, term) if _is_constant(reader, pair[1])
+        )
+        rows.append({found[0]: value for column, value in sides if len(found := positions(column)) == 1})
+        if len(rows[-1]) != len(terms) or rows[-1].keys() != rows[0].keys():
+            return None
+    return [*rows[0]], *_values_query(reader, [[row[at] for at in rows[0]] for row in rows])
+
+
 def _membership(reader: Reader, span: Span) -> tuple[Span, Span] | None:
     """Return the left side of IN or = ANY, and the span from that word to the closing parenthesis, or else None."""
     start, end = span
-    at = reader.find(start, "IN", "ANY", end=end)
+    at = min(_words(reader, span, "IN", "ANY"), default=None)
     if at is None or reader.symbol(at + 1) != "(" or reader.closing(at + 1) != end - 1 or at + 3 >= end:
         return None
     if reader.word(at) == "IN":
@@ -276,6 +293,11 @@ def _listed_query(reader: Reader, span: Span, width: int) -> tuple[str, bool]:
     rows = [_items(reader, item) for item in reader.listed(*inside)]
     if reader.word(span[0]) == "ANY" or any(len(row) != width or row[0][0] >= row[0][1] for row in rows):
         raise UnsupportedError(_NO_KEY)
+    return _values_query(reader, rows)
+
+
+def _values_query(reader: Reader, rows: Sequence[Sequence[Span]]) -> tuple[str, bool]:
+    """Return a VALUES list of some rows, and whether all their cells are literals or parameters."""
     listed = ", ".join(f"({', '.join(_text(reader, cell) for cell in row)}\n)" for row in rows)
     return f"VALUES {listed}", all(_is_bare(reader, cell) for row in rows for cell in row)
 
@@ -286,6 +308,11 @@ def _top_level(reader: Reader, span: Span) -> Iterator[int]:
     while at < span[1]:
         yield at
         at = ((reader.closing(at) or at) if reader.symbol(at) in ("(", "[", "{") else at) + 1
+
+
+def _words(reader: Reader, span: Span, *words: str) -> list[int]:
+    """Return the indexes of these keywords in a span, outside its own brackets."""
+    return [at for at in _top_level(reader, span) if reader.word(at) in words]
 
 
 def _items(reader: Reader, span: Span) -> list[Span]:
@@ -310,6 +337,13 @@ def _is_bare(reader: Reader, span: Span) -> bool:
     """Return whether a span is a single literal or parameter, possibly with a sign."""
     lexemes = reader.lexemes[span[0] + (reader.symbol(span[0]) == "-") : span[1]]
     return len(lexemes) == 1 and lexemes[0].kind in (Kind.STRING, Kind.NUMBER, Kind.PARAMETER)
+
+
+def _is_constant(reader: Reader, span: Span) -> bool:
+    """Return whether a span is NULL, a literal or a parameter, possibly cast to a type of one word."""
+    start, end = span
+    end -= 2 * (reader.symbol(end - 2) == "::")
+    return _is_bare(reader, (start, end)) or (end == start + 1 and reader.word(start) == "NULL")
 
 
 def _text(reader: Reader, span: Span) -> str:

@@ -34,12 +34,13 @@ from ....types import Column, fold, quote_identifier
 class LocalKey:
     """A `LocalKey` is a unique key that contains the shard key. `positions` are those of its columns.
 
-    `name` is empty for the key that identifies rows in write sets and locks.
+    `name` is empty for the key that identifies rows in write sets and locks. `constraint` is its folded SQL name.
     """
 
     name: str
     positions: tuple[int, ...]
     mapped: MappedKey
+    constraint: str
 
 
 @dataclass(frozen=True, eq=False)
@@ -148,7 +149,12 @@ def describe(gateway: Gateway, table: Table) -> BatchTable:
 def _local_key(table: Table, names: Sequence[str], key: UniqueKey, *, is_first: bool) -> LocalKey:
     """Describe a local key, given the folded names of the stored columns."""
     positions = tuple(names.index(fold(name)) for name in key.columns)
-    return LocalKey("" if is_first else key.name, positions, mapped_key(table, key))
+    return LocalKey(
+        "" if is_first else key.name,
+        positions,
+        mapped_key(table, key),
+        "" if key.kind is KeyKind.INDEX else fold(key.name),
+    )
 
 
 def _schema(connection: duck.Connection, table: Table, columns: Sequence[Column]) -> pa.Schema:
