@@ -197,6 +197,8 @@ def _may_read_rows(context: Context, statement: Statement) -> bool:
     sql = statement.text
     if statement.kind is StatementKind.PREPARED:
         return False  # The statement that EXECUTE runs is dispatched itself, and its arguments can have no subquery.
+    if statement.kind is StatementKind.LOCK:
+        return False
     if statement.kind in (StatementKind.INSERT, StatementKind.COPY_FROM) and context.gateway.catalog.tables:
         from ..executor.dml.batch_targets import source_tables  # Imported lazily: it needs the planner.
 

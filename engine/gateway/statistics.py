@@ -57,9 +57,6 @@ class _Host(Protocol):
     def internal_connection(self, *, about_rows: bool = ...) -> closing[duck.Connection]:
         """Return a new connection for internal queries. Any thread may call this at any time."""
 
-    def statistics_connection(self) -> closing[duck.Connection]:
-        """Flush the memtables that no checkpoint has pinned, and return a new connection for sizes and statistics."""
-
 
 class ShardStatistics:
     """This class implements `planner.statistics.Statistics` for all sessions of a database. It is thread-safe."""
@@ -183,25 +180,28 @@ class ShardStatistics:
         """Estimate the bytes per row. String lengths are measured on the largest shard, once per table version."""
         known = self._widths.get(table.key)
         if known is None or known[0] != table.version:
-            largest = max(range(table.strategy.shard_count), key=lambda number: self.rows(table, number))
-            known = (table.version, sum(self._column_widths(table, largest)))
-            if self.rows(table, largest):
+            self.rows(table, 0)  # Beside writers, each further call would flush all memtables again.
+            counts = [
+                self._rows.get((_placement(table, number), *table.key), 0)
+                for number in range(table.strategy.shard_count)
+            ]
+            known = (table.version, sum(self._column_widths(table, counts.index(max(counts)), max(counts))))
+            if any(counts):
                 self._widths[table.key] = known
         return known[1]
 
-    def _column_widths(self, table: Table, number: int) -> list[float]:
+    def _column_widths(self, table: Table, number: int, rows: int) -> list[float]:
         """Estimate the bytes per value of each column, taking string lengths from one shard's statistics."""
         texts = [column.name for column in table.columns if _TEXT.match(column.type)]
         lengths: dict[str, float] = {}
         if texts:
             select_list = ", ".join(f"system.main.stats({quote_identifier(name)})" for name in texts)
-            with self._gateway.statistics_connection() as connection:
+            with self._gateway.internal_connection(about_rows=False) as connection:
                 found = duck.rows(
                     connection, f"SELECT {select_list} FROM {shard_table(table, number)} LIMIT 1"
                 )
-            rows = max(1, self.rows(table, number))
             for name, known in zip(texts, found[0] if found else (), strict=False):
-                lengths[name] = known.get("total_string_length", 0) / rows
+                lengths[name] = known.get("total_string_length", 0) / max(1, rows)
         return [_fixed_width(column.type) + lengths.get(column.name, 0.0) for column in table.columns]
 
 

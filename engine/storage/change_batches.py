@@ -156,7 +156,7 @@ class ChangeBatch:
         return self._inserts[number].rows.slice(row, 1)
 
     def rows_at(self, locations: Collection[int]) -> list[pa.RecordBatch]:
-        """Return the rows at these locations, in any order."""
+        """Return the rows at these locations, in ascending order of these."""
         return [chunk.rows for chunk in self._chunks_at(locations)]
 
     def owners(self, columns: tuple[int, ...], values: Collection[Key]) -> set[Key]:
@@ -174,8 +174,10 @@ class ChangeBatch:
         for key in islice(reversed(self.locations), len(self.locations) - indexed):  # No key is ever removed.
             index[key[first]].append(key)
         self._by_part[first] = index, len(self.locations)
-        found = (key for value in allowed[first] for key in index.get(value, ()))
-        return [key for key in found if all(key[at] in values for at, values in allowed.items())]
+        found = [key for value in allowed[first] for key in index.get(value, ())]
+        for at in allowed.keys() - {first}:
+            found = [key for key in found if key[at] in allowed[at]]
+        return found
 
     def where(self, allowed: Mapping[int, Set[Any]]) -> ChangeBatch:
         """Return a copy with only the keys that `keys_with` selects, or with all if nothing is restricted."""
@@ -187,8 +189,11 @@ class ChangeBatch:
         if keys and self._deletes:
             like = self._deletes[0]
             part.delete(replace(like, rows=batch_of(keys, like.rows.schema)), keys)
-        for chunk in self._chunks_at([at for key in keys if (at := self.locations[key]) != DELETED]):
-            part.insert(chunk, plain_keys(chunk.rows, chunk.key))
+        if live := {at: key for key in keys if (at := self.locations[key]) != DELETED}:
+            import pyarrow as pa
+
+            like, rows = self._inserts[max(live) >> _ROW_BITS], pa.concat_batches(self.rows_at(live))
+            part.insert(replace(like, rows=rows), [live[at] for at in sorted(live)])
         return part
 
     def deletes(self) -> Iterator[tuple[str, pa.RecordBatch]]:

@@ -196,20 +196,16 @@ def _move_deltas(session: PrimarySession, merge: DeltaMerge, *, is_whole: bool) 
         f"CREATE OR REPLACE TEMP TABLE {_WORK_TABLE} AS {merge.recompute_sql() if is_whole else merge.compacted()}"
     )
     ((lowest,),) = session.execute(f"SELECT coalesce(min(id), 0) FROM {state}").fetchall()
+    ids = [id_ for (id_,) in session.execute(f"SELECT id FROM {_WORK_TABLE} WHERE id IS NOT NULL").fetchall()]
     if is_whole:
         session.execute(f"DELETE FROM {state}")
     else:
-        _delete(session, state, "id", _ids(session, "id < 0"))
+        _delete(session, state, "id", [id_ for id_ in ids if id_ < 0])
     session.execute(
         f"INSERT INTO {state} SELECT {lowest} - row_number() OVER (), * EXCLUDE (id) FROM {_WORK_TABLE} WHERE n > 0"
     )
-    ids = _ids(session, "id >= 0")
+    ids = [id_ for id_ in ids if id_ >= 0]
     return sum(_delete(session, delta, DELTA_ID, ids) for delta in merge.deltas.values())
-
-
-def _ids(session: PrimarySession, condition: str) -> list[int]:
-    """Return the ids of the rows in the compaction's temporary table that meet a condition."""
-    return [id_ for (id_,) in session.execute(f"SELECT id FROM {_WORK_TABLE} WHERE {condition}").fetchall()]
 
 
 def _delete(session: PrimarySession, table: str, column: str, ids: Sequence[int]) -> int:
