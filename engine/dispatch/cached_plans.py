@@ -89,6 +89,7 @@ class CachedPlans:
         There are plans for BEGIN and COMMIT, statements by primary key, and those for one shard or one group.
         """
         context, execution = self._context, self._context.execution
+        handle.stamp = stamp if execution.is_batch and self._is_plain(stamp) else None
         if not (execution.was_known or result.tag in ("BEGIN", "COMMIT")) or not handle.shape:
             return
         if handle.plan is not None and handle.plan.stamp is stamp and handle.plan.role == role:

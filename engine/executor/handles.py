@@ -76,7 +76,7 @@ class Handle:
     `translated` is given if the caller can make that rewrite again.
     """
 
-    __slots__ = ("_values", "literals", "plan", "shape", "shown", "sql", "translated", "written")
+    __slots__ = ("_values", "literals", "plan", "shape", "shown", "sql", "stamp", "translated", "written")
 
     def __init__(self, sql: str, written: str | None = None, translated: Translated | None = None) -> None:
         self.sql = sql
@@ -87,6 +87,8 @@ class Handle:
         is_long = len(sql) > MAX_PLANNED_CHARS or (len(sql) >= MIN_LIST_CHARS and find_value_list(sql))
         self.shape, self.literals = ("", ()) if is_long else fingerprint(sql) or (sql, ())
         self.plan: CachedPlan | None = None
+        self.stamp: Stamp | None = None
+        """The statement has run as a change batch under this stamp, and so depends on nothing else, such as a file."""
         self._values: list[Any] | None = None
 
     @property

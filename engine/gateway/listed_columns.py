@@ -111,7 +111,8 @@ def _column(
         return ListedColumn(None, kind, target)
     if "::" in "".join(distinct):
         kind = cast_type(distinct, kind, aliases)
-        cells = [cell.partition("::")[0] for cell in cells]
+        bare = {cell: cell.partition("::")[0] for cell in distinct if "::" in cell}
+        cells = [*map(bare.get, cells, cells)]
         distinct = set(cells)
     texts, kind = (
         _literal_texts(cells, distinct, strings, kind) if values is None else parameter_texts(values, kind)

@@ -44,6 +44,8 @@ class Execution:
     """This query has run on a cached route, as a whole or as a part of the statement."""
     is_point: bool = False
     """This is true if the statement ran on a write set or the row cache."""
+    is_batch: bool = False
+    """This is true if the statement ran as a change batch."""
     has_policies: bool = False
     """This is true if row-level security rewrote the statement."""
     has_renamed_columns: bool = False

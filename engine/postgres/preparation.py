@@ -157,12 +157,12 @@ class Prepared:
     def is_reusable(self, state: PostgresClient) -> bool:
         """Return whether preparing the same text now would give the same statement.
 
-        One without a cached plan may depend on more than the stamp covers, such as the columns of a file.
+        Unless it has a cached plan or is a change batch, it may depend on more than the stamp, as on a file's columns.
         """
-        session, plan = state.session, None if self.handle is None else self.handle.plan
+        session, handle = state.session, self.handle
         return (
-            plan is not None
-            and plan.stamp is session.stamp()
+            handle is not None
+            and session.stamp() in (handle.stamp, handle.plan and handle.plan.stamp)
             and self.dialect is session.context.settings.dialect
             and self.is_fresh(state)
         )

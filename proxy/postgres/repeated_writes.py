@@ -29,6 +29,7 @@ ANSWERS: dict[type, bytes] = {messages.Bind: writer.bind_complete(), messages.De
 """These are the responses to the messages other than Execute of a batched execution."""
 _TAGS = {StatementKind.INSERT: "INSERT 0", StatementKind.UPDATE: "UPDATE", StatementKind.DELETE: "DELETE"}
 _MAX_AWAITED_MESSAGES, _MAX_AWAITED_BYTES = 3000, 1 << 20
+_DESCRIBE_PORTAL = messages.Describe("P", "")
 _SAVEPOINT = "duckraft_repeated"
 
 
@@ -137,7 +138,7 @@ def _queued_executions(
     ahead = 0
     while isinstance(bind := peek(ahead), messages.Bind) and not bind.portal:
         other: Prepared | None = state.statements.get(bind.statement)
-        ahead += 2 if peek(ahead + 1) == messages.Describe("P", "") else 1
+        ahead += 2 if peek(ahead + 1) == _DESCRIBE_PORTAL else 1
         execute = peek(ahead)
         if other is None or other.sql != prepared.sql or len(bind.values) != len(other.types):
             return

@@ -47,6 +47,7 @@ def try_batch(
     from .batches.execution import run_batch  # Imported lazily: it needs Arrow.
 
     result = run_batch(context, table, statement, parameters, rerun)
+    context.execution.is_batch = result is not None
     is_short = len(sql := without_terminator(statement.written)) <= MAX_SHAPE_LENGTH and not find_value_list(
         sql
     )

@@ -111,11 +111,16 @@ def _flat_items(listed: str) -> list[Any]:
     return [
         (None if item.upper() == "NULL" else item)
         if item[0] != '"'
-        else _ESCAPED.sub(itemgetter(1), item[1:-1])
+        else _unescaped(item[1:-1])
         if "\\" in item
         else item[1:-1]
         for item in items
     ]
+
+
+def _unescaped(text: str) -> str:
+    """Remove the backslashes from a quoted item. JSON has many, and rarely an escaped one."""
+    return _ESCAPED.sub(itemgetter(1), text) if "\\\\" in text else text.replace("\\", "")
 
 
 def _item(data: str, at: int) -> tuple[str | None, int]:

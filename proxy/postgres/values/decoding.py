@@ -41,6 +41,10 @@ _MAX_DIGITS_OF_INTEGERS = 1000
 _LARGE_INTEGERS = {"HUGEINT": range(-(2**127), 2**127), "UHUGEINT": range(2**128)}
 """These types hold integers too large for DECIMAL. Still larger integers become BIGNUM."""
 
+_INTEGER_FORMATS = {types.INT2: ("h", 2), types.INT4: ("i", 4), types.INT8: ("q", 8)}
+_FLAT_HEADER = struct.Struct("!iiIi4x")
+"""This has an array's number of dimensions, its flag for NULLs, its element type and its length."""
+_STRING_TYPES = (types.TEXT, types.VARCHAR)
 _SKIP_JSON = msgspec.json.Decoder(msgspec.Raw).decode
 _PLAIN_INTEGERS = re.compile(rb"\{-?[0-9]{1,19}+(?>,-?[0-9]{1,19}+)*+\}").fullmatch
 _PLAIN_TIMESTAMP = re.compile(PLAIN_TIMESTAMP.encode()).fullmatch
@@ -56,6 +60,10 @@ def decode(value: bytes, oid: int, code: int, options: InputOptions = DEFAULT_OP
         number = int(value)
         if number in _RANGES[oid]:
             return number
+    if code == 1 and oid in _INTEGER_FORMATS and len(value) == _INTEGER_FORMATS[oid][1]:
+        return int.from_bytes(value, signed=True)
+    if oid in _STRING_TYPES and code in (0, 1):
+        return _text(value)
     if not code and oid in (types.TIMESTAMP, types.TIMESTAMPTZ) and (moment := _iso_timestamp(value, oid)):
         return moment
     known = by_oid(oid)
@@ -118,7 +126,7 @@ def _array(value: bytes, element: int, code: int, options: InputOptions) -> Any:
             if min(numbers) in _RANGES[element] and max(numbers) in _RANGES[element]:
                 return numbers
         items = parse_array(_text(value))
-        if element in (types.TEXT, types.VARCHAR):
+        if element in _STRING_TYPES:
             return items
         is_timestamp = element in (types.TIMESTAMP, types.TIMESTAMPTZ)
         return map_elements(
@@ -127,12 +135,24 @@ def _array(value: bytes, element: int, code: int, options: InputOptions) -> Any:
                 (is_timestamp and _iso_timestamp(item.encode(), element)) or _parsed(item, element, options)
             ),
         )
+    if element in _INTEGER_FORMATS and (integers := _binary_integers(value, element)) is not None:
+        return integers
     inner, items = parse_array_binary(value)
     # An unknown OID is an enum, with text labels.
     is_enum = element == types.TEXT and by_oid(inner) is None
     if items and inner != element and not is_enum:
         raise ValueError(f"unexpected element type OID {inner}")
     return map_elements(items, partial(_scalar, oid=element, code=code, options=options))
+
+
+def _binary_integers(data: bytes, element: int) -> list[int] | None:
+    """Decode a flat binary array of integers in one call, or return None if it has a NULL or is invalid."""
+    code, size = _INTEGER_FORMATS[element]
+    count, rest = divmod(len(data) - _FLAT_HEADER.size, 4 + size)
+    if count < 1 or rest or _FLAT_HEADER.unpack_from(data) != (1, 0, element, count):
+        return None
+    sizes, numbers = zip(*struct.iter_unpack(f"!i{code}", data[_FLAT_HEADER.size :]), strict=True)
+    return [*numbers] if sizes.count(size) == count else None
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,12 +7,14 @@ import threading
 from collections.abc import Iterator
 from contextlib import closing
 from typing import Any
+from unittest.mock import patch
 from uuid import UUID
 
 import psycopg
 import pytest
 
 from duckraft.engine.database import Database
+from duckraft.engine.postgres.preparation import Preparer
 from duckraft.proxy.postgres.backend import Backend
 from duckraft.proxy.postgres.connection import PostgresConnection
 from duckraft.proxy.postgres.reader import match_single_execution, split_unnamed_parse
@@ -150,6 +152,20 @@ def test_a_write_that_is_parsed_each_time_reports_its_error_in_place(database, c
     assert [kind for kind, _ in refused] == [b"1", b"2", b"n", b"E", b"Z"]
     assert b"23505" in refused[-2][1]
     assert database.session().execute("SELECT count(*) FROM account").fetchall() == [(105,)]
+
+
+@pytest.mark.quick
+def test_a_batch_that_is_parsed_each_time_is_translated_again_only_after_ddl(database, client):
+    series = unnamed(
+        "INSERT OR REPLACE INTO account (id, name) SELECT unnest($1::bigint[]), 'long'", b"{1,2}"
+    )
+    first = client.ask(series)
+    with patch.object(Preparer, "prepare", side_effect=AssertionError):
+        assert client.ask(series) == first
+    client.ask(
+        frames.query("DROP TABLE account; CREATE TABLE account (id bigint PRIMARY KEY, name varchar(2))")
+    )
+    assert b"22001" in client.ask(series)[-2][1]
 
 
 def test_a_statement_that_is_parsed_each_time_sees_a_changed_temporary_table(client):

@@ -166,3 +166,10 @@ def test_no_bytes_do_more_than_fail(data: bytes, oid: int, code: int) -> None:
     except Error as error:
         sqlstate = error.sqlstate
     assert sqlstate in {None, "22P02", "22P03", "22003", "22007", "22008", "22009", "22015", "22021", "22026"}
+
+
+@pytest.mark.parametrize("values", [[], [-(2**31), 0, 7], [None, None, 1], [1, None]])
+def test_binary_arrays_of_integers_keep_their_signs_and_nulls(values):
+    items = [struct.pack("!i", -1) if value is None else struct.pack("!ii", 4, value) for value in values]
+    data = struct.pack("!iiIii", 1, 0, types.INT4, len(values), 1) + b"".join(items)
+    assert decode(data, types.pg_type("INTEGER[]").oid, 1) == values
