@@ -17,8 +17,9 @@ from ...commands.files.input_files import reading_files
 from ...commands.transactions import own_transaction
 from ...commands.utility import database_maintenance
 from ...errors import Error, Notice, Reason, SerializationError
-from ...executor.admission import admit
+from ...executor.admission import admit, is_scan
 from ...executor.context import Context, Handler
+from ...executor.dml.batch_routing import names_rows_by_value
 from ...executor.dml.listed_rows import unless_optional
 from ...executor.layout_changes import MovedError
 from ...executor.queries.row_numbers import with_rowids
@@ -142,6 +143,8 @@ def _write(
     is_one_step = is_remote and context.settings.default_isolation is not Isolation.SERIALIZABLE
     if not is_one_step and (declined := unless_optional(context)) is not None:
         return declined
+    if is_one_step and is_scan(context, statement) and names_rows_by_value(context, statement, parameters):
+        context.session.activity.pass_admission()  # As on one server, a change batch does not queue behind scans.
     admit(context, statement)
     if runs_insert_query_here(context, statement, footprint):
         return run_with_buffered_query(context, statement, parameters)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import nullcontext, suppress
 
 from ...catalog.objects import Table
 from ...gateway.connections.locked_rows import naming_columns
@@ -61,6 +62,23 @@ def try_batch(
         if table.foreign_keys or table.global_keys:
             learn_write(context.gateway, sql, parameters)
     return result
+
+
+def names_rows_by_value(context: Context, statement: Statement, parameters: Parameters) -> bool:
+    """Return whether an UPDATE, DELETE or MERGE has the plan of a change batch. Raises errors.Error."""
+    if (
+        statement.verb == "INSERT"
+        or (table := _target(context, statement)) is None
+        or not _SEVERAL_ROWS.search(statement.text)
+    ):
+        return False
+    from .batches.execution import planned  # Imported lazily: it needs Arrow.
+
+    uploaded = context.connections.uploaded_rows
+    with suppress(UnsupportedError), nullcontext() if uploaded is None else uploaded.suspended():
+        planned(context, table, statement, parameters)
+        return True
+    return False
 
 
 def explain_path(context: Context, sql: str) -> str:
