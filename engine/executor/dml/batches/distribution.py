@@ -53,6 +53,9 @@ def distribute(evaluation: Evaluation) -> Result:
         shards = key_hashes.shards_of(partial(gateway.internal_connection, about_rows=False), table, source)
         positions, new = _new_rows(evaluation, source)
         write, rows = _write(evaluation, source)
+        take(
+            rows, [0]
+        )  # Arrow cannot rearrange some nested types, which must show before any group is written.
     if shards is None or not participant.can_evaluate(write.sql(0, "")):
         raise UnsupportedError("a row has no shard, or the groups cannot evaluate an expression")
     found, count = key_hashes.by_shard(shards), 0
@@ -150,7 +153,9 @@ def _write(evaluation: Evaluation, source: pa.RecordBatch) -> tuple[Write, pa.Re
 def _insert_sql(plan: BatchPlan, parts: InsertParts) -> _Sql:
     """Return the INSERT of whole rows."""
     target = plan.target
-    if parts.verb == "INSERT OR REPLACE INTO" and len(parts.columns or target.columns) < len(target.columns):
+    if parts.verb == "INSERT OR REPLACE INTO" and len({*plan.assigned, *target.identity}) < len(
+        target.columns
+    ):
         raise UnsupportedError("it replaces only some columns")
     names = ", ".join(quote_identifier(column.name) for column in target.columns)
     head = f"{parts.verb} {user_table(target.table)} AS {quote_identifier(plan.merge.alias)} ({names})"

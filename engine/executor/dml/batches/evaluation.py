@@ -17,7 +17,7 @@ from ....parser.statement import Statement
 from ....storage import duck
 from ....storage.arrow_queries import query_batch
 from ....storage.change_batches import take
-from ....storage.rows import INPUT_ROWS, ROWS_NAME
+from ....storage.rows import INPUT_ROWS, ROWS_NAME, without_views
 from ....storage_engine.failures import UnsupportedError
 from ....types import Parameters
 from ... import last_value
@@ -97,7 +97,10 @@ class Evaluation:
         self._is_valid = bool(verdicts_of(rows).all())
         if plan.merge.parts and plan.merge.key is not None:
             keys = target.conformed(rows.columns[1 : 1 + len(plan.merge.parts)], plan.merge.key.positions)
-            self.source = keys.append_column(SOURCE, rows.column(-1)) if plan.merge.source_alias else keys
+            if plan.merge.source_alias:
+                fields = without_views(pa.RecordBatch.from_struct_array(rows.column(-1)))
+                keys = keys.append_column(SOURCE, fields.to_struct_array())
+            self.source = keys
         else:
             self.source = self.whole_rows(rows)
 

@@ -115,6 +115,12 @@ def plan_change(target: BatchTable, parts: DmlParts, guard: RowGuard | None) -> 
     merge = merge_of_change(target, parts)
     columns = target.at(merge.key.positions if merge.key else ())
     valid = [_is_comparable(part, column) for part, column in zip(merge.parts, columns, strict=True)]
+    # DuckDB compares rows as structs, in which NULL equals NULL.
+    valid += [
+        f"({part.sql}\n) IS NOT NULL"
+        for part, column in zip(merge.parts, columns, strict=True)
+        if column.name not in target.required
+    ]
     selected = [
         f'CAST(({part.sql}\n) AS {column.type}) AS "duckraft key {at}"'
         for at, (part, column) in enumerate(zip(merge.parts, columns, strict=True))
@@ -332,6 +338,13 @@ def _returning_query(target: BatchTable, alias: str, returning: str) -> str:
             and reader.word(end - 2) != "AS"
         ):
             raise UnsupportedError("a computed result column has no alias")
+        name = fold(reader.lexemes[end - 1].identifier)
+        if (
+            not is_column
+            and name not in target.positions
+            and name in identifiers(returning[reader.lexemes[end - 1].end :])
+        ):
+            raise UnsupportedError("a result column refers to another, which only a query allows")
         if not (is_column and reader.symbol(end - 1) == "*"):
             check_scalar(target, alias, returning[reader.lexemes[first].start : reader.lexemes[end - 1].end])
     rows = _with_generated(target, f"SELECT {decoding_list(target.columns, {})} FROM {ROWS_NAME}")

@@ -13,7 +13,7 @@ from ....lazy import dataclass
 from ....parser.dml import Action, DmlParts, Match
 from ....parser.insert import InsertParts
 from ....parser.lexer import Kind
-from ....parser.mentions import keywords
+from ....parser.mentions import identifiers, keywords
 from ....parser.reader import Reader, assignments
 from ....parser.statement import Statement
 from ....storage import duck
@@ -41,6 +41,11 @@ _LOOSER_THAN_EQUALITY = (
     "ALL",
     "SOME",
 )
+_VALUE_FUNCTIONS = frozenset(
+    {"user", "session_user", "localtime", "localtimestamp"}
+    | {f"current_{name}" for name in ("catalog", "date", "role", "schema", "time", "timestamp", "user")}
+)
+"""DuckDB calls these functions without parentheses, unless a column has their name."""
 _QUERY_WORDS = ("SELECT", "FROM", "VALUES", "WITH")
 
 Span = tuple[int, int]
@@ -186,9 +191,11 @@ def _with_key(target: BatchTable, merge: Merge, reader: Reader) -> Merge:
     for span in spans:
         if not merge.source and (keys := _listed_keys(reader, span, positions)):
             found, query, is_untyped = keys
-            given |= {at: KeyPart(f"{LISTED}.k{number}", is_untyped) for number, at in enumerate(found)}
+            given |= {
+                at: KeyPart(f'"duckraft listed {number}"', is_untyped) for number, at in enumerate(found)
+            }
             names, listed, used = (
-                ", ".join(f"k{number}" for number in range(len(found))),
+                ", ".join(f'"duckraft listed {number}"' for number in range(len(found))),
                 (span, found),
                 used + 1,
             )
@@ -199,6 +206,11 @@ def _with_key(target: BatchTable, merge: Merge, reader: Reader) -> Merge:
         None,
     )
     if key is None:
+        raise UnsupportedError(_NO_KEY)
+    # A value that reads any other column of the target fails to bind, since the source is evaluated without it.
+    hidden = _VALUE_FUNCTIONS.intersection(fold(column.name) for column in target.table.columns)
+    texts = [*(part.sql for part in given.values()), merge.source if listed else ""]
+    if hidden and any(hidden & identifiers(text) for text in texts):
         raise UnsupportedError(_NO_KEY)
     return replace(
         merge,

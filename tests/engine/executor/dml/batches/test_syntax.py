@@ -2,6 +2,8 @@
 
 import pytest
 
+from duckraft.engine.errors import ProgrammingError
+
 from .forms import KINDS, write
 
 pytestmark = pytest.mark.sql
@@ -54,3 +56,54 @@ def test_an_operator_in_parentheses_is_not_taken_for_part_of_a_key(session):
     session.execute("CREATE TABLE t (id INT, flag BOOLEAN, PRIMARY KEY (id, flag)) SHARD BY HASH (id)")
     session.execute("INSERT INTO t VALUES (1, true), (1, false)")
     assert session.execute("DELETE FROM t WHERE id IN (1, 2) AND (flag = true OR true)").rowcount == 2
+
+
+@pytest.mark.parametrize(
+    ("columns", "before", "sql", "after"),
+    [
+        (
+            "a INT PRIMARY KEY, v INT DEFAULT 7, w INT",
+            "(1, 1, 1)",
+            "INSERT OR REPLACE INTO t BY NAME SELECT unnest([1, 2, 3, 4, 5]) AS a, 9 AS w",
+            [(1, 1, 9), *((a, 7, 9) for a in range(2, 6))],
+        ),
+        (
+            "a INT PRIMARY KEY, v BLOB",
+            "(1, '')",
+            "UPDATE t SET v = x FROM (VALUES (1, 'p'::BLOB), (2, 'q')) AS s(i, x) WHERE a = i",
+            [(1, b"p")],
+        ),
+        (
+            "a INT PRIMARY KEY, v BLOB",
+            "(1, '')",
+            "UPDATE t SET v = x[1] FROM (VALUES (1, ['p'::BLOB]), (2, [])) AS s(i, x) WHERE a = i",
+            [(1, b"p")],
+        ),
+        (
+            'a TEXT, b INT, "user" TEXT, PRIMARY KEY (a, b)',
+            "('x', 1, 'x')",
+            'DELETE FROM t WHERE a = "user" AND b IN (1, 2)',
+            [],
+        ),
+        (
+            "a INT, b INT, k0 INT, PRIMARY KEY (a, b)",
+            "(1, 2, 1), (2, 2, 5)",
+            "DELETE FROM t WHERE a = k0 AND b IN (2, 3)",
+            [(2, 2, 5)],
+        ),
+        ("a INT, b INT, UNIQUE (a, b)", "(1, NULL)", "DELETE FROM t WHERE (a, b) IN ((1, NULL), (1, 2))", []),
+    ],
+    ids=["replace by name", "blob", "nested blob", "column named user", "column named k0", "null in a row"],
+)
+def test_a_write_leaves_the_rows_that_duckdb_leaves(session, columns, before, sql, after):
+    session.execute(f"CREATE TABLE t ({columns}) SHARD BY HASH (a)")
+    session.execute(f"INSERT INTO t VALUES {before}")
+    for _ in range(2):
+        session.execute(sql)
+        assert session.execute("FROM t ORDER BY a").fetchall() == after
+
+
+def test_returning_cannot_refer_to_its_own_columns(session):
+    session.execute("CREATE TABLE t (a INT PRIMARY KEY)")
+    with pytest.raises(ProgrammingError, match="next"):
+        session.execute("DELETE FROM t WHERE a IN (1, 2) RETURNING a + 1 AS next, next + 1 AS later")
