@@ -112,8 +112,8 @@ def _explain_other(
 
 def _explain_query(context: Context, body: str, parameters: Parameters, parts: ExplainParts) -> Result:
     """Return a query's plan as an EXPLAIN result. With ANALYZE, run it and add the measured costs."""
-    from ..executor.queries.scan_report import add_scans, scan_values
     from ..planner.explain import explain, plan_values
+    from .scan_report import add_scans, scan_values
 
     start = time.perf_counter()
     plan = plan_uncached(context, body, parameters)

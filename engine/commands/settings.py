@@ -8,7 +8,7 @@ from ..admin.system_tables.population import fill_system_tables
 from ..errors import NotSupportedError, ProgrammingError
 from ..executor.context import Context
 from ..executor.queries.queries import stream
-from ..executor.settings import emulated_settings, paths, profiling
+from ..executor.settings import emulated_settings, paths
 from ..executor.settings.duckdb_settings import apply_setting
 from ..executor.settings.security_settings import is_security_setting
 from ..gateway import table_inspection
@@ -24,6 +24,7 @@ from ..parser.statement import Statement
 from ..settings import SESSION_SETTINGS
 from ..storage import duck
 from ..types import Column, Parameters
+from . import profiling
 
 
 def setting(context: Context, statement: Statement, parameters: Parameters) -> Result:

@@ -10,7 +10,7 @@ from ..executor.context import Context
 from ..executor.prepared_statements import deallocate, prepare, run_prepared
 from ..executor.queries.memory import single_stream_scans_for
 from ..executor.queries.row_numbers import with_rowids
-from ..executor.settings import paths, profiling
+from ..executor.settings import paths
 from ..gateway.composed import ComposedSql, execute
 from ..gateway.home import HOME
 from ..gateway.results.result import Result, columns_of
@@ -22,6 +22,7 @@ from ..parser.statement import Statement
 from ..storage import duck
 from ..storage_engine.compaction.service import Request
 from ..types import Parameters
+from . import profiling
 
 
 def gateway_statement(context: Context, statement: Statement, parameters: Parameters) -> Result:

@@ -20,10 +20,10 @@ from ...commands.explain import (
     key_value_result,
     routes_result,
 )
+from ...commands.scan_report import add_scans, scan_values
 from ...executor.context import Context
 from ...executor.queries.row_numbers import with_rowids
 from ...executor.queries.scan_counts import counting_scans, scans_of
-from ...executor.queries.scan_report import add_scans, scan_values
 from ...gateway.composed import at_position, part_of_statement
 from ...gateway.results.result import Result
 from ...gateway.shards.names import user_table

@@ -69,7 +69,7 @@ def names_rows_by_value(context: Context, statement: Statement, parameters: Para
     if (
         statement.verb == "INSERT"
         or (table := _target(context, statement)) is None
-        or not _SEVERAL_ROWS.search(statement.text)
+        or _is_one_off(context, table, statement.written)
     ):
         return False
     from .batches.execution import planned  # Imported lazily: it needs Arrow.

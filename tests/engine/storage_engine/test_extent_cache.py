@@ -155,11 +155,11 @@ def test_a_full_disk_fails_no_statement(session):
 
 
 def test_a_table_that_does_not_fit_causes_no_churn(session, monkeypatch):
+    create(session)
     cache = store_of(session).extents
     monkeypatch.setattr(extent_cache, "EXTENT_ROWS", ROWS // 4)
     monkeypatch.setattr(extent_cache, "QUERY_COST", extent_cache._COPY_COST)
     monkeypatch.setattr(cache, "limit_bytes", lambda: 450)
-    create(session)
     with patch.object(extents, "read_extent", wraps=extents.read_extent) as copy:
         for _ in range(20):
             session.execute(READ)

@@ -16,7 +16,7 @@ def with_conflict_columns(target: BatchTable, statement: Statement) -> Statement
     """Replace ON CONFLICT ON CONSTRAINT by the columns of that constraint, if it is a local key."""
     if statement.verb != "INSERT" or "constraint" not in fold(statement.text):
         return statement
-    reader = Reader(statement.text)
+    reader = statement.reader
     at = reader.find(0, "CONSTRAINT") or 0
     if at and [reader.word(at + step) for step in (-2, -1, 2)] == ["CONFLICT", "ON", "DO"]:
         on, _, name = reader.lexemes[at - 1 : at + 2]
@@ -33,7 +33,7 @@ def without_schema(target: BatchTable, statement: Statement) -> Statement:
     parts = statement.insert if statement.verb == "INSERT" else statement.change
     if parts is None or parts.alias or target.table.key[0] in target.positions:
         return statement
-    edits = list(_qualifiers(target, Reader(statement.text)))
+    edits = list(_qualifiers(target, statement.reader))
     return Statement(edited(statement.text, edits)) if edits else statement
 
 

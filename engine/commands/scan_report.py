@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from collections import Counter
 
-from ...catalog.model import Catalog
-from ...catalog.objects import Table
-from ...parser.sort_keys import sort_key_text
-from ...planner.costs import Scans, TableScan
-from ...planner.explain import Values
-from ...planner.plan import Plan
-from ...planner.sort_advice import filters_in, suggested_key
-from ...storage import duck
-from ...types import fold, quote_identifier
+from ..catalog.model import Catalog
+from ..catalog.objects import Table
+from ..parser.sort_keys import sort_key_text
+from ..planner.costs import Scans, TableScan
+from ..planner.explain import Values
+from ..planner.plan import Plan
+from ..planner.sort_advice import filters_in, suggested_key
+from ..storage import duck
+from ..types import fold, quote_identifier
 
 _REPORTED_ROWS = 10_000
 _WASTEFUL_SHARE = 0.1

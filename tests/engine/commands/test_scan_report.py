@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from duckraft.engine.executor.queries import scan_report
+from duckraft.engine.commands import scan_report
 from duckraft.engine.gateway.results.query_start import exact_arrow
 from duckraft.engine.session import Session
 from duckraft.proxy.node.legacy_protocol import request_of, statement_of

@@ -14,20 +14,20 @@ import time
 from functools import partial
 from typing import Any
 
-from ...errors import Error, Notice
-from ...gateway.connections.session_connections import PROFILING
-from ...gateway.global_settings import Value
-from ...gateway.results.result import Result
-from ...gateway.results.row_source import BATCH_ROWS
-from ...parser.classify import StatementKind
-from ...parser.configuration import Configuration, parse_configuration
-from ...parser.statement import Statement
-from ...parser.utility import Call
-from ...storage import duck
-from ...types import Column, quote_string
-from ..context import Context
-from . import emulated_settings
-from .duckdb_settings import assigned_value
+from ..errors import Error, Notice
+from ..executor.context import Context
+from ..executor.settings import emulated_settings
+from ..executor.settings.duckdb_settings import assigned_value
+from ..gateway.connections.session_connections import PROFILING
+from ..gateway.global_settings import Value
+from ..gateway.results.result import Result
+from ..gateway.results.row_source import BATCH_ROWS
+from ..parser.classify import StatementKind
+from ..parser.configuration import Configuration, parse_configuration
+from ..parser.statement import Statement
+from ..parser.utility import Call
+from ..storage import duck
+from ..types import Column, quote_string
 
 FORMAT, OUTPUT = "enable_profiling", "profiling_output"
 SWITCHES = frozenset(
