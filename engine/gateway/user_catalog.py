@@ -15,6 +15,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from functools import partial
 
+from ..catalog import objects
 from ..parser.full_names import qualify_builtin_calls
 from ..parser.sequences import unmask_nextval_sql
 from ..storage import duck
@@ -46,6 +47,8 @@ _NOT_INTERNAL = (
     " AND NOT (database_name = 'memory' AND (schema_name = 'duckraft' OR starts_with(schema_name, 'duckraft_')))"
 )
 """DuckDB skips a whole shard only for a conjunct that mentions nothing but `database_name`."""
+_NOT_OF_STATES = f"NOT (database_name = 'memory' AND schema_name = '{objects.SCHEMA}')"
+"""A table that is dropped during a query looks like a view to it, and a background job drops those of this schema."""
 HOMES = f"{SCHEMA}.duckraft_homes()"
 """This macro has a row for each of the user's tables: the shard that describes it, and its view at the gateway."""
 _IS_INTERNAL_OBJECT = (
@@ -179,7 +182,7 @@ def table_lists(homes: str, shards: str = "true") -> dict[str, str]:
         "duckdb_views": f"""
             SELECT * REPLACE ({_VIEW_TEXT} AS sql) FROM system.main.duckdb_views()
             WHERE {_NOT_INTERNAL} AND NOT ({_IS_INTERNAL_OBJECT.format("view_name")})
-              AND view_oid NOT IN (SELECT view_oid FROM {homes})
+              AND view_oid NOT IN (SELECT view_oid FROM {homes}) AND {_NOT_OF_STATES}
         """,
     }
 
