@@ -216,11 +216,17 @@ def compare(seed, count):
         taken.append(result is not None)
         return result
 
+    def counted_task(task, *arguments):
+        result = yield from task(*arguments)
+        taken.append(result is not None)
+        return result
+
     with (
         tempfile.TemporaryDirectory() as folder,
         Database.open(shards=2, threads=1) as reference,
         patch.object(execution, "run_point", partial(counted, execution.run_point)),
         patch.object(execution, "try_point", partial(counted, execution.try_point)),
+        patch.object(execution, "write_task", partial(counted_task, execution.write_task)),
     ):
         slow, path = _session(reference, "off"), Path(folder, "0")
         for start in (*range(0, count, _ROUND), count):  # The last round only checks the recovery.

@@ -429,7 +429,7 @@ def _forward(
         at_primary.begin(context.session, cluster, transaction)
         at_primary.has_only_read &= statement.kind in _ONLY_READS
         at_primary.has_run_ddl |= statement.kind in CATALOG_CHANGES
-    execute = partial(at_primary.execute, context.session, cluster)
+    execute = partial(at_primary.execute, context.session, cluster, wants=context.returning_as_arrow)
     is_harmless = statement.kind in _SAFE_TO_RETRY
     sources = sources_of(context, sql) if sources is None else sources
     with shipped_to_primary(context, cluster, sources):
