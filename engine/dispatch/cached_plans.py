@@ -14,6 +14,7 @@ from ..errors import Error
 from ..executor.context import Context, parsed_statement
 from ..executor.handles import CachedPlan, Handle, Stamp
 from ..executor.privileges import permission
+from ..executor.translations import has_same_definitions
 from ..executor.used_tables import reach_of
 from ..gateway.derived import ShapePart
 from ..gateway.results.result import Result
@@ -61,6 +62,10 @@ class CachedPlans:
             plan = self._plans.get((handle.shape, role))
             if plan is None or any(handle.literals[at] != text for at, text in plan.fixed.items()):
                 return None
+            if handle.translated is not None and not has_same_definitions(
+                handle.translated.catalog, stamp.catalog
+            ):
+                return None  # The pipeline finds out whether the translation is outdated.
             handle.plan = plan
         given = parameters or ()
         if (
@@ -92,7 +97,13 @@ class CachedPlans:
         handle.stamp = stamp if execution.is_batch and self._is_plain(stamp) else None
         if not (execution.was_known or result.tag in ("BEGIN", "COMMIT")) or not handle.shape:
             return
-        if handle.plan is not None and handle.plan.stamp is stamp and handle.plan.role == role:
+        known = handle.plan
+        # The literals of a select list show in its columns, and a group's result must have those of the plan.
+        if (
+            known is not None
+            and (known.stamp, known.role) == (stamp, role)
+            and (not known.is_routed or known.columns == result.columns)
+        ):
             return
         if not isinstance(given := parameters or (), list | tuple) or not _allows_caching(stamp.catalog):
             return

@@ -73,11 +73,7 @@ class Lifecycle:
         try:
             return self._run_once(handle, parameters, rows, call)
         except QueryCanceledError as error:
-            if not (
-                is_autocommit
-                and self.reconnection.is_due()
-                and may_follow_restart(self._context, handle.sql, error)
-            ):
+            if not (is_autocommit and self._may_run_again(handle, error)):
                 raise
         self.resume()
         return self._run_once(handle, parameters, rows, call)
@@ -133,7 +129,17 @@ class Lifecycle:
         """Run a statement by the task of its cached plan, or return None if it needs `run`. Raises errors.Error."""
         if (plan := self._plan_of(handle, parameters, call)) is None or plan.task is None:
             return None
-        return (yield from self._live(handle, plan, parameters, None, call, may_block=False))
+        is_autocommit = self._context.connections.transactions.current is None
+        try:
+            return (yield from self._live(handle, plan, parameters, None, call, may_block=False))
+        except QueryCanceledError as error:
+            if is_autocommit and self._may_run_again(handle, error):
+                return None
+            raise
+
+    def _may_run_again(self, handle: Handle, error: QueryCanceledError) -> bool:
+        """Return whether a restart of DuckDB has aborted an autocommit statement that can be repeated."""
+        return self.reconnection.is_due() and may_follow_restart(self._context, handle.sql, error)
 
     def _live(
         self,
