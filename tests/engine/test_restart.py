@@ -14,9 +14,11 @@ import duckraft
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, OperationalError
 from duckraft.engine.gateway.services.sessions import Client
+from duckraft.engine.node_requests import Execute
 from duckraft.engine.postgres.pg_catalog.population import refresh
 from duckraft.engine.storage_engine import supervisor
 from duckraft.engine.storage_engine.store import ShardStore
+from duckraft.engine.tasks import complete
 from duckraft.engine.transactions.prepared import PreparedTransactions
 from tests.engine import duckdb_faults
 from tests.engine.backup.standby.pair import Pair, contents
@@ -293,3 +295,23 @@ def test_concurrent_transfers_between_groups_stay_whole(tmp_path):
         )
         home.gateway.groups = InProcess({"east": east, "west": west})
         transfer_while_failing(home, [home, east, west], 6, "ON GROUPS (east, west)")
+
+
+def test_a_cached_write_that_waits_for_a_lock_during_a_restart_is_run_again(database):
+    session, holder, sql = database.session(), database.session(), "UPDATE keyed SET v = v + 1 WHERE k = 1"
+    for setup in (
+        "CREATE TABLE keyed (k INT PRIMARY KEY, v INT)",
+        "INSERT INTO keyed VALUES (1, 0)",
+        sql,
+        sql,
+        sql,
+    ):
+        session.execute(setup)
+    holder.execute("BEGIN")
+    holder.execute(sql)
+    with ThreadPoolExecutor(1) as pool:
+        waiting = pool.submit(complete, session.submit([Execute(sql)]))
+        wait_for(lambda: database.gateway.transactions.locks.is_waited_for(holder.name))
+        fail(database)
+        assert waiting.result().rowcount == 1
+    assert rows(session, "SELECT v FROM keyed") == [(4,)]

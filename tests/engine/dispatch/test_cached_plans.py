@@ -6,6 +6,7 @@ import pytest
 
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
+from duckraft.engine.executor.layout_changes import OutdatedTranslationError
 from duckraft.engine.gateway.services.sessions import Client
 from duckraft.engine.storage import duck
 from tests.engine.executor.support import until
@@ -150,3 +151,11 @@ def test_texts_that_differ_in_their_literals_share_a_plan(database):
         session.execute(f"UPDATE t SET v = {key + 10} WHERE k = {key}")
         session.execute(f"SELECT v FROM t WHERE k = {key}").fetchall()
     assert [tried(session, f"SELECT v FROM t WHERE k = {key}") for key in (1, 3)] == [[(11,)], [(13,)]]
+
+
+def test_an_outdated_translation_does_not_borrow_the_plan_of_its_shape(database):
+    session = database.session()
+    handle = session.prepare(WRITE, written=WRITE, translated_for=database.catalog)
+    session.execute("ALTER TABLE t ADD more INT")
+    with pytest.raises(OutdatedTranslationError):
+        warm(session).run(handle, [1, 1])
