@@ -20,6 +20,7 @@ import duckraft
 from duckraft.engine.commands import result_cache
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
+from duckraft.engine.gateway.connections import SessionConnections
 from duckraft.engine.gateway.results.lossless import lossless
 from duckraft.engine.gateway.results.query_start import always, exact_arrow
 from duckraft.engine.gateway.services.sessions import Client
@@ -458,13 +459,13 @@ def _only_read(context: Any, *_: object) -> set[int]:
 
 
 @pytest.mark.parametrize(
-    ("name", "fault"),
-    [("_needed", _only_read), ("_settings", lambda *_: "")],
+    ("owner", "name", "fault"),
+    [(result_cache, "_needed", _only_read), (SessionConnections, "settings_digest", lambda *_: "")],
 )
 def test_a_planted_fault_is_found(
-    database: Database, monkeypatch: pytest.MonkeyPatch, name: str, fault: Callable[..., Any]
+    database: Database, monkeypatch: pytest.MonkeyPatch, owner: object, name: str, fault: Callable[..., Any]
 ) -> None:
-    monkeypatch.setattr(result_cache, name, fault)
+    monkeypatch.setattr(owner, name, fault)
     assert _differs(database, seed=1) is not None
 
 

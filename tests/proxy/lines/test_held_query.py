@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 
 from duckraft.engine.database import Database
+from duckraft.engine.dispatch.lifecycle import Lifecycle
 from duckraft.engine.errors import QueryCanceledError
 from duckraft.engine.gateway.results.query_start import always
 from duckraft.engine.gateway.results.result import Result
@@ -120,14 +121,14 @@ def test_arrow_has_the_rows_of_the_first_run(
     change: str,
     is_late: bool,
 ) -> None:
-    run_again, changes = Session._execute_again, [change]
+    run_again, changes = Lifecycle._run_for_arrow, [change]
 
     def overtaken(*arguments: Any) -> Result:
         other.execute(changes.pop())
         return run_again(*arguments)
 
     make_w(other, count)
-    monkeypatch.setattr(Session, "_execute_again", overtaken)
+    monkeypatch.setattr(Lifecycle, "_run_for_arrow", overtaken)
     result = remote.execute("SELECT n, [n] FROM w")
     if not is_late:
         other.execute(changes.pop())
