@@ -246,7 +246,7 @@ def test_a_timeout_is_written_as_postgresql_does(
 @pytest.mark.parametrize(
     ("name", "attribute"),
     [
-        ("statement_timeout", "statement_timeout_s"),
+        ("statement_timeout", "settings.statement_timeout_s"),
         ("lock_timeout", "connections.transactions.lock_timeout_s"),
         ("transaction_timeout", "limits.transaction_timeout_s"),
         ("idle_in_transaction_session_timeout", "limits.idle_timeout_s"),
