@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import gc
 import os
+from ctypes.util import find_library
 
 import pytest
 from xdist.scheduler import LoadFileScheduling
@@ -16,6 +17,7 @@ from .tiers import QUICK, selected_tier
 
 _CLUSTERS = "tests/cluster/"
 _MAX_WORKERS = 8
+_MIMALLOC = {"PYTHONMALLOC": "malloc", "MIMALLOC_LARGE_OS_PAGES": "1"}
 _YOUNG_OBJECTS = 10_000
 """With Python's 700, collections take 6 % of the CPU time."""
 
@@ -23,6 +25,19 @@ _YOUNG_OBJECTS = 10_000
 class _Scheduling(LoadFileScheduling):
     def _split_scope(self, nodeid: str) -> str:
         return _CLUSTERS if nodeid.startswith(_CLUSTERS) else super()._split_scope(nodeid)
+
+
+def pytest_xdist_setupnodes() -> None:
+    """Start the workers with mimalloc if it is installed, which saves a tenth of their CPU time."""
+    if "LD_PRELOAD" not in os.environ and (library := find_library("mimalloc")):
+        os.environ.update(_MIMALLOC, LD_PRELOAD=library)
+
+
+def pytest_configure() -> None:
+    """The servers and programs that a worker starts use the allocator that users have."""
+    if os.environ.items() >= _MIMALLOC.items():
+        for name in (*_MIMALLOC, "LD_PRELOAD"):
+            os.environ.pop(name, None)
 
 
 def pytest_xdist_make_scheduler(config: pytest.Config, log: object) -> LoadFileScheduling:
