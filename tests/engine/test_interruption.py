@@ -62,7 +62,7 @@ def test_a_busy_statement_is_interrupted_until_it_notices() -> None:
 
 def test_time_that_is_up_interrupts_too() -> None:
     interrupts = _Interrupts()
-    with _busy(interrupts, timeout_s=0.001) as running:
+    with _busy(interrupts, timeout_s=0.25) as running:  # It must not expire before the statement begins.
         assert interrupts.wait_for(2)
         with pytest.raises(QueryCanceledError, match="due to statement timeout") as caught:
             interruption.check()

@@ -16,6 +16,7 @@ import duckraft
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
 from duckraft.engine.storage import duck
+from duckraft.engine.storage_engine import extent_cache
 
 from .forms import FORMS, INSERTS, KINDS, TOTALS, statement, write, write_in_duckdb
 
@@ -86,6 +87,10 @@ def test_every_form_has_the_effect_that_it_has_in_duckdb(session, oracle, kind, 
 def test_no_form_falls_off_the_path(own, kind, monkeypatch):
     """A statement needs a query for its source, one for its clauses of each sort, and one per shard and key."""
     KINDS[kind].create(own)
+    own.database.gateway.services.close_tasks()  # A view's job would flush, after which key maps are extended.
+    monkeypatch.setattr(
+        extent_cache, "_COPY_COST", float("inf")
+    )  # The counts are those for rows that are not cached.
     write(own, "arrow", range(4000))
     rows(own, "SELECT count(*) FROM t")
     calls = []
