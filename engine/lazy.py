@@ -1,4 +1,4 @@
-"""This module builds dataclasses, regular expressions and loggers on first use instead of at import time.
+"""This module builds dataclasses, regular expressions, loggers and interfaces on first use, not at import time.
 
 `dataclasses` compiles six methods for each class, which takes as long as loading three modules; a pattern takes about
 as long as one. A program uses few of the hundreds that it loads.
@@ -10,6 +10,7 @@ the same thing twice. Mistakes that eager compilation would have found are caugh
 
 from __future__ import annotations
 
+import ast
 import dataclasses
 import functools
 import re
@@ -37,6 +38,30 @@ def logger(name: str) -> logging.Logger:
         return logging.getLogger(name)
 
     return cast("logging.Logger", _Deferred(make))
+
+
+def interface(name: str) -> Callable[[str], object]:
+    """Return the `__getattr__` of a module that exports what it imports under `if TYPE_CHECKING`.
+
+    A name is imported when it is used, so that a client does not load what only a server needs.
+    """
+    namespace = vars(sys.modules[name])
+    source = ast.parse(namespace["__spec__"].loader.get_source(name))
+    block = next(node for node in source.body if isinstance(node, ast.If))
+    origins = {
+        alias.asname or alias.name: (node.module or "", alias.name, node.level)
+        for node in block.body
+        if isinstance(node, ast.ImportFrom)
+        for alias in node.names
+    }
+
+    def exported(wanted: str) -> object:
+        if wanted not in origins:
+            raise AttributeError(f"module {name!r} has no attribute {wanted!r}")
+        module, attribute, level = origins[wanted]
+        return getattr(__import__(module, namespace, None, [attribute], level), attribute)
+
+    return exported
 
 
 class _Deferred:

@@ -21,7 +21,7 @@ from base64 import b64decode, b64encode
 from collections.abc import Callable
 from pathlib import Path
 
-from duckraft.engine.access.verifiers import ITERATIONS, Verifier
+from duckraft.engine.api import ITERATIONS, Verifier
 from duckraft.engine.errors import NotSupportedError, OperationalError
 
 SCRAM = "SCRAM-SHA-256"

@@ -7,9 +7,8 @@ from typing import TYPE_CHECKING, Protocol
 from duckraft.engine.lazy import dataclass
 
 if TYPE_CHECKING:
-    from duckraft.engine.database import Database
+    from duckraft.engine.api import Client, Database
     from duckraft.engine.errors import QueryCanceledError
-    from duckraft.engine.gateway.services.sessions import Client
 
     from .address import Address
     from .workers import Work

@@ -19,8 +19,8 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, NoReturn, cast
 
+from duckraft.engine.api import LOGIN_REVOKED
 from duckraft.engine.errors import Error, OperationalError, QueryCanceledError
-from duckraft.engine.gateway.services.access_control import LOGIN_REVOKED
 from duckraft.engine.tasks import complete
 
 from .address import Address
@@ -30,8 +30,8 @@ from .sockets import keep_alive, pause_for_handshake, start_tls
 from .wire_protocol import ConnectionLost, Fatal, M, WireProtocol
 
 if TYPE_CHECKING:
-    from duckraft.engine.session import Session
-    from duckraft.engine.storage.rows import Piece
+    from duckraft.engine.api import Session
+    from duckraft.engine.storage.api import Piece
 
     from .server import Server
 

@@ -6,7 +6,7 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import TYPE_CHECKING
 
-from duckraft.engine.gateway.services.server import Listener, Pool
+from duckraft.engine.api import Listener, Pool
 
 if TYPE_CHECKING:
     from .client_connection import ListenerState

@@ -20,13 +20,10 @@ from contextlib import contextmanager
 from pathlib import Path
 from urllib.parse import quote, unquote
 
-from duckraft.engine.access.roles import DATABASE_OBJECT
-from duckraft.engine.admin import console
-from duckraft.engine.database import Database
+from duckraft.engine.api import DATABASE_OBJECT, MAIN, Database, PermissionCheck, console
 from duckraft.engine.errors import Error, NotSupportedError, OperationalError, ProgrammingError
-from duckraft.engine.gateway.services.databases import MAIN, PermissionCheck
 from duckraft.engine.retry import Retry
-from duckraft.engine.storage.directory import file_error, sync_directory, sync_tree
+from duckraft.engine.storage.api import file_error, sync_directory, sync_tree
 
 from .client_connection import ClientConnection
 

@@ -21,13 +21,13 @@ from typing import TYPE_CHECKING
 
 from duckraft.engine.errors import Error, ProgrammingError
 from duckraft.engine.lazy import dataclass
-from duckraft.engine.parser.dialect import Dialect
+from duckraft.engine.parser.api import Dialect
 
 from .limits import Limits
 from .tracing import tracing
 
 if TYPE_CHECKING:
-    from duckraft.engine.database import Database
+    from duckraft.engine.api import Database
 
     from .address import Address
     from .server import ClientProtocol, Server
@@ -135,7 +135,7 @@ async def _serve(
     warms_up: bool,
 ) -> None:
     """Create the server, open and announce its listeners, wait for a stop request, and shut it down."""
-    from duckraft.engine.access.login import check_exposure
+    from duckraft.engine.api import check_exposure
 
     from .address import Address
     from .authentication import certificate_hash
@@ -205,7 +205,7 @@ def _warm_up(database: Database, *, for_postgres: bool = False) -> None:
 
 def _make_catalog(database: Database) -> None:
     """Build the PostgreSQL catalog, which takes half a second, before a client needs it."""
-    from duckraft.engine.postgres.pg_catalog.population import refresh
+    from duckraft.engine.postgres.api import refresh
 
     with suppress(Error):
         refresh(database.gateway, "")

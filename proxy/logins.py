@@ -18,7 +18,7 @@ from .authentication import Authentication
 from .rate_limit import RateLimit
 
 if TYPE_CHECKING:
-    from duckraft.engine.database import Database
+    from duckraft.engine.api import Database
 
 _NETWORK_BITS = 64
 _FAILED_LOGIN_SQLSTATES = frozenset({"28P01", "28000", "08P01"})

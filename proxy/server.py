@@ -23,7 +23,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, ClassVar, Protocol
 
 from duckraft.engine.errors import Error, OperationalError
-from duckraft.engine.parser.classify import StatementKind
+from duckraft.engine.parser.api import StatementKind
 
 from .address import Address
 from .client_connection import ClientConnection, ListenerState
@@ -35,7 +35,7 @@ from .scheduler import Scheduler
 from .workers import Work, Workers
 
 if TYPE_CHECKING:
-    from duckraft.engine.database import Database
+    from duckraft.engine.api import Database
 
 
 __all__ = ["RUN_WHILE_PAUSED", "SWEEP_S", "Address", "ClientProtocol", "ListenerState", "Server"]

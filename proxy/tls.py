@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path
 
-from duckraft.engine.access.certificates import Certificate
+from duckraft.engine.api import Certificate
 from duckraft.engine.errors import OperationalError
 
 ALPN = "postgresql"

@@ -52,7 +52,7 @@ def tracing(gateway: Gateway) -> Iterator[None]:
     if provider is None:
         yield
         return
-    from duckraft.engine.monitoring.traces import Traces
+    from duckraft.engine.api import Traces
 
     traces = gateway.monitor.traces = Traces(provider.get_tracer("duckraft", __version__))
     try:

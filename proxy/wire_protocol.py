@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import ClassVar, Generic, TypeVar
 
+from duckraft.engine.api import Client
 from duckraft.engine.errors import Error
-from duckraft.engine.gateway.services.sessions import Client
 from duckraft.engine.tasks import Task
 
 M = TypeVar("M")

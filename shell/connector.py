@@ -12,7 +12,7 @@ from duckraft.engine.threads import run_in_background
 from .settings import Settings
 
 if TYPE_CHECKING:
-    from duckraft.engine.database import Database
+    from duckraft.engine.api import Database
     from duckraft.proxy.client import RemoteDatabase
 
 
@@ -47,13 +47,13 @@ def _open_embedded(location: Path | None, shards: int | None) -> Database:
 
     DuckDB starts in a thread while Python imports the engine. The two are independent and take about equally long.
     """
-    from duckraft.engine.storage import duck
+    from duckraft.engine.storage.api import duck
 
     bare = run_in_background(duck.open_instance, "duckraft-opening")
     from duckraft.engine.api import initialize_instance
 
     instance = run_in_background(lambda: initialize_instance(bare()), "duckraft-furnishing")
-    from duckraft.engine.database import Database
+    from duckraft.engine.api import Database
 
     return Database.open(location, shards=shards, instance_of=instance)
 

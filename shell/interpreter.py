@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING
 
 from duckraft.engine.errors import DataError, Error, QueryCanceledError, as_error
 from duckraft.engine.lazy import dataclass
-from duckraft.engine.parser.split import split_script
+from duckraft.engine.parser.api import split_script
 from duckraft.engine.types import Column, Row
 
 from . import exit_codes, reconnection
@@ -32,8 +32,7 @@ from .source import Source
 from .variables import Expanded, expand
 
 if TYPE_CHECKING:
-    from duckraft.engine.database import Database
-    from duckraft.engine.session import Session
+    from duckraft.engine.api import Database, Session
     from duckraft.proxy.client import RemoteDatabase, RemoteSession
 
 SYNTAX_ERROR = "42601"
@@ -99,10 +98,10 @@ class Interpreter:
 
     def _new_session(self) -> Session | RemoteSession:
         """Open a session restricted by the `safe` and `read_only` settings. Raises Error."""
-        from duckraft.engine.database import Database
+        from duckraft.engine.api import Database
 
         if self.settings.safe and isinstance(self.database, Database):
-            from duckraft.engine.gateway.services.sessions import Client
+            from duckraft.engine.api import Client
 
             # The engine treats this client as a user without file privileges.
             session: Session | RemoteSession = self.database.session(Client(protocol="shell"))
@@ -160,7 +159,7 @@ class Interpreter:
 
     def run_file(self, path: Path) -> None:
         """Run a script. Raises StopScript, Quit, and CommandError if it cannot be read."""
-        from duckraft.engine.storage.text_files.small_files import read_script
+        from duckraft.engine.storage.api import read_script
 
         if self._nesting >= MAX_NESTING:
             raise CommandError(f"{path}: scripts are nested more than {MAX_NESTING} levels deep")

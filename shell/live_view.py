@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from rich.console import RenderableType
     from rich.live import Live
 
-    from duckraft.engine.session import Session
+    from duckraft.engine.api import Session
     from duckraft.proxy.client import RemoteSession
 
 SHOW_AFTER_S = 0.5
@@ -161,7 +161,7 @@ class LiveView:
 
 def _progress_query(session: Session | RemoteSession) -> str:
     """Return the SQL that selects a session's rows of `duckraft.progress`."""
-    from duckraft.engine.session import Session
+    from duckraft.engine.api import Session
 
     if isinstance(session, Session):
         which = f"= {quote_string(session.name)}"

@@ -8,9 +8,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 
-from duckraft.engine.database import Database
+from duckraft.engine.api import Database, Session
 from duckraft.engine.errors import Notice
-from duckraft.engine.session import Session
 from duckraft.engine.types import Column, Row, quote_identifier, quote_string
 
 _FETCH_ROWS = 2048

@@ -25,8 +25,7 @@ from .messages import coloured, describe, describe_notice, escape_controls, want
 from .settings import Settings
 
 if TYPE_CHECKING:
-    from duckraft.engine.gateway.results.query_start import WantsArrow
-    from duckraft.engine.gateway.results.result import Result
+    from duckraft.engine.api import Result, WantsArrow
 
 
 class Output:

@@ -12,7 +12,7 @@ from collections.abc import Callable, Sequence
 from typing import TypeVar
 
 from duckraft.engine.errors import OperationalError
-from duckraft.engine.parser.lexer import Lexeme, significant
+from duckraft.engine.parser.api import Lexeme, significant
 
 AnySession = TypeVar("AnySession")
 

@@ -19,7 +19,7 @@ from . import exit_codes
 from .messages import describe, print_table
 
 if TYPE_CHECKING:
-    from duckraft.engine.backup.clusters import Restoration
+    from duckraft.engine.api import Restoration
 
 
 @click.command("restore", context_settings={"help_option_names": ["-h", "--help"], "max_content_width": 100})
@@ -69,7 +69,8 @@ def restore_command(
         raise click.UsageError("Specify --to or --before, not both.")
     if follow and (lists or to is not None or before is not None):
         raise click.UsageError("--follow cannot be combined with --list, --to or --before.")
-    from duckraft.engine.restore import restore  # Imported lazily: it is slow to load.
+    # Imported lazily: it is slow to load.
+    from duckraft.engine.api import restore
 
     began_s = time.monotonic()
     try:
@@ -95,8 +96,8 @@ def restore_command(
 
 def _list(archive: str, timeline: str | None, key_file: str | None) -> None:
     """Print a table of an archive's base backups, with the time range that each can restore."""
-    from duckraft.engine.restore import list_backups
-    from duckraft.engine.storage.archive.timeline import format_time
+    from duckraft.engine.api import list_backups
+    from duckraft.engine.storage.api import format_time
 
     rows = [
         (
@@ -113,8 +114,8 @@ def _list(archive: str, timeline: str | None, key_file: str | None) -> None:
 
 def _print_summary(done: Restoration, took_s: float, *, follows: bool) -> None:
     """Print what was restored and to which point in time, and the commands that run the copy."""
-    from duckraft.engine.consensus.coordination.outline import home_in
-    from duckraft.engine.storage.archive.timeline import format_time
+    from duckraft.engine.consensus.api import home_in
+    from duckraft.engine.storage.api import format_time
 
     place = shlex.quote(str(done.path))
     what = f"the cluster with replication groups {', '.join(done.groups)}" if done.groups else "the database"

@@ -14,7 +14,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
 from duckraft.engine.lazy import dataclass
-from duckraft.engine.parser.lexer import Kind, Lexeme, read_lexemes
+from duckraft.engine.parser.api import Kind, Lexeme, read_lexemes
 
 _PLAIN = re.compile(
     r"""(?>[ \t\n\r0-9(),=*+<>%:!?|&~^@\#\[\]{}.]+|-(?!-)|/(?!\*)|[A-Za-z_][A-Za-z0-9_]*+(?![^\0-\#%&(-\x7f]))++"""

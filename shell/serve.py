@@ -15,7 +15,7 @@ import click
 
 from duckraft.engine.errors import Error
 from duckraft.engine.lazy import dataclass
-from duckraft.engine.parser.dialect import Dialect
+from duckraft.engine.parser.api import Dialect
 
 from . import exit_codes
 from .cluster.log_lines import PlainFormatter, log_to_standard_error
@@ -41,7 +41,7 @@ class ServeOptions:
 
 def run_server(options: ServeOptions) -> int:
     """Open the database and serve clients until a signal or an unrecoverable failure. Return the exit code."""
-    from duckraft.engine.database import Database
+    from duckraft.engine.api import Database
     from duckraft.proxy.lifecycle import prepare_process, serve_clients, stop_on_failure
 
     log_to_standard_error(PlainFormatter())

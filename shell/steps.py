@@ -10,7 +10,7 @@ from pathlib import Path
 
 from duckraft.engine.errors import Error
 from duckraft.engine.lazy import dataclass
-from duckraft.engine.storage.text_files.encoding import detect_encoding, not_utf8_error
+from duckraft.engine.storage.api import detect_encoding, not_utf8_error
 
 from . import exit_codes
 from .exceptions import CommandError, Quit, StopScript

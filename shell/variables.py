@@ -11,7 +11,7 @@ import re
 from collections.abc import Mapping
 
 from duckraft.engine.lazy import dataclass
-from duckraft.engine.parser.lexer import Kind, Lexeme, scan
+from duckraft.engine.parser.api import Kind, Lexeme, scan
 from duckraft.engine.types import quote_identifier, quote_string
 
 from .settings import Settings

@@ -9,10 +9,9 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Any, Protocol
 
+from duckraft.engine.api import ARROW_BATCH_ROWS, are_exact
 from duckraft.engine.errors import Error, InterfaceError, QueryCanceledError
-from duckraft.engine.gateway.results.exact import are_exact
-from duckraft.engine.gateway.results.row_source import ARROW_BATCH_ROWS
-from duckraft.engine.storage.rows import Piece
+from duckraft.engine.storage.api import Piece
 from duckraft.engine.types import Column, Row
 
 from ..lines.framing import Frame
@@ -22,7 +21,7 @@ from ..lines.rows import row_decoder
 if TYPE_CHECKING:
     import pyarrow as pa
 
-    from duckraft.engine.gateway.results.arrow import ArrowRows
+    from duckraft.engine.api import ArrowRows
 
 
 class _Session(Protocol):
@@ -101,7 +100,7 @@ class LineRows:
         `schema` is the encoded schema from the result's header.
         """
         # Imported lazily: these modules load Arrow.
-        from duckraft.engine.gateway.results.arrow import ArrowRows
+        from duckraft.engine.api import ArrowRows
 
         from ..lines.batches import read_batches, read_schema
 
@@ -118,7 +117,8 @@ class LineRows:
         Return None if the caller should convert the rows of `fetchmany` instead. This requires a header with `again`,
         and must be called before the session's next request.
         """
-        from duckraft.engine.gateway.results.arrow import rows_of_values  # Imported lazily: it loads Arrow.
+        # Imported lazily: it loads Arrow.
+        from duckraft.engine.api import rows_of_values
 
         session = self._session
         if self._has_fetched:

@@ -19,6 +19,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal
 
 from duckraft.engine import forking
+from duckraft.engine.api import BATCH_ROWS, Result, WantsArrow, always, exact_arrow
 from duckraft.engine.errors import (
     Error,
     InterfaceError,
@@ -28,10 +29,7 @@ from duckraft.engine.errors import (
     ProgrammingError,
     QueryCanceledError,
 )
-from duckraft.engine.gateway.results.query_start import WantsArrow, always, exact_arrow
-from duckraft.engine.gateway.results.result import Result
-from duckraft.engine.gateway.results.row_source import BATCH_ROWS
-from duckraft.engine.parser.split import single_statement
+from duckraft.engine.parser.api import single_statement
 from duckraft.engine.tasks import BLOCKING, Task, complete
 from duckraft.engine.types import Column, Parameters
 
@@ -45,7 +43,7 @@ from .wire import Wire
 if TYPE_CHECKING:
     import pyarrow as pa
 
-    from duckraft.engine.storage.rows import Piece
+    from duckraft.engine.storage.api import Piece
 
 _UNBLOCKED_BYTES = 1 << 14
 """An idle socket accepts this many bytes without blocking."""

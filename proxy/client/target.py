@@ -30,7 +30,7 @@ from urllib.parse import parse_qsl, quote, unquote, urlsplit
 
 from duckraft.engine.errors import DataError, OperationalError, ProgrammingError
 from duckraft.engine.lazy import dataclass
-from duckraft.engine.storage.text_files.small_files import read_small
+from duckraft.engine.storage.api import read_small
 
 SCHEME = "duckraft://"
 DEFAULT_PORT = 5433

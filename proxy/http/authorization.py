@@ -18,11 +18,9 @@ from ipaddress import ip_address
 from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
-from duckraft.engine.access.login import is_loopback
-from duckraft.engine.access.privileges import Privilege
+from duckraft.engine.api import Client, Privilege, is_loopback
 from duckraft.engine.cache import BoundedCache
 from duckraft.engine.errors import Error
-from duckraft.engine.gateway.services.sessions import Client
 from duckraft.engine.lazy import dataclass
 
 from ..logins import is_rate_limited
@@ -30,7 +28,7 @@ from ..logins import is_rate_limited
 if TYPE_CHECKING:
     from starlette.requests import Request
 
-    from duckraft.engine.access.verifiers import Verifier
+    from duckraft.engine.api import Verifier
 
     from ..server import Server
 

@@ -8,10 +8,8 @@ from __future__ import annotations
 from collections import Counter, deque
 from typing import TYPE_CHECKING
 
-from duckraft.engine.gateway.services.sessions import session_state
+from duckraft.engine.api import Shape, StatementStats, session_state
 from duckraft.engine.lazy import dataclass
-from duckraft.engine.monitoring.shapes import Shape
-from duckraft.engine.monitoring.statement_stats import StatementStats
 
 if TYPE_CHECKING:
     from duckraft.engine.api import Gateway

@@ -6,7 +6,7 @@ import asyncio
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from duckraft.engine.gateway.services.cluster import Cluster
+    from duckraft.engine.api import Cluster
 
     from ..server import Server
 

@@ -13,19 +13,14 @@ from dataclasses import field
 from heapq import nlargest
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from duckraft.engine.admin.activity import SessionInfo, TransactionInfo
-from duckraft.engine.admin.system_tables.registry import LISTS
+from duckraft.engine.api import LISTS, SessionInfo, SubscriptionStatus, TransactionInfo
 from duckraft.engine.errors import Error
-from duckraft.engine.gateway.services.subscriptions import SubscriptionStatus
 from duckraft.engine.lazy import dataclass
 
 from .history import History, Point
 
 if TYPE_CHECKING:
-    from duckraft.engine.admin.sharding import ShardInfo
-    from duckraft.engine.api import Gateway
-    from duckraft.engine.monitoring.slow_queries import SlowQuery
-    from duckraft.engine.monitoring.statement_stats import StatementStats
+    from duckraft.engine.api import Gateway, ShardInfo, SlowQuery, StatementStats
 
     from ..server import Server
 

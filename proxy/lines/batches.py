@@ -13,7 +13,7 @@ from collections.abc import Iterator
 import pyarrow as pa
 
 from duckraft.engine.errors import ProgrammingError
-from duckraft.engine.storage.rows import Piece, deserialize_batches, stream_pieces, without_views
+from duckraft.engine.storage.api import Piece, deserialize_batches, stream_pieces, without_views
 
 from .framing import Frame, frame_header
 from .requests import rows_request

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING, NoReturn
 
-from duckraft.engine.api import version_stamp
+from duckraft.engine.api import BATCH_ROWS, Client, Result, version_stamp
 from duckraft.engine.errors import (
     Error,
     InternalError,
@@ -18,10 +18,7 @@ from duckraft.engine.errors import (
     QueryCanceledError,
     as_error,
 )
-from duckraft.engine.gateway.results.result import Result
-from duckraft.engine.gateway.results.row_source import BATCH_ROWS
-from duckraft.engine.gateway.services.sessions import Client
-from duckraft.engine.parser.classify import StatementKind, classify
+from duckraft.engine.parser.api import StatementKind, classify
 
 from ..authentication import Exchange
 from ..connection import Connection

@@ -9,12 +9,9 @@ read the same data as the first. Otherwise the client gets the first execution's
 
 from __future__ import annotations
 
-from duckraft.engine.api import VersionStamp, is_repeatable
+from duckraft.engine.api import Result, Session, VersionStamp, is_repeatable, nests_too_deep
 from duckraft.engine.errors import Error
-from duckraft.engine.gateway.results.result import Result
-from duckraft.engine.gateway.results.row_source import nests_too_deep
-from duckraft.engine.session import Session
-from duckraft.engine.storage import duck
+from duckraft.engine.storage.api import duck
 
 from .requests import Id
 

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
+from duckraft.engine.api import WantsArrow, always, exact_arrow, lossless
 from duckraft.engine.errors import ProgrammingError, QueryCanceledError
-from duckraft.engine.gateway.results.lossless import lossless
-from duckraft.engine.gateway.results.query_start import WantsArrow, always, exact_arrow
 from duckraft.engine.lazy import dataclass
-from duckraft.engine.parser.split import StatementText, split_script
-from duckraft.engine.storage.returning import texts
+from duckraft.engine.parser.api import StatementText, split_script
+from duckraft.engine.storage.api import texts
 
 from . import requests
 

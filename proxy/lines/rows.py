@@ -21,8 +21,8 @@ from typing import Any
 from uuid import UUID
 
 from duckraft.engine.errors import DataError, ProgrammingError
-from duckraft.engine.parser.type_names import Type, parse_type
-from duckraft.engine.storage import duck
+from duckraft.engine.parser.api import Type, parse_type
+from duckraft.engine.storage.api import duck
 from duckraft.engine.types import Column, Row
 
 from . import values

@@ -13,8 +13,7 @@ from pathlib import Path
 import pyarrow as pa
 
 from duckraft.engine.errors import DataError, Error
-from duckraft.engine.storage.directory import file_error
-from duckraft.engine.storage.rows import deserialize_batches
+from duckraft.engine.storage.api import deserialize_batches, file_error
 
 from .framing import Frame
 

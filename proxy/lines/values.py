@@ -16,7 +16,7 @@ from typing import Any
 from uuid import UUID
 
 from duckraft.engine.errors import ProgrammingError
-from duckraft.engine.storage import duck
+from duckraft.engine.storage.api import duck
 from duckraft.engine.types import Parameters
 
 SAFE_INTEGER = (1 << 53) - 1

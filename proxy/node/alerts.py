@@ -13,12 +13,9 @@ import logging
 
 import msgspec
 
-from duckraft.engine.consensus.coordination.cluster_settings import webhook_url, with_defaults
-from duckraft.engine.gateway.services.cluster import Cluster
-from duckraft.engine.monitoring.alerts.snapshots import decode, encode
-from duckraft.engine.monitoring.alerts.watch import AlertWatch
-from duckraft.engine.monitoring.alerts.webhook import Origin
-from duckraft.engine.settings import UNNAMED
+from duckraft.engine.api import Cluster
+from duckraft.engine.consensus.api import webhook_url, with_defaults
+from duckraft.engine.node_api import UNNAMED, AlertWatch, Origin, decode_alerts, encode_alerts
 
 from .background_tasks import BackgroundTasks
 from .links.links import Links
@@ -49,7 +46,7 @@ class SharedAlerts:
 
     def _send(self) -> None:
         """Broadcast the alert state to the other members."""
-        message = encode(self._watch.board.snapshot())
+        message = encode_alerts(self._watch.board.snapshot())
         for member in self._tasks.state.members:
             if member.number != self._links.me.number:
                 self._links.send(member.number, CHANNEL, message)
@@ -57,7 +54,7 @@ class SharedAlerts:
     def _receive(self, sender: int, message: bytes) -> None:
         """Adopt the alert state that another node has broadcast, or log a warning if it is invalid."""
         try:
-            self._watch.adopt(decode(message))
+            self._watch.adopt(decode_alerts(message))
         except (ValueError, msgspec.ValidationError) as error:
             log.warning("invalid alert message from %s: %s", self._links.describe(sender), error)
 

@@ -18,13 +18,12 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
 
-from duckraft.engine.admin.cluster_lookup import cluster_of
 from duckraft.engine.api import Gateway
-from duckraft.engine.consensus.coordination.outline import GroupOutline, Outline
+from duckraft.engine.consensus.api import GroupOutline, Outline
 from duckraft.engine.errors import Error, OperationalError, QueryCanceledError
 from duckraft.engine.lazy import dataclass
+from duckraft.engine.node_api import CLUSTER_SETTINGS, cluster_of
 from duckraft.engine.retry import retried
-from duckraft.engine.settings import CLUSTER_SETTINGS
 
 from .clock_propagation import CLOCK
 from .groups.archive_service import ArchiveRequest, archiver_of, request_archive, turn_off
@@ -33,8 +32,8 @@ from .groups.groups import NodeGroups
 from .periodic_task import PeriodicTask
 
 if TYPE_CHECKING:
-    from duckraft.engine.gateway.services.backups import Status
-    from duckraft.engine.storage.archive.timeline import Timeline
+    from duckraft.engine.node_api import Status
+    from duckraft.engine.storage.api import Timeline
 
 _POLL_S = 1.0
 _IDLE_FLUSH_S = 0.5
@@ -214,7 +213,7 @@ class ArchiveCoordinator:
         Raises errors.Error. A change keeps its timestamp until it is stored.
         """
         # Imported lazily: few clusters have an archive.
-        from duckraft.engine.backup.outlines import add_outline
+        from duckraft.engine.node_api import add_outline
 
         with self._outline_lock:
             timeline, outline = archiver_of(self._gateway).timeline(), self._outline()
@@ -236,7 +235,7 @@ class ArchiveCoordinator:
 
         Raises errors.Error.
         """
-        from duckraft.engine.backup.outlines import expire_outlines
+        from duckraft.engine.node_api import expire_outlines
 
         if time.monotonic() > self._expires_at_s:
             self._expires_at_s = time.monotonic() + _EXPIRY_S

@@ -10,13 +10,10 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Mapping, Sequence
 
-from duckraft.engine.api import NEWEST_FORMAT, track_formats
-from duckraft.engine.cluster.replication.replica import Replica
-from duckraft.engine.consensus.coordination.configuration import ClusterConfiguration
-from duckraft.engine.consensus.coordination.membership import Member, MemberState
-from duckraft.engine.parser.durations import milliseconds
-from duckraft.engine.storage import duck
-from duckraft.engine.storage.operations import VERSION_WITH_DIRECTIVES
+from duckraft.engine.consensus.api import ClusterConfiguration, Member, MemberState
+from duckraft.engine.node_api import NEWEST_FORMAT, Replica, track_formats
+from duckraft.engine.parser.api import milliseconds
+from duckraft.engine.storage.api import VERSION_WITH_DIRECTIVES, duck
 from duckraft.engine.version import __version__
 
 from ..memory import trim_malloc

@@ -20,22 +20,16 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from duckraft.engine.admin.cluster_lookup import cluster_of
-from duckraft.engine.api import Stage
-from duckraft.engine.consensus.coordination.groups import GroupRecords
-from duckraft.engine.consensus.coordination.moves import begin_move, end_move, move_in_progress
+from duckraft.engine.consensus.api import GroupRecords, begin_move, end_move, move_in_progress
 from duckraft.engine.errors import Error, ProgrammingError, QueryCanceledError
-from duckraft.engine.parser.durations import milliseconds
-from duckraft.engine.sharding.rebalancing.advice import Move
-from duckraft.engine.sharding.rebalancing.rules import advise
-from duckraft.engine.sharding.rebalancing.schedule import AdviceScheduler
+from duckraft.engine.node_api import AdviceScheduler, Move, Stage, advise, cluster_of
+from duckraft.engine.parser.api import milliseconds
 
 from .periodic_task import PeriodicTask
 
 if TYPE_CHECKING:
-    from duckraft.engine.api import Task
-    from duckraft.engine.database import Database
-    from duckraft.engine.sharding.rebalancing.state import State
+    from duckraft.engine.api import Database
+    from duckraft.engine.node_api import State, Task
 
 _POLL_S = 1.0
 _DEBOUNCE_S = 2.0
@@ -126,9 +120,8 @@ class Balancer:
 
     def _measure(self, now_s: float) -> State:
         """Survey the cluster and return its state for rebalancing advice, noting the time of the measurement."""
-        from duckraft.engine.admin.measurements.survey import (
-            survey,
-        )  # Imported lazily: a node starts faster without the parser.
+        # Imported lazily: a node starts faster without the parser.
+        from duckraft.engine.node_api import survey
 
         self._measured_s = now_s
         return survey(self._database.gateway).state

@@ -14,14 +14,19 @@ import logging
 import shutil
 from pathlib import Path
 
-from duckraft.engine.cluster.replication import base_backup
-from duckraft.engine.cluster.replication.bootstrap import bootstrap_from, check_source
-from duckraft.engine.consensus.coordination.configuration import ClusterConfiguration
-from duckraft.engine.consensus.coordination.groups import Group, GroupRecords
-from duckraft.engine.consensus.coordination.outline import GroupOutline, Outline, group_in, home_in
-from duckraft.engine.consensus.coordination.store import Store
+from duckraft.engine.consensus.api import (
+    ClusterConfiguration,
+    Group,
+    GroupOutline,
+    GroupRecords,
+    Outline,
+    Store,
+    group_in,
+    home_in,
+)
 from duckraft.engine.errors import ProgrammingError, StoreUnavailableError
-from duckraft.engine.storage.directory import replace_file
+from duckraft.engine.node_api import base_backup, bootstrap_from, check_source
+from duckraft.engine.storage.api import replace_file
 
 from .directory import COORDINATION_NAME, DATABASE_NAME, GROUPS_NAME, make_directory
 from .groups.restore_placement import begin_spreading

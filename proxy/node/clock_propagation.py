@@ -13,8 +13,7 @@ from __future__ import annotations
 
 import socket
 
-from duckraft.engine.storage.log_clock import LogClock
-from duckraft.engine.storage.rows import Piece
+from duckraft.engine.storage.api import LogClock, Piece
 
 from ..client.target import Target
 from ..client.wire import Wire

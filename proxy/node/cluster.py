@@ -15,24 +15,31 @@ from contextlib import suppress
 from dataclasses import replace
 
 from duckraft.engine import interruption
-from duckraft.engine.admin.measurements.checksums import decode, encode
-from duckraft.engine.cluster.replication.records import Kind, Record
-from duckraft.engine.cluster.replication.replica import Replica
-from duckraft.engine.consensus.coordination.cluster_settings import validate_setting
-from duckraft.engine.consensus.coordination.configuration import ClusterConfiguration
-from duckraft.engine.consensus.coordination.membership import Member, Membership, MemberState
-from duckraft.engine.consensus.coordination.store import Store
-from duckraft.engine.consensus.raft.membership import Change, ChangeKind
+from duckraft.engine.api import Client
+from duckraft.engine.consensus.api import (
+    Change,
+    ChangeKind,
+    ClusterConfiguration,
+    Member,
+    Membership,
+    MemberState,
+    Store,
+    validate_setting,
+)
 from duckraft.engine.errors import Error, OperationalError, ProgrammingError, SerializationError
-from duckraft.engine.gateway.services.cluster import (
+from duckraft.engine.node_api import (
     ClusterEvent,
+    Kind,
     NodeState,
     PrimarySession,
+    Record,
+    Replica,
     ReplicaChecksums,
     ReplicaState,
+    decode_checksums,
+    encode_checksums,
 )
-from duckraft.engine.gateway.services.sessions import Client
-from duckraft.engine.parser.consistency import Consistency
+from duckraft.engine.parser.api import Consistency
 from duckraft.engine.retry import attempts, until
 from duckraft.engine.types import Row
 
@@ -373,7 +380,7 @@ class NodeCluster:
             else:
                 response = b"".join(self._links.ask(member.number, _CHECKSUMS, request, timeout_s))
                 head, _, rest = response.partition(b"\n")
-                at, parts = int(head), decode(rest)
+                at, parts = int(head), decode_checksums(rest)
             found.append(ReplicaChecksums(member.name, at, parts))
         return sorted(found, key=lambda one: one.node)
 
@@ -473,7 +480,7 @@ class NodeCluster:
         """Wait for this replica's checksums of a run, and reply with them and their log position."""
         run, timeout_s = json.loads(request)
         position, checksums = self._replica.checksums.result(run, timeout_s)
-        return [b"%d\n" % position, encode(checksums)]
+        return [b"%d\n" % position, encode_checksums(checksums)]
 
 
 def _no_primary(what: str = "there is no primary to hand over leadership") -> OperationalError:

@@ -8,11 +8,16 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 
-from duckraft.engine.consensus.coordination.cluster_settings import ClusterSettings, with_defaults
-from duckraft.engine.consensus.coordination.configuration import ClusterConfiguration, Configuration
-from duckraft.engine.consensus.coordination.membership import Member, Presence
-from duckraft.engine.consensus.coordination.mirror_thread import MirrorThread
-from duckraft.engine.settings import CLUSTER_SETTINGS
+from duckraft.engine.consensus.api import (
+    ClusterConfiguration,
+    ClusterSettings,
+    Configuration,
+    Member,
+    MirrorThread,
+    Presence,
+    with_defaults,
+)
+from duckraft.engine.node_api import CLUSTER_SETTINGS
 
 from .coordination import Coordination
 from .events import Events

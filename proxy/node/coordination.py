@@ -10,13 +10,16 @@ from collections.abc import Callable, Collection
 from contextlib import AbstractContextManager, nullcontext
 from pathlib import Path
 
-from duckraft.engine.consensus.coordination.membership import Member, Membership
-from duckraft.engine.consensus.coordination.raft_store import RaftStore
-from duckraft.engine.consensus.coordination.store import Store
-from duckraft.engine.consensus.coordination.watchable_keyspace import WatchableKeySpace
-from duckraft.engine.consensus.raft import membership as group
-from duckraft.engine.consensus.raft.disk_log import DiskLog
-from duckraft.engine.consensus.raft.node import Node
+from duckraft.engine.consensus.api import (
+    DiskLog,
+    Member,
+    Membership,
+    Node,
+    RaftStore,
+    Store,
+    WatchableKeySpace,
+)
+from duckraft.engine.consensus.api import membership as group
 from duckraft.engine.retry import until
 
 from .high_water import HighWaterMarks

@@ -16,16 +16,18 @@ from contextlib import closing, suppress
 from dataclasses import replace
 from pathlib import Path
 
-from duckraft.engine.cluster.replication import base_backup
-from duckraft.engine.cluster.replication.failures import BaseBackupNeededError, not_primary
-from duckraft.engine.cluster.replication.journal import SETTINGS, Journal
-from duckraft.engine.cluster.replication.replica import Replica
-from duckraft.engine.consensus.raft.disk_log import DiskLog
-from duckraft.engine.consensus.raft.membership import Change, ChangeKind, Membership
-from duckraft.engine.consensus.raft.state import Settings
-from duckraft.engine.database import Database
+from duckraft.engine.api import Database
+from duckraft.engine.consensus.api import Change, ChangeKind, DiskLog, RaftMembership, Settings
 from duckraft.engine.errors import Error, OperationalError
-from duckraft.engine.storage.directory import JOURNAL_NAME
+from duckraft.engine.node_api import (
+    SETTINGS,
+    BaseBackupNeededError,
+    Journal,
+    Replica,
+    base_backup,
+    not_primary,
+)
+from duckraft.engine.storage.api import JOURNAL_NAME
 
 from .clock_propagation import CLOCK
 from .high_water import HighWaterMarks
@@ -82,7 +84,9 @@ class DataReplica:
         self._closing = threading.Event()
         self.on_role: Callable[[], None] = lambda: None
         """This is called when the node becomes the primary or stops being it."""
-        files = DiskLog.open(path / JOURNAL_NAME, cluster=me.cluster, server=me.number, first=Membership())
+        files = DiskLog.open(
+            path / JOURNAL_NAME, cluster=me.cluster, server=me.number, first=RaftMembership()
+        )
         channel = RaftChannel(links, CHANNEL)
         self.journal = Journal(me.number, files, channel, settings=settings_on(path), clock=CLOCK)
         try:

@@ -25,15 +25,9 @@ from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 
-from duckraft.engine.consensus.coordination.outline import home_in
+from duckraft.engine.consensus.api import home_in
 from duckraft.engine.errors import OperationalError
-from duckraft.engine.storage.directory import (
-    CATALOG_NAME,
-    file_error,
-    lock_directory,
-    replace_file,
-    sync_directory,
-)
+from duckraft.engine.storage.api import CATALOG_NAME, file_error, lock_directory, replace_file, sync_directory
 
 from .links.identity import JOINING, NodeIdentity
 

@@ -17,16 +17,20 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import TypeVar
 
-from duckraft.engine.consensus.coordination.copied_store import CopiedStore
-from duckraft.engine.consensus.coordination.etcd import EtcdStore
-from duckraft.engine.consensus.coordination.etcd_gateway import Login
-from duckraft.engine.consensus.coordination.lease_keeper import RenewedLease
-from duckraft.engine.consensus.coordination.membership import Member, Membership
-from duckraft.engine.consensus.coordination.ownership import claim, owner
-from duckraft.engine.consensus.coordination.store import Store
-from duckraft.engine.consensus.raft.membership import Change
+from duckraft.engine.consensus.api import (
+    Change,
+    CopiedStore,
+    EtcdStore,
+    Login,
+    Member,
+    Membership,
+    RenewedLease,
+    Store,
+    claim,
+    owner,
+)
 from duckraft.engine.errors import Error, ProgrammingError, StoreUnavailableError
-from duckraft.engine.storage.text_files.small_files import as_text
+from duckraft.engine.storage.api import as_text
 
 from ..tls import client_context
 from .coordination import Coordination

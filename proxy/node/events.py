@@ -11,7 +11,7 @@ import time
 from collections import Counter, deque
 from collections.abc import Callable, Collection, Mapping, Sequence
 
-from duckraft.engine.gateway.services.cluster import ClusterEvent
+from duckraft.engine.node_api import ClusterEvent
 
 from .reports import MIN_HEALTH, ReceivedReport, primary_among
 

@@ -19,7 +19,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from duckraft.engine.errors import OperationalError
-from duckraft.engine.gateway.services.groups import Offer
+from duckraft.engine.node_api import Offer
 
 from .links.links import Links
 from .links.requests import ResponseStream, ask
@@ -28,7 +28,7 @@ from .links.services import Peer
 if TYPE_CHECKING:
     import pyarrow as pa
 
-    from duckraft.engine.gateway.results.shuffle_output import ShuffleOutput
+    from duckraft.engine.node_api import ShuffleOutput
 
 _SERVICE = "offered-rows"
 _CHUNK_TIMEOUT_S = 5.0
@@ -69,9 +69,8 @@ class Exchange:
 
         Raises errors.Error, of SQLSTATE class 08 if a node is lost.
         """
-        from duckraft.engine.gateway.results.shuffle_output import (
-            read_pieces,
-        )  # Imported lazily: it loads Arrow.
+        # Imported lazily: it loads Arrow.
+        from duckraft.engine.node_api import read_pieces
 
         return read_pieces(self._pieces(offer, part) for offer in offers)
 
@@ -116,7 +115,7 @@ class Exchange:
 
     def _serve_partition(self, _: Peer, request: bytes) -> Iterable[bytes]:
         """Stream one partition of a published shuffle output to another node. Raises if it does not exist."""
-        from duckraft.engine.gateway.results.shuffle_output import rows_unavailable_error
+        from duckraft.engine.node_api import rows_unavailable_error
 
         name, part = json.loads(request)
         rows = self._offered.get(name)

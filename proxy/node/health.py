@@ -9,11 +9,11 @@ from __future__ import annotations
 import threading
 import time
 
-from duckraft.engine.admin.measurements.machine import HealthProblem, host_health_problems
 from duckraft.engine.api import Gateway
-from duckraft.engine.consensus.raft.driver import Status
+from duckraft.engine.consensus.api import Status
 from duckraft.engine.errors import Error
-from duckraft.engine.storage import duck
+from duckraft.engine.node_api import HealthProblem, host_health_problems
+from duckraft.engine.storage.api import duck
 from duckraft.engine.threads import start_thread
 
 SLOW_S = 2.0

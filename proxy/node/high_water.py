@@ -18,7 +18,7 @@ import threading
 from collections.abc import Callable, Collection, Iterable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 
-from duckraft.engine.consensus.raft.driver import Status
+from duckraft.engine.consensus.api import Status
 from duckraft.engine.errors import Error, OperationalError
 from duckraft.engine.types import quote_identifier
 

@@ -13,8 +13,7 @@ import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Protocol
 
-from duckraft.engine.consensus.coordination.membership import Member
-from duckraft.engine.consensus.raft.membership import Change, ChangeKind
+from duckraft.engine.consensus.api import Change, ChangeKind, Member
 from duckraft.engine.errors import Error, OperationalError, ProgrammingError, StoreUnavailableError
 from duckraft.engine.lazy import dataclass
 

@@ -20,10 +20,9 @@ import time
 from collections.abc import Iterable, Mapping
 
 from duckraft.engine.api import State, Transaction
-from duckraft.engine.cluster.replication.replica import LAGGING_ENTRIES, Replica
-from duckraft.engine.consensus.coordination.membership import MemberState
-from duckraft.engine.consensus.raft.driver import Status
+from duckraft.engine.consensus.api import MemberState, Status
 from duckraft.engine.errors import Error, OperationalError, ProgrammingError
+from duckraft.engine.node_api import LAGGING_ENTRIES, Replica
 from duckraft.engine.retry import until
 from duckraft.engine.threads import start_thread
 

@@ -12,7 +12,7 @@ from dataclasses import replace
 
 from duckraft.engine.errors import Error, ProgrammingError, Reason
 from duckraft.engine.node_requests import Call, Execute, Handover, HasWaiters, Hint, Request
-from duckraft.engine.parser.lexer import leading
+from duckraft.engine.parser.api import leading
 from duckraft.engine.types import Parameters
 
 from ..lines import requests

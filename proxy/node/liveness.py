@@ -12,8 +12,7 @@ import logging
 import threading
 from collections.abc import Callable, Iterable, Sequence
 
-from duckraft.engine.consensus.coordination.membership import Member, Presence
-from duckraft.engine.consensus.coordination.mirror import Mirror
+from duckraft.engine.consensus.api import Member, Mirror, Presence
 from duckraft.engine.errors import (
     Error,
     InterfaceError,

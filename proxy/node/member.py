@@ -13,10 +13,7 @@ from contextlib import ExitStack
 from dataclasses import replace
 from pathlib import Path
 
-from duckraft.engine.cluster.replication import base_backup
-from duckraft.engine.consensus.coordination.groups import node_of_member
-from duckraft.engine.consensus.coordination.membership import Member
-from duckraft.engine.consensus.raft.membership import Change
+from duckraft.engine.consensus.api import Change, Member, node_of_member
 from duckraft.engine.errors import (
     Error,
     OperationalError,
@@ -24,6 +21,7 @@ from duckraft.engine.errors import (
     StoreUnavailableError,
     invariant,
 )
+from duckraft.engine.node_api import base_backup
 
 from ..address import Address
 from . import bootstrap

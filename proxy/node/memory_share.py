@@ -10,7 +10,7 @@ from collections.abc import Callable
 
 from duckraft.engine.api import Gateway
 from duckraft.engine.errors import OperationalError
-from duckraft.engine.storage.error_monitor import OUT_OF_MEMORY
+from duckraft.engine.storage.api import OUT_OF_MEMORY
 
 
 class MemoryShare:

@@ -7,9 +7,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from duckraft.engine.cluster.replication.replica import Replica
-from duckraft.engine.consensus.coordination.membership import Member
-from duckraft.engine.gateway.services.cluster import NodeState, ReplicaState
+from duckraft.engine.consensus.api import Member
+from duckraft.engine.node_api import NodeState, Replica, ReplicaState
 
 from .background_tasks import IMMEDIATE, RECOVERY, BackgroundTasks
 from .reports import primary_among

@@ -10,11 +10,9 @@ from collections.abc import Iterable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import TYPE_CHECKING
 
-from duckraft.engine.admin.measurements.meter import take_reading
-from duckraft.engine.admin.system_tables.cluster_wide import PER_NODE_TABLES
-from duckraft.engine.admin.system_tables.registry import LOCAL_TABLES
 from duckraft.engine.errors import Error, OperationalError, ProgrammingError
-from duckraft.engine.storage.value_codec import read_value, write_value
+from duckraft.engine.node_api import LOCAL_TABLES, PER_NODE_TABLES, take_reading
+from duckraft.engine.storage.api import read_value, write_value
 from duckraft.engine.types import Row
 
 from .links.links import Links
@@ -22,7 +20,7 @@ from .links.services import Peer
 
 if TYPE_CHECKING:
     from duckraft.engine.api import Gateway
-    from duckraft.engine.consensus.coordination.membership import Member
+    from duckraft.engine.consensus.api import Member
 
     from .background_tasks import BackgroundTasks
 
@@ -81,11 +79,10 @@ class PeerQueries:
 
     def _answer_measured(self, _: Peer, _request: bytes) -> Iterable[bytes]:
         """Reply to another node with this node's encoded load measurements."""
-        from duckraft.engine.admin.measurements.meter import (
-            encode,
-        )  # Imported lazily: a node starts faster without the parser.
+        # Imported lazily: a node starts faster without the parser.
+        from duckraft.engine.node_api import encode_reading
 
-        return [encode(take_reading(self._gateway))]
+        return [encode_reading(take_reading(self._gateway))]
 
     def _answer(self, _: Peer, request: bytes) -> Iterable[bytes]:
         """Reply to another node with the rows of a local system table. Raises ProgrammingError if unknown."""

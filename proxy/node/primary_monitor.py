@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import time
 
-from duckraft.engine.cluster.replication.replica import Replica
+from duckraft.engine.node_api import Replica
 
 from .cluster_state import ClusterState
 from .failure_detector import FailureDetector

@@ -17,10 +17,9 @@ from contextlib import ExitStack, suppress
 from dataclasses import replace
 from functools import partial
 
-from duckraft.engine.cluster.replication.failures import BaseBackupNeededError
-from duckraft.engine.consensus.coordination.configuration import ClusterConfiguration
-from duckraft.engine.consensus.coordination.groups import GroupRecords
+from duckraft.engine.consensus.api import ClusterConfiguration, GroupRecords
 from duckraft.engine.errors import Error, OperationalError
+from duckraft.engine.node_api import BaseBackupNeededError
 from duckraft.engine.retry import until
 
 from ..address import Address

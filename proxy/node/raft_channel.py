@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable
 
-from duckraft.engine.consensus.raft.membership import Malformed
+from duckraft.engine.consensus.api import Malformed
 
 from .links.links import Links
 

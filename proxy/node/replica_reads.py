@@ -17,13 +17,10 @@ from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from contextlib import closing
 from typing import TYPE_CHECKING
 
-from duckraft.engine.api import Reader
-from duckraft.engine.cluster.replication.records import Kind, Record
-from duckraft.engine.cluster.replication.replica import Replica
-from duckraft.engine.consensus.coordination.membership import MemberState
+from duckraft.engine.consensus.api import MemberState
 from duckraft.engine.errors import OperationalError
-from duckraft.engine.settings import Balancer
-from duckraft.engine.storage.rows import deserialize_batches, serialize_batch
+from duckraft.engine.node_api import Balancer, Kind, Reader, Record, Replica
+from duckraft.engine.storage.api import deserialize_batches, serialize_batch
 
 from .background_tasks import BackgroundTasks
 from .links.links import Links

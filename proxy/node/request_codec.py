@@ -13,8 +13,8 @@ from typing import Any, get_args
 
 import msgspec
 
+from duckraft.engine.api import Result
 from duckraft.engine.errors import Error
-from duckraft.engine.gateway.results.result import Result
 from duckraft.engine.node_requests import Execute, Hint, Request, Snapshot
 from duckraft.engine.types import Row
 

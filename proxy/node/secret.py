@@ -11,7 +11,7 @@ import secrets
 from pathlib import Path
 
 from duckraft.engine.errors import OperationalError
-from duckraft.engine.storage.directory import file_error, sync_directory
+from duckraft.engine.storage.api import file_error, sync_directory
 
 SECRET_NAME = "secret"
 

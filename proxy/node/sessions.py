@@ -25,18 +25,19 @@ from dataclasses import asdict, replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from duckraft.engine.api import LoadStream, fencing, is_coordinator, no_primary_error, primary_changed
+from duckraft.engine.api import AlwaysArrow, Client, Result, Session, WantsArrow, exact_arrow, lossless
 from duckraft.engine.errors import Error, InterfaceError, OperationalError, ProgrammingError
-from duckraft.engine.gateway.results.lossless import lossless
-from duckraft.engine.gateway.results.query_start import AlwaysArrow, WantsArrow, exact_arrow
-from duckraft.engine.gateway.results.result import Result
-from duckraft.engine.gateway.services.groups import Offer
-from duckraft.engine.gateway.services.sessions import Client
+from duckraft.engine.node_api import (
+    LoadStream,
+    Offer,
+    fencing,
+    is_coordinator,
+    no_primary_error,
+    primary_changed,
+)
 from duckraft.engine.node_requests import Execute, Request
-from duckraft.engine.parser.lexer import first_word
-from duckraft.engine.parser.statement import Statement
-from duckraft.engine.session import Session
-from duckraft.engine.storage.rows import INPUT_ROWS, Piece, deserialize_batches, stream_pieces
+from duckraft.engine.parser.api import Statement, first_word
+from duckraft.engine.storage.api import INPUT_ROWS, Piece, deserialize_batches, stream_pieces
 from duckraft.engine.tasks import BLOCKING, Task, complete
 from duckraft.engine.types import Column, Parameters, Row
 
@@ -518,7 +519,7 @@ class NodeConnection(LinesConnection):
             with rows:
                 return self._submit(batch, None, rows)
         # Imported lazily: it loads Arrow.
-        from duckraft.engine.api import offer
+        from duckraft.engine.node_api import offer
 
         self._withdraw()
         result = self._submit(batch, exact_arrow)

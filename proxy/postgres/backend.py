@@ -16,14 +16,10 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any
 
-from duckraft.engine.api import State
+from duckraft.engine.api import Result, State
 from duckraft.engine.errors import Error, NotSupportedError, OperationalError, ProgrammingError, as_error
-from duckraft.engine.gateway.results.result import Result
-from duckraft.engine.parser.classify import StatementKind
-from duckraft.engine.parser.literals import selects_literals
-from duckraft.engine.parser.split import split_script
-from duckraft.engine.parser.value_lists import find_value_list
-from duckraft.engine.postgres.preparation import (
+from duckraft.engine.parser.api import StatementKind, find_value_list, selects_literals, split_script
+from duckraft.engine.postgres.api import (
     DDL_KINDS,
     NON_TRANSACTIONAL_KINDS,
     Preparer,

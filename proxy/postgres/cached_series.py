@@ -10,10 +10,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
+from duckraft.engine.api import Result
 from duckraft.engine.errors import Error
-from duckraft.engine.gateway.results.result import Result
 from duckraft.engine.lazy import dataclass
-from duckraft.engine.parser.classify import StatementKind
+from duckraft.engine.parser.api import StatementKind
 from duckraft.engine.tasks import Task
 
 from . import messages, writer

@@ -14,11 +14,10 @@ from contextlib import suppress
 from dataclasses import field
 from typing import TYPE_CHECKING
 
-from duckraft.engine.admin import console
+from duckraft.engine.api import Client, console
 from duckraft.engine.errors import Error, NotSupportedError, OperationalError, ProgrammingError
-from duckraft.engine.gateway.services.sessions import Client
 from duckraft.engine.lazy import dataclass
-from duckraft.engine.postgres.pg_catalog.activity import backend_pid
+from duckraft.engine.postgres.api import backend_pid
 from duckraft.engine.tasks import Task
 
 from ..connection import Connection
@@ -34,7 +33,7 @@ from .state import ClientState
 from .states import ProtocolStateMachine, State
 
 if TYPE_CHECKING:
-    from duckraft.engine.storage.rows import Piece
+    from duckraft.engine.storage.api import Piece
 
     from ..server import Server
 

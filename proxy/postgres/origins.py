@@ -15,9 +15,8 @@ from typing import TYPE_CHECKING
 
 from duckraft.engine.api import Context, ShapePart
 from duckraft.engine.errors import Error
-from duckraft.engine.postgres.dialect.column_names import column_names
-from duckraft.engine.postgres.pg_catalog.layout import INFORMATION, SCHEMA, relations
-from duckraft.engine.storage import duck
+from duckraft.engine.postgres.api import INFORMATION, SCHEMA, column_names, relations
+from duckraft.engine.storage.api import duck
 from duckraft.engine.types import Column, fold, fold_sql
 
 if TYPE_CHECKING:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from duckraft.engine.gateway.results.result import Result
+from duckraft.engine.api import Result
 from duckraft.engine.lazy import dataclass
 
 from .prepared_statements import Prepared

@@ -10,27 +10,26 @@ from typing import TYPE_CHECKING, Any, NoReturn
 
 from duckraft.engine.errors import OperationalError
 from duckraft.engine.lazy import dataclass
-from duckraft.engine.parser.dialect import Dialect
-from duckraft.engine.postgres import preparation
-from duckraft.engine.postgres.dialect.additions.parameters import (
-    Targets,
-    normalized_parameters,
-    parameter_targets,
-)
-from duckraft.engine.postgres.pg_catalog.types import (
+from duckraft.engine.parser.api import Dialect
+from duckraft.engine.postgres.api import (
     BPCHAR,
     TEXT,
     TIME,
     TIMESTAMP,
     TIMESTAMPTZ,
     VARCHAR,
+    InputOptions,
+    Preparer,
+    Targets,
     by_oid,
     duckdb_type,
+    normalized,
+    normalized_parameters,
+    parameter_targets,
+    preparation,
+    types_of,
 )
-from duckraft.engine.postgres.preparation import Preparer, types_of
-from duckraft.engine.postgres.values.inputs import normalized
-from duckraft.engine.postgres.values.options import InputOptions
-from duckraft.engine.storage.duck import typed_value
+from duckraft.engine.storage.api import typed_value
 from duckraft.engine.types import Column
 
 from .messages import Bind

@@ -13,10 +13,8 @@ from typing import Any
 
 from duckraft.engine.api import MAX_ROWS, MAX_SETS, MIN_SETS, multirow_inserts, triggers_by_table
 from duckraft.engine.errors import DataError, Error, IntegrityError
-from duckraft.engine.parser.classify import StatementKind
-from duckraft.engine.parser.value_rows import parse_value_rows
-from duckraft.engine.postgres.insert_types import Destination, destination_of
-from duckraft.engine.postgres.preparation import Preparer
+from duckraft.engine.parser.api import StatementKind, parse_value_rows
+from duckraft.engine.postgres.api import Destination, Preparer, destination_of
 
 from . import messages, writer
 from .link import Link

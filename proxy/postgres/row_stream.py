@@ -5,8 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from duckraft.engine.gateway.results.result import Result
-from duckraft.engine.gateway.results.row_source import BATCH_ROWS
+from duckraft.engine.api import BATCH_ROWS, Result
 
 from .values import RowEncoder
 

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
 from duckraft.engine.lazy import dataclass
-from duckraft.engine.postgres.dialect.additions.forms import NO_COLUMN
+from duckraft.engine.postgres.api import NO_COLUMN
 from duckraft.engine.types import Column
 
 from . import writer

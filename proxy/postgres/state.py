@@ -11,19 +11,28 @@ from dataclasses import replace
 from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
-from duckraft.engine.api import State, on_commit
+from duckraft.engine.api import Result, State, on_commit
 from duckraft.engine.cache import BoundedCache
 from duckraft.engine.errors import Error, Notice
-from duckraft.engine.gateway.results.result import Result
-from duckraft.engine.parser.isolation import Isolation
-from duckraft.engine.parser.lexer import first_word
-from duckraft.engine.parser.statement import Statement
-from duckraft.engine.parser.transaction import Release, RollbackTo, Savepoint, parse_transaction
-from duckraft.engine.postgres.dialect.additions import translated, uses_pg_catalog
-from duckraft.engine.postgres.pg_catalog.types import with_catalog_types
-from duckraft.engine.postgres.settings.parameters import ROUND_NUMERIC
-from duckraft.engine.postgres.settings.session_values import ClientSettings, SettingsSnapshot
-from duckraft.engine.postgres.values.options import InputOptions, options_of
+from duckraft.engine.parser.api import (
+    Isolation,
+    Release,
+    RollbackTo,
+    Savepoint,
+    Statement,
+    first_word,
+    parse_transaction,
+)
+from duckraft.engine.postgres.api import (
+    ROUND_NUMERIC,
+    ClientSettings,
+    InputOptions,
+    SettingsSnapshot,
+    options_of,
+    translated,
+    uses_pg_catalog,
+    with_catalog_types,
+)
 from duckraft.engine.types import Column, Parameters
 
 from .statements.cursors import Cursors
@@ -31,10 +40,7 @@ from .values import takes_arrow, wants_arrow
 from .values.rows import ISO_INTERVAL
 
 if TYPE_CHECKING:
-    from duckraft.engine.api import Handle, Transaction
-    from duckraft.engine.database import Database
-    from duckraft.engine.gateway.results.query_start import WantsArrow
-    from duckraft.engine.session import Session
+    from duckraft.engine.api import Database, Handle, Session, Transaction, WantsArrow
 
 _HIDDEN = {"warning": ("NOTICE",), **dict.fromkeys(("error", "fatal", "panic"), ("NOTICE", "WARNING"))}
 """This maps each value of `client_min_messages` to the severities that it suppresses."""

@@ -15,9 +15,8 @@ import time
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any, TypeVar
 
+from duckraft.engine.api import MAIN, Client
 from duckraft.engine.errors import Error, OperationalError
-from duckraft.engine.gateway.services.databases import MAIN
-from duckraft.engine.gateway.services.sessions import Client
 from duckraft.engine.lazy import dataclass
 
 from ..connection import Connection

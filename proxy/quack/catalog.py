@@ -15,9 +15,8 @@ from collections import Counter
 from collections.abc import Sequence
 from dataclasses import replace
 
+from duckraft.engine.api import Result, Session
 from duckraft.engine.errors import NotSupportedError, OperationalError
-from duckraft.engine.gateway.results.result import Result
-from duckraft.engine.session import Session
 from duckraft.engine.types import fold, quote_string
 
 from .tables import IN_SCHEMAS, SCHEMAS, AdvertisedTable, Key, read_tables

@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, ClassVar, cast
 
 import h11
 
-from duckraft.engine.access.login import is_loopback
+from duckraft.engine.api import is_loopback
 from duckraft.engine.errors import OperationalError
 
 from ..address import Address

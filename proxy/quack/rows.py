@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable, Sequence
 
+from duckraft.engine.api import Result
 from duckraft.engine.errors import OperationalError
-from duckraft.engine.gateway.results.result import Result
 from duckraft.engine.types import Column
 
 from . import wire

@@ -13,15 +13,18 @@ from typing import TYPE_CHECKING, Any
 
 import pyarrow as pa
 
+from duckraft.engine.api import Result
 from duckraft.engine.errors import Error, NotSupportedError, OperationalError
-from duckraft.engine.gateway.results.result import Result
-from duckraft.engine.parser.classify import StatementKind, begins_as_write, classify
-from duckraft.engine.parser.isolation import Isolation
-from duckraft.engine.parser.lexer import significant
-from duckraft.engine.parser.names import object_name
-from duckraft.engine.parser.split import several_statements
-from duckraft.engine.storage.batch_writes import BatchWrite
-from duckraft.engine.storage.rows import INPUT_ROWS
+from duckraft.engine.parser.api import (
+    Isolation,
+    StatementKind,
+    begins_as_write,
+    classify,
+    object_name,
+    several_statements,
+    significant,
+)
+from duckraft.engine.storage.api import INPUT_ROWS, BatchWrite
 from duckraft.engine.types import fold, quote_identifier
 
 from ..server import RUN_WHILE_PAUSED
@@ -35,7 +38,7 @@ from .tables import AdvertisedColumn, AdvertisedTable
 from .wire import AppendRequest, LogicalType
 
 if TYPE_CHECKING:
-    from duckraft.engine.session import Session
+    from duckraft.engine.api import Session
 
 _BEGIN = "BEGIN TRANSACTION"
 _ENDS = ("COMMIT", "ROLLBACK")

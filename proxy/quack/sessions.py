@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 
 from duckraft.engine.cache import BoundedCache
 from duckraft.engine.errors import Error, NotSupportedError
-from duckraft.engine.storage import duck
+from duckraft.engine.storage.api import duck
 
 from . import wire
 from .attachment import Attachment, invalid_id

@@ -15,9 +15,7 @@ import re
 
 from duckraft.engine.errors import ProgrammingError
 from duckraft.engine.lazy import dataclass
-from duckraft.engine.parser.lexer import Kind, matching_parenthesis, significant
-from duckraft.engine.parser.names import name_at
-from duckraft.engine.parser.words import Words
+from duckraft.engine.parser.api import Kind, Words, matching_parenthesis, name_at, significant
 from duckraft.engine.types import fold, quote_identifier
 
 _OPTIONS = ("shards", "colocate_with", "reference")

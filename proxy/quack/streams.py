@@ -19,8 +19,8 @@ import pyarrow as pa
 
 from duckraft.engine.errors import OperationalError, ProgrammingError
 from duckraft.engine.lazy import dataclass
-from duckraft.engine.parser.lexer import matching_parenthesis, significant
-from duckraft.engine.storage.directory import file_error
+from duckraft.engine.parser.api import matching_parenthesis, significant
+from duckraft.engine.storage.api import file_error
 from duckraft.engine.types import fold
 
 from . import wire

@@ -14,10 +14,10 @@ from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import replace
 
+from duckraft.engine.api import Session
 from duckraft.engine.errors import NotSupportedError, ProgrammingError
 from duckraft.engine.lazy import dataclass
-from duckraft.engine.parser.collations import collations_in
-from duckraft.engine.session import Session
+from duckraft.engine.parser.api import collations_in
 from duckraft.engine.types import fold, fold_sql, quote_identifier
 
 from . import wire

@@ -25,7 +25,7 @@ from typing import Any
 
 from duckraft.engine.errors import OperationalError, ProgrammingError
 from duckraft.engine.lazy import dataclass
-from duckraft.engine.storage.directory import file_error
+from duckraft.engine.storage.api import file_error
 from duckraft.proxy.address import Address
 from duckraft.proxy.node.directory import GROUPS_NAME, is_member_directory, make_directory, was_removed
 from duckraft.proxy.node.groups.fork_server import SERVER_NAME
@@ -280,9 +280,8 @@ def wait_until_ready(nodes: Sequence[LocalNode], timeout_s: float) -> None:
 
 def _check_source(source: Path, nodes: Sequence[LocalNode]) -> None:
     """Raise errors.Error unless a cluster can be initialized from `source`, or already has been."""
-    from duckraft.engine.cluster.replication.bootstrap import (
-        check_source,  # Imported lazily: it is slow to load.
-    )
+    # Imported lazily: it is slow to load.
+    from duckraft.engine.node_api import check_source
 
     if not nodes:
         check_source(source)

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from duckraft.engine.lazy import dataclass
-from duckraft.engine.parser.dialect import Dialect
+from duckraft.engine.parser.api import Dialect
 
 _NAME = re.compile(r"[A-Za-z0-9](?:[\w.-]{0,61}[A-Za-z0-9])?", re.ASCII)
 
@@ -74,7 +74,7 @@ class _EndPoints(_TextType):
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> str:
         """Validate comma-separated etcd URLs and return them trimmed, or fail with click's usage error."""
-        from duckraft.engine.consensus.coordination.etcd_gateway import check_url
+        from duckraft.engine.consensus.api import check_url
         from duckraft.engine.errors import ProgrammingError
 
         urls = [one.strip() for one in value.split(",")]

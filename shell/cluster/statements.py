@@ -10,7 +10,7 @@ import time
 from collections.abc import Sequence
 from contextlib import closing
 
-from duckraft.engine.consensus.coordination.groups import Group
+from duckraft.engine.consensus.api import Group
 from duckraft.engine.errors import OperationalError
 from duckraft.engine.retry import attempts, retried, until
 from duckraft.engine.types import Row

@@ -13,9 +13,7 @@ from typing import TYPE_CHECKING
 
 from duckraft.engine.errors import Error, Notice
 from duckraft.engine.lazy import dataclass
-from duckraft.engine.parser.brackets import outermost
-from duckraft.engine.parser.files import kind_of_file
-from duckraft.engine.parser.lexer import Kind, Lexeme, significant
+from duckraft.engine.parser.api import Kind, Lexeme, kind_of_file, outermost, significant
 from duckraft.engine.types import Column, quote_identifier, quote_string
 
 from ..destination import STANDARD_OUTPUT, Destination
@@ -24,8 +22,8 @@ from ..runtime import run_cancellable
 from .command import ArgumentStyle, Command, Group, Names, always
 
 if TYPE_CHECKING:
-    from duckraft.engine.session import Session
-    from duckraft.engine.storage.text_files.sample import Sample
+    from duckraft.engine.api import Session
+    from duckraft.engine.storage.api import Sample
     from duckraft.proxy.client import RemoteSession
 
     from ..interpreter import Interpreter
@@ -151,7 +149,7 @@ def _local_path(copy: Copy) -> Iterator[str]:
 
 def _download(shell: Interpreter, copy: Copy, path: str) -> int:
     """Write a server's rows to a local file, and return their count."""
-    from duckraft.engine.storage.local_files import write_file
+    from duckraft.engine.storage.api import write_file
 
     result = shell.session.execute(copy.query)
     try:
@@ -206,7 +204,7 @@ def _insert_values(
     session: Session | RemoteSession, head: str, columns: Sequence[Column], file: LocalFile
 ) -> int:
     """Insert a file's rows in batches, with one parameter per value, and return their count."""
-    from duckraft.engine.dbapi.executemany import run_many
+    from duckraft.engine.api import run_many
 
     insert = f"{head}VALUES ({', '.join('?' * len(columns))})"
     return sum(run_many(session, insert, rows) for rows in file.rows(columns, _BATCH_ROWS))
@@ -214,8 +212,7 @@ def _insert_values(
 
 def _import(shell: Interpreter, words: list[str]) -> None:
     """Run `.import`: load a local file into a table, first creating a missing table from the file's columns."""
-    from duckraft.engine.storage.text_files.header import lines_above_header, spaced_delimiter
-    from duckraft.engine.storage.text_files.sample import take_sample
+    from duckraft.engine.storage.api import lines_above_header, spaced_delimiter, take_sample
 
     from ..local_rows import LocalFile
 
@@ -251,7 +248,7 @@ def _clauses_from_header(
 
     `delimiter` is None if DuckDB can detect it. Raises CommandError for an unknown or repeated column name.
     """
-    from duckraft.engine.storage.text_files.header import find_header, manual_format_options
+    from duckraft.engine.storage.api import find_header, manual_format_options
 
     name, listed, options = Path(sample.path).name, "", ["SKIP_BLANK_LINES"]
     options += [f"DELIMITER {quote_string(delimiter)}"] if delimiter and len(columns) > 1 else []

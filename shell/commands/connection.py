@@ -56,7 +56,7 @@ def _set_password(shell: Interpreter, words: list[str]) -> None:
     from getpass import getpass
     from urllib.parse import unquote, urlsplit
 
-    from duckraft.engine.access.verifiers import Verifier
+    from duckraft.engine.api import Verifier
     from duckraft.proxy.client import RemoteDatabase
 
     own = unquote(urlsplit(str(shell.place)).username or "")

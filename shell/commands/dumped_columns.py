@@ -12,7 +12,7 @@ from typing import Any
 from duckraft.engine.api import unions
 from duckraft.engine.errors import NotSupportedError
 from duckraft.engine.lazy import dataclass
-from duckraft.engine.storage.file_types import has_type, replace_with_varchar
+from duckraft.engine.storage.api import has_type, replace_with_varchar
 from duckraft.engine.types import quote_identifier, quote_string
 
 from ..formats.insert import has_literal

@@ -9,7 +9,7 @@ import tempfile
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from duckraft.engine.storage.text_files.small_files import read_script
+from duckraft.engine.storage.api import read_script
 
 from ..exceptions import CommandError
 from .command import Command, Group, Names, always

@@ -45,7 +45,7 @@ def command_help(command: Command) -> str:
 
 def statements() -> dict[str, StatementHelp]:
     """Return the help for all SQL statements and admin commands, by name."""
-    from duckraft.engine.admin import registry
+    from duckraft.engine.api import registry
 
     admin = (
         StatementHelp(" ".join(one.words), one.notation, one.help, one.example) for one in registry.COMMANDS

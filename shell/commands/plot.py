@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from duckraft.engine.parser.classify import StatementKind, classify
+from duckraft.engine.parser.api import StatementKind, classify
 
 from ..exceptions import CommandError
 from .command import Command, Group

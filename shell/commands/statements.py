@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from typing import TYPE_CHECKING
 
-from duckraft.engine.parser.split import split_script
+from duckraft.engine.parser.api import split_script
 
 from ..exceptions import CommandError
 from .command import Command, Group

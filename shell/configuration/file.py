@@ -21,7 +21,7 @@ import click
 from platformdirs import user_config_path
 
 from duckraft.engine.errors import DataError, Error, ProgrammingError
-from duckraft.engine.storage.text_files.small_files import read_small
+from duckraft.engine.storage.api import read_small
 
 OPTIONS = ("color", "format", "no-header", "null", "quiet", "theme", "timing")
 """The `shell` section allows only these display options, so it cannot change what a statement does."""

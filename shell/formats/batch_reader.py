@@ -21,8 +21,7 @@ from .value_batch import ValueBatch
 from .values import json_encoder, text_encoder
 
 if TYPE_CHECKING:
-    from duckraft.engine.gateway.results.query_start import WantsArrow
-    from duckraft.engine.gateway.results.result import Result
+    from duckraft.engine.api import Result, WantsArrow
 
 VALUE_ROWS = 2048
 

@@ -6,7 +6,7 @@ from functools import lru_cache
 
 from duckraft.engine.errors import ProgrammingError
 from duckraft.engine.lazy import dataclass
-from duckraft.engine.parser import type_names
+from duckraft.engine.parser.api import type_names
 
 NUMERIC_TYPES = frozenset(
     {

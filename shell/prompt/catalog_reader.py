@@ -28,8 +28,7 @@ from .known_names import (
 )
 
 if TYPE_CHECKING:
-    from duckraft.engine.database import Database
-    from duckraft.engine.session import Session
+    from duckraft.engine.api import Database, Session
     from duckraft.proxy.client import RemoteDatabase, RemoteSession
 
 _BATCH_ROWS = 200
@@ -120,7 +119,7 @@ class CatalogReader:
         if self._is_stale:
             self._close_session()
             self._is_stale = False
-        from duckraft.engine.database import Database
+        from duckraft.engine.api import Database
 
         database = self._database()
         if self._session is None:

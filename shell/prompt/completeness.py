@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from functools import lru_cache
 
-from duckraft.engine.parser.lexer import Kind, scan
+from duckraft.engine.parser.api import Kind, scan
 
 from ..script import is_complete
 

@@ -160,7 +160,8 @@ class ShellCompleter(Completer):
 
 def _admin_words(cursor: Cursor) -> Iterator[Candidate]:
     """Yield the words that can continue an admin command, with its help if a word completes it."""
-    from duckraft.engine.admin import registry  # Imported lazily: only completion needs it.
+    # Imported lazily: only completion needs it.
+    from duckraft.engine.api import registry
 
     preceding = [lexeme.upper for lexeme in cursor.before]
     for word in registry.continuations(cursor.before):

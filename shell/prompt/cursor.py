@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from enum import Enum, auto
 
 from duckraft.engine.lazy import dataclass
-from duckraft.engine.parser.lexer import Kind, Lexeme, scan
+from duckraft.engine.parser.api import Kind, Lexeme, scan
 
 
 class Expected(Enum):

@@ -12,7 +12,7 @@ from prompt_toolkit.document import Document
 from prompt_toolkit.formatted_text import StyleAndTextTuples
 from prompt_toolkit.lexers import Lexer
 
-from duckraft.engine.parser.lexer import Kind, Lexeme, scan
+from duckraft.engine.parser.api import Kind, Lexeme, scan
 from duckraft.engine.types import fold
 
 from .known_names import Names

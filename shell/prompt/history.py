@@ -16,7 +16,7 @@ from pathlib import Path
 
 from prompt_toolkit.history import History
 
-from duckraft.engine.access.masking import masked
+from duckraft.engine.api import masked
 
 READ_BYTES = 1_000_000
 """This much of the end of the file is read, which is some ten thousand statements."""

@@ -156,8 +156,7 @@ def read_views(query: Query) -> list[Relation]:
 
 def system_tables() -> list[Relation]:
     """Return the system tables in the `duckraft` schema."""
-    from duckraft.engine.admin import registry
-    from duckraft.engine.admin.system_tables.registry import LISTS
+    from duckraft.engine.api import LISTS, registry
 
     found = []
     for full_name in registry.system_tables():

@@ -10,7 +10,7 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
-from duckraft.engine.database import Database
+from duckraft.engine.api import Database
 from duckraft.engine.errors import Error
 from duckraft.engine.version import __version__
 

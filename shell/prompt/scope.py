@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import field
 
 from duckraft.engine.lazy import dataclass
-from duckraft.engine.parser.lexer import Kind, Lexeme
+from duckraft.engine.parser.api import Kind, Lexeme
 from duckraft.engine.types import Column, fold
 
 Lookup = Callable[[tuple[str, ...]], Sequence[Column]]

@@ -26,7 +26,7 @@ from .layout import draw
 from .sample import Sample, take_sample
 
 if TYPE_CHECKING:
-    from duckraft.engine.session import Session
+    from duckraft.engine.api import Session
     from duckraft.proxy.client import RemoteSession
 
 _POLL_S = 0.1

@@ -12,7 +12,7 @@ from ..snapshot import Snapshot
 from .formats import duration, since
 
 if TYPE_CHECKING:
-    from duckraft.engine.admin.activity import SessionInfo, TransactionInfo
+    from duckraft.engine.api import SessionInfo, TransactionInfo
 
 _MAX_ENTRIES = 50
 """At most this many statements are listed, the oldest first."""

@@ -14,8 +14,7 @@ from .formats import count, duration, time_element
 from .table import table
 
 if TYPE_CHECKING:
-    from duckraft.engine.admin.sharding import ShardInfo
-    from duckraft.engine.gateway.services.subscriptions import SubscriptionStatus
+    from duckraft.engine.api import ShardInfo, SubscriptionStatus
 
 _EVENTS, _TABLES = 30, 30
 _MAX_BARS_WIDTH_PX = 320

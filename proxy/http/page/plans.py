@@ -11,7 +11,7 @@ from duckraft.engine.types import quote_string
 from ..html import Child, Html, element
 
 if TYPE_CHECKING:
-    from duckraft.engine.database import Database
+    from duckraft.engine.api import Database
 
 _TIMEOUT = "5s"
 

@@ -10,7 +10,7 @@ from .formats import compact_number, count, duration, time_element
 from .table import table
 
 if TYPE_CHECKING:
-    from duckraft.engine.monitoring.slow_queries import SlowQuery
+    from duckraft.engine.api import SlowQuery
 
 _MAX_SQL_LENGTH = 300
 """Statements in a table are truncated to this many characters."""

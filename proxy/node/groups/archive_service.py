@@ -17,11 +17,10 @@ from dataclasses import asdict, replace
 from typing import TYPE_CHECKING, Any
 
 from duckraft.engine import interruption
-from duckraft.engine.admin.cluster_lookup import cluster_of
-from duckraft.engine.api import ArchiveSettings, Gateway
-from duckraft.engine.cluster.replication.failures import not_primary
+from duckraft.engine.api import Gateway
 from duckraft.engine.errors import Error, LockTimeoutError, OperationalError, ProgrammingError
 from duckraft.engine.lazy import dataclass
+from duckraft.engine.node_api import ArchiveSettings, cluster_of, not_primary
 
 from ..clock_propagation import CLOCK
 from ..links.links import Links
@@ -29,8 +28,7 @@ from ..links.services import Peer
 from .group_client import GroupClient
 
 if TYPE_CHECKING:
-    from duckraft.engine.backup.archiver import Archiver
-    from duckraft.engine.gateway.services.backups import Status
+    from duckraft.engine.node_api import Archiver, Status
 
 _SERVICE = "archive"
 _REQUEST_TIMEOUT_S, _KEEPALIVE_S = 2.0, 0.25
@@ -55,14 +53,15 @@ class ArchiveRequest:
 
 def archiver_of(gateway: Gateway) -> Archiver:
     """Return the archiver of a database that has an archive or is about to get one."""
-    from duckraft.engine.backup import service  # Imported lazily: few clusters have an archive.
+    # Imported lazily: few clusters have an archive.
+    from duckraft.engine.node_api import service
 
     return service.archiver_of(gateway)
 
 
 def request_archive(group_client: GroupClient, archive_request: ArchiveRequest) -> Status:
     """Send a request to a group's primary, and return the resulting archive status. Raises errors.Error."""
-    from duckraft.engine.gateway.services.backups import Status
+    from duckraft.engine.node_api import Status
 
     return Status(**_ask(group_client, archive_request))
 
@@ -151,8 +150,8 @@ class ArchiveService:
         if not archive_request.settings.location:
             self._configure(gateway, {"location": ""})
             return None
-        from duckraft.engine.backup.outlines import group_location
-        from duckraft.engine.storage.archive.objects import Objects
+        from duckraft.engine.node_api import group_location
+        from duckraft.engine.storage.api import Objects
 
         home = archive_request.settings
         location = Objects.open(group_location(home.location, home.timeline, id_)).location

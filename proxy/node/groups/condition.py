@@ -9,9 +9,9 @@ import json
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, fields
 
-from duckraft.engine.admin.measurements.inactive_alerts import is_healthy
-from duckraft.engine.api import Gateway, no_primary_error
+from duckraft.engine.api import Gateway
 from duckraft.engine.errors import ProgrammingError
+from duckraft.engine.node_api import is_healthy, no_primary_error
 
 from ..links.links import Links
 from .group_client import GroupClient

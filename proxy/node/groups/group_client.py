@@ -12,9 +12,9 @@ import time
 from collections.abc import Callable, Generator, Iterable, Sequence
 from contextlib import closing
 
-from duckraft.engine.consensus.coordination.groups import Group, node_of_member
+from duckraft.engine.api import Client
+from duckraft.engine.consensus.api import Group, node_of_member
 from duckraft.engine.errors import Error, OperationalError
-from duckraft.engine.gateway.services.sessions import Client
 from duckraft.engine.types import Row, quote_identifier
 
 from ..links.identity import Credentials, NodeIdentity

@@ -13,7 +13,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
 
-from duckraft.engine.consensus.coordination.groups import Group, GroupRecords, member_name
+from duckraft.engine.consensus.api import Group, GroupRecords, member_name
 from duckraft.engine.errors import Error
 
 from ...address import Address

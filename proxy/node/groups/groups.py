@@ -15,18 +15,17 @@ from contextlib import suppress
 from dataclasses import replace
 
 from duckraft.engine import interruption
-from duckraft.engine.consensus.coordination.groups import (
+from duckraft.engine.api import Client
+from duckraft.engine.consensus.api import (
     Group,
     GroupRecords,
     KnownGroups,
+    MirrorThread,
     no_such_group,
     node_of_member,
 )
-from duckraft.engine.consensus.coordination.mirror_thread import MirrorThread
 from duckraft.engine.errors import Error, OperationalError
-from duckraft.engine.gateway.services.access_control import EMBEDDED
-from duckraft.engine.gateway.services.groups import GroupSession, GroupState
-from duckraft.engine.gateway.services.sessions import Client
+from duckraft.engine.node_api import EMBEDDED, GroupSession, GroupState
 
 from ..links.identity import Credentials, NodeIdentity
 from ..options import NodeOptions

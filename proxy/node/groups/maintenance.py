@@ -16,12 +16,17 @@ from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 
-from duckraft.engine.consensus.coordination.cluster_settings import replicas_of
-from duckraft.engine.consensus.coordination.groups import GroupRecords, member_name, node_of_member
-from duckraft.engine.consensus.coordination.membership import Member, MemberState
+from duckraft.engine.consensus.api import (
+    GroupRecords,
+    Member,
+    MemberState,
+    member_name,
+    node_of_member,
+    replicas_of,
+)
 from duckraft.engine.errors import Error
 from duckraft.engine.lazy import dataclass
-from duckraft.engine.settings import ALL_NODES
+from duckraft.engine.node_api import ALL_NODES
 from duckraft.engine.types import quote_identifier, quote_string
 
 from ..periodic_task import PeriodicTask

@@ -8,9 +8,9 @@ from dataclasses import asdict
 
 import msgspec
 
-from duckraft.engine.cluster.replication.replica import Replica
 from duckraft.engine.errors import OperationalError
 from duckraft.engine.lazy import dataclass
+from duckraft.engine.node_api import Replica
 
 from ..background_tasks import BackgroundTasks
 from ..links.links import Links

@@ -12,10 +12,11 @@ from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress
 from functools import partial
 
-from duckraft.engine.api import (
+from duckraft.engine.api import Client, Context, Database
+from duckraft.engine.errors import Error
+from duckraft.engine.node_api import (
     HOME,
     RECOVERY,
-    Context,
     break_deadlocks,
     finish,
     forget_decisions,
@@ -23,9 +24,6 @@ from duckraft.engine.api import (
     is_primary,
     resolve_abandoned,
 )
-from duckraft.engine.database import Database
-from duckraft.engine.errors import Error
-from duckraft.engine.gateway.services.sessions import Client
 
 from ..periodic_task import PeriodicTask
 from .condition import Condition, condition_of

@@ -15,14 +15,18 @@ import time
 from collections.abc import Callable, Mapping
 from dataclasses import asdict, replace
 
-from duckraft.engine.admin.cluster_lookup import cluster_of
-from duckraft.engine.consensus.coordination.group_placement import balanced_layout
-from duckraft.engine.consensus.coordination.groups import GroupRecords
-from duckraft.engine.consensus.coordination.membership import MemberState
-from duckraft.engine.consensus.coordination.store import Delete, Store, Transaction
-from duckraft.engine.database import Database
+from duckraft.engine.api import Database
+from duckraft.engine.consensus.api import (
+    Delete,
+    GroupRecords,
+    MemberState,
+    Store,
+    Transaction,
+    balanced_layout,
+)
 from duckraft.engine.errors import Error
 from duckraft.engine.lazy import dataclass
+from duckraft.engine.node_api import cluster_of
 
 PLACEMENT_WINDOW_S = 3600.0
 _KEY = b"restored/groups"

@@ -11,7 +11,7 @@ import logging
 import shutil
 from contextlib import suppress
 
-from duckraft.engine.consensus.coordination.groups import GroupRecords, KnownGroups
+from duckraft.engine.consensus.api import GroupRecords, KnownGroups
 from duckraft.engine.errors import StoreUnavailableError
 
 from ..directory import GROUPS_NAME

@@ -6,9 +6,9 @@ group's data is not touched.
 
 from __future__ import annotations
 
-from duckraft.engine.access.native import native_names
-from duckraft.engine.database import Database
-from duckraft.engine.storage import duck
+from duckraft.engine.api import Database
+from duckraft.engine.node_api import native_names
+from duckraft.engine.storage.api import duck
 
 _WARMUP_STATEMENTS = (
     ("CREATE TABLE t (id BIGINT PRIMARY KEY, v VARCHAR) SHARD BY HASH (id)", None),

@@ -13,7 +13,7 @@ from decimal import Decimal
 from typing import TYPE_CHECKING, Any
 
 from duckraft.engine.errors import DataError, Error
-from duckraft.engine.postgres.pg_catalog.types import (
+from duckraft.engine.postgres.api import (
     FLOAT4,
     FLOAT8,
     INT2,
@@ -22,11 +22,11 @@ from duckraft.engine.postgres.pg_catalog.types import (
     NUMERIC,
     TEXT,
     VARCHAR,
+    InputOptions,
+    blob_text,
     pg_type_and_modifier,
 )
-from duckraft.engine.postgres.values.options import InputOptions
-from duckraft.engine.postgres.values.scalars import blob_text
-from duckraft.engine.storage.duck import Value
+from duckraft.engine.storage.api import Value
 from duckraft.engine.types import Column
 
 from ..values.decoding import decode

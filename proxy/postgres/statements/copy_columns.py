@@ -11,9 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 from duckraft.engine.errors import DataError
 from duckraft.engine.lazy import dataclass
-from duckraft.engine.postgres.column_bounds import bound_of
-from duckraft.engine.postgres.values.inputs import input_of, shortened
-from duckraft.engine.postgres.values.options import InputOptions
+from duckraft.engine.postgres.api import InputOptions, bound_of, input_of, shortened
 from duckraft.engine.types import Column
 
 from .copy_rows import LINE, bad_line, column_name
@@ -34,14 +32,15 @@ class Target:
 
     def sql(self, index: int) -> str:
         """Return the SQL expression that casts buffered COPY column `index` to this column's type and length."""
-        from duckraft.engine.postgres.values.columns import cast_sql  # Imported lazily: it needs Arrow.
+        # Imported lazily: it needs Arrow.
+        from duckraft.engine.postgres.api import cast_sql
 
         value, bound = cast_sql(column_name(index), self.column.type), bound_of(self.column)
         return value if bound is None or not bound.length else bound.cut(value)
 
     def prepared(self, texts: pa.Array, lines: pa.Array) -> pa.Array:
         """Normalize an Arrow column of COPY text. Raises DataError with the line of an invalid value."""
-        from duckraft.engine.postgres.values.columns import normalized_column
+        from duckraft.engine.postgres.api import normalized_column
 
         return normalized_column(
             texts, self.column.type, self.options, lambda error, row: self.located(error, lines[row].as_py())

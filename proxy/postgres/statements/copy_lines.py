@@ -14,8 +14,7 @@ from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
 from duckraft.engine.errors import DataError
-from duckraft.engine.storage.text_files.clean_copy import strip_eof_padding
-from duckraft.engine.storage.text_files.encoding import detect_encoding, not_utf8_error
+from duckraft.engine.storage.api import detect_encoding, not_utf8_error, strip_eof_padding
 
 from .copy_rows import LINE, bad_line, column_name
 from .copy_syntax import CopyOptions

@@ -12,20 +12,21 @@ from collections.abc import Iterator, Sequence
 from contextlib import closing
 from typing import TYPE_CHECKING
 
-from duckraft.engine.api import Insertable, insertable_columns, with_defaults
+from duckraft.engine.api import Insertable, Result, insertable_columns, with_defaults
 from duckraft.engine.errors import DataError, Error, IntegrityError, ProgrammingError
-from duckraft.engine.gateway.results.result import Result
-from duckraft.engine.parser.lexer import significant
-from duckraft.engine.postgres.client import engine_name_of
-from duckraft.engine.postgres.dialect.additions import translated
-from duckraft.engine.postgres.statement import Statement
-from duckraft.engine.storage import duck
-from duckraft.engine.storage.batch_writes import BatchWrite
-from duckraft.engine.storage.rows import INPUT_ROWS
-from duckraft.engine.storage.text_files.ambiguities import column_order_differs, column_order_notice
-from duckraft.engine.storage.text_files.blank_lines import skipped_lines_notice
-from duckraft.engine.storage.text_files.load_errors import header_fault
-from duckraft.engine.storage.text_files.sample import HEAD_BYTES, Sample
+from duckraft.engine.parser.api import significant
+from duckraft.engine.postgres.api import Statement, engine_name_of, translated
+from duckraft.engine.storage.api import (
+    HEAD_BYTES,
+    INPUT_ROWS,
+    BatchWrite,
+    Sample,
+    column_order_differs,
+    column_order_notice,
+    duck,
+    header_fault,
+    skipped_lines_notice,
+)
 from duckraft.engine.types import Column, fold, quote_identifier
 
 from ...spool import Spool

@@ -11,11 +11,9 @@ from typing import Any
 
 from duckraft.engine.errors import NotSupportedError, ProgrammingError
 from duckraft.engine.lazy import dataclass
-from duckraft.engine.parser.lexer import Kind, matching_parenthesis
-from duckraft.engine.parser.setting_values import is_on
-from duckraft.engine.parser.words import Words
-from duckraft.engine.postgres.settings.statements import text_of
-from duckraft.engine.storage.text_files.encoding import codec_of
+from duckraft.engine.parser.api import Kind, Words, is_on, matching_parenthesis
+from duckraft.engine.postgres.api import text_of
+from duckraft.engine.storage.api import codec_of
 
 _USAGE = (
     "COPY table [(column, …)] FROM STDIN [WITH (option, …)] [WHERE condition], or COPY {table | (query)} TO STDOUT"

@@ -12,17 +12,11 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Protocol
 
+from duckraft.engine.api import BATCH_ROWS, AlwaysArrow, Result, Session, WantsArrow
 from duckraft.engine.errors import ProgrammingError
-from duckraft.engine.gateway.results.query_start import AlwaysArrow, WantsArrow
-from duckraft.engine.gateway.results.result import Result
-from duckraft.engine.gateway.results.row_source import BATCH_ROWS
 from duckraft.engine.lazy import dataclass
-from duckraft.engine.parser.classify import StatementKind, classify
-from duckraft.engine.parser.lexer import Kind
-from duckraft.engine.parser.words import Words
-from duckraft.engine.postgres.dialect.additions import translated
-from duckraft.engine.postgres.statement import Statement, refuse_parameters
-from duckraft.engine.session import Session
+from duckraft.engine.parser.api import Kind, StatementKind, Words, classify
+from duckraft.engine.postgres.api import Statement, refuse_parameters, translated
 from duckraft.engine.types import Column, Parameters, Row, fold
 
 from ..values.rows import wants_arrow
@@ -260,7 +254,7 @@ class Fetch(Statement):
         columns = cursor.result.columns
         if not cursor.result.comes_as_arrow:
             return Result(columns, "FETCH", source=_Rows(cursor, self._count))
-        from duckraft.engine.gateway.results.arrow import ArrowRows
+        from duckraft.engine.api import ArrowRows
 
         schema = cursor.result.fetch_record_batch().schema
         return Result(columns, "FETCH", arrow=ArrowRows(schema, _batches(cursor, self._count)))

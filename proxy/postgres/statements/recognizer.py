@@ -6,9 +6,8 @@ from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING
 
-from duckraft.engine.parser.lexer import first_word
-from duckraft.engine.postgres.emulation import find_emulated
-from duckraft.engine.postgres.statement import Statement
+from duckraft.engine.parser.api import first_word
+from duckraft.engine.postgres.api import Statement, find_emulated
 
 from .copy_statements import find_copy
 from .cursors import find_close, find_declare, find_fetch

@@ -6,11 +6,15 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from duckraft.engine.errors import Notice, NotSupportedError, ProgrammingError
-from duckraft.engine.parser.text_cache import cached_by_text
-from duckraft.engine.parser.words import Words
-from duckraft.engine.postgres.settings.discard import discard_all, discard_sequences, discard_temporaries
-from duckraft.engine.postgres.settings.statements import SettingChange
-from duckraft.engine.postgres.statement import NoticeOnly, Statement
+from duckraft.engine.parser.api import Words, cached_by_text
+from duckraft.engine.postgres.api import (
+    NoticeOnly,
+    SettingChange,
+    Statement,
+    discard_all,
+    discard_sequences,
+    discard_temporaries,
+)
 from duckraft.engine.types import fold, quote_identifier
 
 if TYPE_CHECKING:

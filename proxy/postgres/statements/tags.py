@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from string import digits
 
-from duckraft.engine.gateway.results.result import Result
+from duckraft.engine.api import Result
 
 _COUNTING = frozenset({"SELECT", "FETCH"})
 _REPORTED_AS_SELECT = frozenset({"PRAGMA", "CALL", "EXECUTE"})

@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
 from duckraft.engine.errors import DataError
-from duckraft.engine.postgres.values.arrays import MAX_DIMENSIONS
+from duckraft.engine.postgres.api import MAX_DIMENSIONS
 
 _NULL = b"\xff\xff\xff\xff"
 _length = struct.Struct("!i").pack

@@ -18,7 +18,7 @@ import pyarrow as pa
 import pyarrow.compute
 import pyarrow.types as kinds
 
-from duckraft.engine.postgres.values import temporal
+from duckraft.engine.postgres.api import temporal
 
 from .json_text import Pairs
 from .scalars import TEXT, Encoder

@@ -21,15 +21,22 @@ import msgspec
 
 from duckraft.engine.errors import DataError, NotSupportedError
 from duckraft.engine.lazy import dataclass
-from duckraft.engine.postgres.pg_catalog import types
-from duckraft.engine.postgres.pg_catalog.types import by_oid
-from duckraft.engine.postgres.values import scalars, temporal
-from duckraft.engine.postgres.values.arrays import map_elements, parse_array
-from duckraft.engine.postgres.values.datetimes import parse_time, parse_timestamp
-from duckraft.engine.postgres.values.inputs import PLAIN_TIMESTAMP, input_of
-from duckraft.engine.postgres.values.intervals import parse_interval
-from duckraft.engine.postgres.values.options import DEFAULT_OPTIONS, InputOptions
-from duckraft.engine.storage.duck import typed_value
+from duckraft.engine.postgres.api import (
+    DEFAULT_OPTIONS,
+    PLAIN_TIMESTAMP,
+    InputOptions,
+    by_oid,
+    input_of,
+    map_elements,
+    parse_array,
+    parse_interval,
+    parse_time,
+    parse_timestamp,
+    scalars,
+    temporal,
+    types,
+)
+from duckraft.engine.storage.api import typed_value
 
 from .arrays import parse_array_binary
 from .numbers import parse_numeric_binary

@@ -14,8 +14,7 @@ from functools import lru_cache, partial
 from typing import TYPE_CHECKING, Any
 
 from duckraft.engine.errors import OperationalError
-from duckraft.engine.postgres.pg_catalog import types
-from duckraft.engine.postgres.pg_catalog.types import pg_type, pg_type_and_modifier, split_array_type
+from duckraft.engine.postgres.api import pg_type, pg_type_and_modifier, split_array_type, types
 from duckraft.engine.types import Column
 
 from ..writer import MAX_COLUMNS, Field

@@ -18,10 +18,7 @@ from functools import partial
 from typing import Any, TypeVar
 
 from duckraft.engine.errors import DataError
-from duckraft.engine.postgres.pg_catalog import types
-from duckraft.engine.postgres.values import temporal
-from duckraft.engine.postgres.values.datetimes import parse_time, parse_timestamp
-from duckraft.engine.postgres.values.intervals import parse_interval
+from duckraft.engine.postgres.api import parse_interval, parse_time, parse_timestamp, temporal, types
 
 from .arrays import array_binary
 from .numbers import double_text, float_text, numeric_binary, numeric_text

@@ -6,8 +6,7 @@ the chunks into batches, and closes the result.
 
 from __future__ import annotations
 
-from duckraft.engine.gateway.results.lossless import lossless
-from duckraft.engine.gateway.results.result import Result
+from duckraft.engine.api import Result, lossless
 
 from .chunks import Chunk, chunks_of, chunks_of_rows
 from .types import logical_type, type_for_version

@@ -12,7 +12,7 @@ from enum import IntEnum
 
 from duckraft.engine.errors import NotSupportedError, ProgrammingError
 from duckraft.engine.lazy import dataclass
-from duckraft.engine.parser.type_names import Type, parse_type
+from duckraft.engine.parser.api import Type, parse_type
 from duckraft.engine.types import quote_identifier, quote_string
 
 

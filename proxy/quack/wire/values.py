@@ -15,8 +15,8 @@ from typing import Any
 import numpy as np
 import pyarrow as pa
 
+from duckraft.engine.api import array_of as engine_array
 from duckraft.engine.errors import NotSupportedError
-from duckraft.engine.gateway.results.arrow import array_of as engine_array
 from duckraft.engine.types import Column
 
 from .arrays import build_array, offsets_of

@@ -1,0 +1,39 @@
+"""This is the parser's interface for the protocols and the shell."""
+
+from typing import TYPE_CHECKING
+
+from ..lazy import interface
+
+if TYPE_CHECKING:
+    from . import type_names
+    from .brackets import outermost
+    from .classify import StatementKind, begins_as_write, classify
+    from .collations import collations_in
+    from .consistency import Consistency
+    from .dialect import Dialect
+    from .durations import milliseconds
+    from .files import kind_of_file
+    from .isolation import Isolation
+    from .lexer import (
+        Kind,
+        Lexeme,
+        first_word,
+        leading,
+        matching_parenthesis,
+        read_lexemes,
+        scan,
+        significant,
+    )
+    from .literals import selects_literals
+    from .names import name_at, object_name
+    from .setting_values import is_on
+    from .split import StatementText, several_statements, single_statement, split_script
+    from .statement import Statement
+    from .text_cache import cached_by_text
+    from .transaction import Release, RollbackTo, Savepoint, parse_transaction
+    from .type_names import Type, parse_type
+    from .value_lists import find_value_list
+    from .value_rows import parse_value_rows
+    from .words import Words
+else:
+    __getattr__ = interface(__name__)
