@@ -46,6 +46,7 @@ from . import (
     reshard,
     retention,
     route,
+    scale,
     shell,
     spread,
     start,
@@ -89,6 +90,7 @@ main.add_command(jobs.jobs)
 main.add_command(large.large)
 main.add_command(mirror.mirror)
 main.add_command(retention.retention)
+main.add_command(scale.scale)
 main.add_command(subscribe.subscribe)
 main.add_command(views.views)
 main.add_command(oltp.oltp)

@@ -89,7 +89,7 @@ def _listed(rows):
     return ", ".join(map(repr, rows))
 
 
-def _upsert(rows, added=0):
+def upsert_of(rows, added=0):
     return Write(f"INSERT INTO orders VALUES {_listed(rows)} {_REPLACE}", len(rows), added)
 
 
@@ -157,10 +157,10 @@ class Producer:
         return [Write(sql, 500, 500, data=_arrays(self._new(500)))]
 
     def upsert_recent(self):
-        return [_upsert(self._new(700) + self._recent(300), 700)]
+        return [upsert_of(self._new(700) + self._recent(300), 700)]
 
     def upsert_random(self, count=1000):
-        return [_upsert(self._random(count))]
+        return [upsert_of(self._random(count))]
 
     def upsert_current(self):
         """Upsert 700 new keys and 300 of the 20,000 that this producer added last, all with the current time."""
@@ -168,7 +168,7 @@ class Producer:
         old = self._rng.sample(self._latest, min(300, len(self._latest)))
         new = list(itertools.islice(self._new_numbers, 1000 - len(old)))
         self._latest = (self._latest + new)[-20_000:]
-        return [_upsert([self._orders.row(number, "paid", now) for number in new + old], len(new))]
+        return [upsert_of([self._orders.row(number, "paid", now) for number in new + old], len(new))]
 
     def insert_one(self):
         return [Write(_INSERT_ONE, 1, 1, data=self._new(1)[0])]
@@ -305,4 +305,4 @@ def produce(target, orders, form, seconds, watch=lambda: None):
 def warm_up(target, orders):
     """Upsert the first hundred rows, so that duckraft builds its key maps before anything is measured."""
     with target.connect() as connection:
-        _upsert([orders.row(number) for number in range(100)]).run(connection.cursor())
+        upsert_of([orders.row(number) for number in range(100)]).run(connection.cursor())

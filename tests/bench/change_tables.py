@@ -26,7 +26,7 @@ TABLES = {
 _PREFIX = "https://shop.example/orders/"
 KEYS = {"bigint": "i", "uuid": "md5(i::text)::uuid", "text": f"'{_PREFIX}' || md5(i::text)"}
 """This maps each type of `id` to SQL for the `id` of row number `i`."""
-_TENANTS = 2000
+TENANTS = 2000
 _FOREIGN_KEY = "FOREIGN KEY (tenant) REFERENCES tenants (id)"
 _DAILY = (
     "SELECT tenant, date_trunc('day', created AT TIME ZONE 'UTC') d, count(*) n, sum(amount) total"
@@ -84,7 +84,7 @@ class Orders:
             else:
                 identifier = f"{digest[:8]}-{digest[8:12]}-{digest[12:16]}-{digest[16:20]}-{digest[20:]}"
         details = f'{{"sku": {number % 997}}}'
-        return number * 7919 % _TENANTS, identifier, created, status, number % 9000, details
+        return number * 7919 % TENANTS, identifier, created, status, number % 9000, details
 
     def create(self, target):
         """Replace the tables of an earlier run, load the rows and leave the database checkpointed."""
@@ -95,7 +95,7 @@ class Orders:
             connection.execute("DROP TABLE IF EXISTS tenants")
             placement = f" REFERENCE{target.on}" if target.is_duckraft else ""
             connection.execute(f"CREATE TABLE tenants (id int PRIMARY KEY){placement}")
-            connection.execute(f"INSERT INTO tenants SELECT i FROM generate_series(0, {_TENANTS - 1}) x(i)")
+            connection.execute(f"INSERT INTO tenants SELECT i FROM generate_series(0, {TENANTS - 1}) x(i)")
             if target.is_duckraft:
                 keys = "PRIMARY KEY (tenant, id)" + f", {_FOREIGN_KEY}" * is_usual
                 connection.execute(
@@ -119,7 +119,7 @@ class Orders:
 
     def _load(self, connection):
         values = (
-            f"i * 7919 % {_TENANTS}, {KEYS[self.key]}, timestamp '2026-01-01' + i * interval '700 milliseconds',"
+            f"i * 7919 % {TENANTS}, {KEYS[self.key]}, timestamp '2026-01-01' + i * interval '700 milliseconds',"
             f""" 'new', i % 9000, ('{{"sku": ' || i % 997 || '}}')::{self.types[-1]}"""
         )
         for first in range(0, self.rows, LOAD_ROWS):
