@@ -39,6 +39,7 @@ if TYPE_CHECKING:
     from .gateway.gateway import Gateway
     from .gateway.instance import initialize_instance
     from .gateway.results.arrow import ArrowRows, array_of, rows_of_values
+    from .gateway.results.encoded import EncodedResult
     from .gateway.results.exact import are_exact
     from .gateway.results.lossless import lossless
     from .gateway.results.query_start import AlwaysArrow, WantsArrow, always, exact_arrow

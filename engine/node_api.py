@@ -62,5 +62,6 @@ if TYPE_CHECKING:
     from .sharding.rebalancing.schedule import AdviceScheduler
     from .sharding.rebalancing.state import State
     from .transactions.distributed.steps import HOME
+    from .transactions.distributed.two_phase_commit import DECISION_RETENTION_S
 else:
     __getattr__ = interface(__name__)

@@ -7,7 +7,7 @@ which it passes the pipeline if it has no shorter path. `proxy/node/request_code
 from __future__ import annotations
 
 from enum import IntFlag
-from typing import ClassVar
+from typing import ClassVar, NamedTuple
 
 from .lazy import dataclass
 from .types import Parameters, quote_string
@@ -41,20 +41,53 @@ class Hint(IntFlag):
     """Only a change batch may read the uploaded rows. Otherwise the statement does nothing."""
     EXECUTIONS = 2048
     """Each optional row is one execution. The result has the row count of each that has run, or NULL."""
+    EVALUATED = 4096
+    """This INSERT reads whole rows, which have their columns' types and satisfy NOT NULL and CHECK."""
 
 
+DECISION = "INSERT INTO group_decisions VALUES (?, ?, now())"
+"""This records the outcome of a two-phase commit. With the default for the time, it would take the bulk path."""
 MISSING_REFERENCE = "MISSING REFERENCE"
 """A request has this tag if a referenced value is missing or busy. It has then written nothing."""
 
 
+class Ticket(NamedTuple):
+    """A `Ticket` makes a query queue for admission in a group, as a scan of a shape for a role of this weight."""
+
+    role: str
+    weight: float
+    shape: int
+
+
 @dataclass(slots=True)
 class Execute:
-    """Run one statement. With `references`, it is autocommit, and commits only if each `LockReferenced` succeeds."""
+    """Run one statement. With `references`, it is autocommit, and commits only if each `LockReferenced` succeeds.
+
+    `encoding` asks for an `EncodedResult` in the client's format. Earlier releases ignore it and `ticket`.
+    """
 
     sql: str
     parameters: Parameters = None
     hints: Hint = Hint.NONE
     references: tuple[bytes, ...] = ()
+    ticket: Ticket | None = None
+    encoding: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class StageBatch:
+    """Run a write of the uploaded rows as a change batch, and `LockReferenced` for each of `references`.
+
+    It fails rather than wait long for a lock. With a `name`, it then records the decision to commit if the group
+    `decides`, and otherwise prepares the transaction.
+    """
+
+    sql: str
+    parameters: Parameters
+    hints: Hint
+    references: tuple[bytes, ...] = ()
+    name: str = ""
+    decides: bool = False
 
 
 class _Plain:
@@ -191,6 +224,7 @@ class LastScans(_Plain):
 
 Request = (
     Execute
+    | StageBatch
     | Begin
     | End
     | Prepare

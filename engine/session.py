@@ -21,8 +21,8 @@ from . import forking
 from .commands.settings import set_initial
 from .dispatch.context_factory import new_context
 from .dispatch.frontend import SqlFrontend
+from .dispatch.group_writes import run_referencing, stage_batch
 from .dispatch.lifecycle import Lifecycle
-from .dispatch.referencing_writes import run_referencing
 from .errors import Notice, QueryCanceledError
 from .executor.dml import frame_views, temporary
 from .executor.handles import Handle
@@ -36,7 +36,7 @@ from .gateway.results.result import Result
 from .gateway.services.sessions import Client
 from .interruption import Running
 from .monitoring.execution import Execution
-from .node_requests import Execute, Request
+from .node_requests import Execute, Request, StageBatch
 from .parser import nesting_limits
 from .parser.dialect import Dialect
 from .parser.statement import Statement
@@ -149,13 +149,16 @@ class Session:
         return self._lifecycle.try_run(plan, parameters, _PLAIN_CALL if arrow is None else Call(arrow))
 
     def run_cached(
-        self, plan: Handle, parameters: Parameters, arrow: WantsArrow | None = None
+        self, plan: Handle, parameters: Parameters, arrow: WantsArrow | None = None, *, encoding: str = ""
     ) -> Task[Result | None]:
         """Run a prepared statement by its cached plan, as a task that may wait. Raises errors.Error.
 
-        The result is None, without an effect, if the statement needs `run`.
+        The result is None, without an effect, if the statement needs `run`. With `encoding`, it may be an
+        `EncodedResult`.
         """
-        return self._lifecycle.run_task(plan, parameters, _PLAIN_CALL if arrow is None else Call(arrow))
+        return self._lifecycle.run_task(
+            plan, parameters, Call(arrow, encoding=encoding) if arrow or encoding else _PLAIN_CALL
+        )
 
     @property
     def cached_plans(self) -> SimpleNamespace:
@@ -185,6 +188,8 @@ class Session:
         request, lifecycle = batch[-1], self._lifecycle
         if isinstance(request, Execute) and request.references:
             return (yield from run_referencing(self.submit, request, arrow))
+        if isinstance(request, StageBatch):
+            return (yield from stage_batch(self.context, self.submit, request, rows))
         handle, parameters, call = (
             lifecycle.plans.for_request(request),
             request.parameters,
@@ -195,7 +200,9 @@ class Session:
             if result or (result := (yield from lifecycle.run_task(handle, parameters, call))):
                 return result
         yield BLOCKING
-        return lifecycle.run(Handle(request.sql), parameters, rows, call)
+        return lifecycle.run(
+            handle if type(request) is Execute else Handle(request.sql), parameters, rows, call
+        )
 
     def take_notices(self) -> list[Notice]:
         """Return and clear the notices of the statements that succeeded since the last call."""

@@ -188,7 +188,12 @@ SESSION_SETTINGS = by_name(
         one_of("attached", "streamed", "nodes", "auto"),
         "How queries read the shards",
     ),
-    Setting(VIEW_REWRITE, "on", boolean(), "Whether queries use incremental views that they do not name"),
+    Setting(
+        VIEW_REWRITE,
+        "on",
+        boolean("always"),
+        "Whether queries use incremental views that they do not name; `always` ignores the cost",
+    ),
     Setting("result_cache", "on", boolean(), "Whether this session uses the result cache, if it has a size"),
     Setting(
         "result_cache_size",

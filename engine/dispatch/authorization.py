@@ -22,7 +22,7 @@ from ..parser.statement import Statement
 from ..parser.value_lists import MIN_LIST_CHARS
 from ..storage import duck
 from ..types import Parameters
-from .referencing_writes import answer_lock_referenced
+from .group_writes import answer_lock_referenced
 
 
 def authorize(proceed: Handler, context: Context, statement: Statement, parameters: Parameters) -> Result:

@@ -12,7 +12,7 @@ from ..cache import BoundedCache
 from ..commands import transactions
 from ..errors import Error
 from ..executor.context import Context, parsed_statement
-from ..executor.handles import CachedPlan, Handle, Stamp
+from ..executor.handles import MAX_PLANNED_CHARS, CachedPlan, Handle, Stamp
 from ..executor.privileges import permission
 from ..executor.translations import has_same_definitions
 from ..executor.used_tables import reach_of
@@ -22,12 +22,12 @@ from ..parser.transaction import Commit
 from ..tasks import Task
 from ..types import Parameters
 from .frontend import may_need_resolution
-from .referencing_writes import answer_lock_referenced
+from .group_writes import answer_lock_referenced
 
 if TYPE_CHECKING:
     from ..catalog.model import Catalog
 
-_CAPACITY = 256
+_CAPACITY, _REQUESTED_CAPACITY = 256, 32
 _NAMING_STRINGS = ShapePart[list[int]]()
 
 
@@ -37,6 +37,7 @@ class CachedPlans:
     def __init__(self, context: Context) -> None:
         self._context = context
         self._plans: BoundedCache[tuple[str, str], CachedPlan] = BoundedCache(_CAPACITY)
+        self._requested: BoundedCache[str, Handle] = BoundedCache(_REQUESTED_CAPACITY)
         self._stamp = Stamp(context.gateway.catalog, None, 0, 0)
 
     def stamp(self) -> Stamp:
@@ -115,8 +116,12 @@ class CachedPlans:
 
     def for_request(self, request: node_requests.Request) -> Handle:
         """Return a handle for another node's request. A step of a snapshot or a commit has a plan at once."""
+        if type(request) is node_requests.Execute and len(request.sql) <= MAX_PLANNED_CHARS:
+            if (handle := self._requested.get(request.sql)) is None:
+                handle = self._requested[request.sql] = Handle(request.sql)
+            return handle
         context, handle, stamp = self._context, Handle(request.sql), self.stamp()
-        if type(request) is node_requests.Execute or context.gateway.groups is not None:
+        if context.gateway.groups is not None:
             return handle
         plan = CachedPlan(stamp, context.client.role)
         match request:
@@ -187,12 +192,16 @@ def _plan(
     if execution.routed_sql:
         from .query_plans import query_plan  # Imported lazily: it needs sqlglot.
 
-        return query_plan(context, stamp, handle, parameters)
+        return query_plan(context, stamp, handle, parameters, result)
     if execution.has_policies:
         return None
     if execution.is_point:
         return _point_plan(context, stamp, handle)
-    return None if context.nodes.groups is None else _group_plan(context, stamp, handle, parameters, result)
+    return (
+        None
+        if context.nodes.groups is None or result.columns
+        else _group_plan(context, stamp, handle, parameters)
+    )
 
 
 def _transaction_plan(stamp: Stamp, handle: Handle, tag: str) -> CachedPlan | None:
@@ -232,23 +241,19 @@ def _point_plan(context: Context, stamp: Stamp, handle: Handle) -> CachedPlan | 
 
 
 def _group_plan(
-    context: Context, stamp: Stamp, handle: Handle, parameters: Sequence[Any], result: Result
+    context: Context, stamp: Stamp, handle: Handle, parameters: Sequence[Any]
 ) -> CachedPlan | None:
-    """Build the plan that sends a statement by key straight to its replication group, or return None."""
-    from ..cluster.distributed.routed_plans import routed_plan  # Imported lazily: few databases have groups.
+    """Build the plan that sends a write by key straight to its replication group, or return None."""
+    from ..cluster.distributed.routed_plans import routed_write  # Imported lazily: few databases have groups.
 
-    if (send := routed_plan(context, stamp.catalog, parsed_statement(handle.sql), result.columns)) is None:
+    if (send := routed_write(context, stamp.catalog, parsed_statement(handle.sql))) is None:
         return None
-    is_query = bool(result.columns)
     return CachedPlan(
         stamp,
         task=lambda context, handle, parameters: send(
             context, parsed_statement(handle.sql), handle.literals, list(parameters)
         ),
         parameter_count=len(parameters),
-        is_query=is_query,
-        columns=result.columns,
-        is_exact=not is_query,
         is_routed=True,
     )
 

@@ -10,9 +10,10 @@ from typing import TYPE_CHECKING
 
 from ..errors import OperationalError, ProgrammingError, Reason
 from ..executor import layout_changes
+from ..executor.catalog_names import catalog_names
 from ..executor.context import Context, Handler
 from ..gateway.results.result import Result
-from ..parser.classify import StatementKind
+from ..parser.classify import ROW_WRITES, StatementKind
 from ..parser.statement import Statement
 from ..types import Parameters
 
@@ -30,6 +31,8 @@ def route(proceed: Handler, context: Context, statement: Statement, parameters: 
     gateway = context.gateway
     attempt = context.session.activity.attempt
     layout = gateway.catalog.resharding.layout if attempt is None else attempt.layout
+    if context.nodes.sequence_ranges.latest is not None and _ends_ranges(context, statement):
+        context.nodes.sequence_ranges.discard()
     try:
         if gateway.cluster is None or _is_for_groups(context, statement):
             result = proceed(context, statement, parameters)
@@ -46,6 +49,13 @@ def route(proceed: Handler, context: Context, statement: Statement, parameters: 
             result.close()
             raise
     return result
+
+
+def _ends_ranges(context: Context, statement: Statement) -> bool:
+    """Return whether a statement may use a sequence otherwise than through the values that were drawn ahead."""
+    if "CURRVAL" in statement.keywords or catalog_names(context.gateway).may_advance(statement.text):
+        return True
+    return statement.kind in ROW_WRITES and not _is_for_groups(context, statement)
 
 
 def distribute(proceed: Handler, context: Context, statement: Statement, parameters: Parameters) -> Result:

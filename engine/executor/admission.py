@@ -1,7 +1,8 @@
 """This module decides which statements are scans, and passes them through admission control.
 
-A client's statement queues at most once, on the node that coordinates it, before it takes locks or a snapshot. Nested
-statements, fragments and internal sessions never queue, so no statement waits behind one that needs it.
+A client's statement queues at most once on the node that coordinates it, before it takes locks or a snapshot. Nested
+statements and internal sessions never queue. A query also queues in each group that it reads, by the `Ticket` that its
+coordinator sends. It waits there only for running scans, which lose their slots when they wait for anything.
 """
 
 from __future__ import annotations
@@ -11,12 +12,13 @@ from functools import partial
 
 from .. import interruption
 from ..catalog.objects import Table
-from ..gateway.admission.policy import Scan
+from ..gateway.admission.policy import Quota, Scan
 from ..gateway.derived import ShapePart
 from ..gateway.gateway import Gateway
 from ..gateway.participants.markers import is_coordinator
 from ..gateway.services.access_control import EMBEDDED
 from ..lazy import regex
+from ..node_requests import Execute, Ticket
 from ..parser.classify import StatementKind
 from ..parser.equalities import Equalities
 from ..parser.fingerprint import fingerprint
@@ -81,14 +83,26 @@ def admit(context: Context, statement: Statement) -> None:
 def wait_for_slot(context: Context, catalog_version: int, shape: int, multiplier: int) -> None:
     """Wait until a statement that `classify_scan` has described may start. Raises as `admit`."""
     gateway, client = context.gateway, context.client
+    if isinstance(request := context.call.request, Execute) and request.ticket is not None:
+        ticket, quota, multiplier = request.ticket, Quota(request.ticket.weight), 1
+    elif multiplier:
+        ticket, quota = issue_ticket(context, shape), gateway.access.quota(client)
     if not multiplier or (running := interruption.current()) is None:
         return
     context.connections.transactions.check_usable()
-    slots = max(gateway.threads, _MIN_SLOTS) * multiplier
-    scan = Scan(gateway.access.queue_of(client), shape, slots, gateway.access.quota(client))
+    scan = Scan(ticket.role, ticket.shape, max(gateway.threads, _MIN_SLOTS) * multiplier, quota)
     gateway.admission.admit(running, scan, partial(_may_block_others, context))
     if gateway.catalog.version != catalog_version:
         raise MovedError  # Its tables or privileges may have changed while it waited.
+
+
+def issue_ticket(context: Context, shape: int) -> Ticket:
+    """Return the ticket of the client's scan, and keep it for the statement's requests to groups."""
+    access, client = context.gateway.access, context.client
+    context.session.activity.keep_ticket(
+        ticket := Ticket(access.queue_of(client), access.quota(client).weight, shape)
+    )
+    return ticket
 
 
 def is_scan(context: Context, statement: Statement) -> bool:

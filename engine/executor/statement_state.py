@@ -6,7 +6,7 @@ from contextlib import AbstractContextManager
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 from ..monitoring.execution import Execution
-from ..node_requests import Execute, Hint, Request
+from ..node_requests import Execute, Hint, Request, Ticket
 
 if TYPE_CHECKING:
     from ..catalog.model import Catalog
@@ -45,6 +45,10 @@ class Call(NamedTuple):
     """This is true once the statement has been rewritten for row-level security."""
     group_ddl: GroupDdl | None = None
     """The coordinator gives this to DDL that affects distributed tables."""
+    routed_as: Statement | None = None
+    """The query is a rewrite of this one over co-located tables, so any single group that answers this answers it."""
+    encoding: str = ""
+    """A protocol gives this if it takes an `EncodedResult` (`node_requests.Execute`)."""
 
     def hints_for(self, sql: str) -> Hint:
         """Return the hints that a coordinator has sent for exactly this SQL."""
@@ -62,18 +66,23 @@ class Attempt(NamedTuple):
 class Activity:
     """An `Activity` says what a session is working on, for lower layers that call back and for other threads."""
 
-    __slots__ = ("_may_queue", "attempt", "execution")
+    __slots__ = ("_may_queue", "attempt", "execution", "ticket")
 
     def __init__(self, session: str) -> None:
         self.execution = Execution("", session, 0.0)
         """This is the monitor's record of the current or last statement."""
         self.attempt: Attempt | None = None
         """This is the innermost statement in the pipeline."""
+        self.ticket: Ticket | None = None
         self._may_queue = False
 
     def begin(self, execution: Execution, *, may_queue: bool) -> None:
         """Record that a client's statement starts, and whether it is subject to admission control."""
-        self.execution, self._may_queue = execution, may_queue
+        self.execution, self._may_queue, self.ticket = execution, may_queue, None
+
+    def keep_ticket(self, ticket: Ticket) -> None:
+        """Record that the statement is a scan, whose parts queue in their groups."""
+        self.ticket = ticket
 
     def enter(self, attempt: Attempt | None) -> None:
         """Record the attempt that starts, or the one that goes on after a nested statement."""

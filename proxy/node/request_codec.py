@@ -3,7 +3,7 @@
     {"requests": [["Begin", "read committed"], ["Execute", "DELETE FROM t WHERE id = $1", [7], 0]], "id": 1}
 
 The requests of a line run in order until one fails. The reply is that error, or the result of the last request. A
-short result is a single "end" line, which also has its "columns" and "values".
+short result is a single "end" line, which also has its "columns" and "values", or its "encoded" rows in base64.
 """
 
 from __future__ import annotations
@@ -13,10 +13,10 @@ from typing import Any, get_args
 
 import msgspec
 
-from duckraft.engine.api import Result
+from duckraft.engine.api import EncodedResult, Result
 from duckraft.engine.errors import Error
-from duckraft.engine.node_requests import Execute, Hint, Request, Snapshot
-from duckraft.engine.types import Row
+from duckraft.engine.node_requests import Execute, Hint, Request, Snapshot, StageBatch, Ticket
+from duckraft.engine.types import Parameters, Row
 
 from ..lines import requests
 from ..lines.rows import decode_tagged
@@ -29,7 +29,10 @@ _KINDS = {kind.__name__: kind for kind in get_args(Request)}
 
 def encode(batch: Sequence[Request]) -> dict[str, Any]:
     """Encode a batch of requests as a line's "requests" field. Raises ProgrammingError for a bad parameter."""
-    return {"requests": [*map(_encode, batch)]}
+    fields: dict[str, Any] = {"requests": [*map(_encode, batch)]}
+    if type(last := batch[-1]) is Execute and (last.ticket or last.encoding):
+        fields |= {"ticket": last.ticket, "encoding": last.encoding}
+    return fields
 
 
 def _encode(request: Request) -> list[Any]:
@@ -43,6 +46,9 @@ def _encode(request: Request) -> list[Any]:
             int(request.hints),
             *references,
         ]
+    if type(request) is StageBatch:
+        write = Execute(request.sql, request.parameters, request.hints, request.references)
+        return ["StageBatch", request.name, request.decides, *_encode(write)[1:]]
     return [
         type(request).__name__,
         *(encode_tagged(getattr(request, name)) for name in request.__match_args__),
@@ -59,6 +65,8 @@ def decode(line: bytes) -> requests.Request | None:
         batch = [_decode(*one) for one in fields["requests"]]
     except Error as error:
         return requests.Malformed(error, fields["id"])
+    if "ticket" in fields and type(last := batch[-1]) is Execute:
+        last.ticket, last.encoding = fields["ticket"] and Ticket(*fields["ticket"]), fields["encoding"]
     arrow = fields.get("arrow", "")
     return requests.Statements(
         fields["id"],
@@ -78,18 +86,28 @@ def short_reply(
 ) -> bytes | None:
     """Return a whole result as one line, or None if JSON has no type for one of its values."""
     end: dict[str, Any] = {"tag": result.tag, "rows": result.rowcount, "transaction": transaction}
-    if result.columns:
+    if isinstance(result, EncodedResult):
+        end["encoded"] = result.data
+    elif result.columns:
         if not {type(value) for row in rows for value in row} <= _PLAIN:
             return None
         end["columns"], end["values"] = [(one.name, one.type) for one in result.columns], rows
     return msgspec.json.encode({"id": identifier, "end": end}) + b"\n"
 
 
+def _statement_fields(
+    sql: str, parameters: Any, hints: int, *references: Any
+) -> tuple[str, Parameters, Hint, tuple[bytes, ...]]:
+    """Decode the fields that `Execute` and `StageBatch` have in common."""
+    return sql, requests.read_parameters(parameters), Hint(hints), tuple(map(decode_tagged, references))
+
+
 def _decode(name: str, *values: Any) -> Request:
     """Rebuild one request between nodes from its class name and its JSON fields."""
     if name == "Execute":
-        references = tuple(map(decode_tagged, values[3:]))
-        return Execute(values[0], requests.read_parameters(values[1]), Hint(values[2]), references)
+        return Execute(*_statement_fields(*values))
+    if name == "StageBatch":
+        return StageBatch(*_statement_fields(*values[2:]), *values[:2])
     if name == "Snapshot":
         return Snapshot(values[0], Hint(values[1]))
     request: Request = _KINDS[name](*map(decode_tagged, values))

@@ -14,6 +14,7 @@ reads are uploaded before it, streamed into it (`LoadStream`), or fetched from t
 from __future__ import annotations
 
 import asyncio
+import base64
 import json
 import secrets
 import socket
@@ -25,7 +26,16 @@ from dataclasses import asdict, replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from duckraft.engine.api import AlwaysArrow, Client, Result, Session, WantsArrow, exact_arrow, lossless
+from duckraft.engine.api import (
+    AlwaysArrow,
+    Client,
+    EncodedResult,
+    Result,
+    Session,
+    WantsArrow,
+    exact_arrow,
+    lossless,
+)
 from duckraft.engine.errors import Error, InterfaceError, OperationalError, ProgrammingError
 from duckraft.engine.node_api import (
     LoadStream,
@@ -53,6 +63,7 @@ from ..server import Server
 from ..wire_protocol import ConnectionLost
 from . import legacy_protocol, request_codec
 from .clock_propagation import ClockPropagator, ClockWire
+from .encoded_results import encode_result
 from .exchange import Exchange
 from .links.links import Links
 from .links.services import Peer
@@ -237,7 +248,10 @@ class NodeSession(RemoteSession):
 
     def _result(self, reply: dict[str, Any]) -> Result:
         """Build the result that begins with this reply, which may be one line that already has all its rows."""
-        if "values" not in (end := reply.get("end", ())):
+        if "encoded" in (end := reply.get("end", ())):
+            self._handle_end(reply)
+            return EncodedResult(base64.b64decode(end["encoded"]), end["rows"])
+        if "values" not in end:
             return super()._result(reply)
         self._handle_end(reply)
         columns, rows = [Column(*one) for one in end["columns"]], [*map(tuple, end["values"])]
@@ -389,17 +403,10 @@ class NodeConnection(LinesConnection):
         return None if first_word(request.sql) == "SUBSCRIBE" else self._serve(self._new_job(request))
 
     def _serve(self, job: Job) -> Task[None]:
-        """Run a batch of requests as a task, and send its error or result, as a single line if it is short."""
+        """Run a batch of requests as a task, and send its error or result."""
         self.listening.statements += 1
         try:
             result = yield from self.session.submit(job.request.batch, result_format_of(job.request))
-            is_short = not (result.streaming or result.comes_as_arrow or self.session.context.notices)
-            if is_short and (not result.columns or self.session.context.execution.is_point):
-                rows = result.fetchall() if result.columns else []
-                if reply := request_codec.short_reply(job.request.id, result, rows, self._transaction):
-                    self.send(reply)
-                    return
-                result = Result(result.columns, result.tag, rows=rows, rowcount=result.rowcount)
             self._send_result(job, result, more=False)
         except ConnectionLost:
             raise
@@ -407,6 +414,21 @@ class NodeConnection(LinesConnection):
             self._fail(job.request, error)
         finally:
             self._end_job(job)
+
+    def _send_result(self, job: Job, result: Result, *, more: bool, zone: str = "") -> None:
+        """Send the result of a request, as a single line if it is short."""
+        request = job.request.batch[-1] if job.request.batch and job.request.exchange is None else None
+        if type(request) is Execute and request.encoding:
+            result = encode_result(result, request.encoding) or Result((), "")
+            self.session.take_notices()  # A coordinator passes none on.
+        is_short = request and not (result.streaming or result.comes_as_arrow or self.session.context.notices)
+        if is_short and (not result.columns or self.session.context.execution.is_point):
+            rows = result.fetchall() if result.columns else []
+            if reply := request_codec.short_reply(job.request.id, result, rows, self._transaction):
+                self.send(reply)
+                return
+            result = Result(result.columns, result.tag, rows=rows, rowcount=result.rowcount)
+        super()._send_result(job, result, more=more, zone=zone)
 
     def send(self, data: bytes, *more: Piece) -> None:
         """Send whole lines or frames, preceded by this node's commit clock if that has advanced."""

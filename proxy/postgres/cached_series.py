@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
-from duckraft.engine.api import Result
+from duckraft.engine.api import EncodedResult, Result
 from duckraft.engine.errors import Error
 from duckraft.engine.lazy import dataclass
 from duckraft.engine.parser.api import StatementKind
@@ -68,7 +68,8 @@ class CachedSeries:
         None means that the statement must take the normal path. Raises errors.Error.
         """
         try:
-            result = yield from self.state.session.run_cached(self.handle, self.values)
+            encoding = "" if self.shape is None else self.shape.encoder.encoding
+            result = yield from self.state.session.run_cached(self.handle, self.values, encoding=encoding)
         except Error as error:
             raise (error if self.prepared is None else self.prepared.client_error(error)) from None
         return None if result is None else self._answer(result)
@@ -80,7 +81,11 @@ class CachedSeries:
         """
         state, prepared, shape, answer, count = self.state, self.prepared, self.shape, self.head, 0
         context = state.session.context
-        if shape is not None:
+        if isinstance(result, EncodedResult):
+            answer, count = answer + result.data, result.rowcount
+        elif shape is not None:
+            if shape.encoder.wants_arrow:
+                return None
             try:
                 rows = result.fetchall()
                 answer, count = answer + shape.encoder.rows(rows), len(rows)
@@ -127,7 +132,7 @@ def find(data: bytes, state: ClientState, portals: dict[str, Portal]) -> CachedS
     ):
         return None
     shape = prepared.shapes.get((bind.result_formats, state.has_iso_intervals)) if plan.columns else None
-    if plan.columns and (shape is None or shape.encoder.wants_arrow):
+    if plan.columns and (shape is None or (shape.encoder.wants_arrow and not plan.is_routed)):
         return None
     try:
         values = decode_parameters(state, prepared, bind, may_block=False) if bind.values else None

@@ -42,7 +42,7 @@ _DASHBOARD = (
     f"SELECT count(DISTINCT amount) {_OF_TENANT}",
     f"SELECT id, created, status {_OF_TENANT} ORDER BY created DESC, id DESC LIMIT 20",
 )
-_REPORT = "SELECT status, floor(amount / 100), count(*), avg(amount), max(created) FROM orders GROUP BY 1, 2 ORDER BY 1, 2"
+_REPORT = "SELECT status, floor(amount / 100), count(*), avg(amount), max(created) FROM orders GROUP BY 1, 2"
 _SERIAL_TABLE = "CREATE TABLE notes (id bigserial PRIMARY KEY, tenant int, body text) SHARD BY HASH (id)"
 
 

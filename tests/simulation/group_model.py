@@ -5,6 +5,10 @@ from __future__ import annotations
 import math
 from collections.abc import Sequence
 from dataclasses import dataclass, field
+from functools import partial
+
+from duckraft.engine.errors import Error
+from duckraft.engine.transactions.distributed.steps import Parallel
 
 from .events import Violation
 
@@ -37,6 +41,42 @@ class Write:
     group: str
     change: Change
     key: int
+    waits: bool = True
+
+
+@dataclass(frozen=True, slots=True)
+class Stall:
+    """This request only takes a long time, as when its coordinator is paused."""
+
+    group: str
+    duration_s: float
+
+
+def _send(ask):
+    return (yield ask)
+
+
+def in_any_order(steps, rng, send=_send):
+    """Let the requests of each `Parallel` arrive in a random order. `send` yields what one request consists of."""
+    resume = partial(steps.send, None)
+    while True:
+        try:
+            request = resume()
+        except StopIteration as end:
+            return end.value
+        parallel, answers = request if isinstance(request, Parallel) else Parallel([request]), {}
+        for at, ask in rng.sample(list(enumerate(parallel.asks)), len(parallel.asks)):
+            try:
+                answers[at] = yield from send(ask)
+            except Error as error:
+                answers[at] = error
+        errors = [answer for answer in answers.values() if isinstance(answer, Error)]
+        if errors and not parallel.returns_errors:
+            resume = partial(steps.throw, errors[0])
+        else:
+            resume = partial(
+                steps.send, [*map(answers.get, sorted(answers))] if request is parallel else answers[0]
+            )
 
 
 @dataclass(frozen=True, slots=True)

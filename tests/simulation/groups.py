@@ -35,28 +35,40 @@ from duckraft.engine.transactions.distributed.steps import (
     Commit,
     End,
     IsDecided,
-    Parallel,
     PauseCommits,
     Prepare,
     RecordDecision,
     ResumeCommits,
     RollBack,
+    Stage,
     Steps,
     Vote,
 )
 from duckraft.engine.transactions.distributed.two_phase_commit import (
     commit,
+    commit_batch,
     end_prepared,
     prepare,
     resolve_in_doubt,
 )
 
 from .events import Events, Violation
-from .group_model import KEYS, Change, Group, GroupTransaction, LockShared, Read, ReadReplica, Write
+from .group_model import (
+    KEYS,
+    Change,
+    Group,
+    GroupTransaction,
+    LockShared,
+    Read,
+    ReadReplica,
+    Stall,
+    Write,
+    in_any_order,
+)
 
 GROUPS = (HOME, "b", "c")
 CLIENTS = 6
-FAULTS_END_S, SETTLED_S = 10.0, 50.0
+FAULTS_END_S, SETTLED_S = 10.0, 70.0
 """Faults stop at the first of these times, and all transactions must be resolved by the second."""
 
 COMMIT_PAUSE_S = 0.5
@@ -110,6 +122,14 @@ class Bug(Enum):
     """COMMIT PREPARED commits the other groups before the deciding one."""
     OUTCOME_ASSUMED = auto()
     """COMMIT PREPARED goes on although the deciding group had nothing prepared."""
+    BATCH_UNTIMED = auto()
+    """A batch is decided although a resolver's decision to abort it may have been purged."""
+    BATCH_UNRECORDED = auto()
+    """The deciding group stages a batch without the decision row."""
+    BATCH_UNPREPARED = auto()
+    """Another group stages a batch without preparing it."""
+    FAILED_BATCH_KEPT = auto()
+    """The prepared parts of a batch commit although one group has declined."""
 
 
 class GoneError(Exception):
@@ -167,6 +187,9 @@ class Simulation:
 
     def _change(self, change: Change, groups: Sequence[str]) -> Steps[None]:
         """Lock a random row in each group, and then commit or prepare. `groups` includes those that are only read."""
+        if HOME not in groups and change.groups == groups and (yield from self._batch(change)):
+            change.acknowledged_s = self._events.now_s
+            return
         for group in sorted(groups):
             key = self._events.rng.randrange(KEYS)
             if group in change.groups:
@@ -184,12 +207,34 @@ class Simulation:
             while voters:
                 yield RollBack(voters.pop())
         if self._bug is Bug.DECIDED_FIRST and len(change.groups) > 1 and not voters:
-            yield from _decided_first(commit(change.id, change.groups))
+            yield from _decided_first(self._in_any_order(commit(change.id, change.groups)))
         elif (yield from commit(change.id, change.groups, voters)):
             self.counts["committed, not seen everywhere"] += 1
         change.acknowledged_s = self._events.now_s
         self._note(f"change of {change.began_s:.3f} in {change.groups} is acknowledged")
         self.counts["committed"] += 1
+
+    def _batch(self, change: Change) -> Steps[bool]:
+        """Try to commit a change in all its groups at once, and return False if that has had no effect."""
+        rng, began_s = self._events.rng, self._events.now_s
+
+        def is_in_time() -> bool:
+            return self._bug is Bug.BATCH_UNTIMED or self._events.now_s - began_s < PURGE_INTERVAL_S
+
+        def send(ask):
+            if not isinstance(ask, Stage):
+                is_kept = isinstance(ask, End) and self._bug is Bug.FAILED_BATCH_KEPT
+                return (yield End(ask.group, ask.name, commits=True) if is_kept else ask)
+            if ask.name and rng.random() < 0.1:
+                yield Stall(ask.group, 3 * PURGE_INTERVAL_S)
+            yield Write(ask.group, change, rng.randrange(KEYS), waits=False)
+            if ask.name and self._bug is not (Bug.BATCH_UNRECORDED if ask.decides else Bug.BATCH_UNPREPARED):
+                yield (RecordDecision if ask.decides else Prepare)(ask.group, ask.name)
+            return 1
+
+        outcome = yield from in_any_order(commit_batch(f"{change.id}p", change.groups, is_in_time), rng, send)
+        self.counts["batch committed" if outcome else "batch declined"] += 1
+        return outcome is not None
 
     def _end_prepared(self, name: str) -> Steps[None]:
         """Commit or roll back a user's prepared transaction that the metadata group lists.
@@ -222,29 +267,16 @@ class Simulation:
         self._check(began_s, found)
         self.counts["read"] += 1
 
-    def _in_any_order(self, steps: Steps[None]) -> Steps[None]:
-        """Let the requests of each `Parallel` arrive in a random order."""
-        resume, early = partial(steps.send, None), {}
-        while True:
-            try:
-                request = resume()
-            except StopIteration:
-                return
-            asks, answers, errors = request.asks if isinstance(request, Parallel) else [request], {}, []
-            for ask in self._events.rng.sample(asks, len(asks)):
-                try:
-                    answers[ask] = early.pop(ask) if ask in early else (yield ask)
-                    if self._bug is Bug.CONFIRMED_EARLY and ask == PauseCommits(ask.group, 0):
-                        early[ResumeCommits(ask.group)] = yield ResumeCommits(ask.group)
-                except Error as error:
-                    errors.append(error)
-            if errors:
-                resume = partial(steps.throw, errors[0])
-            else:
-                resume = partial(
-                    steps.send,
-                    [answers[ask] for ask in asks] if isinstance(request, Parallel) else answers[request],
-                )
+    def _in_any_order(self, steps: Steps[Any]) -> Steps[Any]:
+        early = {}
+
+        def send(ask):
+            answer = early.pop(ask) if ask in early else (yield ask)
+            if self._bug is Bug.CONFIRMED_EARLY and ask == PauseCommits(ask.group, 0):
+                early[ResumeCommits(ask.group)] = yield ResumeCommits(ask.group)
+            return answer
+
+        return in_any_order(steps, self._events.rng, send)
 
     def _resolve_prepared(self) -> None:
         """Periodically resolve the prepared transactions that seem abandoned, and let users finish their own."""
@@ -294,6 +326,7 @@ class Simulation:
 
     def _start(self, steps: Steps[None], then: Callable[[], None]) -> None:
         self._session_count += 1
+        steps = in_any_order(steps, self._events.rng)
         self._resume(self._session_count, steps, then, lambda: next(steps))
 
     def _resume(
@@ -337,7 +370,7 @@ class Simulation:
             else:
                 reply(partial(steps.send, answer))
 
-        self._events.after(self._latency_s(), ask)
+        self._events.after(request.duration_s if isinstance(request, Stall) else self._latency_s(), ask)
 
     def _latency_s(self) -> float:
         rng = self._events.rng
@@ -356,8 +389,10 @@ class Simulation:
         group = self._groups[request.group]
         now_s = self._clock_s(group)
         match request:
-            case Write(_, change, key):
+            case Write(_, change, key, waits):
                 if group.is_locked(key, session):
+                    if not waits:
+                        raise LockTimeoutError("the row is locked")
                     return _WAIT
                 group.open[session] = GroupTransaction(change, key, len(group.versions[key]))
             case LockShared(_, key):

@@ -31,6 +31,7 @@ from duckraft.engine.transactions.distributed.steps import (
 )
 
 from .events import Violation
+from .group_model import in_any_order
 
 GROUPS = ("a", "b", "c")
 _NODES, _TRANSACTIONS, _CONCURRENCY = 3, 12, 3
@@ -106,7 +107,7 @@ class Simulation:
             (HOME, *GROUPS), self._random.randint(1, 3)
         )
         self._ask(node, transaction, Reserve())
-        steps = two_phase_commit.commit(transaction, changed)
+        steps = in_any_order(two_phase_commit.commit(transaction, changed), self._random)
         try:
             request = next(steps)
             while True:

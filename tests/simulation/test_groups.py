@@ -23,7 +23,7 @@ def test_everything_holds_under_faults_of_all_kinds() -> None:
         )
         > 50
     )
-    assert counts["prepared by a user"] > 50
+    assert min(counts[what] for what in ("prepared by a user", "batch committed", "batch declined")) > 50
 
 
 @pytest.mark.quick_cases(1)

@@ -48,6 +48,7 @@ from .queries import query_execution
 from .queries.query_sinks import run_with_buffered_query
 from .queries.remote_rows import localized, run_listing
 from .routing import can_coordinate, runs_insert_query_here
+from .serial_keys import with_serial_column
 from .transactions import commit_driver, transaction_control
 
 
@@ -167,7 +168,12 @@ def _write(
             handling_group_errors(context, sessions, statement, writes=True),
             transactions.changing(statement.text) as transaction,
         ):
-            result = run_here(context, statement, parameters)
+            if is_primary(context) or not context.gateway.catalog.sequences:
+                result = run_here(context, statement, parameters)
+            else:
+                result = with_serial_column(
+                    context, statement, lambda keyed: run_here(context, keyed, parameters)
+                )
             if is_outermost:
                 complete(commit_driver.commit_groups(context, sessions, transaction))
             return result

@@ -9,13 +9,14 @@ in two-phase commit. A single statement for a single group needs one round trip.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Hashable, Iterator, Mapping, Sequence, Set
 from contextlib import closing, contextmanager
 from dataclasses import astuple, replace
 from typing import TYPE_CHECKING, Any
 
 from ...catalog.capture import lowered
 from ...commands.ddl.user_types import inline_user_types
+from ...errors import invariant
 from ...executor import statement_state
 from ...executor.remote.group_sessions import GroupSessions
 from ...gateway.composed import ComposedSql, at_position, in_statement
@@ -24,6 +25,7 @@ from ...gateway.connections.transport import decoding_list, encoding_list
 from ...gateway.participants.interface import (
     ROW,
     SHARD,
+    BatchPart,
     Loader,
     Mark,
     Scan,
@@ -43,7 +45,7 @@ from ...gateway.shards.aggregate_states import has_states
 from ...gateway.shards.names import user_table
 from ...gateway.shards.stub_tables import rowid_view, stub_name
 from ...monitoring.recorder import CHANGE, work
-from ...node_requests import MISSING_REFERENCE, Call, Execute, Hint, LockReferenced
+from ...node_requests import MISSING_REFERENCE, Call, Execute, Hint, LockReferenced, StageBatch
 from ...parser.parameters import parameters_in
 from ...planner.rowids import group_and_rowid
 from ...storage import duck
@@ -53,6 +55,7 @@ from ...storage.rows import INPUT_ROWS, ROWS_NAME
 from ...tasks import complete
 from ...transactions.locks import Mode
 from ...types import Column, Parameters, Row, quote_identifier
+from . import serial_keys
 from .connections import loads
 from .names.named_tables import called_macro, calls_sequence
 from .queries import remote_rows
@@ -221,6 +224,22 @@ class RemoteParticipant:
             result = self._run(group, request, returning=returning)
             done.rows = result.rowcount
         return None if result.tag == MISSING_REFERENCE else result
+
+    def draw(self, generated: tuple[str, str], count: int) -> Sequence[str | None]:
+        """Return so many durable values of a call of `nextval`, as text."""
+        return serial_keys.draw(self._context, generated, count)
+
+    def write_batch(
+        self, write: Write, parts: Mapping[int, BatchPart], hints: Hint, keys: Set[Hashable] | None
+    ) -> int | None:
+        """Run a change batch in all groups at once, and return its row count, or None without an effect."""
+        from .transactions.parallel_batches import write_in_parallel  # Imported lazily: it needs Arrow.
+
+        execute = self._write_request(write, 0, has_rows=True)
+        by_group = {write.table.groups[shard]: part for shard, part in parts.items()}
+        invariant(len(by_group) == len(parts), "a group is one shard of a distributed table")
+        request = StageBatch(execute.sql, execute.parameters, hints)
+        return write_in_parallel(self._context, write.table, request, by_group, keys)
 
     def write_executions(self, write: Write, shard: int, rows: pa.RecordBatch) -> Sequence[int] | None:
         """Run a write as a change batch in a group, and return the count of each of the executions that have run."""

@@ -1,4 +1,4 @@
-"""These tasks send a repeated statement by key straight to its group (`executor/handles.py`).
+"""These tasks send a repeated query, or a write by key, straight to its group (`executor/handles.py`).
 
 Each does what `coordinator.py` would, in one round trip, or returns None without an effect. If the session's
 transaction is not yet open in the group, its BEGIN travels with the statement.
@@ -16,15 +16,16 @@ from ...catalog.objects import DistributedTable
 from ...commands.ddl.user_types import inline_user_types
 from ...errors import Error
 from ...executor import derived_tables
-from ...executor.admission import is_scan
+from ...executor.admission import classify_scan, is_scan, issue_ticket
 from ...executor.context import Context
 from ...executor.dml.pinned_keys import PinnedRows
 from ...executor.dml.shapes import WriteShape, write_shape
 from ...executor.remote.group_sessions import GroupSessions
 from ...executor.used_tables import reach_of
+from ...gateway.results.encoded import EncodedResult
 from ...gateway.results.result import Result
+from ...lazy import dataclass
 from ...node_requests import MISSING_REFERENCE, Begin, Execute
-from ...parser.classify import StatementKind
 from ...parser.consistency import Consistency
 from ...parser.statement import Statement
 from ...planner.tier import Tier
@@ -33,29 +34,24 @@ from ...transactions.transaction import State
 from ...types import Column
 from .coordinator import handling_group_errors, locks_tables_here
 from .names.named_tables import distributed_tables_of
-from .queries.group_plans import cached_shard_keys
+from .queries.group_plans import cached_group, cached_shard_keys
 from .remote import RemoteParticipant
 
 Routed = Callable[[Context, Statement, Sequence[str], list[Any]], Task[Result | None]]
 """This runs a statement of the planned shape, given its literals and parameters."""
 
 
-def routed_plan(
-    context: Context, catalog: Catalog, statement: Statement, columns: Sequence[Column]
-) -> Routed | None:
-    """Return a fast path that sends a statement by key straight to its group.
+_MAX_SKIPPED_RUNS = 256
 
-    Return None if the statement does not qualify. Raises errors.Error.
-    """
+
+def routed_write(context: Context, catalog: Catalog, statement: Statement) -> Routed | None:
+    """Return a task that sends a write by key straight to its group, or None. Raises errors.Error."""
     gateway, sql = context.gateway, statement.text
     if context.client.node or is_scan(context, statement) or gateway.sequences.may_advance(sql):
         return None
     tables = distributed_tables_of(context, statement)
     if len(tables) != 1 or tables[0].change is not None or inline_user_types(gateway, sql) != sql:
         return None
-    if statement.kind is StatementKind.QUERY:
-        keys = cached_shard_keys(context, gateway.placed.tables[tables[0].table.key], sql)
-        return keys and partial(_read, catalog, tables, keys[0], tuple(columns))
     shape, _ = write_shape(gateway, sql) or (None, ())
     if shape is None or shape.returning or shape.updates_several:
         return None
@@ -85,37 +81,88 @@ def _allows_fast_path(context: Context, sessions: GroupSessions) -> bool:
     )
 
 
-def _read(
-    catalog: Catalog,
-    tables: Sequence[DistributedTable],
-    keys: PinnedRows,
-    columns: tuple[Column, ...],
-    context: Context,
-    statement: Statement,
-    literals: Sequence[str],
-    parameters: list[Any],
-) -> Task[Result | None]:
-    """Run a cached query in the one group that has its keys. Return None if it needs the general path."""
-    sessions = context.nodes.in_groups()
-    if context.nodes.reads.consistency is not Consistency.STRONG or not _allows_fast_path(context, sessions):
-        return None
-    if len(shards := keys.shards(parameters, literals) or set()) != 1:
-        return None
-    group = keys.table.groups[keys.table.placements.index(shards.pop())]
-    context.execution.tier, context.execution.was_known = Tier.ROUTE, True
-    sessions.planned.add(tables)
-    try:
-        with closing(
-            (yield from sessions.submit(group, Execute(statement.text, parameters or None), is_harmless=True))
-        ) as result:
-            rows = result.fetchall()
-    except Error:
-        yield BLOCKING
-        with handling_group_errors(context, sessions, statement, writes=False):
-            raise
-    if result.columns != columns or context.gateway.catalog is not catalog:
-        return None
-    return Result(columns, result.tag, rows=rows, kept_rows=len(rows))
+@dataclass(slots=True)
+class RoutedRead:
+    """A `RoutedRead` sends the queries of one shape to the group that answers them.
+
+    `keys` find that group without blocking. `scan` is the shape for admission control, or None for a query by key. The
+    result of a scan may be long, so only a short, encoded one is taken. After another, the next runs are `skipped`.
+    """
+
+    catalog: Catalog
+    tables: Sequence[DistributedTable]
+    keys: PinnedRows | None
+    columns: tuple[Column, ...]
+    scan: int | None
+    skipped: int = 0
+
+    @staticmethod
+    def of(
+        context: Context, catalog: Catalog, statement: Statement, columns: Sequence[Column]
+    ) -> RoutedRead | None:
+        """Return the plan of a query that has just run in one group by its cached route. Raises errors.Error."""
+        tables, (shape, multiplier) = (
+            distributed_tables_of(context, statement),
+            classify_scan(context, statement),
+        )
+        if context.client.node or not tables or any(one.change is not None for one in tables):
+            return None
+        keys = cached_shard_keys(context, context.gateway.placed.tables[tables[0].table.key], statement.text)
+        if not (keys or multiplier):
+            return None
+        return RoutedRead(catalog, tables, keys and keys[0], tuple(columns), shape if multiplier else None)
+
+    def run(
+        self, context: Context, sql: str, literals: Sequence[str], parameters: list[Any]
+    ) -> Task[Result | None]:
+        """Run a query in its group, or return None if it needs the general path. Raises errors.Error."""
+        sessions, request = (
+            context.nodes.in_groups(),
+            Execute(sql, parameters or None, encoding=context.call.encoding),
+        )
+        if context.nodes.reads.consistency is not Consistency.STRONG or not _allows_fast_path(
+            context, sessions
+        ):
+            return None
+        self.skipped = max(self.skipped - 1, 0)
+        if self.skipped or (group := (yield from self._group(context, sql, literals, parameters))) is None:
+            return None
+        sessions.planned.add(self.tables)
+        if self.scan is not None:
+            # Only the coordinator can hold a role to its limit.
+            is_limited = context.gateway.access.quota(context.client).limit is not None
+            if is_limited or not sessions.is_current(group):
+                return None
+            issue_ticket(context, self.scan)
+            request.ticket = sessions.ticket
+        context.execution.tier, context.execution.was_known = Tier.ROUTE, True
+        try:
+            with closing((yield from sessions.submit(group, request, is_harmless=True))) as result:
+                rows = result.fetchall() if result.columns else []
+        except Error:
+            yield BLOCKING
+            with handling_group_errors(context, sessions, Statement(sql), writes=False):
+                raise
+        if context.gateway.catalog is not self.catalog:
+            return None
+        if isinstance(result, EncodedResult):
+            return result
+        self.skipped = 0 if result.columns else _MAX_SKIPPED_RUNS
+        return (
+            Result(self.columns, result.tag, rows=rows, kept_rows=len(rows))
+            if result.columns == self.columns
+            else None
+        )
+
+    def _group(
+        self, context: Context, sql: str, literals: Sequence[str], parameters: list[Any]
+    ) -> Task[str | None]:
+        """Return the one group that has the rows for these values, or None."""
+        if self.keys is None:
+            yield BLOCKING
+            return cached_group(context, self.tables, sql, parameters or None)
+        table, shards = self.keys.table, self.keys.shards(parameters, literals) or set()
+        return table.groups[table.placements.index(shards.pop())] if len(shards) == 1 else None
 
 
 def _write(

@@ -23,6 +23,7 @@ from .ddl.placement import groups_for
 from .footprint import Footprint, footprint_of
 from .names.named_tables import EXPLAINS, distributed_tables_of, find
 from .remote import attach
+from .serial_keys import uploaded_serial_column
 from .transactions import transaction_control
 
 if TYPE_CHECKING:
@@ -129,7 +130,7 @@ def _is_at_primary(context: Context) -> bool:
 def _uses_sequence(context: Context, statement: Statement) -> bool:
     """Return whether a write draws from or restarts a sequence, not counting prefetched serial keys.
 
-    `executor/dml/generated_keys.py` supplies those.
+    `serial_keys.py` supplies those.
     """
     if statement.kind in EXPLAINS:
         statement = statement.explained
@@ -139,7 +140,7 @@ def _uses_sequence(context: Context, statement: Statement) -> bool:
     if kind is StatementKind.TRUNCATE:
         return statement.restarts_identity
     table = context.gateway.find_placed(statement.target or ("",)) if kind in DML else None
-    if table is None:
+    if table is None or uploaded_serial_column(context, statement):
         return draws(text)
     listed: tuple[str, ...] | None = () if kind is StatementKind.MERGE else None
     if kind is StatementKind.COPY_FROM and (copied := statement.copy_from) is not None:

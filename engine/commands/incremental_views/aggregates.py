@@ -19,7 +19,9 @@ from ...storage.state_types import value_type
 from .core_builder import GROUPS, CoreBuilder
 from .definition import Aggregate, Input
 from .flattening import has_columns
+from .partials import Partials
 from .syntax import (
+    MismatchError,
     Node,
     all_of,
     arguments,
@@ -62,6 +64,15 @@ class AggregateRewriter:
 
     def rewrite(self, call: Node) -> str:
         """Return the SQL that computes an aggregate call from a view's stored rows, and record what it needs."""
+        try:
+            return self._rewrite(call)
+        except NotSupportedError:
+            if not self._builder.is_matching:
+                raise
+            raise MismatchError(f"it does not store {self._select.shown(call)}") from None
+
+    def _rewrite(self, call: Node) -> str:
+        """Try the ways of storing an aggregate in the order of preference."""
         filters = []
         if call["filter"] and (condition := self._builder.over_keys(call["filter"])):
             call, filters = call | {"filter": None}, [self._parser.sql(condition)]
@@ -89,7 +100,7 @@ class AggregateRewriter:
         name, parser = function_name(call), self._parser
         if not _is_plain(call) or name not in {*BY_VALUE, *MEANS} or name.startswith("bit_"):
             return None
-        value = self._case_when(call["filter"], (arguments(call) or [parser.expression("1")])[0])
+        value = self._parser.case_when(call["filter"], (arguments(call) or [parser.expression("1")])[0])
         if name in ("sum", *MEANS) and not _SUMMABLE.fullmatch(self._select.type_of(value)):
             return None
         if name in ("min", "max"):
@@ -101,7 +112,7 @@ class AggregateRewriter:
             total = self._total("sum", value, filters)
             sql = total if name == "sum" else f"CAST({total} AS DOUBLE) / {count}"
         else:
-            true = self._total("count", self._case_when(value, parser.expression("1")), filters)
+            true = self._total("count", self._parser.case_when(value, parser.expression("1")), filters)
             sql = {"bool_or": f"{true} > 0", "bool_and": f"{true} = {count}"}.get(name, true)
         return f"CASE WHEN {count} > 0 THEN {sql} END"
 
@@ -110,11 +121,13 @@ class AggregateRewriter:
         self.parts.add(0)
         if function == "count" and literal(value, "INTEGER"):
             return _filtered(f"sum(CASE WHEN {GROUPS}.part = 0 THEN {GROUPS}.n END)", filters)
-        argument = self._builder.argument(value)
-        kind = "BIGINT" if function == "count" else argument.type
+        kind = "BIGINT" if function == "count" else self._select.type_of(value)
         if function == "sum":
             kind = self._parser.describe(f"SELECT sum(CAST(NULL AS {kind}))")[0].type
-        return self._merged(Aggregate(function, argument.name, kind), filters)
+        if self._builder.is_matching and self._builder.stored_partial(function, value) is None:
+            derived = Partials(self._builder, function, self._select.type_of(value), kind).of(value)
+            return _filtered(Aggregate(function, "", kind).merged(derived), [*filters, f"{GROUPS}.part = 0"])
+        return self._merged(Aggregate(function, self._builder.argument(value).name, kind), filters)
 
     def _merged(self, aggregate: Aggregate, filters: Sequence[str]) -> str:
         """Have a partial aggregate stored, and return the SQL call that merges its values under `filters`."""
@@ -135,12 +148,12 @@ class AggregateRewriter:
         if (layout := self._state_layout(call)) is None:
             return None
         given = [
-            self._builder.argument(self._case_when(call["filter"], one)).name
+            self._builder.argument(self._parser.case_when(call["filter"], one)).name
             if has_columns(one)
             else parser.sql(one)
             for one in arguments(call)
         ]
-        is_counted = self._builder.argument(self._case_when(call["filter"], parser.expression("1")))
+        is_counted = self._builder.argument(self._parser.case_when(call["filter"], parser.expression("1")))
         self.parts.add(0)
         aggregate = Aggregate(
             "state", is_counted.name, layout[0], False, f"{name}({', '.join(given)})", layout[1]
@@ -177,9 +190,9 @@ class AggregateRewriter:
             for one in (*arguments(call), *(one["expression"] for one in orders))
             if has_columns(one)
         }
-        values = [self._case_when(condition, one) for one in operands.values()]
+        values = [self._parser.case_when(condition, one) for one in operands.values()]
         part, inputs = self._builder.value_set(
-            [*values, *([self._case_when(condition, parser.expression("1"))] if condition else [])]
+            [*values, *([self._parser.case_when(condition, parser.expression("1"))] if condition else [])]
         )
         self.parts.add(part)
         columns = dict(
@@ -265,14 +278,6 @@ class AggregateRewriter:
     def _window(self, sql: str) -> str:
         """Register a window expression to compute before grouping, and return the name of its column."""
         return f"{GROUPS}.{self.windows.setdefault(sql, f'w{len(self.windows)}')}"
-
-    def _case_when(self, condition: Node | None, value: Node) -> Node:
-        """Return the parsed expression `CASE WHEN condition THEN value END`, or `value` if there is no condition."""
-        if condition is None:
-            return value
-        return self._parser.expression("CASE WHEN a THEN b END") | {
-            "case_checks": [{"when_expr": condition, "then_expr": value}]
-        }
 
 
 def _is_plain(call: Node) -> bool:

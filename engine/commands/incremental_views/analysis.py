@@ -1,13 +1,12 @@
-"""This module finds the cores of a view, and the SELECTs of any query that existing cores can answer.
+"""This module finds the cores of a view.
 
 A rewritten query has the names and types of the original. A view that cannot be maintained is refused by name (0A000).
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager, suppress
-from functools import partial
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 
 from ...errors import NotSupportedError
@@ -20,7 +19,7 @@ from .definition import Core, ViewDefinition, fill_slots, null_row
 from .flattening import FlatSelect, is_grouped
 from .inlining import Inliner
 from .select_rewrite import SelectRewriter
-from .syntax import Node, Parser, condition_signature, nodes, signature, unsupported_error
+from .syntax import Node, Parser, nodes, unsupported_error
 
 if TYPE_CHECKING:
     from ...catalog.objects import Definition
@@ -61,7 +60,7 @@ def analyze(
     Raises NotSupportedError if it cannot be maintained. With `is_rollup`, the view need not exist on this node yet, and
     several stored rows may have the same keys.
     """
-    with _parser(gateway, settings) as parser:
+    with open_parser(gateway, settings) as parser:
         inliner, name = (
             Inliner(gateway, parser),
             ".".join(map(quote_identifier, (HOME, view.schema, view.name))),
@@ -70,44 +69,39 @@ def analyze(
         tree = inliner.expand(query_of(view), view.schema)
         finder = _CoreFinder(gateway, parser, settings, has_unique_rows=not is_rollup)
         # Copying the rows of a table pays only if there is nothing smaller to store.
-        rewritten = _with_selects(tree, finder.store_groups)
+        rewritten = with_selects(tree, finder.store_groups)
         if not finder.cores:
-            rewritten = _with_selects(tree, finder.store_rows)
+            rewritten = with_selects(tree, finder.store_rows)
         if not finder.cores:
             raise finder.refusals[0]
         names = ", ".join(quote_identifier(one.name) for one in columns)
         sql = f"SELECT * FROM ({parser.query_sql(rewritten)}) AS stored({names})"
         keys = finder.shown_keys.get(id(tree), ())
         key_names = {fold(one.name): key for one, key in zip(columns, keys, strict=False) if key}
-        return ViewDefinition(
-            sql, finder.verified(sql, columns), columns, frozenset(inliner.names), key_names
-        )
-
-
-def match(
-    gateway: Gateway, query: str, parameters: Parameters, settings: Settings, cores: Sequence[Core]
-) -> ViewDefinition | None:
-    """Rewrite a query's grouped SELECTs to read the stored aggregates of existing incremental views.
-
-    Each uses the first of `cores` that answers it. Return None if no SELECT can be rewritten.
-    """
-    with _parser(gateway, settings, parameters) as parser:
-        inliner = Inliner(gateway, parser, keeps_incremental=True)
-        finder = _CoreFinder(gateway, parser, settings)
-        rewritten = _with_selects(inliner.expand(query, "main"), partial(finder.answer, cores))
-        tree = parser.query(query)
-        if not finder.cores or signature(parser.query(parser.query_sql(tree))) != signature(tree):
-            return None  # DuckDB does not write every tree as it has read it.
-        sql, columns = parser.query_sql(rewritten), parser.describe(query)
-        return ViewDefinition(sql, finder.verified(sql, columns), columns, frozenset(inliner.names), {})
+        cores = {core.slot: core for core in finder.cores}
+        check_columns(parser, sql, {slot: core.columns for slot, core in cores.items()}, columns)
+        return ViewDefinition(sql, tuple(cores.values()), columns, frozenset(inliner.names), key_names)
 
 
 @contextmanager
-def _parser(gateway: Gateway, settings: Settings, parameters: Parameters = None) -> Iterator[Parser]:
+def open_parser(
+    gateway: Gateway, settings: Settings, parameters: Parameters = None, fill: Callable[[str], str] = str
+) -> Iterator[Parser]:
     """Yield a parser and binder of queries on an internal DuckDB connection that has these settings."""
     with gateway.internal_connection(about_rows=False) as connection:
         switch_overrides(connection, settings, current_overrides(connection))
-        yield Parser(connection, parameters)
+        yield Parser(connection, parameters, fill)
+
+
+def check_columns(
+    parser: Parser, sql: str, slots: Mapping[str, Sequence[Column]], columns: tuple[Column, ...]
+) -> None:
+    """Refuse a rewritten query unless it has these columns, given those of its slots."""
+    if (
+        parser.describe(fill_slots(sql, {slot: null_row(stored) for slot, stored in slots.items()}))
+        != columns
+    ):
+        raise unsupported_error("this form of query, whose columns would change their types")
 
 
 class _CoreFinder:
@@ -131,11 +125,9 @@ class _CoreFinder:
         Return None for other SELECTs. One that cannot be stored is refused rather than aggregated on every read.
         """
         below = [*_selects_below(select)]
-        if not _reduces(select) or any(map(_reduces, below)) or not any(map(_reads_table, [select, *below])):
+        if not reduces(select) or any(map(reduces, below)) or not any(map(_reads_table, [select, *below])):
             return None
-        return self._rewrite(
-            select, FlatSelect(self._gateway, self._parser, select, is_nested=is_nested), None
-        )
+        return self._rewrite(select, FlatSelect(self._gateway, self._parser, select, is_nested=is_nested))
 
     def store_rows(self, select: Node, is_nested: bool) -> Node | None:
         """Plan to store the rows of a view's SELECT, and return it rewritten to read them.
@@ -143,51 +135,14 @@ class _CoreFinder:
         If they cannot be maintained incrementally, record the reason and return None.
         """
         try:
-            return self._rewrite(
-                select, FlatSelect(self._gateway, self._parser, select, is_nested=is_nested), None
-            )
+            return self._rewrite(select, FlatSelect(self._gateway, self._parser, select, is_nested=is_nested))
         except NotSupportedError as error:
             self.refusals.append(error)
             return None
 
-    def answer(self, cores: Sequence[Core], select: Node, is_nested: bool) -> Node | None:
-        """Return a grouped SELECT rewritten to read an existing view's stored aggregates, or None if none fits.
-
-        The view must have the same joins, no filters that the SELECT lacks, and all values that it needs.
-        """
-        try:
-            flat = (
-                FlatSelect(self._gateway, self._parser, select, is_nested=is_nested)
-                if _reduces(select)
-                else None
-            )
-        except NotSupportedError:
-            return None
-        for core in cores:
-            if (
-                flat
-                and core.join_signature == flat.join_signature
-                and core.condition_signatures <= {*map(condition_signature, flat.conditions)}
-            ):
-                with suppress(NotSupportedError):
-                    return self._rewrite(select, flat, core)
-        return None
-
-    def verified(self, sql: str, columns: tuple[Column, ...]) -> tuple[Core, ...]:
-        """Check that a rewritten query keeps its columns, and return the distinct stored aggregations that it reads."""
-        cores = {one.slot: one for one in self.cores}
-        if (
-            self._parser.describe(
-                fill_slots(sql, {slot: null_row(one.columns) for slot, one in cores.items()})
-            )
-            != columns
-        ):
-            raise unsupported_error("this form of query, whose columns would change their types")
-        return tuple(cores.values())
-
-    def _rewrite(self, select: Node, flat: FlatSelect, given: Core | None) -> Node:
-        """Return a SELECT rewritten to read a view's stored aggregation, `given` or a new one, and record that one."""
-        builder = CoreBuilder(flat, given, is_utc=self._is_utc)
+    def _rewrite(self, select: Node, flat: FlatSelect) -> Node:
+        """Return a SELECT rewritten to read a new core, and record that core."""
+        builder = CoreBuilder(flat, None, is_utc=self._is_utc)
         rewritten, core = SelectRewriter(select, builder, has_unique_rows=self._has_unique_rows).rewrite(
             self._gateway
         )
@@ -196,19 +151,19 @@ class _CoreFinder:
         return rewritten
 
 
-def _with_selects(part: Any, rewrite: Callable[[Node, bool], Node | None], is_nested: bool = False) -> Any:
+def with_selects(part: Any, rewrite: Callable[[Node, bool], Node | None], is_nested: bool = False) -> Any:
     """Return a copy of a parse tree in which `rewrite` may replace each SELECT, from the outside in.
 
     `rewrite` is also told whether the SELECT may see outer columns, and returns None to keep it.
     """
     if isinstance(part, list):
-        return [_with_selects(one, rewrite, is_nested) for one in part]
+        return [with_selects(one, rewrite, is_nested) for one in part]
     if not isinstance(part, dict):
         return part
     if part.get("type") == "SELECT_NODE":
         part = rewrite(part, is_nested) or part
     is_nested |= "class" in part
-    return {name: _with_selects(one, rewrite, is_nested or name == "right") for name, one in part.items()}
+    return {name: with_selects(one, rewrite, is_nested or name == "right") for name, one in part.items()}
 
 
 def _selects_below(select: Node) -> Iterator[Node]:
@@ -220,7 +175,7 @@ def _selects_below(select: Node) -> Iterator[Node]:
                 yield from _selects_below(inner)
 
 
-def _reduces(select: Node) -> bool:
+def reduces(select: Node) -> bool:
     """Return whether a SELECT groups, aggregates or has a plain DISTINCT."""
     return is_grouped(select) or any(one.get("distinct_on_targets") == [] for one in select["modifiers"])
 

@@ -17,21 +17,22 @@ from ...gateway.columns import described_columns, equal_is_same
 from ...gateway.shards.names import user_table
 from ...parser.determinism import FUNCTIONS, TYPES
 from ...types import Column, quote_identifier
-from .definition import Aggregate, Core, Input, Source
+from .definition import Aggregate, Core, Input, Source, TimeKey
 from .flattening import FlatSelect, has_columns, is_column
 from .syntax import (
     Node,
     all_of,
     arguments,
-    condition_signature,
     function_name,
     nodes,
     non_row_wise_part,
     replace_expressions,
-    signature,
     unsupported_error,
 )
-from .time_buckets import ZONED, from_bucket
+from .times.expressions import TimeProver
+from .times.ranges import ZONED
+from .times.steps import time_keys
+from .times.truncations import from_bucket
 
 if TYPE_CHECKING:
     from ...catalog.objects import Table
@@ -45,9 +46,21 @@ _TIME = re.compile(r"DATE|TIMESTAMP[A-Z_ ]*")
 
 
 class CoreBuilder:
-    """A builder names the stored columns for one SELECT. Given a core, it adds none."""
+    """A builder names the stored columns for one SELECT. Given a core, it adds none.
 
-    def __init__(self, select: FlatSelect, core: Core | None, *, is_utc: bool) -> None:
+    With a `prover`, the SELECT may also read the time of a bucket.
+    """
+
+    def __init__(
+        self, select: FlatSelect, core: Core | None, *, is_utc: bool, prover: TimeProver | None = None
+    ) -> None:
+        stored = core and {source.alias for source in core.sources}
+        self.lookups: dict[str, dict[str, str]] = {
+            alias: {} for alias in select.tables if stored and quote_identifier(alias) not in stored
+        }
+        """These tables are joined to the stored groups. Each has a new name for every column that is read."""
+        self.is_matching = core is not None
+        self._prover = prover
         self.select = select
         self.keys = [*core.keys] if core else []
         self._arguments = [*core.arguments] if core else []
@@ -62,7 +75,7 @@ class CoreBuilder:
 
     def find_key(self, expression: Node) -> str | None:
         """Return the name of the view's stored grouping column that holds an expression, or None."""
-        wanted = signature(expression)
+        wanted = self.select.signature_of(expression)
         return next((one.name for one in self.keys if one.signature == wanted), None)
 
     def add_key(self, expression: Node) -> None:
@@ -86,10 +99,18 @@ class CoreBuilder:
                 return node
             if (key := self._qualified_key(node)) is not None:
                 return self.select.parser.expression(key)
+            if is_column(node) and (alias := node["column_names"][0]) in self.lookups:
+                name = f"lookup {sum(map(len, self.lookups.values()))}"
+                return self.select.parser.column(
+                    self.lookups[alias].setdefault(node["column_names"][1], name)
+                )
+            if (prover := self._prover) is not None and prover.is_constant(node):
+                instant = self.select.parser.expression(f"{GROUPS}.{TimeKey.INSTANT}")
+                return dict(replace_expressions(node, lambda one: instant if prover.is_time(one) else None))
             if (
                 node["class"] in ("FUNCTION", "CAST")
                 and inexact
-                and not inexact.isdisjoint(map(signature, nodes(node)))
+                and not inexact.isdisjoint(map(self.select.signature_of, nodes(node)))
             ):
                 return (
                     node  # It could tell equal values apart, such as 0.0 and -0.0, of which the key has one.
@@ -101,7 +122,7 @@ class CoreBuilder:
 
     def argument(self, expression: Node) -> Input:
         """Return the stored input for an aggregate's argument, adding it if the expression is new."""
-        wanted = signature(expression)
+        wanted = self.select.signature_of(expression)
         if (found := next((one for one in self._arguments if one.signature == wanted), None)) is None:
             self._arguments.append(found := self._input(f"a{len(self._arguments)}", expression))
         return found
@@ -113,10 +134,21 @@ class CoreBuilder:
             self._aggregates.append(wanted)
         return f"s{self._aggregates.index(wanted)}"
 
+    def stored_partial(self, function: str, value: Node) -> str | None:
+        """Return the qualified column that has the count, sum, min or max of a value, or None if none has."""
+        names = {one.name for one in self._arguments if one.signature == self.select.signature_of(value)}
+        stored = enumerate(self._aggregates)
+        found = (
+            at
+            for at, one in stored
+            if one.function == function and one.argument in names and not one.is_bound
+        )
+        return next((f"{GROUPS}.s{at}" for at in found), None)
+
     def value_set(self, expressions: Sequence[Node]) -> tuple[int, Sequence[Input]]:
         """Have a view store a count for each combination of these values; return that set's number and columns."""
         for part, inputs in enumerate(self._value_sets, 1):
-            if [one.signature for one in inputs] == [*map(signature, expressions)]:
+            if [one.signature for one in inputs] == [*map(self.select.signature_of, expressions)]:
                 return part, inputs
         self._check_may_add()
         first = sum(map(len, self._value_sets))
@@ -138,6 +170,11 @@ class CoreBuilder:
         if not all(one.is_invertible for one in self._aggregates):
             self._add_bounds()
         computed = [one for one in self._expressions.values() if not is_column(one)]
+        times = [
+            found
+            for key in self.keys
+            for found in time_keys(select, key, self._expressions[key.name], is_utc=self._is_utc)
+        ]
         return Core(
             tuple(self._sources(gateway)),
             self._all_of([one for one in self._conditions if self._join_of(one) is None]),
@@ -148,8 +185,22 @@ class CoreBuilder:
             is_grouped,
             self._uses_time_zone([computed, self._conditions, joins]),
             select.join_signature,
-            frozenset(map(condition_signature, self._conditions)),
+            frozenset(map(self.select.signature_of, self._conditions)),
+            tuple(key for key, _ in times),
+            self._keys_in_any_zone(times),
         )
+
+    def _keys_in_any_zone(self, times: Sequence[tuple[TimeKey, Node]]) -> tuple[Input, ...] | None:
+        """Return keys that do not depend on the session's zone, or None if more than the time buckets does."""
+        buckets = {
+            key.key.name: key.in_any_zone for key, time in times if is_column(time) and key.time.type == ZONED
+        }
+        others = [
+            one for name, one in self._expressions.items() if name not in buckets and not is_column(one)
+        ]
+        if self._uses_time_zone([others, self._conditions, [*self.select.left_joins.values()]]):
+            return None
+        return tuple(buckets.get(key.name, key) for key in self.keys)
 
     def _qualified_key(self, expression: Node) -> str | None:
         """Return the qualified name of the key column that stores an expression, or None if none does."""
@@ -159,7 +210,7 @@ class CoreBuilder:
     def _is_stored(self, condition: Node) -> bool:
         """Return whether a condition filters the rows before they are stored, rather than when they are read."""
         return (
-            condition_signature(condition) in self._core.condition_signatures
+            self.select.signature_of(condition) in self._core.condition_signatures
             if self._core
             else not non_row_wise_part(condition)
         )
@@ -179,7 +230,11 @@ class CoreBuilder:
             raise unsupported_error(f"{found} in GROUP BY or inside an aggregate")
         self._expressions[name] = expression
         return Input(
-            name, self.select.type_of(expression), self.select.parser.sql(expression), signature(expression)
+            name,
+            self.select.type_of(expression),
+            self.select.parser.sql(expression),
+            self.select.signature_of(expression),
+            expression["column_names"][1] if is_column(expression) else "",
         )
 
     def _add_bounds(self) -> None:

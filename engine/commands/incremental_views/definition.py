@@ -5,12 +5,13 @@ from __future__ import annotations
 import uuid
 from collections.abc import Mapping, Sequence
 from dataclasses import field, replace
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, ClassVar
 
 from ...catalog.capture import digest
 from ...lazy import dataclass
 from ...parser.sort_keys import SortColumn, SortKey, usable_prefix
 from ...types import Column, fold
+from .times.ranges import ZONED, Grid
 
 if TYPE_CHECKING:
     from ...catalog.objects import Table
@@ -70,6 +71,36 @@ class Input:
     type: str
     sql: str
     signature: str = field(repr=False)
+    column: str = field(repr=False)
+    """This is the name of the table's column if the expression is just that, and otherwise empty."""
+
+
+@dataclass(frozen=True, slots=True)
+class TimeKey:
+    """A `TimeKey` says that a `key` is the start of the bucket of `time` on a grid in UTC."""
+
+    INSTANT: ClassVar[str] = "instant"
+    """A query reads the time under this name."""
+    key: Input
+    time: Input
+    grid: Grid
+
+    @property
+    def start_sql(self) -> str:
+        """Return SQL for the key in the type of the time, which means the same in any zone."""
+        if self.time.type == ZONED != self.key.type:
+            return f"timezone('UTC', CAST({self.key.name} AS TIMESTAMP))"
+        return f"CAST({self.key.name} AS {self.time.type})"
+
+    @property
+    def in_any_zone(self) -> Input:
+        """Return the key of a time with zone, written so that it is the same in any session, and matches nothing."""
+        grid, local = self.grid, f"timezone('UTC', {self.time.sql})"
+        start = f"time_bucket(to_microseconds({grid.width_us}), {local}, make_timestamp({grid.origin_us}))"
+        start = f"time_bucket(to_months({grid.months}), {local})" if grid.months else start
+        return replace(
+            self.key, sql=f"timezone('UTC', {start})" if self.key.type == ZONED else start, signature=""
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,6 +123,14 @@ class Core:
     """This says whether the time zone may change its rows."""
     join_signature: frozenset[object] = field(repr=False)
     condition_signatures: frozenset[str] = field(repr=False)
+    time_keys: tuple[TimeKey, ...] = field(repr=False)
+    keys_in_any_zone: tuple[Input, ...] | None = field(repr=False)
+    """With these keys, a session in another zone computes the same rows. They are None if there are no such keys."""
+
+    @property
+    def has_instants(self) -> bool:
+        """Return whether the core reads a timestamp with time zone."""
+        return any(column.type == ZONED for source in self.sources for column in source.columns)
 
     @property
     def slot(self) -> str:
@@ -119,6 +158,16 @@ class Core:
     def may_be_dirty(self) -> bool:
         """Return whether removing a row may force a group to be computed from the tables again, as for min."""
         return not all(one.is_invertible for one in self.aggregates)
+
+    @property
+    def is_by_shard_key(self) -> bool:
+        """Return whether the core reads one table, and each of its groups has only one value of the shard key."""
+        source, keys = self.sources[0], {one.column for one in self.keys}
+        return (
+            len(self.sources) == 1
+            and bool(source.table.shard_key)
+            and keys.issuperset(source.table.shard_key)
+        )
 
     @property
     def has_states(self) -> bool:

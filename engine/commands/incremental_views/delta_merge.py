@@ -14,7 +14,7 @@ may skip an UPDATE to an equal value, but not on replay.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 
 from ...catalog.capture import DELTA_COLUMNS, Key
 from ...lazy import dataclass
@@ -70,6 +70,24 @@ class DeltaMerge:
             f"SELECT {columns} FROM ({changed}) WHERE n > 0 UNION ALL SELECT {columns}"
             f" FROM {self._probe_state_sql('ANTI')}"
         )
+
+    def read_by(self, keys: Collection[str], condition: str, *, is_guarded: bool) -> str:
+        """Return SQL for the current groups that pass a condition, merged by only some keys. The others are NULL.
+
+        A query then evaluates its expressions of these keys on fewer rows.
+        """
+        core, columns = self.core, _names(self.core.columns)
+        unused = ", ".join(
+            f"CAST(NULL AS {one.type}) AS {one.name}" for one in core.keys if one.name not in keys
+        )
+        if core.may_be_dirty or core.value_sets:
+            rows = self.read(is_guarded=is_guarded)
+            if core.value_sets or not unused:
+                return f"SELECT * FROM ({rows}) WHERE {condition}"
+        else:
+            rows = f"SELECT {columns} FROM {self.state} UNION ALL {self._changes()}"
+        rows = f"SELECT * {unused and f'REPLACE ({unused})'} FROM ({rows}) WHERE {condition}"
+        return f"FROM (SELECT {merge_select_list(core)} FROM ({rows}) GROUP BY {_names(core.identity)}) WHERE n > 0"
 
     def compacted(self) -> str:
         """Return SQL for the new values of those stored rows of a view that pending deltas change.

@@ -8,26 +8,30 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import field, replace
 from itertools import islice
 from typing import TYPE_CHECKING, Any
 
+from ...errors import NotSupportedError
+from ...gateway.shards.definitions import nullable_columns
 from ...gateway.shards.names import user_table
 from ...lazy import dataclass
 from ...parser.duckdb_tree import name_in
 from ...types import Column, fold, quote_identifier
 from .syntax import (
     CLOCK_VALUES,
+    MIRRORED,
     Node,
     Parser,
     column_names,
-    condition_signature,
     conjuncts,
     function_name,
     is_aggregate,
     nodes,
     non_row_wise_part,
     replace_expressions,
+    signature,
     unsupported_error,
 )
 
@@ -94,7 +98,7 @@ class FlatSelect:
     def join_signature(self) -> frozenset[object]:
         """Return a value that is equal for two SELECTs only if their tables and LEFT JOIN conditions are."""
         tables = ((alias, table.key) for alias, table in self.tables.items())
-        joins = ((alias, frozenset(map(condition_signature, on))) for alias, on in self.left_joins.items())
+        joins = ((alias, frozenset(map(self.signature_of, on))) for alias, on in self.left_joins.items())
         return frozenset([*tables, *joins])
 
     def select_sql(self, listed: str) -> str:
@@ -112,6 +116,45 @@ class FlatSelect:
         if is_column(expression):
             return self.column(expression).type
         return self.parser.describe(self.select_sql(self.parser.sql(expression)))[0].type
+
+    def signature_of(self, expression: Node) -> str:
+        """Return a signature of a resolved expression that ignores the order of commutative operands."""
+        return signature(replace_expressions(expression, self._in_order))
+
+    def _in_order(self, node: Node) -> Node | None:
+        """Return a commutative operation with its operands sorted, or None for other nodes."""
+
+        def ordered(operands: Sequence[Node]) -> list[Node]:
+            return sorted(replace_expressions([*operands], self._in_order), key=signature)
+
+        if node["type"] in MIRRORED:
+            (left,), (right,) = ordered([node["left"]]), ordered([node["right"]])
+            forms = (
+                {"left": left, "right": right},
+                {"left": right, "right": left, "type": MIRRORED[node["type"]]},
+            )
+            return min((node | form for form in forms), key=signature)
+        if node["class"] == "CONJUNCTION":
+            return node | {"children": ordered(node["children"])}
+        with suppress(NotSupportedError):  # Inside a lambda it does not bind alone.
+            if function_name(node) == "*" or (function_name(node) == "+" and "[" not in self.type_of(node)):
+                return node | {"arguments": ordered(node["arguments"])}
+        return None
+
+    def is_required(self, column: Node) -> bool:
+        """Return whether a resolved column is never NULL."""
+        alias, name = column["column_names"]
+        table = self._gateway.placed.tables[self.tables[alias].key]
+        return alias not in self.left_joins and fold(name) not in nullable_columns(
+            self.parser.connection, table
+        )
+
+    def shown(self, expression: Node) -> str:
+        """Return a resolved expression as a user would write it."""
+        bare = replace_expressions(
+            expression, lambda one: self.parser.column(one["column_names"][1]) if is_column(one) else None
+        )
+        return self.parser.fill(self.parser.sql(bare))
 
     def resolve(self, part: Any, scope: Scope, bound: frozenset[str] = frozenset()) -> Any:
         """Return a copy of expressions with each name replaced by the resolved expression that it means.

@@ -19,7 +19,19 @@ from ...parser.determinism import STABLE_FUNCTIONS
 from ...parser.duckdb_tree import name_in
 from ...planner.mergeable import AGGREGATES
 from ...types import fold, quote_identifier
-from .syntax import CLOCK_VALUES, SET_FUNCTIONS, Node, Parser, function_name, nodes, unsupported_error
+from .syntax import (
+    CLOCK_VALUES,
+    SET_FUNCTIONS,
+    Node,
+    Parser,
+    arguments,
+    column_names,
+    function_name,
+    nodes,
+    replace_expressions,
+    signature,
+    unsupported_error,
+)
 
 if TYPE_CHECKING:
     from ...catalog.model import Catalog
@@ -47,6 +59,10 @@ _ALLOWED_FUNCTIONS = (
 ) - _AGGREGATING_MACROS
 _TABLE_FUNCTIONS = frozenset({"range", "generate_series", "unnest"})
 _REFUSED_NODES = {"RECURSIVE_CTE_NODE": "a recursive CTE", "SHOW_REF": "DESCRIBE, SHOW or SUMMARIZE"}
+_CONTAINS = (
+    "CASE WHEN list_contains(items, item) THEN true"
+    " WHEN len(items) > 0 AND (item IS NULL OR list_position(items, NULL) > 0) THEN NULL ELSE false END"
+)
 _MAX_RELATIONS = 64
 """Each level of views or CTEs can double the size of the tree."""
 
@@ -94,9 +110,30 @@ class Inliner:
             subquery = self._subquery(query) | {"column_name_alias": entry["value"]["aliases"]}
             ctes = {**ctes, fold(entry["key"]): (subquery, self._relation_count - before)}
             part = part | {"cte_map": {"map": []}}
+        if part.get("subquery_type") == "ANY":
+            part = self._without_subquery(part)
         if "select_list" in part:
             part = part | {"select_list": [*map(self._with_alias, part["select_list"])]}
         return {name: self._expand(one, schema, ctes) for name, one in part.items()}
+
+    def _without_subquery(self, node: Node) -> Node:
+        """Write `x = ANY(list of a row)`, which DuckDB parses as a subquery, by functions. Keep other nodes."""
+        query, plain = node["subquery"]["node"], self._parser.query("SELECT unnest(items)")
+        items = next(iter(arguments(query.get("select_list", [{}])[0])), None)
+        if (
+            node["comparison_type"] != "COMPARE_EQUAL"
+            or items is None
+            or not any(map(column_names, nodes(items)))
+        ):
+            return node
+        operands: dict[tuple[str, ...], Node] = {("items",): items, ("item",): node["child"]}
+
+        def filled(tree: Node) -> Node:
+            return dict(replace_expressions(tree, lambda one: operands.get(column_names(one))))
+
+        if signature(filled(plain)) != signature(query):
+            return node
+        return filled(self._parser.expression(_CONTAINS)) | {"alias": node["alias"]}
 
     def _with_alias(self, item: Node) -> Node:
         """Give an unnamed select item that has a subquery its text as an alias, so inlining cannot rename it."""

@@ -1,21 +1,28 @@
 """This module builds the tables of incremental views, compacts their deltas, and drops obsolete tables.
 
-It runs ordinary statements in a superuser's session on the primary. Each step can be interrupted, repeated, or run by
-two sessions at once. Writers wait only for the DDL. All functions raise errors.Error.
+It runs ordinary statements in a superuser's session on the primary. A co-located state is computed by each
+replication group alone, so no rows move and no transaction spans groups. Each step can be interrupted, repeated, or run
+by two sessions at once. Writers wait only for the DDL. All functions raise errors.Error.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from contextlib import closing
+from functools import partial
 from typing import TYPE_CHECKING
 
+from ... import interruption
 from ...catalog.capture import DELTA_COLUMNS, Key
 from ...catalog.objects import SCHEMA
-from ...errors import DataError, ProgrammingError
+from ...errors import DataError, Error, OperationalError, ProgrammingError
+from ...gateway.services.sessions import Client
 from ...parser.sort_keys import SortKey, sort_clause
 from ...storage import settings
 from ...types import Column, quote_identifier, quote_string
+from ..ddl.user_types import inline_user_types
+from .costs import note_compaction
 from .delta_merge import DELTA_ID, DeltaMerge
 from .storage import CoreStorage, full_name, incremental_views, stored_tables
 
@@ -26,6 +33,7 @@ if TYPE_CHECKING:
 
 _WORK_TABLE = 'temp."view compaction"'
 _SCALAR_TYPE = re.compile(r"[A-Z_ ]+|DECIMAL\([\d,]+\)")
+_GROUP_WAIT_S = 10
 _BATCH_IDS = 100_000
 
 
@@ -35,7 +43,11 @@ def maintain(gateway: Gateway, session: PrimarySession, key: Key) -> int:
     Return the number of deltas removed.
     """
     views = incremental_views(gateway)
-    count = sum(_compact(gateway, session, one) for one in views.get(key).cores if one.version is not None)
+    count = sum(
+        _at_each_site(gateway, session, one, partial(_compact, gateway, one))
+        for one in views.get(key).cores
+        if one.version is not None
+    )
     for slot in [one.slot for one in views.get(key).cores]:
         try:
             count += _build(gateway, session, key, slot)
@@ -46,14 +58,37 @@ def maintain(gateway: Gateway, session: PrimarySession, key: Key) -> int:
     return count
 
 
-def _compact(gateway: Gateway, session: PrimarySession, storage: CoreStorage) -> int:
+def _at_each_site(
+    gateway: Gateway, session: PrimarySession, storage: CoreStorage, work: Callable[[PrimarySession], int]
+) -> int:
+    """Call `work` with a session in each group of a co-located state, or else with this one, and add the counts.
+
+    A group that fails does not keep the others from their turn.
+    """
+    if gateway.groups is None or not storage.groups:
+        return work(session)
+    count, errors = 0, list[Error]()
+    ((timeout,),) = session.execute("SHOW lock_timeout").fetchall()
+    for group in storage.groups:
+        try:
+            there = gateway.groups.open_session(group, Client(application="views"), _GROUP_WAIT_S)
+            with closing(there), interruption.wake_on_cancel(there.cancel):
+                there.execute(f"SET lock_timeout = {quote_string(timeout)}")
+                count += work(there)
+        except OperationalError as error:
+            errors.append(error)
+    if errors:
+        raise errors[0]
+    return count
+
+
+def _compact(gateway: Gateway, storage: CoreStorage, session: PrimarySession) -> int:
     """Fold an incremental view's pending deltas into one state table, and return how many were removed."""
     any_delta = " UNION ALL ".join(
         f"(SELECT 1 FROM {full_name(name)} LIMIT 1)" for name in storage.deltas.values()
     )
     if not session.execute(any_delta).fetchall():
         return 0
-    _apply_settings(gateway, session, storage)
     try:
         return _fold(gateway, session, storage, storage.state, is_whole=False)
     except DataError:  # An expression may fail for a row that is gone.
@@ -97,7 +132,7 @@ def _apply_settings(gateway: Gateway, session: PrimarySession, storage: CoreStor
     """Run SET in the session for the settings, such as the time zone, that a view's rows are computed with."""
     with gateway.internal_connection(about_rows=False) as connection:
         defaults = storage.relevant_settings(settings.current_overrides(connection))
-    if defaults != storage.settings:
+    if defaults != storage.settings or storage.groups:
         wanted = {name: settings.BASELINE[name] for name, _ in defaults} | dict(storage.settings)
         for name, value in wanted.items():
             session.execute(f"SET SESSION {name} = {quote_string(value)}")
@@ -116,7 +151,6 @@ def _build(gateway: Gateway, session: PrimarySession, key: Key, slot: str) -> in
     """
     if (before := _unbuilt_storage(gateway, key, slot)) is None:
         return 0
-    _apply_settings(gateway, session, before)
     if not gateway.has_schema(SCHEMA):
         session.execute(f"CREATE SCHEMA IF NOT EXISTS {SCHEMA}")
     # Creating a delta table waits for the open writers in its databases. All later writers capture their rows.
@@ -134,7 +168,12 @@ def _build(gateway: Gateway, session: PrimarySession, key: Key, slot: str) -> in
     largest = max(tables, key=lambda table: (table.is_distributed, not table.is_reference))
     columns = _column_definitions([Column("id", "BIGINT"), *storage.core.columns])
     _create(gateway, session, storage.unfinished, columns, largest, storage.sort_key)
-    count = _fold(gateway, session, storage, storage.unfinished, is_whole=True)
+    count = _at_each_site(
+        gateway,
+        session,
+        storage,
+        lambda site: _fold(gateway, site, storage, storage.unfinished, is_whole=True),
+    )
     session.execute(
         f"ALTER TABLE {full_name(storage.unfinished)} RENAME TO {quote_identifier(storage.state)}"
     )
@@ -175,26 +214,26 @@ def _fold(
     With `is_whole`, all groups are recomputed from the base tables. One query reads all that is needed. Deltas are then
     deleted by id, since writers keep appending without a lock. State rows have negative ids, and deltas do not.
     """
+    _apply_settings(gateway, session, storage)
     session.execute("BEGIN ISOLATION LEVEL READ COMMITTED")
     try:
         session.execute(f"LOCK TABLE {full_name(name)}")
         if name != storage.state and gateway.catalog.listed_table(SCHEMA, storage.state) is not None:
             # The deltas belong to the state that another session has built in the meantime.
             raise ProgrammingError(f'table "{storage.state}" already exists', sqlstate="42P07")
-        count = _move_deltas(session, storage.merge(name), is_whole=is_whole)
+        count = _move_deltas(gateway, session, storage.merge(name), is_whole=is_whole)
     except (DataError, ProgrammingError):  # The caller may continue after these errors.
         session.execute("ROLLBACK")
         raise
     session.execute("COMMIT")
+    note_compaction(gateway, storage, count)
     return count
 
 
-def _move_deltas(session: PrimarySession, merge: DeltaMerge, *, is_whole: bool) -> int:
+def _move_deltas(gateway: Gateway, session: PrimarySession, merge: DeltaMerge, *, is_whole: bool) -> int:
     """Write the new rows of a locked state table, delete the deltas that they cover, and return their number."""
-    state = merge.state
-    session.execute(
-        f"CREATE OR REPLACE TEMP TABLE {_WORK_TABLE} AS {merge.recompute_sql() if is_whole else merge.compacted()}"
-    )
+    state, query = merge.state, merge.recompute_sql() if is_whole else merge.compacted()
+    session.execute(f"CREATE OR REPLACE TEMP TABLE {_WORK_TABLE} AS {inline_user_types(gateway, query)}")
     ((lowest,),) = session.execute(f"SELECT coalesce(min(id), 0) FROM {state}").fetchall()
     ids = [id_ for (id_,) in session.execute(f"SELECT id FROM {_WORK_TABLE} WHERE id IS NOT NULL").fetchall()]
     if is_whole:

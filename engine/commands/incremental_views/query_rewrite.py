@@ -7,7 +7,7 @@ applied to the user's own text before.
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Collection
+from collections.abc import Callable
 from contextlib import nullcontext, suppress
 from typing import TYPE_CHECKING
 
@@ -18,11 +18,10 @@ from ...executor.dml.subtransactions import atomic_block
 from ...executor.uncommitted_ddl import used_names
 from ...gateway.composed import at_position
 from ...gateway.results.result import Result
+from ...node_requests import Execute, Hint
 from ...parser.classify import StatementKind, begins_as_write
 from ...parser.statement import Statement
-from ...settings import VIEW_REWRITE
 from ...types import Parameters, fold
-from .definition import fill_slots
 from .substitution import Substitution, cached_statement, may_aggregate
 
 if TYPE_CHECKING:
@@ -44,7 +43,10 @@ def run_on_stored_rows(
     if begins_as_write(written) and not ("insert" in written and ("from" in written or "table" in written)):
         return None  # Most writes need not be parsed for this.
     names_view = any(one.kind == "VIEW" and one.key[2] in written for one in catalog.definitions)
-    if not (names_view or may_aggregate(written)) or (parts := _split(statement.numbered)) is None:
+    if (
+        not (names_view or may_aggregate(written) or statement.verb == "EXPLAIN")
+        or (parts := _split(statement.numbered)) is None
+    ):
         return None
     (head, query, tail), substitution = parts, Substitution(context)
     is_explained = statement.kind is StatementKind.EXPLAIN
@@ -53,23 +55,41 @@ def run_on_stored_rows(
         context, is_query=is_query
     )
     # A view that the query does not name must not make it fail.
-    if is_query and can_retry and context.settings.own.get(VIEW_REWRITE) != "off":
-        query = substitution.with_matches(query, parameters)
+    if is_query:
+        obstacle = "" if can_retry else "the transaction has written, or has a snapshot"
+        query = substitution.with_matches(query, parameters, obstacle, is_explained=is_explained)
     if names_view and used_names(
         context, statement, {key[1] for key, one in catalog.options.items() if one.is_incremental}
     ):
         query = substitution.with_views(query)
     if not substitution.cores:
-        return None
+        is_noted = is_explained and substitution.reasons
+        return (
+            _with_view_names(run(context, statement), statement.explain.format, substitution)
+            if is_noted
+            else None
+        )
+    if statement.kind is StatementKind.QUERY:
+        context = _with_shortcuts(context, statement, substitution)
     with at_position(None):
         result = (_run_query if is_query else _run_write)(
             context, substitution, head + query + tail, run, can_retry
         )
     return (
-        _with_view_names(result, statement.explain.format, substitution.views)
+        _with_view_names(result, statement.explain.format, substitution)
         if result and is_explained
         else result
     )
+
+
+def _with_shortcuts(context: Context, original: Statement, substitution: Substitution) -> Context:
+    """Spare a rewritten query its planning, which would take longer than its execution."""
+    call = context.call
+    if all(storage.groups for storage in substitution.cores.values()):
+        call = call._replace(routed_as=original)
+    if substitution.has_edges:  # It spans shards, and its text is new each time.
+        call = call._replace(request=Execute("", hints=Hint.PLANNED))
+    return context.with_call(call)
 
 
 def _split(statement: Statement) -> tuple[str, str, str] | None:
@@ -94,13 +114,6 @@ def _split(statement: Statement) -> tuple[str, str, str] | None:
     return None
 
 
-def _statement(substitution: Substitution, sql: str, *, may_fail: bool) -> Statement:
-    """Return a statement whose placeholders are replaced by queries of the views' state and delta tables."""
-    return cached_statement(
-        fill_slots(sql, {slot: one.read_sql(may_fail=may_fail) for slot, one in substitution.cores.items()})
-    )
-
-
 def _is_captured(context: Context, substitution: Substitution) -> bool:
     """Return whether the delta tables of the views that a statement read still capture every write.
 
@@ -120,10 +133,8 @@ def _run_query(
     for may_fail in (True, False) if can_retry else (False,):
         # A group is dirty, an expression fails for a row that is gone, or the job has replaced the tables.
         with suppress(DataError, ProgrammingError) if can_retry else nullcontext():
-            result = run(context, _statement(substitution, sql, may_fail=may_fail))
-            if (
-                can_retry and "UNION" in cached_statement(sql).keywords
-            ):  # Its error could follow the first rows.
+            result = run(context, cached_statement(substitution.filled(sql, may_fail=may_fail)))
+            if can_retry and "UNION" in sql.upper():  # Its error could follow the first rows.
                 result.complete(context.gateway.scratch.path)
             if _is_captured(context, substitution):
                 return result
@@ -140,7 +151,7 @@ def _run_write(
     None means that the original must run instead. A write runs in a transaction, which concurrent DDL on a view's
     tables aborts.
     """
-    statement = _statement(substitution, sql, may_fail=False)
+    statement = cached_statement(substitution.filled(sql, may_fail=False))
     replaced = (
         context.gateway.find_listed(statement.name) if statement.kind is StatementKind.CREATE_TABLE else None
     )
@@ -173,17 +184,25 @@ def _survives_errors(context: Context, *, is_query: bool) -> bool:
     return is_query and not (has_snapshot or has_written or (sessions and sessions.begun))
 
 
-def _with_view_names(plan: Result, form: str, views: Collection[Key]) -> Result:
-    """Add the names of the views to the result of EXPLAIN."""
+def _with_view_names(plan: Result, form: str, substitution: Substitution) -> Result:
+    """Add the views that are used, and the reasons against the others, to the result of EXPLAIN."""
     if form not in ("text", "json"):
         return plan
-    rows, names = plan.fetchall(), [".".join(key).removeprefix("main.") for key in sorted(views)]
+    rows, names = plan.fetchall(), [*map(_name_of, sorted(substitution.views))]
+    unused = {
+        _name_of(key): why
+        for key, why in sorted(substitution.reasons.items())
+        if key not in substitution.views
+    }
+    added = {name: value for name, value in (("incremental_views", names), ("unused_views", unused)) if value}
     if form == "text":
-        rows.insert(1, (f"  incremental views: {', '.join(names)}",))
+        rows[1:1] = [(f"  view {name} is not used: {why}",) for name, why in unused.items()]
+        rows[1:1] = [(f"  incremental views: {', '.join(names)}",)] if names else []
     else:
-        rows = [
-            (json.dumps(json.loads(rows[0][0]) | {"incremental_views": names}, ensure_ascii=False, indent=2),)
-        ]
-    return Result(
-        plan.columns, plan.tag, rows=rows, plan=plan.plan and {**plan.plan, "incremental_views": names}
-    )
+        rows = [(json.dumps(json.loads(rows[0][0]) | added, ensure_ascii=False, indent=2),)]
+    return Result(plan.columns, plan.tag, rows=rows, plan=plan.plan and plan.plan | added)
+
+
+def _name_of(view: Key) -> str:
+    """Return the name under which EXPLAIN lists a view."""
+    return ".".join(view).removeprefix("main.")

@@ -9,11 +9,13 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
-from ...types import fold
+from ...gateway.shards.names import user_table
+from ...types import fold, quote_identifier
 from .aggregates import AggregateRewriter
 from .core_builder import GROUPS, CoreBuilder
 from .flattening import has_columns, is_column, is_grouped
 from .syntax import (
+    MismatchError,
     Node,
     all_of,
     column_names,
@@ -60,8 +62,11 @@ class SelectRewriter:
             has_unique_values=has_unique_rows and is_single and has_all_keys,
         )
 
-    def rewrite(self, gateway: Gateway) -> tuple[Node, Core]:
-        """Return the SELECT's tree, rewritten to read a view's stored rows, and the `Core` that defines those."""
+    def rewrite(self, gateway: Gateway, slot: str = "") -> tuple[Node, Core]:
+        """Return the SELECT's tree, rewritten to read a view's stored rows, and the `Core` that defines those.
+
+        It names them `slot`, or else by the slot of the core.
+        """
         select, parser = self._select, self._parser
         conditions = [parser.sql(self._over_keys(one)) for one in self._builder.other_conditions]
         items = [self._group_column(one) or self._stored(one) for one in self._items]
@@ -72,13 +77,13 @@ class SelectRewriter:
         }
         if len(columns := parser.describe(parser.query_sql(select))) != len(items):
             raise unsupported_error("an expression that gives several columns")
-        for node in nodes([items, clauses, self._builder.other_conditions]):
+        for node in nodes([items, clauses, self._builder.other_conditions, *self._flat.left_joins.values()]):
             if "subquery" in node:  # A correlated subquery would lose its tables.
                 parser.describe(parser.query_sql(node["subquery"]["node"]))
         core = self._builder.finish(gateway, is_grouped=self._is_grouped)
         return select | clauses | {
             "select_list": [one | {"alias": column.name} for one, column in zip(items, columns, strict=True)],
-            "from_table": parser.relation(self._source(core, conditions)),
+            "from_table": parser.relation(self._source(core, self._joined(slot or core.slot), conditions)),
             "where_clause": None,
             "group_expressions": [*map(self._group_column, self._groups)],
             "group_sets": select["group_sets"] or [[*range(len(self._groups))]] * self._is_grouped,
@@ -130,6 +135,8 @@ class SelectRewriter:
             for column in filter(is_column, nodes(expression)):
                 self._builder.add_key(column)
             found = self._builder.over_keys(expression)
+        if found is None and self._builder.is_matching:
+            raise MismatchError(f"{self._flat.shown(expression)} is not constant within its groups")
         if found is None:
             raise unsupported_error(
                 f"{non_row_wise_part(expression)} in a filter that splits its groups",
@@ -200,7 +207,23 @@ class SelectRewriter:
         found: Node = self._output_position(node) or self._stored(self._resolve(node))
         return found
 
-    def _source(self, core: Core, conditions: Sequence[str]) -> str:
+    def _joined(self, slot: str) -> str:
+        """Return a FROM clause that joins the tables which the view lacks to its stored rows."""
+        lookups, left_joins, joins = self._builder.lookups, self._flat.left_joins, f"{slot} AS {GROUPS}"
+        on = {
+            alias: [self._parser.sql(self._over_keys(one)) for one in left_joins.get(alias, ())]
+            for alias in lookups
+        }
+        for alias in sorted(lookups, key=left_joins.__contains__):
+            listed = ", ".join(" AS ".join(map(quote_identifier, names)) for names in lookups[alias].items())
+            rows = f"(SELECT {listed or 'true'} FROM {user_table(self._flat.tables[alias])})"
+            rows += f" AS {quote_identifier(alias)}"
+            joins += (
+                f" LEFT JOIN {rows} ON {all_of(on[alias])}" if alias in left_joins else f" CROSS JOIN {rows}"
+            )
+        return joins
+
+    def _source(self, core: Core, joined: str, conditions: Sequence[str]) -> str:
         """Return the SQL of a FROM subquery that filters a view's stored rows and adds the GROUP BY values."""
         aggregates, columns = self._aggregates, "*, 0 AS copy"
         if core.value_sets:
@@ -210,7 +233,7 @@ class SelectRewriter:
             columns = (
                 f"* REPLACE ({case} THEN 1 ELSE n END AS n), unnest(range({case} THEN n ELSE 1 END)) AS copy"
             )
-        rows = f"SELECT {columns} FROM {core.slot} AS {GROUPS} WHERE {all_of(conditions)}"
+        rows = f"SELECT {columns} FROM {joined} WHERE {all_of(conditions)}"
         added = [f"{sql} AS g{at}" for at, sql in enumerate(self._group_sql)]
         added += [f"{sql} AS {name}" for sql, name in aggregates.windows.items()]
         return f"(SELECT {', '.join(['*', *added])} FROM ({rows}) AS {GROUPS}) AS {GROUPS}"

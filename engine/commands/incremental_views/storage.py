@@ -8,7 +8,7 @@ name exists, then it and the deltas add up to the core's query.
 from __future__ import annotations
 
 import json
-from collections.abc import Collection, Hashable, Mapping
+from collections.abc import Collection, Hashable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import astuple, replace
 from typing import TYPE_CHECKING
@@ -19,6 +19,7 @@ from ...catalog.objects import SCHEMA
 from ...errors import NotSupportedError, ProgrammingError
 from ...gateway.derived import while_unchanged
 from ...lazy import dataclass
+from ...parser.lexer import Kind, significant
 from ...parser.mentions import identifiers
 from ...parser.sort_keys import SortKey
 from ...storage import duck
@@ -28,6 +29,7 @@ from .analysis import OWN_FUNCTIONS, analyze
 from .definition import Core, ViewDefinition
 from .delta_merge import DeltaMerge, full_compute_sql
 from .inlining import view_of
+from .matching import Match
 from .syntax import unsupported_error
 
 if TYPE_CHECKING:
@@ -45,6 +47,14 @@ class CoreStorage:
         self.core, self.slot = core, core.slot
         self.settings = self.relevant_settings(settings)
         self.sort_key = sort_key
+        self.in_any_zone = core.keys_in_any_zone and replace(core, keys=core.keys_in_any_zone)
+        lexemes = significant(
+            " ".join(
+                [core.condition, *(one.condition for one in core.sources), *(key.sql for key in core.keys)]
+            )
+        )
+        self.literals = frozenset(one.text for one in lexemes if one.kind in (Kind.STRING, Kind.NUMBER))
+        """A query's match may depend on whether its conditions have these literals."""
         self._texts: dict[bool, str] = {}
         self._versions = {one.table.key: one.table.rows_version for one in core.sources}
         names = identifiers(full_compute_sql(core))
@@ -53,7 +63,10 @@ class CoreStorage:
         owner = digest((catalog.database_id, meaning, *map(astuple, sort_key)))
         self.deltas = {key: delta_name(owner, key) for key in self._versions}
         deltas = [catalog.listed_table(SCHEMA, name) for name in self.deltas.values()]
-        self.state = f"state_{digest((owner, [one and one.version for one in deltas]))}"
+        grouped = catalog.grouped.get(core.sources[0].table.key) if core.is_by_shard_key else None
+        self.groups = () if grouped is None else tuple(sorted(set(grouped.groups)))
+        """If the state is co-located with a distributed table, each of these groups has that of its own rows."""
+        self.state = f"state_{digest((owner, [one and one.version for one in deltas], *self.groups))}"
         self.unfinished = f"{self.state}_new"
         self._versions |= {one.key: one.version for one in deltas if one is not None}
         state = catalog.listed_table(SCHEMA, self.state)
@@ -72,6 +85,13 @@ class CoreStorage:
     def relevant_settings(self, settings: Settings) -> Settings:
         """Return the settings that may change a view's stored rows, without those for time if it uses no zone."""
         return settings if self.core.is_zoned else without_time(settings)
+
+    def core_for(self, settings: Settings) -> Core | None:
+        """Return the core as a session with these settings must evaluate it, or None if it cannot."""
+        if (relevant := self.relevant_settings(settings)) == self.settings:
+            return self.core
+        differing = {name for name, _ in {*relevant} ^ {*self.settings}}
+        return (self.in_any_zone or None) if differing == {"TimeZone"} else None
 
     def merge(self, state: str) -> DeltaMerge:
         """Return the `DeltaMerge` that generates SQL to merge the pending deltas with the named state table."""
@@ -108,8 +128,8 @@ class IncrementalViews:
     """This caches the analysis of a database's views, across DDL that does not affect them. It is thread-safe."""
 
     def __init__(self, gateway: Gateway) -> None:
-        self.matches: BoundedCache[Hashable, ViewDefinition | None] = BoundedCache(_CACHED_MATCHES)
-        """This caches the results of `analysis.match`."""
+        self.matches: BoundedCache[Hashable, Sequence[Match | str]] = BoundedCache(_CACHED_MATCHES)
+        """This caches the results of `matching.match`."""
         self._gateway = gateway
         self._analyzed: dict[Key, tuple[object, ViewDefinition]] = {}
         self._stored: tuple[int, dict[Key, StoredView]] = (-1, {})
@@ -127,6 +147,11 @@ class IncrementalViews:
             if self._gateway.catalog.version == catalog.version:
                 return known.setdefault(key, view)
             self._analyzed.pop(key, None)  # DuckDB may have described a later catalog.
+
+    def known(self) -> Mapping[Key, StoredView] | None:
+        """Return what `all` would, or None if that would have to block."""
+        version, views = self._all
+        return views if version == self._gateway.catalog.version else None
 
     def all(self) -> Mapping[Key, StoredView]:
         """Return the incremental views by key, except those that cannot be maintained, whose jobs report why."""

@@ -7,12 +7,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Mapping, Sequence
-from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from ...access.roles import RELATION
 from ...catalog.capture import Key
-from ...errors import DataError, NotSupportedError, ProgrammingError
 from ...executor.uncommitted_ddl import used_names
 from ...parser.bodies import qualified, view_query
 from ...parser.isolation import Isolation
@@ -21,10 +19,12 @@ from ...parser.references import Reference, ReferenceKind
 from ...parser.statement import Statement
 from ...parser.text_cache import cached_by_text
 from ...planner.mergeable import AGGREGATES
+from ...settings import VIEW_REWRITE
 from ...transactions.lock_resources import tables_of
 from ...types import Parameters, fold, quote_identifier
-from .analysis import match
-from .definition import ViewDefinition
+from .choice import Choice, Chooser
+from .costs import estimate
+from .definition import ViewDefinition, fill_slots
 from .inlining import view_of
 from .storage import CoreStorage, incremental_views
 
@@ -45,50 +45,89 @@ def may_aggregate(sql: str) -> bool:
     return len(sql) <= _MAX_MATCH_CHARS and not _AGGREGATING_WORDS.isdisjoint(_WORD.findall(fold(sql)))
 
 
+def may_match(context: Context, query: str, parameters: Parameters) -> bool:
+    """Return False if `Substitution.with_matches` would leave a query as it is. This never blocks."""
+    mode, gateway, text = context.settings.own.get(VIEW_REWRITE), context.gateway, fold(query)
+    if mode == "off":
+        return False
+    if mode == "always" or (views := incremental_views(gateway).known()) is None:
+        return True
+    return any(
+        (found := estimate(gateway, one, query, parameters, may_block=False)) is None or found.saving() > 0
+        for view in views.values()
+        for one in view.cores
+        if one.core.is_grouped and one.version is not None and all(name in text for _, name in one.deltas)
+    )
+
+
 class Substitution:
-    """A substitution rewrites one query, and collects the `cores` by slot and the `views` that it then reads."""
+    """A substitution rewrites one query, and collects the `cores` by slot and the `views` that it then reads.
+
+    `reasons` says why the other views of the query's tables are not read.
+    """
 
     def __init__(self, context: Context) -> None:
         self.cores: dict[str, CoreStorage] = {}
+        self.reasons: dict[Key, str] = {}
+        self._choice: Choice | None = None
         self.views: set[Key] = set()
         self._context = context
         self._catalog = context.gateway.catalog
         self._shared = incremental_views(context.gateway)
         self._expansions = 0
 
-    def with_matches(self, query: str, parameters: Parameters) -> str:
-        """Return a query's SQL, with each SELECT that an incremental view can answer reading its stored rows.
+    @property
+    def has_edges(self) -> bool:
+        """Return whether the query reads some time ranges from a view's tables."""
+        return self._choice is not None and any(split.edges for _, _, split in self._choice.reads)
 
-        Views with fewer grouping keys are preferred, since they are likely smaller.
+    def filled(self, sql: str, *, may_fail: bool) -> str:
+        """Return a rewritten query with SQL in its slots. `may_fail` is as in `CoreStorage.read_sql`."""
+        for read, storage, split in self._choice.reads if self._choice else ():
+            sql = fill_slots(
+                sql, {read.slot: read.sql(storage.merge(storage.state), split, may_fail=may_fail)}
+            )
+        return fill_slots(sql, {slot: one.read_sql(may_fail=may_fail) for slot, one in self.cores.items()})
+
+    def with_matches(
+        self, query: str, parameters: Parameters, obstacle: str = "", *, is_explained: bool = False
+    ) -> str:
+        """Return a query's SQL, with each SELECT that a view answers more cheaply reading its stored rows.
+
+        `obstacle` is the caller's reason why no view may be used.
         """
-        context, views = self._context, self._shared.all()
-        grouped = [(key, one) for key, view in views.items() for one in view.cores if one.core.is_grouped]
-        read = used_names(
-            context, cached_statement(query), {name for _, one in grouped for _, name in one.deltas}
-        )
-        usable = {
-            one.slot: (key, one)
-            for key, one in grouped
-            if all(name in read for _, name in one.deltas) and self._can_read(one)
+        context, settings = self._context, self._context.connections.transactions.nondefault_settings()
+        if context.settings.own.get(VIEW_REWRITE) == "off":
+            obstacle = f"{VIEW_REWRITE} is off"
+        elif not may_aggregate(query):
+            obstacle = "the query does not aggregate, or is too long"
+        if obstacle and not is_explained:
+            return query
+        owners = {storage: key for key, view in self._shared.all().items() for storage in view.cores}
+        read = {
+            *used_names(context, cached_statement(query), {name for one in owners for _, name in one.deltas})
         }
-        if not usable or len(query) > _MAX_MATCH_CHARS:
-            return query
-        settings = context.connections.transactions.nondefault_settings()
-        cache_key = query, repr(parameters), settings, self._catalog.version, *usable
-        try:
-            found = self._shared.matches[cache_key]
-        except KeyError:
-            found = None
-            cores = sorted((one.core for _, one in usable.values()), key=lambda one: len(one.identity))
-            with suppress(DataError, NotSupportedError, ProgrammingError, RecursionError):
-                found = match(context.gateway, query, parameters, settings, cores)
-            self._shared.matches[cache_key] = found
-        if found is None or self._is_hidden(found):
-            return query
-        for slot, (key, storage) in usable.items():
-            if slot in found.sql:
-                self._use(key, [storage])
-        return found.sql
+        usable = {}
+        for storage, key in owners.items():
+            names, core = {name for _, name in storage.deltas}, storage.core_for(settings)
+            if read.isdisjoint(names):
+                continue
+            if not storage.core.is_grouped or not names <= read:
+                self.reasons[key] = (
+                    "it joins other tables" if storage.core.is_grouped else "it does not aggregate"
+                )
+            elif core is None:
+                self.reasons[key] = "it depends on a setting, such as TimeZone, that differs in this session"
+            elif reason := obstacle or self._obstacle(storage):
+                self.reasons[key] = reason
+            else:
+                usable[storage] = core
+        chooser = Chooser(context, query, parameters)
+        self._choice = chooser.choose(usable, is_explained=is_explained) if usable else None
+        self.reasons |= {owners[storage]: reason for storage, reason in chooser.reasons.items()}
+        for _, storage, _ in self._choice.reads if self._choice else ():
+            self._use(owners[storage], [storage])
+        return self._choice.sql if self._choice else query
 
     def with_views(self, query: str) -> str:
         """Return a query's SQL with CTEs that redirect the incremental views that it names to their stored rows.
@@ -171,26 +210,30 @@ class Substitution:
 
     def _can_read(self, storage: CoreStorage) -> bool:
         """Return whether the session's settings, snapshot and own writes let it read a view's stored rows."""
+        settings = self._context.connections.transactions.nondefault_settings()
+        return storage.core_for(settings) is storage.core and not self._obstacle(storage)
+
+    def _obstacle(self, storage: CoreStorage) -> str:
+        """Return why the session's snapshot or its own writes keep it from a view's stored rows, or ""."""
         transactions, sessions = self._context.connections.transactions, self._context.nodes.groups
-        if (
-            storage.version is None
-            or storage.relevant_settings(transactions.nondefault_settings()) != storage.settings
-        ):
-            return False
+        if storage.version is None:
+            return "it has not been built yet"
         if (transaction := transactions.explicit) is None:
-            return True
-        # Locks on the delta tables would block no writer.
-        if transaction.isolation is Isolation.SERIALIZABLE:
-            return False
+            return ""
+        if (
+            transaction.isolation is Isolation.SERIALIZABLE
+        ):  # Locks on the delta tables would block no writer.
+            return "the transaction is SERIALIZABLE"
         has_snapshot = not transaction.isolation.has_statement_snapshots or transactions.snapshots.is_held
         if (
             has_snapshot or (sessions and sessions.holds_snapshot)
         ) and storage.version > transaction.catalog_version:
-            return False
+            return "it is newer than the snapshot"
         # Joining a table that the transaction has changed would copy it.
         written = tables_of(whole for whole, _ in transaction.locked)
         reads_tables = storage.core.may_be_dirty or len(storage.core.sources) > 1
-        return not reads_tables or not (written & storage.deltas.keys() or (sessions and sessions.changed))
+        has_written = written & storage.deltas.keys() or (sessions and sessions.changed)
+        return "the transaction has written" if reads_tables and has_written else ""
 
 
 def _is_unambiguous(key: Key, relations: Mapping[Key, object], lexemes: Sequence[Lexeme]) -> bool:

@@ -34,19 +34,49 @@ _NOT_ROW_WISE = {
 }
 
 
+MIRRORED = {
+    "COMPARE_GREATERTHAN": "COMPARE_LESSTHAN",
+    "COMPARE_GREATERTHANOREQUALTO": "COMPARE_LESSTHANOREQUALTO",
+    "COMPARE_LESSTHAN": "COMPARE_GREATERTHAN",
+    "COMPARE_LESSTHANOREQUALTO": "COMPARE_GREATERTHANOREQUALTO",
+    "COMPARE_EQUAL": "COMPARE_EQUAL",
+    "COMPARE_NOTEQUAL": "COMPARE_NOTEQUAL",
+}
+"""A comparison means the same with its sides exchanged and this operator."""
+_CANNOT_USE = "an incremental materialized view cannot use"
+
+
+class MismatchError(NotSupportedError):
+    """A view does not answer a query. The message says why, for EXPLAIN."""
+
+
+def reason_of(error: Exception) -> str:
+    """Return why an error keeps a query from using a view."""
+    if not isinstance(error, NotSupportedError):
+        return "the query could not be analyzed"
+    return error.message.replace(_CANNOT_USE, "the query uses")
+
+
 def unsupported_error(construct: str, hint: str = "") -> NotSupportedError:
     """Return the NotSupportedError for an SQL construct that an incremental view cannot use."""
     return NotSupportedError(
-        f"an incremental materialized view cannot use {construct}",
+        f"{_CANNOT_USE} {construct}",
         hint=hint
         or "Move that into the queries that read the view, or use a materialized view with REFRESH EVERY.",
     )
 
 
 class Parser:
-    """A parser converts between text and trees, and binds queries, on one connection. It raises errors.Error."""
+    """A parser converts between text and trees, and binds queries, on one connection. It raises errors.Error.
 
-    def __init__(self, connection: duck.Connection, parameters: Parameters = None) -> None:
+    `fill` replaces the markers of a template in the SQL that it runs.
+    """
+
+    def __init__(
+        self, connection: duck.Connection, parameters: Parameters, fill: Callable[[str], str]
+    ) -> None:
+        self.fill = fill
+        self._written: dict[str, str] = {}
         self.connection = connection
         self._parameters = parameters
         self._parsed: dict[str, Node] = {}
@@ -75,12 +105,24 @@ class Parser:
         """Return the syntax node of a column reference with these name parts."""
         return self.expression("c") | {"column_names": list(names)}
 
+    def case_when(self, condition: Node | None, value: Node) -> Node:
+        """Return the parsed expression `CASE WHEN condition THEN value END`, or `value` if there is no condition."""
+        if condition is None:
+            return value
+        return self.expression("CASE WHEN a THEN b END") | {
+            "case_checks": [{"when_expr": condition, "then_expr": value}]
+        }
+
     def query_sql(self, query: Node) -> str:
         """Convert a query's syntax tree back to SQL. Refuse one that is nested too deeply."""
         if _depth(query) > _MAX_DEPTH:
             raise unsupported_error("so deeply nested a query")
         tree = json.dumps({"error": False, "statements": [{"node": query, "named_param_map": []}]})
-        return str(duck.rows(self.connection, "SELECT system.main.json_deserialize_sql(?)", [tree])[0][0])
+        if tree not in self._written:
+            ((self._written[tree],),) = duck.rows(
+                self.connection, "SELECT system.main.json_deserialize_sql(?)", [tree]
+            )
+        return self._written[tree]
 
     def sql(self, expression: Node) -> str:
         """Convert an expression's syntax tree back to SQL, without its alias."""
@@ -90,7 +132,7 @@ class Parser:
     def rows(self, sql: str) -> list[Row]:
         """Run a statement and return its rows. One that does not bind was not understood, and is refused (0A000)."""
         try:
-            return duck.rows(self.connection, sql, parameters_in(sql, self._parameters))
+            return duck.rows(self.connection, self.fill(sql), parameters_in(sql, self._parameters))
         except ProgrammingError as error:
             raise unsupported_error(f"this form of query: {error.message.splitlines()[0]}") from None
 
@@ -145,13 +187,6 @@ def signature(part: Any) -> str:
         fold(one) if name in _CASELESS else one for name, one in part.items() if name not in _INSIGNIFICANT
     )
     return signature([*values, *named])
-
-
-def condition_signature(condition: Node) -> str:
-    """Return a signature that ignores the order of the sides of an equality."""
-    if condition["type"] != "COMPARE_EQUAL":
-        return signature(condition)
-    return "=".join(sorted(map(signature, (condition["left"], condition["right"]))))
 
 
 def conjuncts(condition: Node | None) -> list[Node]:

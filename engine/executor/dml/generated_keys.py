@@ -21,6 +21,7 @@ from ...parser.lexer import Kind
 from ...parser.reader import Reader
 from ...parser.sequences import may_advance_sequence, sequence_names
 from ...parser.statement import Statement
+from ...parser.text_cache import cached_by_text
 from ...storage import duck
 from ...types import fold, quote_identifier, quote_string
 from .. import last_value
@@ -28,8 +29,8 @@ from ..context import Context
 
 GeneratedValue = tuple[str, str]
 """This type pairs a value-generating expression with the type of its target column."""
-RunQuery = Callable[[str], Sequence[str | None]]
-"""This callback runs a query and returns its single column."""
+Draw = Callable[[GeneratedValue, int], Sequence[str | None]]
+"""This callback evaluates an expression so many times, and returns the values as text."""
 
 RANDOM_UUIDS = frozenset({"gen_random_uuid", "uuid", "uuidv4"})
 """These functions return a UUID of version 4."""
@@ -52,10 +53,11 @@ class ValuesList:
         """Count the occurrences in the VALUES rows of each expression to evaluate in advance, such as `nextval`."""
         return Counter(item for row in self.rows for item in row if not isinstance(item, str))
 
-    def written(self, parts: InsertParts, text: str, run_query: RunQuery) -> str:
+    def written(self, parts: InsertParts, text: str, draw: Draw) -> str:
         """Evaluate the rows' sequence calls, and return the INSERT's SQL with their values. Raises errors.Error."""
         literals = {
-            generated: _literals(generated, count, run_query) for generated, count in self.counts.items()
+            generated: _literals(generated[1], draw(generated, count))
+            for generated, count in self.counts.items()
         }
         return self.with_literals(parts, text, literals) if literals else text
 
@@ -135,23 +137,22 @@ def with_generated_keys(
         raise
 
 
-def _next_values(context: Context, query: str) -> list[str | None]:
-    """Run a query that advances a sequence and return its values, recording the last for `lastval()`."""
-    if context.connections.transactions.is_remote:
-        # As a statement, the query reaches the primary, and the values are reserved before a group commits them.
-        return [one for (one,) in context.with_format(None).run(query).fetchall()]
-    values = [one for (one,) in duck.rows(context.connections.gateway, query)]
+def _next_values(context: Context, generated: GeneratedValue, count: int) -> Sequence[str | None]:
+    """Advance a sequence and return its values, recording the last for `lastval()`."""
+    if context.connections.transactions.is_remote and (remote := context.connections.remote) is not None:
+        return remote.draw(generated, count)
+    values = [one for (one,) in duck.rows(context.connections.gateway, values_query(generated, count))]
     last_value.record(context, values)
     return values
 
 
-def _next_reserved_values(context: Context, query: str) -> list[str | None]:
-    """Run a query that advances a sequence, and return its values once they are durably reserved."""
-    values, sequences = _next_values(context, query), context.gateway.sequences
+def _next_reserved_values(context: Context, generated: GeneratedValue, count: int) -> Sequence[str | None]:
+    """Advance a sequence, and return its values once they are durably reserved."""
+    values, sequences = _next_values(context, generated, count), context.gateway.sequences
     numbers = [int(one) for one in values if one and one.isdecimal()]
     # `settle` asks DuckDB for the state of all sequences, which takes longer than the rest of the INSERT.
     if len(numbers) < len(values) or not all(
-        sequences.has_reserved(name[-1], numbers) for name in sequence_names(query)
+        sequences.has_reserved(name[-1], numbers) for name in sequence_names(generated[0])
     ):
         sequences.settle()
     return values
@@ -195,10 +196,14 @@ def serial_key_rows(context: Context, parts: InsertParts) -> ValuesList | None:
     if found is None or len(found.rows) > _MAX_ROWS or list(found.counts.values()) != [len(found.rows)]:
         return None
     ((expression, _),) = found.counts
-    is_one_call = len(Reader(expression).lexemes) == len(("nextval", "(", "name", ")")) and sequence_names(
-        expression
-    )
-    return found if is_one_call else None
+    return found if only_sequence(expression) else None
+
+
+@cached_by_text
+def only_sequence(expression: str) -> tuple[str, ...]:
+    """Return the name of the sequence if an expression is just one call of `nextval`, and otherwise ()."""
+    is_call = len(Reader(expression).lexemes) == len(("nextval", "(", "name", ")"))
+    return next(iter(sequence_names(expression)), ()) if is_call else ()
 
 
 def omitted_serial_columns(described: TableColumns, named: Sequence[str] | None) -> list[Insertable]:
@@ -247,10 +252,13 @@ def _default(column: Insertable) -> GeneratedValue:
     return column.default or "NULL", column.column.type
 
 
-def _literals(generated: GeneratedValue, count: int, run_query: RunQuery) -> Iterator[str]:
-    """Evaluate an expression `count` times and return the values as literals. Raises errors.Error."""
-    expression, kind = generated
-    texts = run_query(f"SELECT CAST(CAST(({expression}) AS {kind}) AS VARCHAR) FROM range({count})")
+def values_query(generated: GeneratedValue, count: int) -> str:
+    """Return a query that evaluates an expression so many times, as text."""
+    return "SELECT CAST(CAST(({}) AS {}) AS VARCHAR) FROM range({})".format(*generated, count)
+
+
+def _literals(kind: str, texts: Sequence[str | None]) -> Iterator[str]:
+    """Return the literals for values of a type."""
     # A row can be routed directly by a bare number.
     is_number = kind.endswith(("INT", "INTEGER"))
     return iter(

@@ -35,7 +35,7 @@ def with_uploaded_rows(
     refresh_temporaries(context)  # Do this first, because DuckDB lists the uploaded rows as a temporary view.
     connections = context.connections
     with ExitStack() as cleanup:
-        connections.uploaded_rows = handed = UploadedRows(
+        handed = UploadedRows(
             rows,
             cleanup,
             is_from_coordinator=is_coordinator(context.gateway, context.client),
@@ -43,11 +43,10 @@ def with_uploaded_rows(
             row_counts=row_counts,
         )
         try:
-            result = run()
+            with connections.uploading(handed):
+                result = run()
         except Error as error:
             raise handed.refusal or error from None
-        finally:
-            connections.uploaded_rows = None
         if not result.keep(BATCH_ROWS):  # A streaming query would keep reading the uploaded rows.
             result.move(context.gateway.scratch.path)
         result.check()

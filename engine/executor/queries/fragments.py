@@ -7,6 +7,7 @@ the general statement path if the transaction has written or memory is short.
 from __future__ import annotations
 
 import re
+from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from ...gateway.participants.markers import (
@@ -22,7 +23,9 @@ from ...parser.statement import Statement
 from ...storage import duck
 from ...storage.rows import INPUT_ROWS
 from ...types import Column
+from ..admission import wait_for_slot
 from ..context import Context
+from ..layout_changes import MovedError
 from ..used_tables import lock_queried
 from .index_scans import run_index_scan
 from .memory import limit_bytes, needs_single_stream
@@ -65,6 +68,9 @@ def run_fragment(context: Context, sql: str) -> Result | None:
         return _last_scans(context)
     if not (hints := context.call.hints_for(sql)) & _BOUND_PLAN_HINTS or not _enter_snapshot(context, sql):
         return None
+    if context.session.activity.pass_admission():
+        with suppress(MovedError):  # Its tables are locked.
+            wait_for_slot(context, context.gateway.catalog.version, 0, 0)
     context.connections.set_profiling(is_wanted=Hint.PROFILED in hints)
     connection = context.connections.gateway
     if (overlay := context.connections.snapshots.overlay) is not None:

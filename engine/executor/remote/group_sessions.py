@@ -16,7 +16,7 @@ from ... import interruption
 from ...errors import Error, OperationalError
 from ...gateway.results.result import Result
 from ...gateway.services.sessions import Client
-from ...node_requests import MISSING_REFERENCE, Begin, End, Execute, Hint, Prepare, Request, Snapshot
+from ...node_requests import MISSING_REFERENCE, Begin, End, Execute, Hint, Prepare, Request, Snapshot, Ticket
 from ...parser.isolation import Isolation
 from ...retry import Retry
 from ...storage.rows import INPUT_ROWS
@@ -106,12 +106,23 @@ class GroupSessions:
         )
 
     @property
+    def ticket(self) -> Ticket | None:
+        """Return the ticket with which the running query queues in groups, or None if others may wait for its locks."""
+        transaction = self._state.connections.transactions.current
+        may_lock = transaction and (transaction.implicit or transaction.isolation is Isolation.SERIALIZABLE)
+        return None if may_lock or self.changed or self.reads_to_write else self._state.activity.ticket
+
+    @property
     def has_legacy_nodes(self) -> bool:
         """Return whether any group session is on a node of an earlier release."""
         return any(
             group != HOME and cast("GroupSession", one.connection).is_legacy
             for group, one in self._sessions.items()
         )
+
+    def is_current(self, group: str) -> bool:
+        """Return whether the session in a group is known to be on a node that takes all requests of this version."""
+        return group in self._sessions and self._sessions[group].connection.has_batch_requests
 
     def open(self, group: str) -> PrimarySession:
         """Return the remote session in a group, with this session's settings applied. Raises errors.Error."""
@@ -309,10 +320,13 @@ class GroupSessions:
         arrow: WantsArrow | None = None,
         is_harmless: bool = False,
         hints: Hint = Hint.NONE,
+        ticket: Ticket | None = None,
     ) -> Result:
         """Run SQL on a group's primary, retrying after a failover, and block until its result is available."""
         return complete(
-            self.submit(group, Execute(sql, parameters, hints), arrow=arrow, is_harmless=is_harmless)
+            self.submit(
+                group, Execute(sql, parameters, hints, ticket=ticket), arrow=arrow, is_harmless=is_harmless
+            )
         )
 
     def submit(

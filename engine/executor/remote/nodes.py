@@ -6,6 +6,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from ...errors import NotSupportedError
+from ...gateway.sequence_ranges import SequenceRanges
 from .failover_wait import retry_during_failover
 from .primary_session import PrimaryConnection
 from .read_consistency import ReadConsistency
@@ -22,6 +23,7 @@ class Nodes:
         self._session = session
         self.at_primary = PrimaryConnection(session.settings)
         """On a replica, this is the session on the primary."""
+        self.sequence_ranges = SequenceRanges()
         self.reads = ReadConsistency()
         self.groups: GroupSessions | None = None
         """These are the sessions in replication groups, once a distributed table has been used."""

@@ -294,6 +294,15 @@ class SessionConnections:
         known = [percent for one in self._watched if (percent := duck.percent_done(one)) is not None]
         return max(known, default=self._reported_percent)
 
+    @contextmanager
+    def uploading(self, rows: UploadedRows | None) -> Iterator[None]:
+        """Make these the uploaded rows of the block's statements."""
+        outer, self.uploaded_rows = self.uploaded_rows, rows
+        try:
+            yield
+        finally:
+            self.uploaded_rows = outer
+
     def interrupt(self) -> None:
         """Interrupt all connections of the session."""
         for connection in (self._gateway, *list(self._shards.values())):

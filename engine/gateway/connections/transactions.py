@@ -349,6 +349,15 @@ class SessionTransactions:
             self.check_version()
         check_not_redefined(transaction, uses)
 
+    @contextmanager
+    def waiting_at_most(self, timeout_s: float) -> Iterator[None]:
+        """Replace `lock_timeout` for the block."""
+        before, self.lock_timeout_s = self.lock_timeout_s, timeout_s
+        try:
+            yield
+        finally:
+            self.lock_timeout_s = before
+
     def mark_locks(self) -> Callable[[], None]:
         """Return a function that releases the locks which the open transaction takes from now on."""
         transaction = self.open()

@@ -6,12 +6,12 @@ a shard is an index into a table's placements.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Mapping, Sequence, Set
 from contextlib import AbstractContextManager
 from typing import TYPE_CHECKING, Any, Literal, Protocol, TypeAlias
 
 from ...lazy import dataclass
-from ...node_requests import Execute
+from ...node_requests import Execute, Hint
 from ...storage.value_codec import read_value, write_value
 from ...types import Column, Parameters, Row, quote_identifier
 from ..results.result import Result
@@ -85,6 +85,14 @@ class Write:
         """Return an SQL subquery that has the names and types of the write's input columns, and no rows."""
         nulls = (f"CAST(NULL AS {one.type}) AS {quote_identifier(one.name)}" for one in self.columns)
         return f"(SELECT {', '.join(nulls)} WHERE false)"
+
+
+@dataclass(frozen=True, slots=True)
+class BatchPart:
+    """This is one group's part of a change batch, with the data of a `LockReferenced` request for each foreign key."""
+
+    rows: pa.RecordBatch
+    references: Sequence[bytes]
 
 
 class Participant(Protocol):
@@ -207,6 +215,18 @@ class Remote(Participant, Protocol):
         self, table: Table, shard: int, request: Execute, *, returning: bool
     ) -> Result | None:
         """Run and commit the user's DML in one group. Return None if a referenced value is missing."""
+
+    def draw(self, generated: tuple[str, str], count: int) -> Sequence[str | None]:
+        """Return so many durable values of a call of `nextval`, which is given with its column's type, as text."""
+
+    def write_batch(
+        self, write: Write, parts: Mapping[int, BatchPart], hints: Hint, keys: Set[Hashable] | None
+    ) -> int | None:
+        """Run a change batch in all groups at once, and return its row count, or None without an effect.
+
+        An autocommit batch is committed. If it writes each of its rows, `keys` may have those of them that no batch in
+        the same commit may have.
+        """
 
     def write_executions(self, write: Write, shard: int, rows: pa.RecordBatch) -> Sequence[int] | None:
         """Run a write as a change batch whose rows are single executions, and return the count of each that has run."""

@@ -23,6 +23,18 @@ HOME = ""
 
 
 @dataclass(frozen=True, slots=True)
+class Stage:
+    """Begin a transaction, and write the group's part of a batch without waiting for locks. The response is a count.
+
+    With a `name`, the same request does `RecordDecision` if the group `decides`, and otherwise `Prepare`.
+    """
+
+    group: str
+    name: str = ""
+    decides: bool = False
+
+
+@dataclass(frozen=True, slots=True)
 class RecordDecision:
     """Insert the decision row for `name`, so that the open transaction's commit decides the prepared parts."""
 
@@ -104,7 +116,8 @@ class ResumeCommits:
 
 
 StepRequest = (
-    RecordDecision
+    Stage
+    | RecordDecision
     | Prepare
     | Commit
     | Vote
@@ -119,9 +132,13 @@ StepRequest = (
 
 @dataclass(frozen=True, slots=True)
 class Parallel:
-    """Send requests to different groups in parallel. Once all end, return the responses or raise the first error."""
+    """Send requests to different groups in parallel. Once all end, return the responses or raise the first error.
+
+    With `returns_errors`, the error of a request is its response.
+    """
 
     asks: Sequence[StepRequest]
+    returns_errors: bool = False
 
 
 Steps = Generator[StepRequest | Parallel, Any, Answered]

@@ -12,11 +12,26 @@ Either all groups commit or none does. A resolver can force an undecided transac
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 from ...errors import Error, SerializationError
 from .names import decider_of, name_for, others_of
-from .steps import HOME, AbortIfUndecided, Commit, End, Prepare, RecordDecision, RollBack, Steps, Vote
+from .steps import (
+    HOME,
+    AbortIfUndecided,
+    Commit,
+    End,
+    Parallel,
+    Prepare,
+    RecordDecision,
+    RollBack,
+    Stage,
+    Steps,
+    Vote,
+)
+
+DECISION_RETENTION_S = 60.0
+"""A decision is kept for at least this long."""
 
 
 def commit(transaction: str, changed: Sequence[str], voters: Sequence[str] = ()) -> Steps[Sequence[str]]:
@@ -32,10 +47,45 @@ def commit(transaction: str, changed: Sequence[str], voters: Sequence[str] = ())
             yield RollBack(group)
         raise _not_committed(error) from None
     if len(changed) > 1:
-        return (yield from _commit_two_phase(transaction, changed))
+        return (yield from _second_phase(*(yield from _first_phase(transaction, changed))))
     for group in changed:
         yield Commit(group)
     return ()
+
+
+def stage_batch(groups: Sequence[str]) -> Steps[int | None]:
+    """Write a batch in all its groups at once. Return its row count, or None after rolling all of them back."""
+    try:
+        counts: Sequence[int] = yield Parallel([*map(Stage, groups)])
+    except Error:
+        yield Parallel([*map(RollBack, groups)])
+        return None
+    return sum(counts)
+
+
+def commit_batch(
+    transaction: str, groups: Sequence[str], is_in_time: Callable[[], bool]
+) -> Steps[tuple[int, Sequence[str]] | None]:
+    """Write and commit a batch with two requests to each group. Raises errors.Error.
+
+    Return its row count and the groups left prepared, or None if it has had no effect.
+
+    A part may be prepared, and so be aborted by a resolver, before the deciding group has locked the decision. That
+    group then finds the resolver's decision, unless it has been purged. `is_in_time` must therefore return whether less
+    than `DECISION_RETENTION_S` have passed since this call.
+    """
+    decider, *others = sorted(groups)
+    name = name_for(transaction, decider, others, None) if others else ""
+    counts = yield Parallel(
+        [Stage(one, name, one == decider) for one in (decider, *others)], returns_errors=True
+    )
+    if any(isinstance(count, Error) for count in counts) or not is_in_time():
+        yield from _undo(name, decider, others)
+        return None
+    if others:
+        return sum(counts), (yield from _second_phase(name, decider, others))
+    yield Commit(decider)
+    return sum(counts), ()
 
 
 def prepare(transaction: str, groups: Sequence[str], user_name: str) -> Steps[None]:
@@ -71,20 +121,20 @@ def _first_phase(
     name = name_for(transaction, decider, others, user_name)
     try:
         yield RecordDecision(decider, name)
-        for group in others:
-            yield Prepare(group, name)
+        if HOME in others:
+            yield Prepare(HOME, name)
+        yield Parallel([Prepare(group, name) for group in others if group != HOME])
     except Error:
         yield from _undo(name, decider, others)
         raise
     return name, decider, others
 
 
-def _commit_two_phase(transaction: str, groups: Sequence[str]) -> Steps[Sequence[str]]:
-    """Prepare the other groups, commit the deciding one, then the rest. Return those left prepared.
+def _second_phase(name: str, decider: str, others: Sequence[str]) -> Steps[Sequence[str]]:
+    """Commit the deciding group, and then the prepared ones. Return those left prepared.
 
     If the reply to the deciding commit is lost, that group is asked for the outcome. Raises errors.Error.
     """
-    name, decider, others = yield from _first_phase(transaction, groups)
     try:
         yield Commit(decider)
     except Error as error:
@@ -127,19 +177,17 @@ def _not_committed(error: Error) -> SerializationError:
 
 def _undo(name: str, decider: str, others: Sequence[str]) -> Steps[None]:
     """Roll back a distributed transaction's open and prepared parts in all reachable groups."""
-    for group in (decider, *others):
-        yield RollBack(group)
+    yield Parallel([*map(RollBack, (decider, *others))])
     yield from _finish(name, others, commits=False)  # Any remaining parts are resolved later.
 
 
 def _finish(name: str, others: Sequence[str], *, commits: bool = True) -> Steps[Sequence[str]]:
     """Commit or roll back the prepared parts, and return the groups in which that failed."""
     unfinished: list[str] = []
-    for group in sorted(
-        others, key=lambda one: one == HOME
-    ):  # The metadata group is last, because readers wait there for DDL.
-        try:
-            yield End(group, name, commits)
-        except Error:
-            unfinished.append(group)
+    # The metadata group is last, because readers wait there for DDL.
+    for groups in ([one for one in others if one != HOME], [one for one in others if one == HOME]):
+        answers = yield Parallel([End(group, name, commits) for group in groups], returns_errors=True)
+        unfinished += [
+            group for group, answer in zip(groups, answers, strict=True) if isinstance(answer, Error)
+        ]
     return unfinished

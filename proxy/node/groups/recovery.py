@@ -15,6 +15,7 @@ from functools import partial
 from duckraft.engine.api import Client, Context, Database
 from duckraft.engine.errors import Error
 from duckraft.engine.node_api import (
+    DECISION_RETENTION_S,
     HOME,
     RECOVERY,
     break_deadlocks,
@@ -31,7 +32,7 @@ from .condition import Condition, condition_of
 INTERVAL_S = 5.0
 DEADLOCKS_S = 0.25
 _SWEEP_WAIT_MS = 1000
-_REPLICA_INTERVAL_S, _PURGE_INTERVAL_S = 20.0, 60.0
+_REPLICA_INTERVAL_S = 20.0
 _EAGER_S, _EAGER_INTERVAL_S = 10.0, 0.25
 """After a failure, the primary polls for this long at this shorter interval, because writers may be waiting."""
 
@@ -93,10 +94,10 @@ class GroupRecovery:
                 found = condition_of(context.gateway) if group == HOME else self._condition(group)
                 if found.has_prepared:
                     resolve_abandoned(context.nodes.in_groups(), group, orphans=found.orphans)
-        if groups and now_s > self._purged_at_s + _PURGE_INTERVAL_S and is_primary(context):
-            self._purged_at_s = now_s
+        if groups and now_s > self._purged_at_s + DECISION_RETENTION_S and is_primary(context):
             with suppress(Error):
                 self._decisions = forget_decisions(context.nodes.in_groups(), groups, self._decisions)
+            self._purged_at_s = time.monotonic()
 
     def _finish_ddl(self, context: Context) -> None:
         """Finish interrupted DDL in the groups. Errors are ignored, since the next round retries."""

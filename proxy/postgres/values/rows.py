@@ -6,6 +6,7 @@ batch at a time. `scalars.py`, `arrays.py` and `json_text.py` encode the values,
 
 from __future__ import annotations
 
+import json
 import re
 import struct
 from collections.abc import Sequence
@@ -103,6 +104,15 @@ class RowEncoder:
         declared = (column.declared for column in columns)
         self._encoders = tuple(map(encoder, self._kinds, self._formats, declared))
         self._count = struct.pack("!H", min(len(columns), MAX_COLUMNS))
+        self.encoding = json.dumps([[(one.type, one.declared) for one in columns], formats])
+        """Another node makes an equal encoder from this text."""
+
+    @staticmethod
+    @lru_cache(256)
+    def of_encoding(encoding: str) -> tuple[list[str], RowEncoder]:
+        """Return the column types of an `encoding`, and its encoder."""
+        columns, formats = json.loads(encoding)
+        return [kind for kind, _ in columns], RowEncoder([Column("", *one) for one in columns], formats)
 
     def rows(self, rows: Sequence[Sequence[Any]]) -> bytes:
         """Encode rows of Python values as DataRow messages. Raises DataError for an unrepresentable value."""

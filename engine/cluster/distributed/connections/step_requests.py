@@ -40,8 +40,6 @@ DECISIONS = (
     "CREATE TABLE IF NOT EXISTS group_decisions"
     " (id VARCHAR PRIMARY KEY, is_committed BOOLEAN, decided_at TIMESTAMPTZ DEFAULT now())"
 )
-_DECISION = "INSERT INTO group_decisions VALUES (?, ?, now())"
-"""With the default for the time, the row would take the bulk path."""
 _BUSY_TIMEOUT_S, _RETRY_INTERVAL_S = 5.0, 0.002
 
 
@@ -64,11 +62,9 @@ def drive(steps: Generator[Any, Any, Answered], perform: Callable[[Any], Task[ob
         step = next(steps)
         while True:
             try:
-                if isinstance(step, Parallel):
-                    yield BLOCKING
-                    answer: object = complete_all([*map(perform, step.asks)])
-                else:
-                    answer = yield from perform(step)
+                answer = yield from (
+                    _perform_all(step, perform) if isinstance(step, Parallel) else perform(step)
+                )
             except Error as error:
                 yield BLOCKING
                 step = steps.throw(error)
@@ -79,6 +75,24 @@ def drive(steps: Generator[Any, Any, Answered], perform: Callable[[Any], Task[ob
         return answered
 
 
+def _perform_all(step: Parallel, perform: Callable[[Any], Task[object]]) -> Task[object]:
+    """Perform several steps at once, and return their answers. Only more than one need a thread."""
+
+    def answer(ask: StepRequest) -> Task[object]:
+        try:
+            return (yield from perform(ask))
+        except Error as error:
+            if not step.returns_errors:
+                raise
+            yield BLOCKING
+            return error
+
+    if len(step.asks) < 2:
+        return [(yield from answer(step.asks[0]))] if step.asks else []
+    yield BLOCKING
+    return complete_all([*map(answer, step.asks)])
+
+
 def perform_step(sessions: GroupSessions, step: StepRequest) -> Task[object]:
     """Send one step of a commit or snapshot protocol to its group, and return the group's answer.
 
@@ -86,7 +100,7 @@ def perform_step(sessions: GroupSessions, step: StepRequest) -> Task[object]:
     """
     match step:
         case RecordDecision(group, name):
-            yield from sessions.submit(group, node_requests.Execute(_DECISION, [name, True]))
+            yield from sessions.submit(group, node_requests.Execute(node_requests.DECISION, [name, True]))
         case Prepare(group, name):
             yield from sessions.end(group, node_requests.Prepare(name))
         case Commit(group) | Vote(group):
@@ -141,7 +155,7 @@ def _abort_if_undecided(sessions: GroupSessions, group: str, name: str) -> bool:
     """Record an abort decision unless a decision exists, and return whether the transaction has committed."""
     with with_lock_timeout(sessions) as free:
         try:
-            free.execute(group, _DECISION, [name, False]).close()
+            free.execute(group, node_requests.DECISION, [name, False]).close()
         except IntegrityError:
             is_decided = _read_decision(free, group, name)
             if is_decided is None:

@@ -60,6 +60,7 @@ class GroupExchanges:
         is_lent: bool,
     ) -> None:
         self._hints = Hint.MOVED_ROWS if is_lent else Hint.NONE
+        self.ticket = context.nodes.in_groups().ticket
         self._context = context
         self._sessions = sessions
         self._planned = planned
@@ -188,7 +189,8 @@ class GroupExchanges:
             ):
                 session = self._sessions.exchange_session(group)
                 made = session.offer(
-                    Execute(sql, parameters_in(sql, self._parameters), hints), is_partitioned=is_partitioned
+                    Execute(sql, parameters_in(sql, self._parameters), hints, ticket=self.ticket),
+                    is_partitioned=is_partitioned,
                 )
                 done.rows, done.bytes = made.rows, made.bytes * copies
             return made

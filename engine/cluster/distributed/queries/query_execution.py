@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING
 
 from .... import interruption
 from ....admin.system_tables.population import fill_system_tables
+from ....commands.ddl.user_types import inline_user_types
 from ....errors import Error, OperationalError, ProgrammingError
 from ....executor.context import Context
 from ....executor.queries import streamed_binding
@@ -25,10 +26,12 @@ from ....executor.queries.cardinality_feedback import learn_from_run
 from ....executor.remote.failover_wait import is_no_primary_error
 from ....executor.remote.group_sessions import GroupSessions, is_node_unavailable
 from ....gateway.composed import at_position
+from ....gateway.derived import ShapePart
 from ....gateway.results.query_start import AlwaysArrow, exact_arrow
 from ....gateway.results.result import Result
 from ....lazy import logger
 from ....monitoring.recorder import recording
+from ....node_requests import Hint
 from ....parser.pivots import with_values
 from ....planner.replica_scan_cost import bytes_read
 from ....planner.tier import Tier
@@ -36,6 +39,7 @@ from ....storage import duck
 from ....storage.rows import INPUT_ROWS
 from ....types import Parameters
 from ..connections import replicas
+from ..names.named_tables import distributed_tables_of
 from ..transactions import consistent_snapshots
 from ..transactions.local_tables import read_with_local_tables
 from .exchanges import GroupExchanges, stand_in
@@ -55,6 +59,7 @@ log = logger("duckraft.planner")
 
 _BIND_ERRORS = frozenset({"42601", "42703", "42803", "42804", "42883", "42000"})
 """DuckDB raises these SQLSTATEs for SQL that it cannot parse or bind."""
+_PLANNED_TIER = ShapePart[Tier]()
 _MAX_ATTEMPTS = 4
 _WAITED_S = 2.0
 """A query that is refused after this long has already waited for a group's new primary."""
@@ -139,7 +144,11 @@ class GroupReads:
         try:
             with (
                 self._exchanges.profiled(group, self._planned.hints, run) as hints,
-                closing(reader.execute(group, sql, parameters, arrow=exact_arrow, hints=hints)) as result,
+                closing(
+                    reader.execute(
+                        group, sql, parameters, arrow=exact_arrow, hints=hints, ticket=self._exchanges.ticket
+                    )
+                ) as result,
             ):
                 yield from result.batches()
         except Error as error:
@@ -162,8 +171,14 @@ def run_query(
     parameters: Parameters,
 ) -> Result:
     """Run a query that reads these distributed tables. Raises errors.Error."""
-    if (group := cached_group(context, tables, sql, parameters)) is not None:
-        context.execution.tier, context.execution.was_known = Tier.ROUTE, True
+    if group := _group_of_original(context, sessions, parameters) or cached_group(
+        context, tables, sql, parameters
+    ):
+        context.execution.tier, context.execution.was_known, context.execution.routed_sql = (
+            Tier.ROUTE,
+            True,
+            sql,
+        )
         return _run_in_group(context, sessions, group, sql, parameters)
     fill_system_tables(context.gateway, sql)
     sql = with_pivot_values(context, sql)
@@ -178,6 +193,19 @@ def run_query(
         log.warning("distributed plan failed, running the query without it: %s", error.message)
         planned = plan_gather(context, sessions, tables, sql, parameters, error.message)
         return _run_with_retries(context, sessions, planned, sql, parameters)
+
+
+def _group_of_original(context: Context, sessions: GroupSessions, parameters: Parameters) -> str | None:
+    """Return the single group that answers the query of `Call.routed_as`, or None. Raises errors.Error."""
+    if (original := context.call.routed_as) is None:
+        return None
+    sessions.planned.add(tables := distributed_tables_of(context, original))
+    sql = inline_user_types(context.gateway, original.text)
+    # Planning a shape once caches its route, if it has one.
+    _PLANNED_TIER.cached(
+        context.gateway, sql, lambda: plan_distributed(context, sessions, tables, sql, parameters).plan.tier
+    )
+    return cached_group(context, tables, sql, parameters)
 
 
 def with_pivot_values(context: Context, sql: str) -> str:
@@ -258,7 +286,15 @@ def _run_in_group(
 
     def run(by: GroupSessions) -> Result:
         return wrap_group_result(
-            by.execute(group, sql, parameters, arrow=_arrow_wanted(context), is_harmless=True)
+            by.execute(
+                group,
+                sql,
+                parameters,
+                arrow=_arrow_wanted(context),
+                is_harmless=True,
+                hints=context.call.request.hints & Hint.PLANNED,
+                ticket=sessions.ticket,
+            )
         )
 
     if consistent_snapshots.enlist_if_needed(context, sessions, [group]):

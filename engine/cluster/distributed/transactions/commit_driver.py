@@ -36,7 +36,7 @@ def commit_groups(context: Context, sessions: GroupSessions, transaction: Transa
     yield from _before_end(context, sessions, transaction)
     changed = sessions.changed | ({HOME} if is_participant(context) else set())
     steps = commit(transaction.id, sorted(changed), sorted(sessions.begun - changed))
-    _warn_of_unreachable(context, (yield from drive(steps, partial(_perform_commit_step, context, sessions))))
+    warn_of_unreachable(context, (yield from drive(steps, partial(_perform_commit_step, context, sessions))))
 
 
 def prepare_groups(
@@ -64,7 +64,7 @@ def end_prepared_groups(context: Context, sessions: GroupSessions, name: str, *,
             hint=f"It has already been {'committed' if is_committed else 'rolled back'}.",
         )
     if commits:
-        _warn_of_unreachable(context, left)
+        warn_of_unreachable(context, left)
 
 
 def _before_end(context: Context, sessions: GroupSessions, transaction: Transaction) -> Task[None]:
@@ -79,7 +79,7 @@ def _before_end(context: Context, sessions: GroupSessions, transaction: Transact
         interruption.forbid_cancel()  # A cancel from here on would report a committed transaction as failed.
 
 
-def _warn_of_unreachable(context: Context, left: Sequence[str]) -> None:
+def warn_of_unreachable(context: Context, left: Sequence[str]) -> None:
     """Warn the client that its commit is not yet visible in these unreachable groups, if there are any."""
     if left:
         names = ", ".join(group or "the metadata group" for group in left)

@@ -1,7 +1,8 @@
 """This module runs a change batch on a distributed table: each replication group gets only the rows that it stores.
 
 The coordinator evaluates the source once, and checks foreign keys last. A group gets the statement with those rows as
-its source, and runs it like any other: as a change batch if it can. The groups are written in the order of their names.
+its source, and runs it like any other: as a change batch if it can. If the groups cannot all take their rows at once,
+they are written in the order of their names.
 """
 
 from __future__ import annotations
@@ -9,19 +10,21 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Callable, Mapping
 from functools import partial
+from typing import Any
 
 import pyarrow as pa
 
 from ....gateway.connections.locked_rows import MAX_KEYS
 from ....gateway.constraints.enforced_keys import BoundForeignKey, Value
 from ....gateway.constraints.finder import Finder
-from ....gateway.constraints.group_references import check_written, has_parents
+from ....gateway.constraints.group_references import check_written, has_parents, request_for
 from ....gateway.participants import key_hashes
-from ....gateway.participants.interface import Write
+from ....gateway.participants.interface import BatchPart, Write
 from ....gateway.participants.key_hashes import Shards
 from ....gateway.participants.time_literals import with_time_literals
 from ....gateway.results.result import Result
 from ....gateway.shards.names import user_table
+from ....node_requests import Hint
 from ....parser.dml import Action, DmlParts
 from ....parser.insert import InsertParts
 from ....parser.parameters import parameters_in
@@ -38,6 +41,8 @@ from .row_lookup import distinct_prefix, values_in
 from .syntax import copies
 
 _Sql = Callable[[int, str], str]
+_Parents = list[tuple[BoundForeignKey, Mapping[int, set[Value]]]]
+_MAX_SHARING_ROWS = 4096
 
 
 def distribute(evaluation: Evaluation) -> Result:
@@ -65,6 +70,12 @@ def distribute(evaluation: Evaluation) -> Result:
         raise UnsupportedError("its groups get it as it is")
     places = tuple(sorted(table.placements[shard] for shard in parts))
     parents = [] if new is None else _parent_values(plan, new, shards[positions])
+    if (
+        row_counts is None
+        and (written := _write_at_once(evaluation, write, rows, parts, parents)) is not None
+    ):
+        evaluation.note_last_value()
+        return Result((), plan.tag(written), rowcount=written)
     with participant.writing([WriteTarget(table, places, is_batch=True)]):
         # The client is to learn which execution fails.
         if row_counts is not None and not all(has_parents(finder, *one, locks=False) for one in parents):
@@ -91,6 +102,29 @@ def distribute(evaluation: Evaluation) -> Result:
         check_written(finder, link, values)
     evaluation.note_last_value()
     return Result((), plan.tag(count), rowcount=count)
+
+
+def _write_at_once(
+    evaluation: Evaluation, write: Write, rows: pa.RecordBatch, parts: Mapping[int, Any], parents: _Parents
+) -> int | None:
+    """Send each group the rows at its positions in parallel, and return the count, or None without an effect."""
+    context, plan, merge, sent = evaluation.context, evaluation.plan, evaluation.plan.merge, {}
+    is_brief = context.connections.transactions.explicit is None
+    for shard, positions in parts.items():
+        references = [
+            request_for(link, values[shard], write.table.groups[shard], "wait", is_brief=is_brief)
+            for link, values in parents
+            if shard in values
+        ]
+        if None in references:
+            return None
+        sent[shard] = BatchPart(take(rows, positions), [*filter(None, references)])
+    is_insert, keys = plan.verb == "INSERT", None
+    writes_all = all(one.action is Action.UPDATE and not one.condition for one in merge.matched)
+    if is_insert and writes_all and len(rows) <= _MAX_SHARING_ROWS:
+        keys = set(values_in(plan.target, rows, merge.key.positions) if merge.matched and merge.key else ())
+    remote = Finder(context.gateway, context.connections).remote
+    return remote.write_batch(write, sent, Hint.EVALUATED if is_insert else Hint.NONE, keys)
 
 
 def _check_supported(plan: BatchPlan, source: pa.RecordBatch, *, has_policies: bool) -> None:
@@ -174,11 +208,9 @@ def _change_sql(plan: BatchPlan, text: str, parts: DmlParts) -> _Sql:
     return lambda _, rows: f"{head}({keys}) IN {rows}{merge.condition and f' AND {merge.condition}'}"
 
 
-def _parent_values(
-    plan: BatchPlan, rows: pa.RecordBatch, shards: Shards
-) -> list[tuple[BoundForeignKey, Mapping[int, set[Value]]]]:
+def _parent_values(plan: BatchPlan, rows: pa.RecordBatch, shards: Shards) -> _Parents:
     """Return each foreign key for which some new rows have values, with these values by the shard of their row."""
-    found: list[tuple[BoundForeignKey, Mapping[int, set[Value]]]] = []
+    found: _Parents = []
     for link in plan.target.enforced.parents:
         if not link.by_value:
             raise UnsupportedError("a foreign key links different types")

@@ -1,20 +1,38 @@
-"""A replication group runs a write together with the checks of its foreign keys, which saves three round trips."""
+"""A replication group runs a write, the checks of its foreign keys and the start of its commit in one request."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from typing import TYPE_CHECKING
 
-from ..errors import Error
+from ..errors import Error, SerializationError
 from ..executor.context import Context
+from ..gateway.connections.uploaded_rows import NO_BATCH
 from ..gateway.results.query_start import WantsArrow
 from ..gateway.results.result import Result
-from ..node_requests import MISSING_REFERENCE, Begin, End, Execute, LockReferenced, Request
+from ..node_requests import (
+    DECISION,
+    MISSING_REFERENCE,
+    Begin,
+    End,
+    Execute,
+    Hint,
+    LockReferenced,
+    Prepare,
+    StageBatch,
+)
 from ..parser.isolation import Isolation
 from ..tasks import Task
 
-Submit = Callable[[Sequence[Request], WantsArrow | None], Task[Result]]
+if TYPE_CHECKING:
+    import pyarrow as pa
+
+Submit = Callable[..., Task[Result]]
+"""This is `Session.submit`."""
+_STAGING_WAIT_S = 0.02
+"""Two batches that have locked their groups in different orders give up after this time."""
 
 
 def run_referencing(submit: Submit, request: Execute, arrow: WantsArrow | None) -> Task[Result]:
@@ -30,6 +48,22 @@ def run_referencing(submit: Submit, request: Execute, arrow: WantsArrow | None) 
         raise
     ended = yield from submit([End(commits=holds)], None)
     return result if ended.tag == "COMMIT" else missing
+
+
+def stage_batch(
+    context: Context, submit: Submit, request: StageBatch, rows: pa.RecordBatchReader | None
+) -> Task[Result]:
+    """Run a `StageBatch` request, and return the write's result. The sender rolls back after an errors.Error."""
+    write = Execute(request.sql, request.parameters, request.hints | Hint.OPTIONAL_ROWS)
+    with context.connections.transactions.waiting_at_most(_STAGING_WAIT_S):
+        result = yield from submit([write], None, rows)
+        is_staged = result.tag != NO_BATCH and (yield from _hold(submit, request.references))
+    if is_staged and request.name:
+        last = Execute(DECISION, [request.name, True]) if request.decides else Prepare(request.name)
+        is_staged = (yield from submit([last], None)).tag != "ROLLBACK"
+    if not is_staged:
+        raise SerializationError("the replication group has declined a change batch")
+    return result
 
 
 def _hold(submit: Submit, references: Sequence[bytes]) -> Task[bool]:

@@ -7,11 +7,10 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 
-from ...types import fold
-from .flattening import FlatSelect, has_columns
-from .syntax import Node, arguments, function_name, literal, non_row_wise_part, replace_expressions
-
-ZONED = "TIMESTAMP WITH TIME ZONE"
+from ....types import fold
+from ..flattening import FlatSelect, has_columns
+from ..syntax import Node, arguments, function_name, literal, non_row_wise_part, replace_expressions
+from .ranges import ZONED
 
 _UNITS = ("second", "minute", "hour", "day", "month", "quarter", "year")
 _PARTS = {
@@ -107,14 +106,14 @@ def _is_aligned(select: FlatSelect, limit: Node, unit: str, time_type: str) -> b
         return False
     if kind == "DATE" and _divides(unit, "day"):
         return True
-    if _is_constant(limit):
+    if not non_row_wise_part(limit):
         value = f"TRY_CAST({parser.sql(limit)} AS {ZONED if time_type == ZONED else 'TIMESTAMP'})"
         return bool(parser.rows(f"SELECT {value} = date_trunc('{unit}', {value})")[0][0])
     name, given = function_name(limit), arguments(limit)
     if (
         name in ("+", "-")
         and len(given) == 2
-        and _is_constant(given[1])
+        and not non_row_wise_part(given[1])
         and select.type_of(given[1]) == "INTERVAL"
     ):
         step = parser.sql(given[1])
@@ -126,10 +125,3 @@ def _is_aligned(select: FlatSelect, limit: Node, unit: str, time_type: str) -> b
         )
         return bool(is_whole) and _is_aligned(select, given[0], unit, time_type)
     return name == "date_trunc" and _divides(unit, _granularity(limit)[0])
-
-
-def _is_constant(value: Node) -> bool:
-    """Return whether a value is fixed. A parameter is, because a rewrite is made for the values that it has."""
-    return not non_row_wise_part(
-        replace_expressions(value, lambda one: {} if one["class"] == "PARAMETER" else None)
-    )

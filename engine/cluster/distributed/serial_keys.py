@@ -1,0 +1,111 @@
+"""This module draws the serial keys of a write to a distributed table, so that the client's node can coordinate it.
+
+The values come from a query, which reaches the metadata group's primary and reserves them before a group commits them.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Sequence
+from typing import TYPE_CHECKING
+
+from ...executor import last_value
+from ...executor.dml.generated_keys import GeneratedValue, omitted_serial_columns, only_sequence, values_query
+from ...executor.dml.uploaded_rows import with_uploaded_rows
+from ...gateway.columns import Insertable, described_columns
+from ...gateway.composed import at_position
+from ...gateway.listed_columns import as_array
+from ...lazy import regex
+from ...parser.statement import Statement
+from ...planner.mergeable import AGGREGATES
+from ...storage.rows import INPUT_ROWS
+from ...types import fold, quote_identifier
+
+if TYPE_CHECKING:
+    from ...executor.context import Context
+    from ...gateway.results.result import Result
+
+_MAX_ROWS, _MAX_BYTES = 32_768, 16 << 20
+_FROM_ROWS = f" FROM {quote_identifier(INPUT_ROWS)}"
+_NOT_ROW_WISE = frozenset(
+    {"DISTINCT", "UNNEST", "COLUMNS", "FROM", "UNION", "EXCEPT", "INTERSECT", *map(str.upper, AGGREGATES)}
+)
+_INCREMENT = regex(r"(?i)\bincrement\s+(?:by\s+)?([-+]?\d+)")
+_SHORT = regex(r"(?i)\bmaxvalue\s+-?\d{1,9}\b|\bincrement\s+(?:by\s+)?-")
+"""Values that are drawn in advance may be lost, which a short sequence cannot afford."""
+
+
+def draw(context: Context, generated: GeneratedValue, count: int) -> Sequence[str | None]:
+    """Return so many values of a call of `nextval`, as text. Raises errors.Error."""
+
+    def query(wanted: int) -> list[str | None]:
+        return [
+            value for (value,) in context.with_format(None).run(values_query(generated, wanted)).fetchall()
+        ]
+
+    catalog, name = context.gateway.catalog, only_sequence(generated[0])
+    key = name and tuple(map(fold, context.gateway.schema_and_name(name)))
+    ddl = next((sequence.sql for sequence in catalog.sequences if sequence.key == key), "")
+    if (
+        not ddl
+        or _SHORT.search(ddl)
+        or generated[1] not in ("INTEGER", "BIGINT")
+        or context.temporaries.has_state
+    ):
+        return query(count)
+    step = int(found[1]) if (found := _INCREMENT.search(ddl)) else 1
+    owner = key, context.client.role, catalog.version
+    values = context.nodes.sequence_ranges.take(owner, count, step, time.monotonic(), query)
+    last_value.record(context, values)
+    return values
+
+
+def uploaded_serial_column(context: Context, statement: Statement) -> Insertable | None:
+    """Return the serial column that an INSERT of one row for each uploaded row omits, or None for other statements."""
+    uploaded, parts = (
+        context.connections.uploaded_rows,
+        statement.insert if statement.verb == "INSERT" else None,
+    )
+    if uploaded is None or uploaded.row_counts is not None or parts is None or parts.prefix:
+        return None
+    table, query = context.gateway.find_placed(parts.name), parts.query.strip()
+    select = query.removesuffix(_FROM_ROWS)
+    if table is None or not table.is_distributed or select == query or not select.startswith("SELECT "):
+        return None
+    if select != "SELECT *" and (
+        parts.by_name or "*" in select or Statement(select).keywords & _NOT_ROW_WISE
+    ):
+        return None
+    named = uploaded.schema.names if parts.by_name else parts.columns
+    omitted = omitted_serial_columns(described_columns(context.gateway, table), named)
+    if len(omitted) != 1 or not only_sequence(omitted[0].default or "") or "DEFAULT" in statement.keywords:
+        return None
+    is_free = fold(omitted[0].column.name) not in map(fold, uploaded.schema.names)
+    return (
+        omitted[0]
+        if is_free and "REPLACE" not in parts.verb and uploaded.peek(_MAX_ROWS, _MAX_BYTES)
+        else None
+    )
+
+
+def with_serial_column(context: Context, statement: Statement, run: Callable[[Statement], Result]) -> Result:
+    """Run a write, with the values of any `uploaded_serial_column` added to its rows. Raises errors.Error."""
+    uploaded, serial = context.connections.uploaded_rows, uploaded_serial_column(context, statement)
+    rows = uploaded.peek(_MAX_ROWS, _MAX_BYTES) if uploaded and serial else None
+    if uploaded is None or serial is None or rows is None or (parts := statement.insert) is None:
+        return run(statement)
+    column = serial.column
+    select = parts.query.strip().removesuffix(_FROM_ROWS)
+    select += "" if select == "SELECT *" else f", {quote_identifier(column.name)}"
+    names = (
+        "BY NAME"
+        if parts.by_name
+        else f"({', '.join(map(quote_identifier, [*(parts.columns or ()), column.name]))})"
+    )
+    keyed = Statement(f"{statement.text[: parts.body_start]} {names} {select}{_FROM_ROWS} {parts.tail}")
+    with uploaded.suspended(), at_position(None):
+        with context.connections.uploading(None):
+            values = draw(context, (serial.default or "", column.type), len(rows))
+        return with_uploaded_rows(
+            context, rows.append_column(column.name, as_array(values)), lambda: run(keyed)
+        )

@@ -1,0 +1,71 @@
+"""This module lets autocommit batches that wait at one coordinator share a commit.
+
+A batch waits briefly for the previous commit of its kind. Those that arrive meanwhile join it if their keys are
+disjoint, and its thread commits them all. A batch that finds no commit in progress does not wait.
+"""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Callable, Hashable, Sequence, Set
+from typing import Generic, TypeVar
+
+_Batch = TypeVar("_Batch")
+_Outcome = TypeVar("_Outcome")
+
+MAX_ROWS = 16_384
+"""A shared commit has at most so many rows, beyond which its fixed cost no longer matters."""
+_MAX_WAIT_S = 0.25
+
+
+class _Commit(Generic[_Batch, _Outcome]):
+    """A `_Commit` collects batches. `outcome` is final once `has_ended` is set."""
+
+    def __init__(self, outcome: _Outcome) -> None:
+        self.batches: list[_Batch] = []
+        self.keys: set[Hashable] = set()
+        self.rows = 0
+        self.is_open = True
+        self.has_ended = threading.Event()
+        self.outcome = outcome
+
+
+class SharedCommits(Generic[_Batch, _Outcome]):
+    """`SharedCommits` is thread-safe. `unknown` is the outcome for the others if the committing thread raises."""
+
+    def __init__(self, unknown: _Outcome) -> None:
+        self._unknown = unknown
+        self._lock = threading.Lock()
+        self._latest: dict[Hashable, _Commit[_Batch, _Outcome]] = {}
+
+    def commit(
+        self,
+        kind: Hashable,
+        batch: _Batch,
+        rows: int,
+        keys: Set[Hashable],
+        run: Callable[[Sequence[_Batch]], _Outcome],
+    ) -> _Outcome:
+        """Return the outcome of one call of `run`, by any thread, for this batch and perhaps others of its kind."""
+        with self._lock:
+            own = earlier = self._latest.get(kind)
+            if own is None or not (own.is_open and own.rows + rows <= MAX_ROWS and own.keys.isdisjoint(keys)):
+                own = self._latest[kind] = _Commit(self._unknown)
+            own.batches.append(batch)
+            own.keys |= keys
+            own.rows += rows
+        if own is earlier:
+            own.has_ended.wait()
+            return own.outcome
+        try:
+            if earlier is not None:
+                earlier.has_ended.wait(_MAX_WAIT_S)
+            with self._lock:
+                own.is_open = False
+            own.outcome = run(own.batches)
+            return own.outcome
+        finally:
+            with self._lock:
+                if self._latest.get(kind) is own:
+                    del self._latest[kind]
+            own.has_ended.set()
