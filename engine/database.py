@@ -134,6 +134,10 @@ class Database:
 
         return shared_descriptions(self.gateway)
 
+    def number_sessions_from(self, first: int) -> None:
+        """Give the next session this number, which must exceed those of all earlier ones."""
+        self._session_numbers = itertools.count(first)
+
     def session(self, client: Client | None = None) -> Session:
         """Open a session for `client`. None stands for the program that embeds the database."""
         if self._closed:

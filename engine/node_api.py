@@ -55,6 +55,8 @@ if TYPE_CHECKING:
     from .monitoring.alerts.snapshots import encode as encode_alerts
     from .monitoring.alerts.watch import AlertWatch
     from .monitoring.alerts.webhook import Origin
+    from .monitoring.host.cpu import available_cores
+    from .monitoring.host.memory import total_memory_bytes
     from .planner.load_balancer import Reader
     from .settings import ALL_NODES, CLUSTER_SETTINGS, UNNAMED, Balancer
     from .sharding.rebalancing.advice import Move

@@ -53,6 +53,7 @@ class ClientOptions:
     - `allow_files` lets clients use files on this machine.
     - `http` is the dashboard's `HOST:PORT`, or None to disable it.
     - `dialect` is the default SQL dialect.
+    - `shared_postgres` is a further `HOST:PORT` for PostgreSQL clients, which several nodes may have in common.
     """
 
     postgres: tuple[str, ...] = ()
@@ -67,6 +68,7 @@ class ClientOptions:
     http: str | None = None
     dialect: str = Dialect.DUCKDB.value
     quack: tuple[str, ...] = ()
+    shared_postgres: str | None = None
 
 
 def prepare_process(options: ClientOptions) -> None:
@@ -155,7 +157,8 @@ async def _serve(
     access = database.gateway.access
     access.allow_files = options.allow_files
     http = None if options.http is None else Address.parse(options.http)
-    addresses = [*(address for _, address in listeners), *([] if http is None else [http])]
+    shared = None if options.shared_postgres is None else Address.parse(options.shared_postgres)
+    addresses = [*(address for _, address in listeners), *filter(None, (http, shared))]
     hosts = ["localhost" if address.path else address.host for address in addresses]
     check_exposure(hosts, access.has_users, options.allow_anyone)
     hashed = None if options.certificate is None else certificate_hash(options.certificate)
@@ -177,6 +180,11 @@ async def _serve(
             await server.run_blocking(partial(_warm_up, database, for_postgres=bool(options.postgres)))
         begin(server)
         database.gateway.alerts.start()
+        if shared is not None:
+            shared = await server.listen(
+                PostgresConnection, shared, partial(_make_catalog, database), is_shared=True
+            )
+            announce("shared_postgres", shared)
         for kind, address in listeners:
             on_first_client = partial(_make_catalog, database) if kind is PostgresConnection else None
             announce(kind.protocol, await server.listen(kind, address, on_first_client))

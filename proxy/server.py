@@ -18,7 +18,7 @@ import threading
 import time
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, ClassVar, Protocol
 
@@ -32,6 +32,7 @@ from .limits import Limits
 from .logins import Logins
 from .pending_connections import PendingConnections
 from .scheduler import Scheduler
+from .shared_port import shared_listener
 from .workers import Work, Workers
 
 if TYPE_CHECKING:
@@ -85,6 +86,8 @@ class Server:
     ) -> None:
         self.settings = settings or {}
         self.database = database
+        self.cluster_id = ""
+        """A node sets this before it listens."""
         self.limits = limits if limits is not None else Limits()
         self.tls = tls
         self.requires_tls = requires_tls
@@ -120,18 +123,24 @@ class Server:
         """These protocol callbacks run after all connections have ended."""
         self._listeners: list[tuple[asyncio.Server, str, bool]] = []
         """Each entry has the listener, its Unix socket path if any, and its `is_whole_session`."""
+        self._shared_ports = ExitStack()
         self._stopping = False
         database.gateway.access.on_login_revoked = self._on_role_revoked
         self._empty = asyncio.Event()
         self._sweeper = self.loop.call_later(SWEEP_S, self._sweep)
 
     async def listen(
-        self, kind: type[ClientProtocol], address: Address, on_first_client: Work | None = None
+        self,
+        kind: type[ClientProtocol],
+        address: Address,
+        on_first_client: Work | None = None,
+        *,
+        is_shared: bool = False,
     ) -> Address:
         """Accept connections of class `kind` at an address, and return the address with its actual port.
 
-        `on_first_client` runs in a worker when the first client connects. Raises OperationalError if the address is in
-        use or not permitted.
+        `on_first_client` runs in a worker when the first client connects. `is_shared` lets the cluster's other nodes
+        listen there too. Raises OperationalError if the address is in use or not permitted.
         """
         listening = ListenerState(kind.protocol, address, on_first_client)
 
@@ -143,6 +152,9 @@ class Server:
         try:
             if address.path:
                 listener = await self._listen_on_path(make, address.path)
+            elif is_shared:
+                shared = self._shared_ports.enter_context(shared_listener(address, self.cluster_id))
+                listener = await self.loop.create_server(make, sock=shared.dup(), backlog=_BACKLOG)
             else:
                 listener = await self.loop.create_server(
                     make, address.host, address.port, backlog=_BACKLOG, reuse_address=True
@@ -282,6 +294,7 @@ class Server:
             return
         self._stopping = True
         self._stop_listening(of_whole_sessions=True)
+        self._shared_ports.close()
         self.may_run.set()
         if wait_for_clients:
             await self._await_clients(None)

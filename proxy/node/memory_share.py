@@ -1,4 +1,4 @@
-"""This module divides a node's `--memory-limit` equally between its main process and its group processes.
+"""This module divides a machine equally between its nodes, and a node's `--memory-limit` between its processes.
 
 The shares follow the number of processes, and a `SET memory_limit` lasts until that number changes.
 `groups/supervisor.py` counts the processes, and `groups/child.py` passes the count to each.
@@ -7,10 +7,30 @@ The shares follow the number of processes, and a `SET memory_limit` lasts until 
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import replace
+from math import ceil
 
 from duckraft.engine.api import Gateway
 from duckraft.engine.errors import OperationalError
 from duckraft.engine.storage.api import OUT_OF_MEMORY
+
+from .options import MemberOptions
+
+_DEFAULT_FRACTION = 0.8
+"""DuckDB takes this part of the machine's memory by default."""
+
+
+def with_machine_share(options: MemberOptions) -> MemberOptions:
+    """Return a node's options with its share of the cores and memory in place of the limits that were not given."""
+    if (nodes := options.nodes_per_machine) == 1:
+        return options
+    from duckraft.engine.node_api import available_cores, total_memory_bytes
+
+    return replace(
+        options,
+        threads=options.threads or max(1, ceil(available_cores() / nodes)),
+        memory_limit=options.memory_limit or f"{int(total_memory_bytes() * _DEFAULT_FRACTION / nodes)} bytes",
+    )
 
 
 class MemoryShare:

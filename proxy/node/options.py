@@ -46,6 +46,7 @@ class MemberOptions:
     - `tls` encrypts the traffic between nodes.
     - `etcd` selects an external coordination store. None means the built-in one.
     - `shards` applies to a new database, and `threads` and `memory_limit` to DuckDB.
+    - `nodes_per_machine` divides the defaults of those two.
     - `cluster` is the ID for a new cluster, or None to generate one.
     - `source` is a database directory that a new cluster starts as a copy of, or None for an empty database.
     """
@@ -64,6 +65,7 @@ class MemberOptions:
     memory_limit: str | None = None
     cluster: str | None = None
     source: Path | None = None
+    nodes_per_machine: int = 1
 
 
 @dataclass(frozen=True, slots=True)

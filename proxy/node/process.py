@@ -30,6 +30,7 @@ from .alerts import SharedAlerts
 from .archive_coordinator import ArchiveCoordinator
 from .background_tasks import BackgroundTasks
 from .balancer import Balancer
+from .cancel_relay import CancelRelay
 from .cluster import NodeCluster
 from .groups.archive_service import ArchiveService
 from .groups.condition import serve_condition
@@ -41,7 +42,7 @@ from .groups.restore_placement import RestorePlacement
 from .groups.warmup import warm_up
 from .links.links import Links
 from .member import ClusterMember, set_files_aside
-from .memory_share import MemoryShare
+from .memory_share import MemoryShare, with_machine_share
 from .options import NodeOptions
 from .periodic_task import PeriodicTask
 from .sessions import NodeSessions
@@ -53,6 +54,8 @@ _DISK_FULL_RETRY_S = 10.0
 _SPREAD_S = 2.0
 _MEMORY_S = 2.0
 _TASKS_S = 2.0
+_SESSION_RANGE, _SESSION_RANGES = 10_000_000, 100
+"""Nodes behind one port number their sessions from different multiples of the first number, all within 32 bits."""
 _DISK_FULL = "53100"
 _PRELOADED = (
     "admin.measurements",
@@ -90,12 +93,13 @@ def run_node(options: NodeOptions, announce: Announce) -> bool:
     """
     prepare_process(options.clients)
     sys.setswitchinterval(SWITCH_S)
+    options = replace(options, member=with_machine_share(options.member))
     has_served = False
     while True:
         addresses: dict[str, list[str]] = {"postgres": [], "lines": [], "quack": [], "http": []}
 
         def note(protocol: str, address: Address, found: dict[str, list[str]] = addresses) -> None:
-            found[protocol].append(str(address))
+            found.setdefault(protocol, []).append(str(address))
             announce(protocol, address)
 
         try:
@@ -173,6 +177,7 @@ def _run(options: NodeOptions, announce: Announce) -> bool:
 
         def begin(server: Server) -> None:
             shutdown.begin(server)
+            _join_server(server, member.links, background, options)
             sessions[0].serve(server)
             background.leadership.is_serving = True
             background.wake_tasks()
@@ -194,6 +199,19 @@ def _run(options: NodeOptions, announce: Announce) -> bool:
     if shutdown.reason is not None:
         raise shutdown.reason
     return shutdown.restarts
+
+
+def _join_server(server: Server, links: Links, background: BackgroundTasks, options: NodeOptions) -> None:
+    """Prepare a server for clients that cannot choose their node. Runs in its event loop."""
+    from ..postgres.connection import Registry  # Imported lazily: it is slow to load.
+
+    server.cluster_id = links.me.cluster
+    registry = Registry.of(server)
+    relay = CancelRelay(links, lambda: (one.number for one in background.state.members), registry.cancel)
+    registry.forward = relay.forward
+    if options.clients.shared_postgres is not None:
+        # Otherwise pg_terminate_backend, given an ID from another node, would end an unrelated session.
+        server.database.number_sessions_from((links.me.number % _SESSION_RANGES + 1) * _SESSION_RANGE)
 
 
 def _is_restarted(member: ClusterMember) -> bool:

@@ -9,7 +9,7 @@ import asyncio
 import hmac
 import os
 import re
-from collections.abc import Generator, Iterable
+from collections.abc import Callable, Generator, Iterable
 from contextlib import suppress
 from dataclasses import field
 from typing import TYPE_CHECKING
@@ -50,6 +50,22 @@ class Registry:
     """A `Registry` maps the process IDs given to clients to their connections, for cancel requests."""
 
     connections: dict[int, PostgresConnection] = field(default_factory=dict)
+    forward: Callable[[int, bytes, Callable[[], None]], None] | None = None
+    """In a cluster, this passes a cancel request to the other nodes, and calls back once they have handled it."""
+
+    @classmethod
+    def of(cls, server: Server) -> Registry:
+        """Return a server's registry."""
+        registry: Registry = server.shared.setdefault(PostgresConnection.protocol, cls())
+        return registry
+
+    def cancel(self, process_id: int, secret: bytes) -> bool:
+        """Cancel the statement of the connection with this ID and secret, and return whether that exists."""
+        known = self.connections.get(process_id)
+        if known is None or not hmac.compare_digest(known._key, secret):
+            return False
+        known.cancel()
+        return True
 
 
 @dataclass(slots=True)
@@ -75,7 +91,8 @@ class PostgresConnection(Connection[messages.Message]):
     def __init__(self, server: Server) -> None:
         super().__init__(server)
         self._state_machine = ProtocolStateMachine(server.limits.message_bytes)
-        self._registry: Registry = server.shared.setdefault(self.protocol, Registry())
+        self._registry = Registry.of(server)
+        self._is_cancel_request = False
         self._process_id = 0
         self._key = b""
         self._startup_steps: Generator[None, messages.Message, None] | None = None
@@ -173,15 +190,18 @@ class PostgresConnection(Connection[messages.Message]):
     def handle_urgent(self, message: messages.Message) -> bool:
         """Handle encryption and cancel requests on the event loop. Return whether the message was one."""
         match message:
+            case _ if self._is_cancel_request:
+                pass  # A connection gets one guess at a secret.
             case messages.SslRequest() if self.can_encrypt:
                 self.accept_encryption(writer.ACCEPTED)
             case messages.SslRequest() | messages.GssRequest():
                 self._write(writer.REFUSED)
             case messages.CancelRequest(number, key):
-                known = self._registry.connections.get(number)
-                if known is not None and hmac.compare_digest(known._key, key):
-                    known.cancel()
-                self.close()
+                self._is_cancel_request = True
+                if self._registry.cancel(number, key) or self._registry.forward is None:
+                    self.close()
+                else:  # Clients wait for the close, so that the request cannot hit their next statement.
+                    self._registry.forward(number, key, self.close)
             case _:
                 return False
         return True

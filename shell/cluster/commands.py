@@ -1,7 +1,7 @@
-"""This module implements `duckraft cluster`, which starts, stops and injects faults into a local test cluster.
+"""This module implements `duckraft cluster`, which starts, stops and injects faults into a cluster on this machine.
 
 It signals only processes that it has started. `local.py` manages the directory and processes, and `start.py` runs a
-node of a production cluster.
+node of a cluster on several machines.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from duckraft.engine.errors import Error, OperationalError, ProgrammingError
 
 from .. import exit_codes
 from ..messages import describe, escape_controls, print_table
-from .local import LocalNode, find_node, find_nodes, make_nodes, wait_until_ready
+from .local import LocalNode, find_node, find_nodes, make_nodes, shared_address, wait_until_ready
 from .probe import query_node
 from .processes import ProcessState
 from .settings import ADDRESS
@@ -88,6 +88,19 @@ def _report_errors(command: Callable[_P, None]) -> Callable[_P, int]:
     help="Number of nodes that store each shard.  [default: all, or the previous value]",
 )
 @click.option(
+    "--groups",
+    "group_count",
+    type=click.IntRange(1, 99),
+    metavar="N",
+    help="Divide this machine among N nodes, each with one unreplicated group, behind one PostgreSQL port.",
+)
+@click.option(
+    "--postgres",
+    type=ADDRESS.converter,
+    metavar=ADDRESS.placeholder,
+    help="PostgreSQL address that all nodes of a new cluster share.  [default: a free port, with --groups]",
+)
+@click.option(
     "--http",
     type=ADDRESS.converter,
     metavar=ADDRESS.placeholder,
@@ -109,6 +122,8 @@ def _up(
     folder: Path,
     nodes: int | None,
     replicas: int | None,
+    group_count: int | None,
+    postgres: str | None,
     http: str | None,
     allow_files: bool,
     source: Path | None,
@@ -118,7 +133,23 @@ def _up(
     Creates the cluster if it does not exist, and waits until it accepts connections. DIR is short for --dir DIR.
     """
     started_at = time.monotonic()
-    found = make_nodes(place or folder, nodes, http, allow_files=allow_files, source=source)
+    if group_count is not None:
+        if nodes is not None or replicas is not None:
+            raise ProgrammingError(
+                "cannot combine --groups with --nodes or --replicas",
+                sqlstate="22023",
+                hint="For replicated groups behind one port, use --nodes, --replicas and --postgres.",
+            )
+        nodes, replicas = group_count, 1
+    found = make_nodes(
+        place or folder,
+        nodes,
+        http,
+        allow_files=allow_files,
+        source=source,
+        shares_machine=bool(group_count or postgres),
+        postgres=postgres,
+    )
     for node in found:
         if not node.was_removed:
             node.start()
@@ -133,7 +164,11 @@ def _up(
         groups = form_groups(found, replicas, _START_TIMEOUT_S)
     count = "1 node ready" if len(found) == 1 else f"{len(found)} nodes ready"
     print(f"{count} after {time.monotonic() - started_at:.1f} s. Connect to any of them:")
-    print_table((node.name, _psql(node.settings), _duckraft(node.settings)) for node in found)
+    print_table(
+        (node.name, _psql(node.settings.get("postgres", ())), _duckraft(node.settings)) for node in found
+    )
+    if (shared := shared_address(found)) is not None:
+        print(f"All nodes share one port: {_psql([shared])}")
     if groups:
         print(f"Tables with SHARD BY are distributed across {', '.join(groups)}")
     if found and (dashboard := found[0].settings.get("http")):
@@ -336,9 +371,9 @@ def _roles(nodes: Iterable[LocalNode]) -> dict[str, str]:
     return {}
 
 
-def _psql(settings: dict[str, Any]) -> str:
-    """Return the psql command that connects to a node, or "" if it has no PostgreSQL address."""
-    host, _, port = next(iter(settings.get("postgres", ())), "").rpartition(":")
+def _psql(addresses: Sequence[str]) -> str:
+    """Return the psql command that connects to the first of these addresses, or "" if there is none."""
+    host, _, port = next(iter(addresses), "").rpartition(":")
     return f"psql -h {host} -p {port} -d duckraft" if port else ""
 
 

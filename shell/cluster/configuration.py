@@ -79,7 +79,7 @@ def node_options(given: Mapping[str, Any], file: Path | None) -> NodeOptions:
     for setting in SETTINGS.values():
         if setting.is_needed and values[setting.name] is None:
             raise _missing(setting, file)
-    if not values["postgres"] and not values["lines"]:
+    if not (values["postgres"] or values["lines"] or values["shared_postgres"]):
         values |= {"postgres": ("127.0.0.1:5432",), "lines": ("127.0.0.1:5433",)}
     limits = Limits(
         connections=values["max_connections"],
@@ -100,6 +100,7 @@ def node_options(given: Mapping[str, Any], file: Path | None) -> NodeOptions:
         threads=values["threads"],
         memory_limit=values["memory_limit"],
         source=values["from"],
+        nodes_per_machine=values["nodes_per_machine"],
     )
     clients = ClientOptions(
         postgres=values["postgres"],
@@ -114,6 +115,7 @@ def node_options(given: Mapping[str, Any], file: Path | None) -> NodeOptions:
         allow_files=values["allow_files"],
         http=values["http"],
         dialect=values["dialect"],
+        shared_postgres=values["shared_postgres"],
     )
     return NodeOptions(member, clients)
 

@@ -16,10 +16,11 @@ import fcntl
 import itertools
 import json
 import os
+import re
 import sys
 import time
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
@@ -29,7 +30,7 @@ from duckraft.engine.storage.api import file_error
 from duckraft.proxy.address import Address
 from duckraft.proxy.node.directory import GROUPS_NAME, is_member_directory, make_directory, was_removed
 from duckraft.proxy.node.groups.fork_server import SERVER_NAME
-from duckraft.proxy.node.ports import free_ports
+from duckraft.proxy.node.ports import free_ports, is_free
 from duckraft.proxy.node.secret import SECRET_NAME, make_secret
 
 from .configuration import read_file
@@ -94,7 +95,7 @@ class LocalNode:
         """Return the ports on which the node is configured to listen."""
         settings = self.settings
         places = [settings.get("listen"), settings.get("http"), *settings.get("postgres", ())]
-        places += [*settings.get("lines", ()), *settings.get("quack", ())]
+        places += [*settings.get("lines", ()), *settings.get("quack", ()), settings.get("shared_postgres")]
         return {Address.parse(place).port for place in places if place}
 
     @property
@@ -215,12 +216,15 @@ def make_nodes(
     *,
     allow_files: bool = False,
     source: Path | None = None,
+    shares_machine: bool = False,
+    postgres: str | None = None,
 ) -> list[LocalNode]:
     """Write the files of a new local cluster, or of more nodes up to `count`, and return all its nodes.
 
     No node is started. `http` is the dashboard address of n1, and further nodes use the following ports; None picks
     free ports. `allow_files` lets clients of new nodes read and write local files. `source` is a database to copy into
-    a new cluster. Raises errors.Error.
+    a new cluster. With `shares_machine`, the nodes of a new cluster divide the cores and memory, and share the address
+    `postgres` or a free port. Nodes that are added later do as the others. Raises errors.Error.
     """
     check_system()
     nodes = _nodes(folder)
@@ -233,6 +237,7 @@ def make_nodes(
             sqlstate="58P01",
             hint="Specify a new or empty directory. Use --from to initialize a cluster with a copy of a database.",
         )
+    shared = _choose_shared_address(nodes, postgres, is_wanted=shares_machine)
     make_directory(folder)
     with _locked(folder):
         if not (folder / SECRET_NAME).exists():
@@ -249,12 +254,46 @@ def make_nodes(
                 sqlstate="22023",
                 hint=f"Change {changed} in {nodes[0].configuration_path}, then restart the node.",
             )
+        shared = shared_address(nodes) or shared
+        grows = len(nodes) < wanted
         while len(nodes) < wanted:
             nodes.append(
-                _make_node(folder, next(free), members, http, allow_files, None if nodes else source)
+                _make_node(folder, next(free), members, http, allow_files, None if nodes else source, shared)
             )
             members.append(nodes[-1].settings["listen"])
+        for node in nodes if grows and shared else ():
+            text = node.configuration_path.read_text()
+            _write_configuration(
+                node, re.sub(r"(?m)^(nodes_per_machine *= *)\d+", rf"\g<1>{len(nodes)}", text)
+            )
     return nodes
+
+
+def shared_address(nodes: Sequence[LocalNode]) -> str | None:
+    """Return the PostgreSQL address that the nodes share, or None if they have none."""
+    return next(filter(None, (node.settings.get("shared_postgres") for node in nodes)), None)
+
+
+def _choose_shared_address(nodes: Sequence[LocalNode], given: str | None, *, is_wanted: bool) -> str | None:
+    """Return the shared address for new nodes, or None. Raises errors.Error if the wanted one cannot be had."""
+    existing = shared_address(nodes)
+    if not is_wanted or (existing is not None and given in (None, existing)):
+        return existing
+    if nodes:
+        raise ProgrammingError(
+            "cannot change the shared PostgreSQL address of existing nodes",
+            sqlstate="22023",
+            hint=f"Set shared_postgres in {nodes[0].configuration_path} and the other nodes' files, then restart.",
+        )
+    address = Address(_HOST, 0) if given is None else Address.parse(given)
+    with suppress(OSError):
+        if is_free(address.port, address.host):
+            return str(Address(address.host, address.port or free_ports(1, address.host)[0]))
+    raise OperationalError(
+        f"cannot listen on {address}",
+        sqlstate="58030",
+        hint="Check whether another server is using this address, or choose another with --postgres.",
+    )
 
 
 def wait_until_ready(nodes: Sequence[LocalNode], timeout_s: float) -> None:
@@ -294,12 +333,20 @@ def _check_source(source: Path, nodes: Sequence[LocalNode]) -> None:
 
 
 def _make_node(
-    folder: Path, name: str, members: Sequence[str], http: str | None, allow_files: bool, source: Path | None
+    folder: Path,
+    name: str,
+    members: Sequence[str],
+    http: str | None,
+    allow_files: bool,
+    source: Path | None,
+    shared: str | None,
 ) -> LocalNode:
     """Choose free ports for a new node, write its configuration file, and return the node unstarted."""
     node = LocalNode(name, folder)
     # The ports of stopped nodes, and the dashboard ports of future nodes, only appear to be free.
     taken = {port for node in _nodes(folder) for port in node.ports}
+    if shared is not None:
+        taken.add(Address.parse(shared).port)
     first = None if http is None else Address.parse(http)
     dashboard_ports = range(0) if first is None else range(first.port, first.port + _DASHBOARD_PORTS)
     nodes, postgres, lines, dashboard_port = free_ports(4, _HOST, but=taken.union(dashboard_ports))
@@ -320,10 +367,17 @@ def _make_node(
     )
     if source is not None:
         text += f"from = {json.dumps(str(source), ensure_ascii=False)}\n"
+    if shared is not None:
+        text += f'shared_postgres = "{shared}"\nnodes_per_machine = 1\n'
+    _write_configuration(node, text)
+    return node
+
+
+def _write_configuration(node: LocalNode, text: str) -> None:
+    """Replace a node's configuration file atomically."""
     new = node.configuration_path.with_suffix(".toml.new")
     new.write_text(text)
     new.replace(node.configuration_path)
-    return node
 
 
 def _is_empty(folder: Path) -> bool:

@@ -168,6 +168,7 @@ GROUPS: dict[str, tuple[Setting, ...]] = {
             "DuckDB memory limit, such as 4GB. Shared with the node's replication group processes.",
             unless_given="80% of the machine's memory",
         ),
+        Setting("nodes_per_machine", COUNT, "Divides the default threads and memory limit.", 1),
     ),
     "Cluster": (
         Setting("listen", ADDRESS, "Address to listen on for other nodes.", "127.0.0.1:5434"),
@@ -250,6 +251,12 @@ GROUPS: dict[str, tuple[Setting, ...]] = {
             "Addresses to listen on for PostgreSQL clients.",
             (),
             "127.0.0.1:5432, unless `lines` is set",
+        ),
+        Setting(
+            "shared_postgres",
+            ADDRESS,
+            "PostgreSQL address shared by this machine's nodes (Linux).",
+            unless_given="none",
         ),
         Setting(
             "lines",

@@ -33,6 +33,12 @@ def usage() -> Usage:
     return {"machine": (len(idle) * time.monotonic() - sum(idle), len(idle)), **dict(_quotas())}
 
 
+def available_cores() -> float:
+    """Return the number of cores that this process may use, which a quota can make fractional."""
+    allowed = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
+    return min([allowed, *(cores for _, (_, cores) in _quotas())])
+
+
 def _quotas() -> Iterator[tuple[str, tuple[float, float]]]:
     """Yield (path, (CPU seconds used, cores allowed)) for each cgroup that limits this process's CPU."""
     for group, version in control_groups("cpu"):

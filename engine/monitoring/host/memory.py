@@ -5,6 +5,8 @@ Reclaimable page cache counts as free. It honors cgroup v1 and v2 limits, includ
 
 from __future__ import annotations
 
+import os
+from contextlib import suppress
 from pathlib import Path
 
 from .cgroups import control_groups, read_counters
@@ -16,6 +18,15 @@ _FILES = {
 }
 """Each cgroup version has a limit file, a usage file, and a prefix for the cache counters in `memory.stat`."""
 _CACHES = ("inactive_file", "active_file")
+
+
+def total_memory_bytes() -> int:
+    """Return the size of the host's memory, or the container's limit if that is lower."""
+    limits = [os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")]
+    for group, version in control_groups("memory"):
+        with suppress(OSError, ValueError):  # Without a limit, the file contains "max".
+            limits.append(int((group / _FILES[version][0]).read_text()))
+    return min(limits)
 
 
 def free_fraction() -> float | None:
