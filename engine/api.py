@@ -23,6 +23,8 @@ if TYPE_CHECKING:
     from .catalog.model import Catalog
     from .catalog.objects import SCHEMA
     from .cluster.distributed.routing import is_distributed_ddl
+    from .cluster.partitions.group_staging import referenced_rows
+    from .cluster.partitions.owners import route_of, state_digest
     from .database import Database
     from .dbapi.executemany import run_many
     from .dispatch.name_resolution.repeatability import VersionStamp, is_repeatable, version_stamp
@@ -60,6 +62,8 @@ if TYPE_CHECKING:
     from .planner.tier import Tier
     from .restore import list_backups, restore
     from .session import Session
+    from .sharding import UNDECIDED, Strategy, coerce
+    from .sharding import from_json as strategy_from_json
     from .transactions.transaction import State, Transaction
 else:
     __getattr__ = interface(__name__)

@@ -23,10 +23,11 @@ import pyarrow as pa
 from ..database import Database
 from ..errors import DataError, InterfaceError, OperationalError, ProgrammingError
 from ..lazy import dataclass
-from ..parser.partitions import Verb, partitions_sql
+from ..parser.partitions import DIRECT, Verb, partitions_sql
 from ..storage.row_files import RowFiles
 from ..types import fold
 from .partitions import close_named
+from .sink_routing import OwnerWriter
 
 if TYPE_CHECKING:
     from .owner import Owner
@@ -39,6 +40,9 @@ OnConflict = Literal["error", "ignore", "replace"]
 class Sink:
     """A `Sink` comes from `Connection.sink`, and is a context manager. Any thread may write. Raises errors.Error."""
 
+    _routing: str | None = None
+    """This JSON describes the table's owners. As plain text, it keeps pickles compatible with earlier releases."""
+
     def __init__(self, connection: Owner, table: str, on_conflict: OnConflict = "error") -> None:
         self.table = table
         self._connection: Owner | None = connection
@@ -49,10 +53,14 @@ class Sink:
                 f"{', '.join(get_args(OnConflict))}",
                 sqlstate="22023",
             )
-        opened = connection.cursor().execute(partitions_sql(Verb.FOR, table, on_conflict))
-        [(self._name, directory, address, names, types)] = opened.fetchall()
-        self._types: dict[str, str] = {fold(name): kind for name, kind in zip(names, types, strict=True)}
         database = connection.database
+        is_direct = not isinstance(database, Database) and database.is_direct
+        opened = connection.cursor().execute(
+            partitions_sql(Verb.FOR, table, on_conflict), DIRECT if is_direct else None
+        )
+        [(self._name, directory, address, names, types, *routing)] = opened.fetchall()
+        self._routing = next(iter(routing), None)
+        self._types: dict[str, str] = {fold(name): kind for name, kind in zip(names, types, strict=True)}
         self._place: RowFiles | _AtServer = (
             RowFiles(Path(directory))
             if isinstance(database, Database)
@@ -71,6 +79,10 @@ class Sink:
                 return ""
             for field in reader.schema:
                 self._check(field)
+            if self._routing is not None and isinstance(self._place, _AtServer):
+                return OwnerWriter(self._place.reach, self._name, self._routing, self._place.add).write(
+                    reader
+                )
             return self._place.add(reader.schema, reader)[0]
         except (pa.ArrowInvalid, pa.ArrowTypeError, pa.ArrowNotImplementedError) as error:
             raise DataError(

@@ -13,6 +13,7 @@ if TYPE_CHECKING:
     from .dialect import Dialect
     from .durations import milliseconds
     from .files import kind_of_file
+    from .fingerprint import fingerprint, literal_value
     from .isolation import Isolation
     from .lexer import (
         Kind,

@@ -4,9 +4,12 @@
     PARTITIONS READ 'ticket'                    returns a partition as Arrow, in any session of the same user
     PARTITIONS FOR 'table', 'on conflict'       opens a sink
     PARTITIONS WRITE 'name'                     takes uploaded rows, in any session of that user; returns a receipt
+    PARTITIONS WRITE 'name', 'group', 'node'    does the same for rows that this group owns
     PARTITIONS COMMIT 'name', 'receipt', …      inserts these rows, and closes the sink
     PARTITIONS CLOSE 'name'
     PARTITIONS KEEP 'name', 'query' [, catalog version, shard, …]       is sent between nodes
+    PARTITIONS STAGE 'name' [, 'rows handed in']    opens a group's staging area, or adds the uploaded rows to it
+    PARTITIONS STAGED 'name' [, 'file']         lists the files of that area, or returns one
 
 `cluster/partitions` executes them.
 """
@@ -30,8 +33,12 @@ class Verb(StrEnum):
     COMMIT = "COMMIT"
     CLOSE = "CLOSE"
     KEEP = "KEEP"
+    STAGE = "STAGE"
+    STAGED = "STAGED"
 
 
+DIRECT = {"direct": True}
+"""These parameters make PARTITIONS FOR describe the table's owners. Earlier releases ignore them."""
 _MAX_DIGITS = 18
 
 

@@ -10,17 +10,20 @@ from dataclasses import replace
 from duckraft.engine.errors import InterfaceError, OperationalError
 from duckraft.engine.forking import guard_against_fork
 
+from .direct import DirectSession
 from .login import PASSWORD_NEEDED, log_in_anywhere
 from .reach import Reach
 from .session import RemoteSession
-from .target import Target
+from .target import Target, allows_direct
 from .wire import Wire
 
 
 class RemoteDatabase:
     """A `RemoteDatabase` comes from `connect_remote`. It is a context manager, and any thread may open sessions."""
 
-    def __init__(self, target: Target, first: Wire) -> None:
+    def __init__(self, target: Target, first: Wire, *, is_direct: bool = True) -> None:
+        self.is_direct = is_direct and first.has_routes and not target.socket
+        """This is true if statements and sinks may go to the nodes that own their shard keys."""
         self._target = target
         self._first: Wire | None = first
         self.is_encrypted = first.is_encrypted
@@ -44,7 +47,7 @@ class RemoteDatabase:
             target = self._target
         if wire is None:
             wire, target = log_in_anywhere(target)
-        session = RemoteSession(wire)
+        session = DirectSession(wire, target) if self.is_direct and wire.has_routes else RemoteSession(wire)
         with self._lock:
             self._target = target
             self._sessions.add(session)
@@ -52,7 +55,7 @@ class RemoteDatabase:
 
     def reach(self) -> Reach:
         """Return a picklable connector with which other processes can open equivalent sessions."""
-        return Reach(self._target)
+        return Reach(self._target.encrypted() if self.is_encrypted else self._target)
 
     def use_password(self, password: str) -> None:
         """Use a changed password for future logins."""
@@ -83,12 +86,12 @@ def connect_remote(url: str, ask_password: Callable[[str], str] | None = None) -
     `ask_password` is called with the user name if a password is needed and none is configured. Raises OperationalError
     if the server is unreachable or rejects the login, and ProgrammingError for a bad URL.
     """
-    target = Target.parse(url)
+    target, is_direct = Target.parse(url), allows_direct(url)
     try:
         wire, connected = log_in_anywhere(target)
-        return RemoteDatabase(connected, wire)
+        return RemoteDatabase(connected, wire, is_direct=is_direct)
     except OperationalError as error:
         if error.sqlstate != PASSWORD_NEEDED or ask_password is None or target.find_password() is not None:
             raise
     wire, connected = log_in_anywhere(replace(target, password=ask_password(target.user)))
-    return RemoteDatabase(connected, wire)
+    return RemoteDatabase(connected, wire, is_direct=is_direct)

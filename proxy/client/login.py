@@ -51,6 +51,7 @@ def log_in(target: Target) -> Wire:
         wire.max_line_bytes = int(greeting.get("max_line_bytes", 0))
         wire.takes_arrow = greeting.get("arrow") is True
         wire.supports_frames = greeting.get("frames") is True
+        wire.has_routes = greeting.get("routes") is True
         wire.established()
     except BaseException:
         wire.close()

@@ -28,13 +28,6 @@ class Reach:
         """Open a session on the node at `HOST:PORT`, or for None at the URL's servers. Raises OperationalError."""
         target = self.target
         if address is not None and not target.socket:
-            host, _, port = address.rpartition(":")
-            target = replace(
-                target,
-                host=host.strip("[]"),
-                port=int(port),
-                others=(),
-                password=target.find_password(),  # The password file knows the server by its name in the URL.
-                connect_timeout_s=min(target.connect_timeout_s, _NODE_TIMEOUT_S),
-            )
+            timeout_s = min(target.connect_timeout_s, _NODE_TIMEOUT_S)
+            target = replace(target.at(address), connect_timeout_s=timeout_s)
         return RemoteSession(log_in_anywhere(target)[0])

@@ -76,6 +76,8 @@ class RemoteSession:
         self._unread: int | None = None
         """This is the ID of a request whose reply has not been read."""
         self._closed = False
+        self._extra_fields: dict[str, Any] = {}
+        """These fields are added to each statement request."""
         self._notices: deque[Notice] = deque(maxlen=_NOTICES_MAX)
         self.statement = ""
         """This is the text of the current or most recent statement."""
@@ -102,6 +104,7 @@ class RemoteSession:
         Raises errors.Error. A lost connection raises OperationalError 08006 with `outcome_known` false.
         """
         request = {**self._format_options(arrow), "sql": single_statement(sql) if ";" in sql else sql}
+        request |= self._extra_fields
         if parameters is not None:
             request["params"] = encode_parameters(parameters)
         return complete(self._round_trip(request, sql, rows))
@@ -341,8 +344,13 @@ class RemoteSession:
         self._running = self._rows = None
         self.transaction_state = str(end["transaction"])
         self._collect_notices(end)
+        if "route" in end:
+            self._handle_route(end["route"])
         rows = end.get("rows")
         return None if rows is None else int(rows)
+
+    def _handle_route(self, fields: dict[str, Any]) -> None:
+        """Take the `route` of a final reply. Only the sessions of `direct.py` request one."""
 
     def _collect_notices(self, fields: dict[str, Any]) -> None:
         """Collect the notices of a header or `end` reply, ignoring fields that newer servers may add."""

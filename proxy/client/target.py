@@ -116,6 +116,16 @@ class Target:
         for index, (host, port) in enumerate(servers):
             yield replace(self, host=host, port=port, others=(*servers[index + 1 :], *servers[:index]))
 
+    def at(self, address: str) -> Target:
+        """Return the target for the node at `HOST:PORT`, with the same credentials and TLS options."""
+        host, _, port = address.rpartition(":")
+        # The password file knows the server by its name in the URL.
+        return replace(self, host=host.strip("[]"), port=int(port), others=(), password=self.find_password())
+
+    def encrypted(self) -> Target:
+        """Return the target with TLS required where it was only preferred."""
+        return replace(self, sslmode="require") if self.sslmode == "prefer" else self
+
     def __str__(self) -> str:
         """Return the URL without the password, for messages."""
         user = f"{quote(self.user, safe='')}@" if self.user else ""
@@ -161,9 +171,20 @@ class Target:
 
 
 OPTIONS = frozenset(
-    {"sslmode", "sslrootcert", "sslcert", "sslkey", "socket", "connect_timeout", "application_name"}
+    {"sslmode", "sslrootcert", "sslcert", "sslkey", "socket", "connect_timeout", "application_name", "direct"}
 )
-"""A URL's query string may have these options, which `Target` describes."""
+"""A URL's query string may have these options, which `Target` and `allows_direct` describe."""
+
+
+def allows_direct(url: str) -> bool:
+    """Return whether statements and sinks may go to the owners of their keys. Raises ProgrammingError.
+
+    This is no field of `Target`, whose pickles must stay compatible with earlier releases.
+    """
+    value = (_options_of_environment() | _options(url.partition("?")[2])).get("direct", "on")
+    if value not in ("on", "off"):
+        raise _malformed("direct must be on or off")
+    return value == "on"
 
 
 def is_url(text: str) -> bool:

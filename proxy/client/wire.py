@@ -33,6 +33,7 @@ _AFTER_FRAME_BYTES = 1 << 12
 _IOV_MAX = 1024
 """This is the system's IOV_MAX."""
 _KEEPALIVE_IDLE_S = 60
+_PING, _PONG = b'{"ping":"silent"}\n', b'{"pong":"silent"}'
 _HUNG_UP = select.POLLHUP | select.POLLERR | getattr(select, "POLLRDHUP", 0)
 """Only Linux has POLLRDHUP. Elsewhere, a disconnect is noticed on the next send."""
 
@@ -66,6 +67,10 @@ class Wire:
         """This is true if the server sends and accepts rows as Arrow."""
         self.supports_frames = False
         """This is true if the server supports binary frames for Arrow."""
+        self.has_routes = False
+        """This is true if the server can name the owners of shard keys."""
+        self.silence_s: float | None = None
+        """If this is set, a server that is silent for so long gets a ping, which it must answer as quickly."""
 
     @property
     def address(self) -> str:
@@ -143,7 +148,7 @@ class Wire:
             while not self._received:
                 self._read()
             found = self._received.popleft()
-            if isinstance(found, Frame) or (found and not found.isspace()):
+            if isinstance(found, Frame) or (found and not found.isspace() and found != _PONG):
                 return found
 
     @property
@@ -236,6 +241,11 @@ class Wire:
             poll.register(self._socket, event)
         except ValueError as error:  # It was closed by another thread.
             raise _connection_lost_error(error) from None
+        if self.silence_s is not None:
+            timeout_s = self.silence_s
+            if poll.poll(timeout_s * 1000):
+                return
+            self.try_send(_PING)
         if not poll.poll(None if timeout_s is None else timeout_s * 1000):
             raise OperationalError(
                 f"{self._target} is not responding",

@@ -29,6 +29,7 @@ from . import replies, requests
 from .framing import Frame
 from .held_query import AHEAD_BYTES, HeldQuery
 from .jobs import Job, check_cancelled, result_format_of, statements_of
+from .routes import check_state, route_reply
 from .rows import row_encoder
 from .states import State, next_state
 
@@ -191,6 +192,7 @@ class LinesConnection(Connection[Message]):
             is_encrypted=self.is_encrypted,
             takes_password=self.is_private,
             max_line_bytes=self._max_line_bytes,
+            has_routes=bool(self.server.cluster_id),
         )
 
     # In a worker.
@@ -385,7 +387,8 @@ class LinesConnection(Connection[Message]):
         if self._sent is None:
             from .upload_buffer import UploadBuffer  # Imported lazily: it loads Arrow.
 
-            self._sent = UploadBuffer(self.served.gateway.scratch.path, is_trusted=self.is_trusted)
+            trusted = self.session.context if self.is_trusted else None
+            self._sent = UploadBuffer(self.served.gateway.scratch.path, trusted=trusted)
         self._sent.add(data)
 
     def _discard_upload(self) -> None:
@@ -408,11 +411,12 @@ class LinesConnection(Connection[Message]):
             if isinstance(request, requests.Fetch):
                 self._fetch(job)
                 return
+            check_state(self, request)
             statements = statements_of(request)
             if self._sent is not None and len(statements) > 1 and not self.is_trusted:
                 raise ProgrammingError("uploaded rows require a single statement", sqlstate="42601")
             if not statements:
-                self.send(replies.end(request.id, "", None, self._transaction, more=False))
+                self._send_end(job, "", None)
             for index, one in enumerate(statements):
                 base = one.start
                 self._run_one(job, one.text, more=index + 1 < len(statements))
@@ -460,8 +464,17 @@ class LinesConnection(Connection[Message]):
             )
         finally:
             result.close()
-        notices = self.session.take_notices()
-        self.send(replies.end(job.request.id, result.tag, rows, self._transaction, more, notices))
+        self._send_end(job, result.tag, rows, more=more)
+
+    def _send_end(
+        self, job: Job, tag: str, rows: int | None, *, more: bool = False, held: bool = False
+    ) -> None:
+        """Send the `end` reply of a statement, with its notices and any route that was requested."""
+        notices = self.session.take_notices() if self.has_session else ()
+        route = route_reply(self, job.request)
+        self.send(
+            replies.end(job.request.id, tag, rows, self._transaction, more, notices, held=held, route=route)
+        )
 
     def _hold(self, job: Job, held: HeldQuery) -> None:
         """Send a result's first rows as JSON, and keep the query so the client can fetch the rest, or Arrow."""
@@ -478,10 +491,8 @@ class LinesConnection(Connection[Message]):
         except BaseException:
             result.close()
             raise
-        self._held, notices = held, self.session.take_notices()
-        self.send(
-            replies.end(held.id, result.tag, rows, self._transaction, False, notices, held=result.streaming)
-        )
+        self._held = held
+        self._send_end(job, result.tag, rows, held=result.streaming)
 
     def _fetch(self, job: Job) -> None:
         """Send the rest of the query that awaits a fetch, or rerun it as Arrow if requested, and discard it."""

@@ -19,12 +19,18 @@ SCRAM = "SCRAM-SHA-256"
 
 
 def greeting(
-    *, needs_login: bool, can_encrypt: bool, is_encrypted: bool, takes_password: bool, max_line_bytes: int
+    *,
+    needs_login: bool,
+    can_encrypt: bool,
+    is_encrypted: bool,
+    takes_password: bool,
+    max_line_bytes: int,
+    has_routes: bool = False,
 ) -> bytes:
     """Encode the greeting, which is sent on connecting and again after the TLS handshake.
 
     `can_encrypt` offers `starttls`, and `takes_password` offers cleartext passwords on a private connection.
-    `max_line_bytes` is the request size limit after login.
+    `max_line_bytes` is the request size limit after login. `has_routes` is true for the node of a cluster.
     """
     mechanisms = [SCRAM, "password"] if takes_password else [SCRAM]
     return _line(
@@ -37,6 +43,7 @@ def greeting(
             "max_line_bytes": max_line_bytes,
             "arrow": True,
             "frames": True,
+            **({"routes": True} if has_routes else {}),
         }
     )
 
@@ -105,14 +112,16 @@ def end(
     notices: Sequence[Notice] = (),
     *,
     held: bool = False,
+    route: dict[str, Any] | None = None,
 ) -> bytes:
     """Encode the reply that ends a statement, after its rows if it has any.
 
     `rows` counts the rows sent or changed, or is None. `transaction` is `none`, `open` or `failed`. `more` means that
-    the request has further statements, and `held` that further rows await a fetch.
+    the request has further statements, and `held` that further rows await a fetch. `routes.py` supplies `route`.
     """
     counted = "" if rows is None else f',"rows":{rows}'
     tail = _notices(notices) + (',"more":true' if more else "") + (',"held":true' if held else "")
+    tail += "" if route is None else f',"route":{_dump(route)}'
     payload = f'"tag":{_dump(tag)}{counted},"transaction":"{transaction}"{tail}'
     return f'{{{_id(identifier)}"end":{{{payload}}}}}\n'.encode()
 

@@ -39,6 +39,10 @@ _ROWS_START, _ROWS_END = b'{"rows":"', b'"}'
 PLAIN, LOSSLESS = "plain", "lossless"
 """Plain Arrow uses types that every reader knows. Lossless Arrow preserves every value between DuckDB instances."""
 
+REPORT_STATE, FIND_ROUTE = "state", "find"
+STATE_DIFFERS = "55R01"
+"""A request fails with this SQLSTATE, before it has run, if the session does not match its `if_state`."""
+
 _HTTP = re.compile(rb"[A-Z]+ \S+ HTTP/1\.[01]\s*")
 
 
@@ -52,6 +56,7 @@ class Statements:
     - `casts` means that the Arrow is for a node's non-DuckDB client (see `engine/gateway/results/lossless.py`).
     - `hold` lets rows wait for a `Fetch`.
     - `batch` has another node's requests, which run instead of `sql`.
+    - `route` is REPORT_STATE or FIND_ROUTE, and `if_state` a state that the session must have (`routes.py`).
     """
 
     id: Id
@@ -65,6 +70,8 @@ class Statements:
     hold: bool = False
     frames: bool = False
     batch: Sequence[node_requests.Request] = ()
+    route: str = ""
+    if_state: str = ""
 
 
 AHEAD_ROWS = 16_384
@@ -269,6 +276,8 @@ def _statements(fields: dict[str, Any]) -> Statements:
         _arrow(fields),
         hold=_flag(fields, "hold"),
         frames=_flag(fields, "frames"),
+        route=_text(fields, "route") if "route" in fields else "",
+        if_state=_text(fields, "if_state") if "if_state" in fields else "",
     )
 
 

@@ -12,6 +12,7 @@ from pathlib import Path
 
 import pyarrow as pa
 
+from duckraft.engine.api import Context, referenced_rows
 from duckraft.engine.errors import DataError, Error
 from duckraft.engine.storage.api import deserialize_batches, file_error
 
@@ -23,10 +24,13 @@ _FAILED = "cannot store the uploaded rows"
 
 
 class UploadBuffer:
-    """This buffer spills to `directory`, and lasts until `close`. `is_trusted` skips validation for another node."""
+    """This buffer spills to `directory`, and lasts until `close`.
 
-    def __init__(self, directory: Path, *, is_trusted: bool) -> None:
-        self._is_trusted = is_trusted
+    `trusted` is the context of another node's session. Its uploads are not validated, and may name staged files.
+    """
+
+    def __init__(self, directory: Path, *, trusted: Context | None) -> None:
+        self._trusted = trusted
         self._file = tempfile.SpooledTemporaryFile(_IN_MEMORY_BYTES, dir=str(directory))  # noqa: SIM115  (it lives as long as this)
         self._schema: pa.Schema | None = None
         self._failure: Error | None = None
@@ -53,7 +57,8 @@ class UploadBuffer:
         """Return a reader over all rows. Both this call and reading may raise errors.Error."""
         if self._failure is not None:
             raise self._failure
-        return pa.RecordBatchReader.from_batches(self._schema, self._batches())
+        rows = pa.RecordBatchReader.from_batches(self._schema, self._batches())
+        return rows if self._trusted is None else referenced_rows(self._trusted, rows)
 
     def close(self) -> None:
         """Discard the rows. This is idempotent."""
@@ -61,7 +66,7 @@ class UploadBuffer:
 
     def _append(self, stream: bytes | Frame) -> None:
         """Buffer an uploaded Arrow stream, validating it if untrusted. Raises if its schema differs from the first."""
-        if self._is_trusted:
+        if self._trusted is not None:
             schema = _schema_of(stream)
         else:
             from .arrow_validation import (

@@ -26,7 +26,7 @@ def addresses(context: Context) -> dict[str, str]:
     }
     listeners[cluster.node] = [(one.protocol, one.address) for one in server.listeners()]
     hosts = {node.name: _host(node.address) for node in cluster.nodes()}
-    is_local = _is_loopback(_host(context.client.address))
+    is_local = is_local_client(context)
     found = {}
     for node in listeners.keys() & hosts.keys():
         is_same_host = is_local and hosts[node] == hosts.get(cluster.node)
@@ -34,6 +34,11 @@ def addresses(context: Context) -> dict[str, str]:
         if address := reachable(lines, hosts[node], is_same_host=is_same_host):
             found[node] = address
     return found
+
+
+def is_local_client(context: Context) -> bool:
+    """Return whether the session's client has connected from a loopback address."""
+    return _is_loopback(_host(context.client.address))
 
 
 def reachable(listened: Iterable[str], host: str, *, is_same_host: bool) -> str | None:

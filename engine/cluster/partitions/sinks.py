@@ -1,13 +1,14 @@
 """A sink stages the rows of many writers in files on this node, until one statement inserts them into a table.
 
 Each writer gets a receipt for its rows, and the commit atomically inserts the rows of the receipts that it is given. A
-task that runs twice therefore does no harm, and no writer holds a lock that another could wait for.
+task that runs twice therefore does no harm, and no writer holds a lock that another could wait for. A receipt lists
+files, separated by commas. Those named `shard:file` are in a replication group (`direct_sinks.py`).
 """
 
 from __future__ import annotations
 
 from collections.abc import Sequence
-from contextlib import nullcontext
+from contextlib import ExitStack, nullcontext
 from functools import partial
 from itertools import chain
 from typing import TYPE_CHECKING
@@ -19,7 +20,6 @@ from ...errors import ProgrammingError
 from ...executor.dml.uploaded_rows import with_uploaded_rows
 from ...executor.privileges import permission
 from ...gateway.home import HOME
-from ...gateway.results.query_start import QueryStart, exact_arrow
 from ...gateway.results.result import Result
 from ...gateway.services.access_control import EMBEDDED
 from ...lazy import dataclass
@@ -30,11 +30,12 @@ from ...parser.statement import Statement
 from ...parser.target import name_of_target
 from ...storage.batch_writes import BatchAction, BatchWrite
 from ...storage.row_files import RowFiles, spool_closed_error
-from ...storage.rows import INPUT_ROWS
 from ...types import Column, fold, quote_identifier
 from ..distributed.names.named_tables import find
 from . import registry
 from .addresses import addresses
+from .direct_sinks import StagedFile, Stagings, insert_in_groups, open_stagings
+from .group_staging import WRITTEN, save_upload
 
 if TYPE_CHECKING:
     from ...catalog.objects import Table
@@ -48,7 +49,6 @@ _OPENED = (
     Column("types", "VARCHAR[]"),
 )
 _INSERTS = {"error": BatchAction.INSERT, "ignore": BatchAction.IGNORE, "replace": BatchAction.REPLACE}
-_WRITTEN = (Column("receipt", "VARCHAR"), Column("rows", "BIGINT"))
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,12 +57,15 @@ class _Sink:
 
     insert: str
     files: RowFiles
+    handles_conflicts: bool
+    stagings: Stagings | None
 
 
-def open_sink(context: Context, named: str, on_conflict: str) -> Result:
+def open_sink(context: Context, named: str, on_conflict: str, *, is_direct: bool) -> Result:
     """Open a staging area for a parallel load into a table, and return a row with its name and the columns.
 
-    The table is named in SQL syntax, and the session must be allowed to insert into it. Raises errors.Error.
+    The table is named in SQL syntax, and the session must be allowed to insert into it. `is_direct` adds a column
+    that tells writers the owners of their rows, or is NULL. Raises errors.Error.
     """
     if on_conflict not in _INSERTS:
         raise malformed()
@@ -75,11 +78,15 @@ def open_sink(context: Context, named: str, on_conflict: str) -> Result:
     name, cluster = registry.new_name(), context.gateway.cluster
     with registry.opening(context, name) as stack:
         files = registry.new_files(context, stack)
-        registry.publish(context, stack, name, _Sink(insert, files))
+        stagings, routing = (is_direct and open_stagings(context, stack, name, table.key)) or (None, None)
+        registry.publish(context, stack, name, _Sink(insert, files, on_conflict != "error", stagings))
         address = None if cluster is None else addresses(context).get(cluster.node)
     directory = str(files.directory) if context.client.protocol == EMBEDDED else None
     names, types = [one.name for one in table.columns], [one.type for one in table.columns]
-    return Result(_OPENED, "SELECT", rows=[(name, directory, address, names, types)], rowcount=1)
+    row = name, directory, address, names, types
+    if is_direct:
+        return Result((*_OPENED, Column("routing", "VARCHAR")), "SELECT", rows=[(*row, routing)], rowcount=1)
+    return Result(_OPENED, "SELECT", rows=[row], rowcount=1)
 
 
 def _table(context: Context, named: str) -> Table:
@@ -111,16 +118,7 @@ def _table(context: Context, named: str) -> Table:
 def write(context: Context, name: str) -> Result:
     """Save the client's uploaded rows in a sink's file, and return a receipt and their count. Raises errors.Error."""
     sink = registry.find(context, name, _Sink)
-    opening = QueryStart(
-        context.connections.gateway, f"FROM {quote_identifier(INPUT_ROWS)}", None, None, exact_arrow
-    )
-    opening.run()
-    result = opening.result()
-    try:
-        written = sink.files.add(result.fetch_record_batch().schema, result.batches())
-    finally:
-        result.close()
-    return Result(_WRITTEN, "SELECT", rows=[written], rowcount=1)
+    return Result(WRITTEN, "SELECT", rows=[save_upload(context, sink.files)], rowcount=1)
 
 
 def commit(context: Context, name: str, receipts: Sequence[str]) -> Result:
@@ -131,17 +129,42 @@ def commit(context: Context, name: str, receipts: Sequence[str]) -> Result:
     if name not in context.session.partitions:
         raise spool_closed_error()
     sink = registry.find(context, name, _Sink)
+    files = list(dict.fromkeys(file for receipt in receipts for file in receipt.split(",")))
+    remote = {} if sink.stagings is None else sink.stagings.files([one for one in files if ":" in one])
     # Writers that infer types from their values may arrive at different schemas.
-    by_schema: dict[bytes, tuple[pa.Schema, list[str]]] = {}
-    for receipt in dict.fromkeys(receipts):
-        schema = sink.files.schema(receipt)
-        by_schema.setdefault(schema.serialize().to_pybytes(), (schema, []))[1].append(receipt)
-    count = 0
-    is_whole = len(by_schema) < 2 or context.connections.transactions.explicit is not None
+    by_schema: dict[bytes, list[str | StagedFile]] = {}
+    for file in files:
+        schema = remote[file].schema if file in remote else sink.files.schema(file).serialize().to_pybytes()
+        by_schema.setdefault(schema, []).append(remote.get(file, file))
+    is_whole = (len(by_schema) < 2 and not remote) or context.connections.transactions.explicit is not None
     with nullcontext() if is_whole else own_transaction(context):
-        for schema, files in by_schema.values():
-            batches = chain.from_iterable(map(sink.files.batches, files))
-            rows = pa.RecordBatchReader.from_batches(schema, batches)
-            count += with_uploaded_rows(context, rows, partial(context.run, sink.insert)).rowcount
+        count = sum(_insert(context, sink, alike) for alike in by_schema.values())
     registry.close(context, name)
     return Result((), f"INSERT 0 {count}", rowcount=count)
+
+
+def _insert(context: Context, sink: _Sink, files: Sequence[str | StagedFile]) -> int:
+    """Insert files of one schema, in their groups where that is possible, and return the row count."""
+    local = [(sink.files, one) for one in files if isinstance(one, str)]
+    remote = [one for one in files if isinstance(one, StagedFile)]
+    if sink.stagings is None or not remote:
+        return _insert_here(context, sink.insert, local)
+    # Two statements would change which of two rows with the same key wins.
+    if not (local and sink.handles_conflicts):
+        count = insert_in_groups(context, sink.stagings, sink.insert, remote)
+        if count is not None:
+            return count + (_insert_here(context, sink.insert, local) if local else 0)
+    with ExitStack() as stack:
+        copies = registry.new_files(context, stack)
+        fetched = [
+            (sink.files, one) if isinstance(one, str) else (copies, sink.stagings.fetch(one, copies))
+            for one in files
+        ]
+        return _insert_here(context, sink.insert, fetched)
+
+
+def _insert_here(context: Context, insert: str, files: Sequence[tuple[RowFiles, str]]) -> int:
+    """Run an INSERT on files of this node, each given with its directory, and return the row count."""
+    batches = chain.from_iterable(directory.batches(name) for directory, name in files)
+    rows = pa.RecordBatchReader.from_batches(RowFiles.schema(*files[0]), batches)
+    return with_uploaded_rows(context, rows, partial(context.run, insert)).rowcount

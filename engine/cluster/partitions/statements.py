@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING
 from ...errors import NotSupportedError, ProgrammingError
 from ...gateway.results.result import Result
 from ...gateway.services.access_control import EMBEDDED
-from ...parser.partitions import Verb, malformed, parse_partitions
+from ...parser.partitions import DIRECT, Verb, malformed, parse_partitions
 from ...types import Parameters
-from . import query_division, reader, registry, sinks, snapshots
+from . import direct_sinks, group_staging, query_division, reader, registry, sinks, snapshots
 
 if TYPE_CHECKING:
     from ...executor.context import Context
@@ -34,7 +34,7 @@ def run(context: Context, sql: str, parameters: Parameters) -> Result:
         case Verb.READ, [str(ticket)]:
             return reader.read(context, reader.Ticket.decode(ticket))
         case Verb.FOR, [str(table), str(on_conflict)]:
-            return sinks.open_sink(context, table, on_conflict)
+            return sinks.open_sink(context, table, on_conflict, is_direct=parameters == DIRECT)
         case Verb.WRITE, [str(name)]:
             return sinks.write(context, name)
         case Verb.COMMIT, [str(name), *receipts]:
@@ -45,9 +45,26 @@ def run(context: Context, sql: str, parameters: Parameters) -> Result:
             _hold_snapshots(context, name, [snapshots.WHOLE], (query, parameters), None)
         case Verb.KEEP, [str(name), str(query), int(version), *places]:
             _hold_snapshots(context, name, [int(place) for place in places], (query, parameters), version)
-        case _:
-            raise malformed()
+        case verb, arguments:
+            return _run_direct(context, verb, arguments)
     return Result((), "PARTITIONS")
+
+
+def _run_direct(context: Context, verb: Verb, arguments: list[str | int]) -> Result:
+    """Run a statement about the rows that a sink stages in a replication group."""
+    match verb, arguments:
+        case Verb.WRITE, [str(name), str(group), str(node)]:
+            return direct_sinks.write_to_group(context, name, group, node)
+        case Verb.STAGE, [str(name)]:
+            group_staging.open_staging(context, name)
+            return Result((), "PARTITIONS")
+        case Verb.STAGE, [str(name), str()]:
+            return group_staging.add_file(context, name)
+        case Verb.STAGED, [str(name)]:
+            return group_staging.list_files(context, name)
+        case Verb.STAGED, [str(name), str(file)]:
+            return group_staging.read_file(context, name, file)
+    raise malformed()
 
 
 def _hold_snapshots(
