@@ -10,7 +10,6 @@ from dataclasses import replace
 from duckraft.engine.errors import InterfaceError, OperationalError
 from duckraft.engine.forking import guard_against_fork
 
-from .direct import DirectSession
 from .login import PASSWORD_NEEDED, log_in_anywhere
 from .reach import Reach
 from .session import RemoteSession
@@ -47,7 +46,14 @@ class RemoteDatabase:
             target = self._target
         if wire is None:
             wire, target = log_in_anywhere(target)
-        session = DirectSession(wire, target) if self.is_direct and wire.has_routes else RemoteSession(wire)
+        if self.is_direct and wire.has_routes:
+            from .direct import (
+                DirectSession,
+            )  # Imported lazily: only a cluster needs the sharding strategies.
+
+            session: RemoteSession = DirectSession(wire, target)
+        else:
+            session = RemoteSession(wire)
         with self._lock:
             self._target = target
             self._sessions.add(session)

@@ -4,16 +4,13 @@ from __future__ import annotations
 
 import time
 from collections.abc import Mapping, Sequence
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-from duckraft.engine import api
+from duckraft.engine.api import UNDECIDED, Strategy, coerce, strategy_from_json
 from duckraft.engine.errors import Error
 from duckraft.engine.lazy import dataclass
 from duckraft.engine.parser.api import literal_value
 from duckraft.engine.types import Parameters
-
-if TYPE_CHECKING:
-    from duckraft.engine.api import Strategy
 
 REPEATS = 8
 """A shape gets a route once it has run this often, so that short sessions open no further connections."""
@@ -40,7 +37,7 @@ class Route:
         """Store the server's answer. One that is empty, or from a later release and unknown, leaves no route."""
         self.expires_at, self.owners = time.monotonic() + TTL_S, owners
         try:
-            self.key, self.strategy = fields["key"], api.strategy_from_json(fields["strategy"])
+            self.key, self.strategy = fields["key"], strategy_from_json(fields["strategy"])
         except (Error, KeyError):
             self.strategy = None
 
@@ -50,12 +47,12 @@ class Route:
             return None
         try:
             values = [
-                api.coerce(_value(place, literals, parameters), column.type)
+                coerce(_value(place, literals, parameters), column.type)
                 for place, column in zip(self.key, self.strategy.key, strict=True)
             ]
             return (
                 None
-                if any(one is api.UNDECIDED for one in values)
+                if any(one is UNDECIDED for one in values)
                 else self.owners[self.strategy.shard_of(values)]
             )
         except (

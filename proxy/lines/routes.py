@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from duckraft.engine import api
 from duckraft.engine.errors import OperationalError
 
 from .requests import FIND_ROUTE, STATE_DIFFERS, Statements
@@ -26,10 +25,12 @@ def route_reply(connection: Connection[Any], request: Statements) -> dict[str, A
         return {"state": None}
     if request.route != FIND_ROUTE:
         return {"state": state}
+    from duckraft.engine.api import route_of  # Imported lazily: it needs sqlglot.
+
     return {
         "state": state,
         "client": connection.address,
-        **api.route_of(connection.session.context, request.sql),
+        **route_of(connection.session.context, request.sql),
     }
 
 
@@ -49,4 +50,6 @@ def _state(connection: Connection[Any]) -> str | None:
     # A connection whose statements go elsewhere would look idle.
     if not server.cluster_id or server.limits.idle_timeout_s is not None:
         return None
-    return api.state_digest(connection.session.context, server.cluster_id)
+    from duckraft.engine.api import state_digest  # Imported lazily: it needs sqlglot.
+
+    return state_digest(connection.session.context, server.cluster_id)

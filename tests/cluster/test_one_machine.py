@@ -224,6 +224,14 @@ def test_a_session_with_state_keeps_its_statements(session, sql):
     assert direct_keys(session) == []
 
 
+def test_an_owner_refuses_statements_once_its_state_differs(session):
+    key = direct_keys(session, WRITE)[:1]
+    [owner] = session._owners.values()
+    owner.execute("SET default_transaction_read_only = on")
+    assert session.execute(WRITE, key).rowcount == 1
+    assert owner.closed
+
+
 def test_a_role_applies_to_statements_that_had_a_route(session):
     key = direct_keys(session)[:1]
     session.execute("SET ROLE bob")
@@ -317,6 +325,17 @@ def test_writers_are_not_trusted_with_placement_or_privileges(nodes, loader):
         with pytest.raises(Error, match="permission denied"):
             sink.commit([receipt])
     assert count(loader) == 0
+
+
+def test_the_rows_of_an_unreachable_owner_go_to_the_sinks_node(loader):
+    with loader.sink("s") as sink, socket.socket() as closed:
+        closed.bind(("127.0.0.1", 0))
+        routing = json.loads(sink._routing)
+        routing["owners"][0][2] = f"127.0.0.1:{closed.getsockname()[1]}"
+        sink._routing = json.dumps(routing)
+        receipt = sink.write(rows(0, 50))
+        assert [":" in file for file in receipt.split(",")] == [False, True]
+        assert sink.commit([receipt]) == count(loader) == 50
 
 
 def test_an_outdated_map_gives_the_right_rows(loader, session, admin):

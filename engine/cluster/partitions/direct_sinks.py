@@ -72,7 +72,8 @@ class Stagings:
 
     def files(self, receipts: Sequence[str]) -> dict[str, StagedFile]:
         """Return the file of each receipt `shard:name`. Raises errors.Error if one is missing."""
-        known, used = {}, {receipt.partition(":")[0] for receipt in receipts}
+        known: dict[str, StagedFile] = {}
+        used = {receipt.partition(":")[0] for receipt in receipts}
         for shard in range(len(self.nodes)):
             if str(shard) in used:
                 with self._request(shard) as listed:
