@@ -22,6 +22,7 @@ if TYPE_CHECKING:
     from .cluster.resharding.runner import Runners
     from .commands.jobs import Jobs
     from .gateway.services.cluster import PrimarySession
+    from .types import Row
 
 
 class BackgroundServices:
@@ -76,6 +77,12 @@ class BackgroundServices:
         from .admin.measurements.inactive_alerts import inactive_alert_keys
 
         return inactive_alert_keys(self._gateway)
+
+    def suggest_views(self) -> list[Row]:
+        """Return the rows of `duckraft.view_suggestions`. Raises errors.Error."""
+        from .commands.incremental_views.suggestions import suggest_views
+
+        return suggest_views(self._gateway)
 
     def wake_resharding(self) -> None:
         """Start a thread for each unfinished resharding task, if this is the primary. Raises errors.Error."""

@@ -295,6 +295,8 @@ class Lifecycle:
     ) -> None:
         """End a statement, or have its streaming result do so after the last row. One that declined does not count."""
         context, execution = self._context, self._context.execution
+        if result is not None and result.tag == "SELECT":
+            execution.query = sql, parameters
         if result is None:
             running.on_end = None
         elif result.streaming:

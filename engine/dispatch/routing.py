@@ -31,7 +31,7 @@ def route(proceed: Handler, context: Context, statement: Statement, parameters: 
     gateway = context.gateway
     attempt = context.session.activity.attempt
     layout = gateway.catalog.resharding.layout if attempt is None else attempt.layout
-    if context.nodes.sequence_ranges.latest is not None and _ends_ranges(context, statement):
+    if context.nodes.sequence_ranges and _ends_ranges(context, statement):
         context.nodes.sequence_ranges.discard()
     try:
         if gateway.cluster is None or _is_for_groups(context, statement):

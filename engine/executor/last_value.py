@@ -3,7 +3,7 @@
 DuckDB's `currval` reports the draws of all sessions, so it cannot be used. Instead, the value is recorded where
 duckraft sees it: for an INSERT of VALUES that draws for one column, and for a query that only calls `nextval`. Any
 other statement that may draw makes it unknown, and `lastval()` then fails. It never returns another session's value. In
-a cluster all values are drawn on the primary, so the session there has the record, unless they were drawn ahead.
+a cluster all values are drawn on the primary, so the session there has the record.
 """
 
 from __future__ import annotations
@@ -46,16 +46,14 @@ def with_value(context: Context, sql: str) -> str:
             hint="Run SELECT lastval() as a separate statement, or use INSERT … RETURNING.",
         )
     value, cluster = context.session.last_drawn, context.gateway.cluster
-    if (
-        cluster is not None
-        and not cluster.is_primary
-        and (value := context.nodes.sequence_ranges.latest) is None
-    ):
+    if cluster is not None and not cluster.is_primary:
         ((value,),) = (
             context.nodes.at_primary.open(context.session, cluster)
             .execute(f"SELECT {PLACEHOLDER}")
             .fetchall()
         )
+        ranges = context.nodes.sequence_ranges
+        value = ranges.last_taken if value == ranges.last_drawn else value
     if value is None:
         raise OperationalError(
             "lastval is not yet defined in this session",

@@ -55,13 +55,11 @@ class Reach:
     """A `Reach` describes the indirect effects of a write to one table.
 
     `uses` includes the objects reached through foreign keys and triggers. `has_steps` says whether the write may fire
-    triggers or SET DEFAULT actions, which only the primary can run. `has_views` says whether the table has
-    incremental views.
+    triggers or SET DEFAULT actions, which only the primary can run.
     """
 
     uses: Uses
     has_steps: bool
-    has_views: bool = False
 
 
 class _Objects:
@@ -204,11 +202,7 @@ def _reach(objects: _Objects, first: Key) -> Reach:
     deltas = {
         name for name in tables if name[0] == SCHEMA and any(is_delta_of(name[1], key) for key in written)
     }
-    return Reach(
-        _union([Uses(checked, set(written), deltas), *fired]),
-        has_steps,
-        any(is_delta_of(name, first) for _, name in deltas),
-    )
+    return Reach(_union([Uses(checked, set(written), deltas), *fired]), has_steps)
 
 
 def _uses_in_sql(

@@ -20,6 +20,7 @@ from ..storage.table_info import generated_columns, unstable_columns
 from ..types import Column, fold, quote_identifier
 from .derived import while_unchanged
 from .gateway import Gateway
+from .home import HOME
 from .shards.aggregate_states import has_states
 from .shards.stub_tables import defining_table
 
@@ -168,3 +169,14 @@ def user_defined_names(gateway: Gateway) -> frozenset[str]:
     """Return the folded names of user-defined macros and types, whose meaning may differ at replay."""
     kinds = ("MACRO", "TYPE")
     return frozenset(fold(known.name) for known in gateway.catalog.definitions if known.kind in kinds)
+
+
+def relation_columns(gateway: Gateway, schema: str, name: str) -> set[str] | None:
+    """Return the folded names of a table's or view's columns, or None for other objects. Raises errors.Error."""
+    if (table := gateway.catalog.listed_table(schema, name)) is not None:
+        return {fold(column.name) for column in table.columns}
+    if all(definition.key != ("VIEW", schema, name) for definition in gateway.catalog.definitions):
+        return None
+    with gateway.internal_connection(about_rows=False) as connection:
+        view = ".".join(map(quote_identifier, (HOME, schema, name)))
+        return {fold(row[0]) for row in duck.rows(connection, f"DESCRIBE FROM {view}")}

@@ -1,8 +1,8 @@
 """This module lets a session that inserts into distributed tables draw serial values in advance.
 
 Each draw is a statement on the metadata group's primary, which would limit the whole cluster. A session draws ahead
-only after other sessions have drawn between many of its own draws. Its values have no defined order among theirs then,
-and `currval` has no use. A session on its own therefore gets consecutive values, as on one server.
+only once it has seen another session draw in the middle of one of its own statements. Commits are then not in the order
+of their values anyway, and `currval` has no use. Clients that take turns get consecutive values, as on one server.
 """
 
 from __future__ import annotations
@@ -13,10 +13,20 @@ from dataclasses import field
 
 from ..lazy import dataclass
 
-_CONTENDED_DRAWS = 16
+_PROBE_DRAWS = 32
+"""After so many draws between those of others, a session looks for concurrent ones, ever more rarely."""
 _MAX_AHEAD = 1024
 LIFETIME_S = 1.0
 """Unused values are discarded after this time, so that they stay roughly in order and `setval` takes effect."""
+
+
+@dataclass(frozen=True, slots=True)
+class Source:
+    """A `Source` is a sequence: its increment, and the functions `nextval`, for so many values, and `currval`."""
+
+    step: int
+    draw: Callable[[int], Sequence[str | None]]
+    current: Callable[[], int]
 
 
 @dataclass(slots=True)
@@ -27,35 +37,44 @@ class _Range:
     size: int = 0
     last: int = 0
     drawn_s: float = 0.0
-    contended_draws: int = 0
+    interleaved_draws: int = 0
+    is_concurrent: bool = False
 
 
 class SequenceRanges:
-    """These are the ranges of one session. `latest` is the value that it took last, or None after `discard`."""
+    """These are the ranges of one session. `last_taken` and `last_drawn` are values of any of its sequences."""
 
     def __init__(self) -> None:
-        self.latest: int | None = None
+        self.last_taken: int | None = None
+        self.last_drawn: int | None = None
         self._ranges: dict[Hashable, _Range] = {}
 
-    def take(
-        self, name: Hashable, count: int, step: int, now_s: float, draw: Callable[[int], Sequence[str | None]]
-    ) -> list[str | None]:
-        """Return so many integers as text. `draw` gets some from the sequence, whose increment is `step`."""
+    def __bool__(self) -> bool:
+        return bool(self._ranges)
+
+    def take(self, name: Hashable, count: int, now_s: float, sequence: Source) -> list[str | None]:
+        """Return so many values of a sequence, as text. Raises errors.Error."""
         ranges = {key: one for key, one in self._ranges.items() if now_s - one.drawn_s < LIFETIME_S}
         own = ranges.setdefault(name, _Range())
         if (missing := count - len(own.values)) > 0:
-            ahead = min(own.size * (2 if now_s - own.drawn_s < LIFETIME_S / 4 else 1), _MAX_AHEAD)
-            values = draw(max(missing, ahead) if own.contended_draws >= _CONTENDED_DRAWS else missing)
-            is_contended = int(str(values[0])) != own.last + step
-            own.contended_draws = min(
-                max(own.contended_draws + (1 if is_contended else -1), 0), 2 * _CONTENDED_DRAWS
+            ahead = min(
+                own.size * 2 if now_s - own.drawn_s < LIFETIME_S / 4 else own.size * 3 // 4, _MAX_AHEAD
             )
+            values = sequence.draw(max(missing, ahead * own.is_concurrent))
+            own.interleaved_draws += int(str(values[0])) != own.last + sequence.step
             own.size, own.last, own.drawn_s = len(values), int(str(values[-1])), now_s
             own.values += values
+            self.last_drawn, period = own.last, own.interleaved_draws // _PROBE_DRAWS
+            if period and not own.is_concurrent and own.interleaved_draws % period == 0:
+                own.interleaved_draws += 1
+                own.is_concurrent = sequence.current() != own.last
         taken = [own.values.popleft() for _ in range(count)]
-        self._ranges, self.latest = ranges, int(str(taken[-1]))  # The statement of `draw` has discarded them.
+        self._ranges, self.last_taken = (
+            ranges,
+            int(str(taken[-1])),
+        )  # The statement of a draw has discarded them.
         return taken
 
     def discard(self) -> None:
-        """Forget all values, because the session uses a sequence in another way."""
-        self._ranges, self.latest = {}, None
+        """Forget all unused values, because the session uses a sequence in another way."""
+        self._ranges = {}

@@ -42,6 +42,8 @@ class Execution:
     """This is true if a cached route, plan or result made planning unnecessary."""
     routed_sql: str = ""
     """This query has run on a cached route, as a whole or as a part of the statement."""
+    query: tuple[str, Parameters] | None = None
+    """This is a query in DuckDB's SQL with its names resolved, and its parameters."""
     is_point: bool = False
     """This is true if the statement ran on a write set or the row cache."""
     is_batch: bool = False

@@ -33,6 +33,8 @@ if TYPE_CHECKING:
 
 S = TypeVar("S")
 
+_MIN_EXAMPLE_S, _MAX_EXAMPLE_CHARS = 0.01, 10_000
+"""Only a query that is slow and short enough to gain from a view is kept as an example."""
 _BATCH_SIZE = 32
 """Executions are aggregated in batches of this size, at a third of the cost of doing so one by one."""
 _EXPOSITION_TTL_S = 1.0
@@ -48,6 +50,7 @@ class Monitor:
         """Sessions report their statements only while this is true."""
         self.traces: Traces | None = None
         """If tracing is enabled, this also receives every statement."""
+        self.view_reads = 0
         self.samples = Samples()
         self._history: History | None = None
         self._history_lock = threading.Lock()
@@ -86,6 +89,10 @@ class Monitor:
         # The execution may stay queued for a while, so drop its large parts.
         execution.statement = abbreviated(execution.statement)
         execution.parameters = execution.measure = None
+        if execution.query and (
+            duration_s < _MIN_EXAMPLE_S or len(repr(execution.query)) > _MAX_EXAMPLE_CHARS
+        ):
+            execution.query = None
         self._finished.append(execution)
         if len(self._finished) >= _BATCH_SIZE and self._lock.acquire(blocking=False):
             try:

@@ -18,6 +18,7 @@ class Statistics(Protocol):
 
     slow_queries: SlowQueries
     traces: Traces | None
+    view_reads: int
 
     @property
     def cluster_events(self) -> Mapping[str, int]:
@@ -131,6 +132,12 @@ STATEMENT_METRICS: tuple[Metric[Statistics], ...] = (
         MetricKind.COUNTER,
         "Slow statements not logged because the disk was full or too slow.",
         lambda monitor: unlabeled(monitor.slow_queries.lost),
+    ),
+    Metric(
+        "duckraft_view_reads_total",
+        MetricKind.COUNTER,
+        "Statements that read the stored rows of an incremental view.",
+        lambda monitor: unlabeled(monitor.view_reads),
     ),
     Metric(
         "duckraft_untraced_statements_total",

@@ -8,6 +8,7 @@ from __future__ import annotations
 from math import log2
 from typing import TYPE_CHECKING
 
+from ..types import Parameters
 from .execution import Execution
 from .shapes import Shape
 
@@ -24,12 +25,13 @@ class StatementStats:
     """`StatementStats` aggregates the executions of one statement shape. It is not thread-safe.
 
     `rows`, `bytes`, `shards` and `waited_s` are sums, and `known` counts plan cache hits. `last_at` (Unix seconds) and
-    `tier` describe the latest execution. `buckets` counts executions by `bucket_of` their duration.
+    `tier` describe the latest execution. `buckets` counts executions by `bucket_of` their duration. `example` is
+    the `Execution.query` of a slow one, for suggesting views.
     """
 
     __slots__ = (
         *("shape", "calls", "errors", "rows", "bytes", "shards", "known"),
-        *("total_s", "waited_s", "max_s", "last_at", "tier", "buckets"),
+        *("total_s", "waited_s", "max_s", "last_at", "tier", "buckets", "example"),
     )
 
     def __init__(self, shape: Shape) -> None:
@@ -37,6 +39,7 @@ class StatementStats:
         self.calls = self.errors = self.rows = self.bytes = self.shards = self.known = 0
         self.total_s = self.waited_s = self.max_s = self.last_at = 0.0
         self.tier: Tier | None = None
+        self.example: tuple[str, Parameters] = "", None
         self.buckets: dict[int, int] = {}
 
     def add(self, execution: Execution) -> None:
@@ -49,6 +52,8 @@ class StatementStats:
         self.total_s += duration_s
         self.last_at = execution.finished_at
         self.tier = execution.tier
+        if execution.query and (duration_s > self.max_s / 2 or not self.example[0]):
+            self.example = execution.query
         if duration_s > self.max_s:
             self.max_s = duration_s
         if execution.waited_s:
@@ -64,6 +69,7 @@ class StatementStats:
         """Add the statistics of `other` to these."""
         for name in ("calls", "errors", "rows", "bytes", "shards", "known", "total_s", "waited_s"):
             setattr(self, name, getattr(self, name) + getattr(other, name))
+        self.example = other.example if other.example[0] else self.example
         self.max_s = max(self.max_s, other.max_s)
         if other.last_at >= self.last_at:
             self.last_at, self.tier = other.last_at, other.tier

@@ -71,7 +71,7 @@ from .links.services import Peer
 if TYPE_CHECKING:
     import pyarrow as pa
 
-_SERVICES = ("session-with-batches", "session-with-requests", *legacy_protocol.SERVICES)
+_SERVICES = ("session-with-staging", "session-with-requests", *legacy_protocol.SERVICES)
 """These are the service names, newest first. There is no greeting: the accepted name shows what a node supports."""
 _NO_OP = Execute("SELECT 1")
 _SHORT_BYTES = 1 << 16

@@ -361,3 +361,55 @@ def test_a_restart_loses_staged_rows_but_keeps_the_port_and_the_data(nodes, load
     assert session.execute(READ, key).fetchall() == before
     with postgres(shared_address(nodes)) as client:
         assert count(client) == 50
+
+
+def queued_scans(node):
+    with duckraft.connect(url(node)) as connection:
+        sql = "SELECT sum(value) FROM duckraft.metrics WHERE name LIKE 'duckraft_admission%_total' AND name NOT LIKE '%seconds%'"
+        return connection.execute(sql).fetchone()[0]
+
+
+@pytest.mark.parametrize("is_binary", [False, True])
+def test_a_group_encodes_the_rows_of_a_repeated_query(nodes, admin, is_binary):
+    admin.execute(
+        "CREATE OR REPLACE TABLE wide SHARD BY HASH (k) AS SELECT least(range // 3, 5) AS k, range / 8 AS f, [range] AS l,"
+        " to_timestamp(range) AS ts, to_months(range::INT) AS i, range::DECIMAL(9, 2) AS d FROM range(9000)"
+    )
+    with postgres(nodes[1].settings["postgres"][0]) as client:
+
+        def answers(keys, comment=""):
+            sql = f"SELECT * FROM wide WHERE k = %s ORDER BY f {comment}"
+            return repr(
+                [client.execute(sql, [key], prepare=True, binary=is_binary).fetchall() for key in keys]
+            )
+
+        client.execute("SET TimeZone = 'Asia/Kolkata'")
+        short, long = answers(range(-1, 5), "-- uncached"), answers([5], "-- uncached")
+        answers([*range(5)] * 2)
+        before = queued_scans(nodes[1])
+        assert (answers(range(-1, 5)), queued_scans(nodes[1])) == (short, before)
+        assert (answers([5]), queued_scans(nodes[1])) == (long, before + 1)
+
+
+def test_any_node_coordinates_inserts_with_serial_keys(nodes):
+    def insert(number):
+        with postgres(nodes[number % 2].settings["postgres"][0]) as client:
+            with client.cursor().copy("COPY notes (n) FROM STDIN") as copy:
+                copy.write("1\n" * 100)
+            for _ in range(60):
+                last = client.execute("INSERT INTO notes (n) VALUES (2) RETURNING id").fetchall()
+            client.execute("INSERT INTO plain VALUES (1)")
+            return client.execute("SELECT lastval()").fetchall() == last
+
+    with postgres(nodes[0].settings["postgres"][0]) as client, ThreadPoolExecutor(4) as pool:
+        client.execute(
+            "CREATE TABLE notes (id BIGINT GENERATED ALWAYS AS IDENTITY, n INT) SHARD BY HASH (id)"
+        )
+        client.execute("CREATE TABLE plain (n INT) ON ALL NODES")
+        assert list(pool.map(insert, range(4))) == [True] * 4
+        client.execute("GRANT INSERT ON notes TO bob")
+        for node in nodes:
+            with postgres(node.settings["postgres"][0]) as bob:
+                with bob.execute("SET ROLE bob").copy("COPY notes (n) FROM STDIN") as copy:
+                    copy.write("0\n")
+        assert client.execute("SELECT count(DISTINCT id), sum(n) FROM notes").fetchall() == [(642, 880)]

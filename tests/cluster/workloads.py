@@ -23,6 +23,7 @@ from tests.isolation.clients import Execute, transaction
 from tests.isolation.history import Level
 
 from . import hermitage, inserts
+from .batches import Batches
 from .clients import NODE_FAILURE_SQLSTATES, ReconnectingSession, RemoteStore
 from .groups import Groups
 from .inserts import InsertOutcome, Inserts
@@ -250,6 +251,7 @@ def _hermitage(context: WorkloadContext) -> Work:
 WORKLOADS: Mapping[str, Callable[[WorkloadContext], Work]] = {
     "inserts": _inserts,
     "loads": _loads,
+    "batches": Batches,
     "bank": _bank,
     "lists": _lists,
     "keys": _keys,

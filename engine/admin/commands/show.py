@@ -21,7 +21,7 @@ _MONITORED = frozenset(
         *("sessions", "clients", "progress", "stats", "pools", "audit", "settings"),
         *("nodes", "leader", "primary", "replicas", "replication", "groups", "events", "cluster_settings"),
         *("group_replicas", "alerts", "alert_history", "tasks"),
-        *("advice", "shard_load", "node_load", "sort_keys"),
+        *("advice", "shard_load", "node_load", "sort_keys", "view_suggestions"),
         *("statements", "statements_window", "slow_queries", "metrics"),
         *("archive", "backups", "certificates", "standby", "subscriptions", "jobs"),
     }
@@ -82,7 +82,9 @@ def _command(word: str, table: str, help_text: str) -> Command:
 
 _SHOW_SPELLINGS = {"slow_queries": "SLOW QUERIES"}
 """SHOW spells the names of these tables differently."""
-_WITHOUT_SHOW_COMMAND = frozenset({"databases", "cluster_settings", "definitions", "sort_keys", "policies"})
+_WITHOUT_SHOW_COMMAND = frozenset(
+    {"databases", "cluster_settings", "definitions", "sort_keys", "policies", "view_suggestions"}
+)
 """These tables have no SHOW command of the same name.
 
 SHOW DATABASES is DuckDB's, `SHOW CLUSTER` is shorter, and `.dump` prints definitions. `SHOW sort_keys` keeps describing

@@ -27,6 +27,7 @@ from . import (
     statements,
     subscriptions,
     tasks,
+    view_suggestions,
 )
 from .table import SystemTable
 
@@ -45,6 +46,7 @@ LOCAL_TABLES: dict[str, SystemTable] = {
         *tasks.TABLES,
         *jobs.TABLES,
         *sort_keys.TABLES,
+        *view_suggestions.TABLES,
         *balancing.TABLES,
         *backups.TABLES,
         *standby.TABLES,

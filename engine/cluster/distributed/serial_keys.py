@@ -9,12 +9,15 @@ import time
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 
+from ...access.privileges import TablePrivilege
+from ...access.roles import RELATION
 from ...executor import last_value
 from ...executor.dml.generated_keys import GeneratedValue, omitted_serial_columns, only_sequence, values_query
 from ...executor.dml.uploaded_rows import with_uploaded_rows
 from ...gateway.columns import Insertable, described_columns
 from ...gateway.composed import at_position
 from ...gateway.listed_columns import as_array
+from ...gateway.sequence_ranges import Source
 from ...lazy import regex
 from ...parser.statement import Statement
 from ...planner.mergeable import AGGREGATES
@@ -43,21 +46,38 @@ def draw(context: Context, generated: GeneratedValue, count: int) -> Sequence[st
             value for (value,) in context.with_format(None).run(values_query(generated, wanted)).fetchall()
         ]
 
-    catalog, name = context.gateway.catalog, only_sequence(generated[0])
-    key = name and tuple(map(fold, context.gateway.schema_and_name(name)))
-    ddl = next((sequence.sql for sequence in catalog.sequences if sequence.key == key), "")
-    if (
-        not ddl
-        or _SHORT.search(ddl)
-        or generated[1] not in ("INTEGER", "BIGINT")
-        or context.temporaries.has_state
-    ):
+    def current() -> int:
+        return int(
+            context.with_format(None).run(f"SELECT currval({generated[0].partition('(')[2]}").fetchall()[0][0]
+        )
+
+    ddl, is_long = _usable_sequence(context, generated[0]), generated[1] in ("INTEGER", "BIGINT")
+    if not ddl or _SHORT.search(ddl) or not is_long or context.temporaries.has_state:
         return query(count)
-    step = int(found[1]) if (found := _INCREMENT.search(ddl)) else 1
-    owner = key, context.client.role, catalog.version
-    values = context.nodes.sequence_ranges.take(owner, count, step, time.monotonic(), query)
+    source = Source(int(found[1]) if (found := _INCREMENT.search(ddl)) else 1, query, current)
+    name = generated[0], context.gateway.catalog.version
+    values = context.nodes.sequence_ranges.take(name, count, time.monotonic(), source)
     last_value.record(context, values)
     return values
+
+
+def _usable_sequence(context: Context, call: str) -> str:
+    """Return the DDL of the sequence of a plain `nextval` if the client may advance and read it, and otherwise ""."""
+    gateway, client, name = context.gateway, context.client, only_sequence(call)
+    key = name and tuple(map(fold, gateway.schema_and_name(name)))
+    if (sequence := next((one for one in gateway.catalog.sequences if one.key == key), None)) is None:
+        return ""
+    may_use = (
+        gateway.access.is_unrestricted(client)
+        or not client.current_user
+        or all(
+            gateway.catalog.access.has_table_privilege(
+                client.current_user, (RELATION, *sequence.key), privilege
+            )
+            for privilege in (TablePrivilege.SELECT, TablePrivilege.UPDATE)
+        )
+    )
+    return sequence.sql if may_use else ""
 
 
 def uploaded_serial_column(context: Context, statement: Statement) -> Insertable | None:
@@ -78,7 +98,11 @@ def uploaded_serial_column(context: Context, statement: Statement) -> Insertable
         return None
     named = uploaded.schema.names if parts.by_name else parts.columns
     omitted = omitted_serial_columns(described_columns(context.gateway, table), named)
-    if len(omitted) != 1 or not only_sequence(omitted[0].default or "") or "DEFAULT" in statement.keywords:
+    if (
+        len(omitted) != 1
+        or not _usable_sequence(context, omitted[0].default or "")
+        or "DEFAULT" in statement.keywords
+    ):
         return None
     is_free = fold(omitted[0].column.name) not in map(fold, uploaded.schema.names)
     return (

@@ -34,6 +34,7 @@ from ...catalog.store import FORMAT_WITH_BARRIERS
 from ...errors import NotSupportedError, ProgrammingError
 from ...executor.context import Context
 from ...executor.uncommitted_ddl import all_committed
+from ...gateway.columns import relation_columns
 from ...gateway.results.result import Result
 from ...gateway.table_format import check_upgraded
 from ...parser.statement import Statement
@@ -360,19 +361,20 @@ class _Change:
                 for one in [target] if statement.gives else [target, *changed.columns_of(target)]:
                     changed = step(changed, one, name, statement.rights)
                 for privilege, column in statement.columns:
-                    changed = step(changed, self._column(target, column), name, [privilege])
+                    changed = step(changed, self._column(context, target, column), name, [privilege])
         return changed
 
-    def _column(self, target: Object, name: str) -> Object:
-        """Return the object on which a column's privileges are granted. The table must have that column."""
-        if (table := self.catalog.listed_table(*target[1:])) is None:
+    def _column(self, context: Context, target: Object, name: str) -> Object:
+        """Return the object on which a column's privileges are granted. The relation must have that column."""
+        options = self.catalog.options.get(target[1:])
+        if self.catalog.listed_table(*target[1:]) is None and not (options and options.is_incremental):
             raise NotSupportedError(
-                "column privileges are only supported for tables",
+                "column privileges are only supported for tables and materialized views",
                 hint="Create a view with these columns instead.",
             )
-        if fold(name) not in (fold(column.name) for column in table.columns):
+        if fold(name) not in (relation_columns(context.gateway, *target[1:]) or ()):
             raise ProgrammingError(
-                f'column "{name}" of relation "{table.name}" does not exist', sqlstate="42703"
+                f'column "{name}" of relation "{target[2]}" does not exist', sqlstate="42703"
             )
         return column_of(target, name)
 

@@ -75,6 +75,7 @@ def run_on_stored_rows(
         result = (_run_query if is_query else _run_write)(
             context, substitution, head + query + tail, run, can_retry
         )
+    context.gateway.monitor.view_reads += result is not None and not is_explained
     return (
         _with_view_names(result, statement.explain.format, substitution)
         if result and is_explained

@@ -28,6 +28,7 @@ from ...access.privileges import Privilege, TablePrivilege
 from ...access.roles import RELATION, Object
 from ...access.visibility import sees_all_roles
 from ...errors import ProgrammingError
+from ...gateway.columns import relation_columns
 from ...gateway.participants.markers import NUMBERED
 from ...gateway.setting_macros import READER
 from ...gateway.shards.binding import ROWS_PREFIX
@@ -234,13 +235,11 @@ class ObjectChecker:
     ) -> None:
         """Raise ProgrammingError unless column privileges cover every column that the statement may use."""
         catalog, error = self._gateway.catalog, denied_on(name, privilege)
-        granted, table = (
-            catalog.access.granted_columns(self._principal.name, target, privilege),
-            catalog.listed_table(*target[1:]),
-        )
-        if not granted or table is None or uses is None or not uses.trees:
+        granted = catalog.access.granted_columns(self._principal.name, target, privilege)
+        columns = relation_columns(self._gateway, *target[1:]) if granted else None
+        if columns is None or uses is None or not uses.trees:
             raise error
-        others = {fold(column.name) for column in table.columns} - granted
+        others = columns - granted
         if privilege is TablePrivilege.SELECT:
             search = ColumnSearch(
                 target[2],

@@ -9,6 +9,7 @@ from .sessions import Client
 
 if TYPE_CHECKING:
     from ...monitoring.alerts.conditions import AlertSession
+    from ...types import Row
     from .backups import Backups
     from .cluster import PrimarySession
     from .subscriptions import SubscriptionControl
@@ -33,6 +34,9 @@ class Services(Protocol):
 
     def inactive_alerts(self) -> Collection[str]:
         """Return the keys of the built-in alerts whose conditions cannot be true now."""
+
+    def suggest_views(self) -> list[Row]:
+        """Return the rows of `duckraft.view_suggestions`. Raises errors.Error."""
 
     def wake_resharding(self) -> None:
         """Start a thread for each unfinished resharding task, if this is the primary. Raises errors.Error."""

@@ -14,7 +14,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
-from ...errors import Error, SerializationError
+from ...errors import Error, QueryCanceledError, SerializationError
 from .names import decider_of, name_for, others_of
 from .steps import (
     HOME,
@@ -57,8 +57,10 @@ def stage_batch(groups: Sequence[str]) -> Steps[int | None]:
     """Write a batch in all its groups at once. Return its row count, or None after rolling all of them back."""
     try:
         counts: Sequence[int] = yield Parallel([*map(Stage, groups)])
-    except Error:
+    except Error as error:
         yield Parallel([*map(RollBack, groups)])
+        if isinstance(error, QueryCanceledError):
+            raise
         return None
     return sum(counts)
 

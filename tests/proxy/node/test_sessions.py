@@ -204,7 +204,7 @@ def test_rows_that_cannot_be_kept_fail_their_statement_and_no_other(
 def test_a_node_of_an_earlier_version_gets_none(pair: Pair) -> None:
     services = pair.there._links._services
     del (
-        services._sockets["session-with-batches"],
+        services._sockets["session-with-staging"],
         services._sockets["session-with-requests"],
         services._sockets["session-with-frames"],
         services._sockets["session-with-rows"],
@@ -218,7 +218,7 @@ def test_a_node_of_an_earlier_version_gets_none(pair: Pair) -> None:
 @pytest.mark.quick
 @pytest.mark.parametrize("knows_frames", [True, False])
 def test_arrow_travels_in_frames_if_the_other_node_knows_them(pair: Pair, knows_frames: bool) -> None:
-    del pair.there._links._services._sockets["session-with-batches"]
+    del pair.there._links._services._sockets["session-with-staging"]
     del pair.there._links._services._sockets["session-with-requests"]
     if not knows_frames:
         del pair.there._links._services._sockets["session-with-frames"]

@@ -180,6 +180,7 @@ def rows(session, *statements):
 
 def create(session, name: str, sql: str) -> None:
     session.execute(f"CREATE INCREMENTAL MATERIALIZED VIEW {name} AS {sql}").close()
+    session.execute("SET view_rewrite = always").close()  # Tables are so small that they would be cheaper.
 
 
 def assert_current(session, name: str, sql: str) -> None:
@@ -200,4 +201,4 @@ def without_rewrite(session):
     """Disable automatic query rewriting in the block, so that a view is not compared with itself."""
     session.execute("SET view_rewrite = off").close()
     yield
-    session.execute("RESET view_rewrite").close()
+    session.execute("SET view_rewrite = always").close()

@@ -10,7 +10,7 @@ import pytest
 from duckraft.engine.catalog.objects import SCHEMA
 from duckraft.engine.commands import jobs
 from duckraft.engine.commands.incremental_views import maintenance, storage
-from duckraft.engine.commands.incremental_views.storage import IncrementalViews
+from duckraft.engine.commands.incremental_views.storage import IncrementalViews, incremental_views
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, ProgrammingError
 from duckraft.engine.restore import restore
@@ -245,3 +245,36 @@ def test_a_second_builder_leaves_the_deltas_to_the_state_of_the_first(database, 
     monkeypatch.setattr(maintenance, "_create", overtaken)
     maintenance.maintain(database.gateway, database.session(), ("main", "m"))
     assert_current(session, "m", TOTALS)
+
+
+@pytest.mark.sql("distributed")
+def test_each_group_stores_and_answers_its_own_part_of_a_view_by_the_shard_key(database, session):
+    sql = "SELECT tenant, count(*) AS n, max(v) FROM orders GROUP BY 1"
+    rows(
+        session,
+        "CREATE TABLE orders SHARD BY HASH (tenant) AS SELECT range % 20 AS tenant, range AS v FROM range(99)",
+    )
+    create(session, "totals", sql)
+    for change in (
+        "DELETE FROM orders WHERE v > 90",
+        "ALTER TABLE orders SHARD BY RANGE (tenant) (7, 11, MAXVALUE)",
+    ):
+        rows(
+            session,
+            change,
+            "UPDATE orders SET tenant = tenant + 1 WHERE v < 30",
+            "REFRESH MATERIALIZED VIEW totals",
+        )
+        (storage,) = incremental_views(database.gateway).get(("main", "totals")).cores
+        assert len(storage.groups) > 1
+        for group in storage.groups:
+            there = database.gateway.groups.databases[group].session()
+            assert sorted(rows(there, f"SELECT k0, n, s0 FROM pg_incremental.{storage.state}")) == sorted(
+                rows(there, sql)
+            )
+        assert_current(session, "totals", sql)
+        for tenant, *totals in rows(session, "FROM totals LIMIT 4"):
+            assert rows(session, f"SELECT count(*), max(v) FROM orders WHERE tenant = {tenant}") == [
+                tuple(totals)
+            ]
+            assert storage.state in session.context.execution.routed_sql

@@ -11,7 +11,7 @@ from duckraft.engine.commands import jobs
 from duckraft.engine.errors import Error
 from duckraft.engine.gateway.services.sessions import Client
 
-from .model import create, is_stored, rows, rows_as_text, without_rewrite
+from .model import assert_current, create, is_stored, rows, rows_as_text, without_rewrite
 
 pytestmark = pytest.mark.sql
 
@@ -63,11 +63,11 @@ def database(database_with, monkeypatch):
         ("SELECT sum(v) FROM positive WHERE v > 1", False),
         ("SELECT max(v) FROM positive", False),
         ("SELECT max(ts) FROM positive", False),
-        ("SELECT sum(kind) FROM positive", False),
+        ("SELECT sum(kind) FROM positive", True),
         ("SELECT minute(ts), sum(v) FROM positive GROUP BY 1", False),
-        ("SELECT sum(v) FROM positive WHERE ts >= '2026-01-31 04:30'", False),
-        ("SELECT sum(v) FROM positive WHERE ts <= '2026-01-31 01:00'", False),
-        ("SELECT sum(v) FROM positive WHERE ts < current_date - INTERVAL '90 minutes'", False),
+        ("SELECT sum(v) FROM positive WHERE ts >= '2026-01-31 04:30'", True),
+        ("SELECT sum(v) FROM positive WHERE ts <= '2026-01-31 01:00'", True),
+        ("SELECT sum(v) FROM positive WHERE ts < current_date - INTERVAL '90 minutes'", True),
         ("SELECT count(*) FROM positive WHERE random() < 2", False),
         ("SELECT count(*) FROM positive, range(2)", False),
         ("SELECT count(*) FROM (FROM positive LIMIT 3)", False),
@@ -83,13 +83,14 @@ def test_a_query_uses_a_view_only_if_its_groups_answer_it(session, sql, is_answe
     assert is_stored(session, f"({sql})") == is_answered
 
 
-def test_a_parameter_is_judged_by_its_value(session):
+def test_one_match_serves_all_values_of_a_parameter(session):
     sql = "SELECT count(*) FROM positive WHERE ts < ? AND kind <> ?"
-    for minute, views, count in ((0, ["m"], 2), (30, None, 3)):
+    rows(session, "SET view_rewrite = always")
+    for minute, count in ((0, 2), (30, 3)):
         values = [datetime(2026, 1, 30, 1, minute), 9]
         ((plan,),) = session.execute(f"EXPLAIN (FORMAT json) {sql}", values).fetchall()
-        assert (json.loads(plan).get("incremental_views"), session.execute(sql, values).fetchall()) == (
-            views,
+        assert (json.loads(plan)["incremental_views"], session.execute(sql, values).fetchall()) == (
+            ["m"],
             [(count,)],
         )
 
@@ -112,7 +113,7 @@ def test_postgresql_clients_get_the_days_of_their_zone(session, zone):
     for reader in (zone, "America/Lima"):
         with without_rewrite(session):
             wanted = rows(session, f"SET TimeZone = '{reader}'", sql)
-        assert (rows(session, sql), is_stored(session, f"({sql})")) == (wanted, reader == zone)
+        assert (rows(session, sql), is_stored(session, f"({sql})")) == (wanted, zone in (reader, "UTC"))
 
 
 def falsify(database):
@@ -160,7 +161,7 @@ def test_privileges_and_policies_are_those_of_the_query_as_written(database, ses
     with pytest.raises(Error, match="permission denied"):
         rows(ada, sql)
     rows(session, "REVOKE SELECT ON m FROM ada", "GRANT SELECT ON t TO ada")
-    assert (rows(ada, sql), is_stored(ada, f"({sql})")) == ([(171,)], True)
+    assert (rows(ada, "SET view_rewrite = always", sql), is_stored(ada, f"({sql})")) == ([(171,)], True)
     rows(session, "ALTER TABLE t ENABLE ROW LEVEL SECURITY", "CREATE POLICY p ON t USING (id < 3)")
     assert rows(ada, sql) == [(2,)]
     rows(session, "ALTER POLICY p ON t USING (k = 1)")
@@ -178,3 +179,34 @@ def test_state_and_delta_tables_are_listed_only_on_request(session):
     assert [row[1] for row in rows(session, "SHOW TABLES")] == ["m", "positive", "t"]
     assert rows(session, "SELECT table_name FROM duckraft.tables") == [("t",)]
     assert len(rows(session, "SHOW TABLES WHERE table_schema = 'pg_incremental'")) == 2
+
+
+def test_a_view_may_test_whether_a_list_has_a_value(session):
+    rows(session, "CREATE TABLE z (x INT, tags INT[])")
+    create(session, "tagged", sql := "SELECT x = ANY(tags) AS has, count(*) FROM z GROUP BY 1")
+    rows(
+        session,
+        "INSERT INTO z FROM unnest([1, NULL]) a, unnest([[1], [2], [], NULL, [NULL], [1, NULL], [2, NULL]]) b",
+    )
+    assert_current(session, "tagged", sql)
+    assert_current(session, f"({sql})", sql)
+
+
+@pytest.mark.sql("embedded", "distributed")
+def test_column_privileges_apply_to_a_view(database, session):
+    rows(session, "CREATE USER ada PASSWORD 'x'", "GRANT SELECT (k, hour) ON m TO ada")
+    ada, allowed = database.session(Client("ada", "lines")), "SELECT DISTINCT k FROM m ORDER BY k"
+    assert (rows(ada, allowed), is_stored(ada, f"({allowed})")) == ([(0,), (1,), (2,)], True)
+    for sql in (
+        "FROM m",
+        "SELECT k FROM m WHERE total > 1",
+        "SELECT m FROM m",
+        "SELECT c FROM m AS _(a, b, c)",
+    ):
+        with pytest.raises(Error, match="permission denied"):
+            rows(ada, sql)
+    with pytest.raises(Error, match='column "nope"'):
+        rows(session, "GRANT SELECT (nope) ON m TO ada")
+    rows(session, "REVOKE SELECT (k) ON m FROM ada")
+    with pytest.raises(Error, match="permission denied"):
+        rows(ada, allowed)

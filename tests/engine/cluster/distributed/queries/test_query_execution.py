@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
@@ -13,6 +14,7 @@ from duckraft.engine.executor.queries import sampling
 from duckraft.engine.planner.tier import Tier
 from tests.engine.cluster.distributed.both import Both, opened
 from tests.engine.cluster.distributed.random_queries import Queries, fill
+from tests.engine.cluster.replication.in_process import wait_for
 
 pytestmark = pytest.mark.slow
 
@@ -264,3 +266,23 @@ def test_random_queries_give_what_duckdb_gives() -> None:
         for _ in range(40):
             both.check(queries.next())
         assert both.temporaries() == []
+
+
+@pytest.mark.parametrize(
+    "sql", ["SELECT sum(v) FROM busy WHERE k = 1", "SELECT k % 2, sum(v) FROM busy GROUP BY 1"]
+)
+def test_a_query_queues_in_the_groups_that_run_it(home, groups, monkeypatch, sql):
+    session = home.session()
+    session.execute(
+        "CREATE TABLE busy SHARD BY HASH (k) ON GROUPS (east, west) AS SELECT range % 9 k, 1 v FROM range(99)"
+    )
+    wanted = sorted(session.execute(sql).fetchall())
+    for group in groups.values():  # Queries of other coordinators have all slots.
+        monkeypatch.setattr(group.gateway.admission._policy, "try_start", lambda *_: False)
+        monkeypatch.setattr(group.gateway.admission._policy, "dispatch", lambda *_: [])
+    with ThreadPoolExecutor() as pool:
+        answer = pool.submit(lambda: sorted(session.execute(sql).fetchall()))
+        wait_for(lambda: any(group.gateway.admission.counts()[1] for group in groups.values()))
+        assert home.session().execute("INSERT INTO busy VALUES (1, 0), (2, 0)").rowcount == 2
+        monkeypatch.undo()
+    assert answer.result() == wanted

@@ -1,0 +1,26 @@
+"""This module defines `duckraft.view_suggestions`, whose rows come from `commands/incremental_views/suggestions.py`."""
+
+from __future__ import annotations
+
+from .table import SystemColumn, SystemTable
+
+TABLES = (
+    SystemTable(
+        "view_suggestions",
+        "[Incremental views](materialized-views.md) for this node's ten costliest repeated aggregations. Reading it "
+        "scans their tables.",
+        (
+            SystemColumn("table_schema", "VARCHAR", "schema"),
+            SystemColumn("table_name", "VARCHAR", "table"),
+            SystemColumn("statement", "VARCHAR", "statement to run"),
+            SystemColumn("queries", "VARCHAR[]", "queries that it would answer"),
+            SystemColumn("calls", "BIGINT", "their calls"),
+            SystemColumn("total_ms", "DOUBLE", "their total time"),
+            SystemColumn("table_rows", "BIGINT", "rows of the table"),
+            SystemColumn("expected_rows", "BIGINT", "rows that the view would store, roughly"),
+            SystemColumn("expected_bytes", "BIGINT", "their size at 8 bytes a value"),
+        ),
+        lambda gateway: gateway.services.suggest_views(),
+        is_remote=True,
+    ),
+)

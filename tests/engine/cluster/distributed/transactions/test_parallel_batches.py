@@ -1,0 +1,119 @@
+"""A batch takes two requests to each group, commits whole or not at all, and may share its commit."""
+
+import threading
+from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from duckraft.engine.cluster.distributed.transactions import parallel_batches, shared_commits
+from duckraft.engine.errors import Error, OperationalError
+from duckraft.engine.node_requests import End, StageBatch
+from tests.engine.cluster.distributed import in_process
+from tests.engine.cluster.replication.in_process import wait_for
+from tests.engine.gateway.support import error_of, rows
+
+_ADD = " ON CONFLICT DO UPDATE SET n = orders.n + excluded.n"
+_TOTALS = "SELECT count(*), sum(n) FROM orders WHERE id > 0"
+
+
+def batch(number, last=""):
+    return f"INSERT INTO orders VALUES {', '.join(f'({tenant}, {number}, 1)' for tenant in range(20))}{last}"
+
+
+@pytest.fixture
+def shop(home):
+    session, on = home.session(), "ON GROUPS (east, west, north)"
+    for sql in (
+        f"CREATE TABLE tenants (id INT PRIMARY KEY) REFERENCE {on}",
+        "INSERT INTO tenants FROM range(20)",
+        "CREATE TABLE orders (tenant INT REFERENCES tenants (id), id INT, n INT NOT NULL CHECK (n > 0),"
+        f" PRIMARY KEY (tenant, id)) SHARD BY HASH (tenant) {on}",
+        batch(0),
+    ):
+        session.execute(sql)
+    return session
+
+
+def after_requests(monkeypatch, observe):
+    """Call `observe` with the last request of each round trip, once its group has run it."""
+    submit = in_process._Session.submit
+
+    def observed(self, requests, arrow=None):
+        result = yield from submit(self, requests, arrow)
+        observe(requests[-1])
+        return result
+
+    monkeypatch.setattr(in_process._Session, "submit", observed)
+
+
+def test_a_batch_takes_two_requests_to_each_group(shop, monkeypatch):
+    sent = []
+    after_requests(monkeypatch, lambda request: sent.append(type(request).__name__))
+    assert shop.execute(batch(1)).rowcount == 20
+    assert sent == ["StageBatch"] * 3 + ["End"] + ["EndPrepared"] * 2
+    for sql in ("BEGIN", batch(2), batch(3), "ROLLBACK", "BEGIN", batch(4), "COMMIT"):
+        shop.execute(sql)
+    assert (sent.count("StageBatch"), rows(shop, _TOTALS)) == (9, [(40, 40)])
+
+
+def test_a_bad_row_fails_the_whole_batch_with_its_own_error(shop, groups):
+    for row, sqlstate in {
+        "5, 9, 0": "23514",
+        "5, 9, NULL": "23502",
+        "77, 9, 1": "23503",
+        "5, 0, 1": "23505",
+    }.items():
+        assert error_of(shop, batch(1, f", ({row})")).sqlstate == sqlstate
+    assert rows(shop, _TOTALS) == [(0, None)]
+    assert [name for group in groups.values() for name in group.gateway.transactions.prepared.names] == []
+
+
+def test_a_batch_waits_for_a_locked_row_without_staying_prepared(shop, home, groups):
+    holder = home.session()
+    for sql in (batch(1), "BEGIN", "UPDATE orders SET n = 5 WHERE tenant = 3 AND id = 1"):
+        holder.execute(sql)
+    with ThreadPoolExecutor() as pool:
+        waiting = pool.submit(shop.execute, batch(1, _ADD))
+        wait_for(lambda: parallel_batches._shared(home.gateway).backoffs["main", "orders"].failures)
+        prepared = [name for group in groups.values() for name in group.gateway.transactions.prepared.names]
+        holder.execute("COMMIT")
+    assert (prepared, waiting.result().rowcount, rows(shop, _TOTALS)) == ([], 20, [(20, 44)])
+
+
+@pytest.mark.parametrize("kind", [StageBatch, End])
+def test_a_lost_reply_does_not_double_a_batch(shop, monkeypatch, kind):
+    lost = [OperationalError("the connection was lost", sqlstate="08006", outcome_known=False)]
+
+    def lose(request):
+        if isinstance(request, kind) and lost:
+            raise lost.pop()
+
+    after_requests(monkeypatch, lose)
+    assert (shop.execute(batch(1, _ADD)).rowcount, lost, rows(shop, _TOTALS)) == (20, [], [(20, 20)])
+
+
+@pytest.mark.parametrize(("last", "outcomes", "commits"), [(4, {20: 4}, 2), (0, {20: 3, "23505": 1}, 3)])
+def test_waiting_batches_share_a_commit_and_fail_alone(shop, home, monkeypatch, last, outcomes, commits):
+    sent, may_go_on = [], threading.Event()
+    latest = parallel_batches._shared(home.gateway).commits._latest
+    monkeypatch.setattr(shared_commits, "_MAX_WAIT_S", 60)
+    after_requests(
+        monkeypatch,
+        lambda request: request == End(commits=True) and (sent.append(request) or may_go_on.wait(60)),
+    )
+
+    def insert(number):
+        try:
+            return home.session().execute(batch(number)).rowcount
+        except Error as error:
+            return error.sqlstate
+
+    with ThreadPoolExecutor(4) as pool:
+        first = pool.submit(insert, 1)
+        wait_for(lambda: sent)
+        others = pool.map(insert, (2, 3, last))
+        wait_for(lambda: [len(commit.batches) for commit in list(latest.values())] == [3])
+        may_go_on.set()
+    assert (Counter([first.result(), *others]), len(sent)) == (outcomes, commits)
+    assert rows(shop, _TOTALS) == [(20 * outcomes[20],) * 2]
