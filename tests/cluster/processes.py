@@ -44,6 +44,8 @@ _RELAY_HOST = "127.0.0.2"
 """All relays listen on this host, so that the relay of a group's process can use the same port as the process."""
 _POLL_S, _POLL_TIMEOUT_S = 0.05, 2.0
 """These are the interval between membership polls, and the timeout of one poll."""
+_STARTUP_POLL_S = 0.2
+"""A poll costs a node about 15 ms of CPU time, which the nodes that are still starting need."""
 _RETRYABLE_SQLSTATES = ("57P03", "40001")
 """These SQLSTATEs mean that a statement had no effect, because there was no primary or it was lost."""
 _SHARDS, _THREADS, _MEMORY = "4", "1", "900MB"
@@ -312,10 +314,13 @@ class Cluster:
         try:
             for each in self.nodes.values():
                 self._resources.callback(each.kill)
+                is_new = not any(each.place.folder.glob("*"))
                 each.start()
                 if self._failure_timeout is not None and not each.place.join:
                     while self._members(each) is None:
                         time.sleep(_POLL_S)
+                    if is_new:  # Otherwise its first election would wait for up to twice the new timeout.
+                        self.primary()
                     each.ask(f"SET CLUSTER failure_timeout = '{self._failure_timeout}'")
             self.wait_until_healthy()
         except BaseException:
@@ -388,7 +393,7 @@ class Cluster:
             if time.monotonic() > deadline:
                 ends = "\n".join(f"{name}: {_log_tail(each.place.log)}" for name, each in self.nodes.items())
                 raise TimeoutError(f"no healthy cluster after {timeout_s:g} s; nodes say {reports}\n{ends}")
-            time.sleep(_POLL_S)
+            time.sleep(_STARTUP_POLL_S if everybody else _POLL_S)
 
     def _members(self, asked: Node) -> dict[str, tuple[str, str]] | None:
         """Return each member's role and status as this node reports them, or None if it does not respond."""
