@@ -33,6 +33,8 @@ _UNSHARE = (
 _SETTINGS = {
     "RAY_USAGE_STATS_ENABLED": "0",
     "RAY_ENABLE_WINDOWS_OR_OSX_CLUSTER": "0",  # This restricts Ray to loopback on every system.
+    # A short job ends before the JVM's optimizing compiler has paid for itself.
+    "JAVA_TOOL_OPTIONS": "-XX:TieredStopAtLevel=1",
     "SPARK_LOCAL_IP": "127.0.0.1",
     "SPARK_LOCAL_HOSTNAME": "localhost",
     "PYSPARK_PYTHON": PYTHON,

@@ -32,9 +32,10 @@ for statement in sys.stdin.read().split(";"):
 def python(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """An interpreter that has them; the test is skipped where they cannot be installed."""
     directory = tmp_path_factory.mktemp("duckdb")
-    subprocess.run([sys.executable, "-m", "venv", str(directory)], check=True, timeout=120)
+    subprocess.run([sys.executable, "-m", "venv", "--without-pip", str(directory)], check=True, timeout=120)
     found = directory / "bin" / "python"
-    command = [str(found), "-m", "pip", "install", "--quiet", "--disable-pip-version-check", *_PACKAGES]
+    pip = [sys.executable, "-m", "pip", "--python", str(found), "--quiet", "--disable-pip-version-check"]
+    command = [*pip, "install", *_PACKAGES]
     done = subprocess.run(command, capture_output=True, text=True, timeout=300)
     if done.returncode:
         missing(f"DuckDB's postgres extension ({done.stderr.strip()[-300:]})")
