@@ -20,11 +20,24 @@ from tests.engine.planner.distributed.oracle import check
 pytestmark = pytest.mark.slow
 
 
-@pytest.fixture
+@pytest.fixture(scope="module")
 def both() -> Iterator[Both]:
+    """Yield tables that tests only read. Filling them takes longer than most tests."""
     with opened("east", "west", "north") as both:
         fill(both)
         yield both
+
+
+@pytest.fixture
+def empty() -> Iterator[Both]:
+    with opened("east", "west", "north") as both:
+        yield both
+
+
+@pytest.fixture
+def writable(empty: Both) -> Both:
+    fill(empty)
+    return empty
 
 
 @pytest.mark.parametrize("kind", ["BLOCKS", "AGGREGATES", "WINDOWS", "JOINS", "SUBQUERIES", "SETS"])
@@ -106,20 +119,22 @@ def test_a_wide_pivot_is_answered_without_exporting_its_plan(both: Both) -> None
     assert "PIVOT has more than" in both.session.context.execution.plan.reason
 
 
-def test_a_cached_plan_follows_parameters_definitions_and_the_clock(both: Both) -> None:
+def test_a_cached_plan_follows_parameters_definitions_and_the_clock(writable: Both) -> None:
     for least in (1, 5, None, 1):
-        check(both, "SELECT x, count(*) FROM a WHERE x > ? GROUP BY x", [least])
+        check(writable, "SELECT x, count(*) FROM a WHERE x > ? GROUP BY x", [least])
     for least in (10, 40):
-        for side in (both.session, both.plain):
+        for side in (writable.session, writable.plain):
             side.execute(f"CREATE OR REPLACE VIEW v AS FROM a WHERE k > {least}")
-        check(both, "SELECT count(*) FROM v")
-    first, second = (both.session.execute("SELECT max(now()) FROM a").fetchall() for _ in range(2))
+        check(writable, "SELECT count(*) FROM v")
+    first, second = (writable.session.execute("SELECT max(now()) FROM a").fetchall() for _ in range(2))
     assert first < second
 
 
-def test_arithmetic_does_not_overflow_on_rows_that_a_subquery_excludes(both: Both) -> None:
-    both.create("big", "(k INTEGER, j INTEGER, v INTEGER)", "SHARD BY HASH (k) ON GROUPS (east, west, north)")
-    both.change(
+def test_arithmetic_does_not_overflow_on_rows_that_a_subquery_excludes(empty: Both) -> None:
+    empty.create(
+        "big", "(k INTEGER, j INTEGER, v INTEGER)", "SHARD BY HASH (k) ON GROUPS (east, west, north)"
+    )
+    empty.change(
         "INSERT INTO big SELECT range, range % 10 * 2, if(range % 2, 2000000000, range) FROM range(40)"
     )
     for seed, condition in enumerate(("v * v > 4", "v + v = k + k", "-v - v < k", "abs(v * 2) > 4")):
@@ -128,7 +143,7 @@ def test_arithmetic_does_not_overflow_on_rows_that_a_subquery_excludes(both: Bot
             "SELECT p.* FROM big p JOIN big q ON p.k + 0 = q.j",
         ):
             with misestimated(seed):
-                check(both, f"FROM ({rows}) WHERE {condition}")
+                check(empty, f"FROM ({rows}) WHERE {condition}")
 
 
 def test_one_shuffle_serves_all_operators_that_share_a_key_with_many_values(both: Both) -> None:
@@ -146,7 +161,7 @@ def test_rows_are_aggregated_before_they_move_unless_nearly_each_is_a_group(both
         assert ("GROUP BY" in move.source.sql(str)) == is_aggregated
 
 
-@pytest.fixture
+@pytest.fixture(scope="module")
 def visits(both: Both) -> Both:
     both.create("visits", "(id INT, who INT, day INT)", "SHARD BY HASH (id) ON GROUPS (east, west, north)")
     both.create("people", "(pid INT, name VARCHAR)", "SHARD BY HASH (pid) ON GROUPS (east, west, north)")
@@ -196,10 +211,10 @@ def test_a_join_partitions_rows_for_an_aggregate_that_would_shuffle_them_all(
         assert [move.kind for move in check(visits, sql).moves()] == kinds
 
 
-def test_the_samples_of_a_star_join_grow_linearly_with_its_dimensions(both: Both) -> None:
+def test_the_samples_of_a_star_join_grow_linearly_with_its_dimensions(empty: Both) -> None:
     count, where = 8, "SHARD BY HASH (k) ON GROUPS (east, west, north)"
-    both.create("facts", f"(k INT, {', '.join(f'k{at} INT' for at in range(count))})", where)
-    both.create("dimension", "(k INT, name VARCHAR)", where)
+    empty.create("facts", f"(k INT, {', '.join(f'k{at} INT' for at in range(count))})", where)
+    empty.create("dimension", "(k INT, name VARCHAR)", where)
     joins = " ".join(f"JOIN dimension d{at} ON k{at} = d{at}.k" for at in range(count))
     names = ", ".join(f"d{at}.name" for at in range(count))
     asked = set()
@@ -209,7 +224,7 @@ def test_the_samples_of_a_star_join_grow_linearly_with_its_dimensions(both: Both
         return 200.0 ** len(values)
 
     with estimated({"facts": 10**6, "dimension": 200}, {}), patch.object(Samples, "distinct", distinct):
-        check(both, f"SELECT {names}, count(*) FROM facts {joins} GROUP BY ALL")
+        check(empty, f"SELECT {names}, count(*) FROM facts {joins} GROUP BY ALL")
     assert count <= len(asked) <= 4 * count
 
 
@@ -248,8 +263,8 @@ def test_moved_rows_get_statistics_if_a_join_is_many_to_many(
     assert read.called == is_buffered
 
 
-def test_a_decimal_cast_does_not_overflow_on_rows_that_a_subquery_excludes(both: Both) -> None:
-    both.session.execute("INSERT INTO a (k, x, m) VALUES (1000, 1000, 1000)")
+def test_a_decimal_cast_does_not_overflow_on_rows_that_a_subquery_excludes(writable: Both) -> None:
+    writable.session.execute("INSERT INTO a (k, x, m) VALUES (1000, 1000, 1000)")
     small = "SELECT a.x, a.m FROM a JOIN c ON a.x = c.k AND a.m + c.k < 50"
     for value in ("m::TINYINT", "m::DECIMAL(3, 1)", "x::DECIMAL(3, 1)"):
-        check(both, f"SELECT count(*) FROM ({small}) WHERE {value} % 2 = 1")
+        check(writable, f"SELECT count(*) FROM ({small}) WHERE {value} % 2 = 1")
