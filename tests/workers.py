@@ -16,6 +16,8 @@ from xdist.scheduler import LoadFileScheduling
 from .tiers import QUICK, selected_tier
 
 _CLUSTERS = "tests/cluster/"
+_SHORT_FILES = ("tests/engine/gateway/", "tests/engine/postgres/")
+"""These keep the other workers busy while one finishes a file that takes minutes."""
 _MAX_WORKERS = 8
 _MIMALLOC = {"PYTHONMALLOC": "malloc", "MIMALLOC_LARGE_OS_PAGES": "1"}
 _YOUNG_OBJECTS = 10_000
@@ -54,12 +56,16 @@ def pytest_xdist_auto_num_workers(config: pytest.Config) -> int:
 
 @pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """The longest unit of work starts first. Everything else keeps its random order."""
-    items.sort(key=lambda item: not item.nodeid.startswith(_CLUSTERS))
+    """The longest unit of work starts first, and short ones end the run. The order is otherwise random."""
+    items.sort(key=lambda item: (not item.nodeid.startswith(_CLUSTERS), item.nodeid.startswith(_SHORT_FILES)))
+
+
+def pytest_sessionstart() -> None:
+    """Collect garbage less often, also while the tests are imported."""
+    gc.set_threshold(_YOUNG_OBJECTS)
 
 
 def pytest_collection_finish() -> None:
     """Keep the garbage collector from walking all modules and collected tests again and again."""
     gc.collect()
     gc.freeze()
-    gc.set_threshold(_YOUNG_OBJECTS)
