@@ -13,7 +13,7 @@ wherever it needs to see shards. `table_inspection.py` handles statements about 
 from __future__ import annotations
 
 from collections.abc import Mapping
-from functools import partial
+from functools import cache, partial
 
 from ..catalog import objects
 from ..parser.full_names import qualify_builtin_calls
@@ -249,14 +249,17 @@ FUNCTIONS = {
 
 def create_macros(connection: duck.Connection) -> None:
     """Create the macros that shadow `duckdb_tables()` and DuckDB's other catalog functions, and their schemas."""
+    # Send one script, so that a background thread waits for the GIL once instead of once per statement.
+    duck.execute(connection, _macros_sql())
+
+
+@cache
+def _macros_sql() -> str:
+    """Return the script that creates the macros. It is the same for every instance, and takes 3 ms to build."""
     macros = [_table_macro(name, query) for name, query in FUNCTIONS.items()]
     schemas = [f"CREATE SCHEMA IF NOT EXISTS {schema}" for schema in (SCHEMA, f"{HOME}.{VIEWS}")]
-    # Send one script, so that a background thread waits for the GIL once instead of once per statement.
-    duck.execute(
-        connection,
-        ";".join(
-            [*schemas, trigger_list.view_sql(()), *macros, _current_setting_macro({}), row_counts_sql({})]
-        ),
+    return ";".join(
+        [*schemas, trigger_list.view_sql(()), *macros, _current_setting_macro({}), row_counts_sql({})]
     )
 
 
