@@ -41,8 +41,6 @@ class Hint(IntFlag):
     """Only a change batch may read the uploaded rows. Otherwise the statement does nothing."""
     EXECUTIONS = 2048
     """Each optional row is one execution. The result has the row count of each that has run, or NULL."""
-    EVALUATED = 4096
-    """This INSERT reads whole rows, which have their columns' types and satisfy NOT NULL and CHECK."""
 
 
 DECISION = "INSERT INTO group_decisions VALUES (?, ?, now())"
@@ -72,6 +70,8 @@ class Execute:
     references: tuple[bytes, ...] = ()
     ticket: Ticket | None = None
     encoding: str = ""
+    checked: str = ""
+    """This comes from `StageBatch`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,10 +84,12 @@ class StageBatch:
 
     sql: str
     parameters: Parameters
-    hints: Hint
+    checked: str
+    """If the rows are whole and have their columns' types, this is a digest of the constraints that they satisfy."""
     references: tuple[bytes, ...] = ()
     name: str = ""
     decides: bool = False
+    hints: ClassVar[Hint] = Hint.OPTIONAL_ROWS
 
 
 class _Plain:

@@ -18,7 +18,6 @@ from ..node_requests import (
     Begin,
     End,
     Execute,
-    Hint,
     LockReferenced,
     Prepare,
     StageBatch,
@@ -54,7 +53,7 @@ def stage_batch(
     context: Context, submit: Submit, request: StageBatch, rows: pa.RecordBatchReader | None
 ) -> Task[Result]:
     """Run a `StageBatch` request, and return the write's result. The sender rolls back after an errors.Error."""
-    write = Execute(request.sql, request.parameters, request.hints | Hint.OPTIONAL_ROWS)
+    write = Execute(request.sql, request.parameters, request.hints, checked=request.checked)
     with context.connections.transactions.waiting_at_most(_STAGING_WAIT_S):
         result = yield from submit([write], None, rows)
         is_staged = result.tag != NO_BATCH and (yield from _hold(submit, request.references))

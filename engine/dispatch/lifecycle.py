@@ -159,7 +159,10 @@ class Lifecycle:
         if not (context.limits.enter(running, waits=True) if may_block else self._enter_if_idle(running)):
             running.end()
             return None
-        execution, was_autocommit = self._begin(running, handle, parameters), transactions.explicit is None
+        execution, was_autocommit = (
+            self._begin(running, handle, parameters, call),
+            transactions.explicit is None,
+        )
         sql, result = handle.sql, None
         try:
             if self.is_closed:
@@ -277,15 +280,14 @@ class Lifecycle:
         name = context.connections.transactions.session
         return Execution(handle.shown, name, began_at, context.security.client.user, parameters)
 
-    def _begin(self, running: Running, handle: Handle, parameters: Parameters) -> Execution:
+    def _begin(self, running: Running, handle: Handle, parameters: Parameters, call: Call) -> Execution:
         """Make a starting statement cancelable and monitored, and return its record."""
         self.latest = running
         self.statement, self.since = handle.shown, time.time()
         execution = self._new_execution(handle, parameters, self.since)
         # A user-defined function may run statements in another session, while its caller holds a slot.
-        self._context.session.activity.begin(
-            execution, may_queue=self.is_counted and interruption.current() is None
-        )
+        is_outermost = interruption.current() is None or bool(getattr(call.request, "ticket", None))
+        self._context.session.activity.begin(execution, may_queue=self.is_counted and is_outermost)
         if self._is_monitored:
             running.on_end = partial(self._context.gateway.monitor.finish, execution)
         return execution

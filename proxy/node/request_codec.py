@@ -48,7 +48,7 @@ def _encode(request: Request) -> list[Any]:
         ]
     if type(request) is StageBatch:
         write = Execute(request.sql, request.parameters, request.hints, request.references)
-        return ["StageBatch", request.name, request.decides, *_encode(write)[1:]]
+        return ["StageBatch", request.checked, request.name, request.decides, *_encode(write)[1:]]
     return [
         type(request).__name__,
         *(encode_tagged(getattr(request, name)) for name in request.__match_args__),
@@ -107,7 +107,8 @@ def _decode(name: str, *values: Any) -> Request:
     if name == "Execute":
         return Execute(*_statement_fields(*values))
     if name == "StageBatch":
-        return StageBatch(*_statement_fields(*values[2:]), *values[:2])
+        sql, parameters, _, references = _statement_fields(*values[3:])
+        return StageBatch(sql, parameters, values[0], references, *values[1:3])
     if name == "Snapshot":
         return Snapshot(values[0], Hint(values[1]))
     request: Request = _KINDS[name](*map(decode_tagged, values))

@@ -57,13 +57,13 @@ from ..client.wire import Wire
 from ..lines import requests
 from ..lines.connection import LinesConnection, Message
 from ..lines.framing import Frame, frame_header
-from ..lines.jobs import Job, result_format_of
+from ..lines.jobs import Job
 from ..lines.states import State
 from ..server import Server
 from ..wire_protocol import ConnectionLost
 from . import legacy_protocol, request_codec
 from .clock_propagation import ClockPropagator, ClockWire
-from .encoded_results import encode_result
+from .encoded_results import encode_result, format_for
 from .exchange import Exchange
 from .links.links import Links
 from .links.services import Peer
@@ -406,7 +406,7 @@ class NodeConnection(LinesConnection):
         """Run a batch of requests as a task, and send its error or result."""
         self.listening.statements += 1
         try:
-            result = yield from self.session.submit(job.request.batch, result_format_of(job.request))
+            result = yield from self.session.submit(job.request.batch, format_for(job.request))
             self._send_result(job, result, more=False)
         except ConnectionLost:
             raise
@@ -473,11 +473,11 @@ class NodeConnection(LinesConnection):
         if request.exchange is not None:
             return self._run_exchange(batch, request.exchange)
         if self._sent is None or INPUT_ROWS not in sql:
-            return self._submit(batch, result_format_of(request))
+            return self._submit(batch, format_for(request))
         # If this raises, the rows are kept for the retry.
         fencing.check(self.session.context.session, Statement(sql))
         try:
-            return self._submit(batch, result_format_of(request), self._sent.reader())
+            return self._submit(batch, format_for(request), self._sent.reader())
         finally:
             self._discard_upload()
 

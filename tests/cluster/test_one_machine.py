@@ -365,15 +365,16 @@ def test_a_restart_loses_staged_rows_but_keeps_the_port_and_the_data(nodes, load
 
 def queued_scans(node):
     with duckraft.connect(url(node)) as connection:
-        sql = "SELECT sum(value) FROM duckraft.metrics WHERE name LIKE 'duckraft_admission%_total' AND name NOT LIKE '%seconds%'"
+        sql = "SELECT sum(value) FROM duckraft.metrics WHERE name = 'duckraft_admissions_total'"
         return connection.execute(sql).fetchone()[0]
 
 
 @pytest.mark.parametrize("is_binary", [False, True])
 def test_a_group_encodes_the_rows_of_a_repeated_query(nodes, admin, is_binary):
     admin.execute(
-        "CREATE OR REPLACE TABLE wide SHARD BY HASH (k) AS SELECT least(range // 3, 5) AS k, range / 8 AS f, [range] AS l,"
-        " to_timestamp(range) AS ts, to_months(range::INT) AS i, range::DECIMAL(9, 2) AS d FROM range(9000)"
+        "CREATE OR REPLACE TABLE wide SHARD BY HASH (k) AS SELECT least(range // 3, 5) AS k, range / 8 AS f,"
+        " [range] AS l, to_timestamp(range) AS ts, to_months(range::INT) AS i, range::DECIMAL(9, 2) AS d"
+        " FROM range(9000)"
     )
     with postgres(nodes[1].settings["postgres"][0]) as client:
 
@@ -409,7 +410,9 @@ def test_any_node_coordinates_inserts_with_serial_keys(nodes):
         assert list(pool.map(insert, range(4))) == [True] * 4
         client.execute("GRANT INSERT ON notes TO bob")
         for node in nodes:
-            with postgres(node.settings["postgres"][0]) as bob:
-                with bob.execute("SET ROLE bob").copy("COPY notes (n) FROM STDIN") as copy:
-                    copy.write("0\n")
+            with (
+                postgres(node.settings["postgres"][0]) as bob,
+                bob.execute("SET ROLE bob").copy("COPY notes (n) FROM STDIN") as copy,
+            ):
+                copy.write("0\n")
         assert client.execute("SELECT count(DISTINCT id), sum(n) FROM notes").fetchall() == [(642, 880)]

@@ -230,7 +230,7 @@ class RemoteParticipant:
         return serial_keys.draw(self._context, generated, count)
 
     def write_batch(
-        self, write: Write, parts: Mapping[int, BatchPart], hints: Hint, keys: Set[Hashable] | None
+        self, write: Write, parts: Mapping[int, BatchPart], checked: str, keys: Set[Hashable] | None
     ) -> int | None:
         """Run a change batch in all groups at once, and return its row count, or None without an effect."""
         from .transactions.parallel_batches import write_in_parallel  # Imported lazily: it needs Arrow.
@@ -238,7 +238,7 @@ class RemoteParticipant:
         execute = self._write_request(write, 0, has_rows=True)
         by_group = {write.table.groups[shard]: part for shard, part in parts.items()}
         invariant(len(by_group) == len(parts), "a group is one shard of a distributed table")
-        request = StageBatch(execute.sql, execute.parameters, hints)
+        request = StageBatch(execute.sql, execute.parameters, checked)
         return write_in_parallel(self._context, write.table, request, by_group, keys)
 
     def write_executions(self, write: Write, shard: int, rows: pa.RecordBatch) -> Sequence[int] | None:

@@ -62,7 +62,7 @@ def draw(context: Context, generated: GeneratedValue, count: int) -> Sequence[st
 
 
 def _usable_sequence(context: Context, call: str) -> str:
-    """Return the DDL of the sequence of a plain `nextval` if the client may advance and read it, and otherwise ""."""
+    """Return the DDL of the sequence of a plain `nextval` if the client may use it, and otherwise ""."""
     gateway, client, name = context.gateway, context.client, only_sequence(call)
     key = name and tuple(map(fold, gateway.schema_and_name(name)))
     if (sequence := next((one for one in gateway.catalog.sequences if one.key == key), None)) is None:
@@ -70,11 +70,8 @@ def _usable_sequence(context: Context, call: str) -> str:
     may_use = (
         gateway.access.is_unrestricted(client)
         or not client.current_user
-        or all(
-            gateway.catalog.access.has_table_privilege(
-                client.current_user, (RELATION, *sequence.key), privilege
-            )
-            for privilege in (TablePrivilege.SELECT, TablePrivilege.UPDATE)
+        or gateway.catalog.access.has_table_privilege(
+            client.current_user, (RELATION, *sequence.key), TablePrivilege.UPDATE
         )
     )
     return sequence.sql if may_use else ""

@@ -131,8 +131,10 @@ def destination_of(context: Context, statement: Statement) -> Destination:
     if statement.kind is StatementKind.QUERY and (selects_literals(sql) or _is_about_nodes(context, sql)):
         return Destination.HERE
     # Each node numbers rows in its own way, and a write by rowid uses the primary's numbers.
-    needs_primary = catalog_names(context.gateway).may_advance(sql) or (
-        "rowid" in words_of(sql) and _reads_tables(context, sql)
+    needs_primary = (
+        catalog_names(context.gateway).may_advance(sql)
+        or "currval" in words_of(sql)
+        or ("rowid" in words_of(sql) and _reads_tables(context, sql))
     )
     if needs_primary and statement.kind is not StatementKind.COPY_TO:
         return Destination.PRIMARY

@@ -124,9 +124,14 @@ class AggregateRewriter:
         kind = "BIGINT" if function == "count" else self._select.type_of(value)
         if function == "sum":
             kind = self._parser.describe(f"SELECT sum(CAST(NULL AS {kind}))")[0].type
-        if self._builder.is_matching and self._builder.stored_partial(function, value) is None:
-            derived = Partials(self._builder, function, self._select.type_of(value), kind).of(value)
-            return _filtered(Aggregate(function, "", kind).merged(derived), [*filters, f"{GROUPS}.part = 0"])
+        if self._builder.is_matching:
+            derived = self._builder.stored_partial(function, value) or Partials(
+                self._builder, function, self._select.type_of(value), kind
+            ).of(value)
+            return _filtered(
+                Aggregate(function, "", kind).merged(derived),
+                [*filters, *[f"{GROUPS}.part = 0"] * self._builder.has_values],
+            )
         return self._merged(Aggregate(function, self._builder.argument(value).name, kind), filters)
 
     def _merged(self, aggregate: Aggregate, filters: Sequence[str]) -> str:

@@ -20,6 +20,7 @@ from .flattening import FlatSelect, is_grouped
 from .inlining import Inliner
 from .select_rewrite import SelectRewriter
 from .syntax import Node, Parser, nodes, unsupported_error
+from .templates import Template
 
 if TYPE_CHECKING:
     from ...catalog.objects import Definition
@@ -85,12 +86,12 @@ def analyze(
 
 @contextmanager
 def open_parser(
-    gateway: Gateway, settings: Settings, parameters: Parameters = None, fill: Callable[[str], str] = str
+    gateway: Gateway, settings: Settings, parameters: Parameters = None, template: Template | None = None
 ) -> Iterator[Parser]:
     """Yield a parser and binder of queries on an internal DuckDB connection that has these settings."""
     with gateway.internal_connection(about_rows=False) as connection:
         switch_overrides(connection, settings, current_overrides(connection))
-        yield Parser(connection, parameters, fill)
+        yield Parser(connection, parameters, template)
 
 
 def check_columns(

@@ -27,6 +27,7 @@ from .syntax import (
     nodes,
     non_row_wise_part,
     replace_expressions,
+    signature,
     unsupported_error,
 )
 from .times.expressions import TimeProver
@@ -60,6 +61,7 @@ class CoreBuilder:
         }
         """These tables are joined to the stored groups. Each has a new name for every column that is read."""
         self.is_matching = core is not None
+        self.has_values = core is not None and bool(core.value_sets)
         self._prover = prover
         self.select = select
         self.keys = [*core.keys] if core else []
@@ -75,8 +77,13 @@ class CoreBuilder:
 
     def find_key(self, expression: Node) -> str | None:
         """Return the name of the view's stored grouping column that holds an expression, or None."""
-        wanted = self.select.signature_of(expression)
-        return next((one.name for one in self.keys if one.signature == wanted), None)
+        return next((one.name for one in self.keys if self._holds(one, expression)), None)
+
+    def _holds(self, stored: Input, expression: Node) -> bool:
+        """Return whether an input is an expression. In a definition, whose digest must last, their order matters."""
+        if self._core is None:
+            return signature(self._expressions[stored.name]) == signature(expression)
+        return stored.signature == self.select.signature_of(expression)
 
     def add_key(self, expression: Node) -> None:
         """Add an expression as a stored grouping column of a new view, unless it is constant or already there.
@@ -110,7 +117,9 @@ class CoreBuilder:
             if (
                 node["class"] in ("FUNCTION", "CAST")
                 and inexact
-                and not inexact.isdisjoint(map(self.select.signature_of, nodes(node)))
+                and not inexact.isdisjoint(
+                    self.select.signature_of(one) for one in nodes(node) if "class" in one
+                )
             ):
                 return (
                     node  # It could tell equal values apart, such as 0.0 and -0.0, of which the key has one.
@@ -122,8 +131,7 @@ class CoreBuilder:
 
     def argument(self, expression: Node) -> Input:
         """Return the stored input for an aggregate's argument, adding it if the expression is new."""
-        wanted = self.select.signature_of(expression)
-        if (found := next((one for one in self._arguments if one.signature == wanted), None)) is None:
+        if (found := next((one for one in self._arguments if self._holds(one, expression)), None)) is None:
             self._arguments.append(found := self._input(f"a{len(self._arguments)}", expression))
         return found
 
@@ -136,7 +144,7 @@ class CoreBuilder:
 
     def stored_partial(self, function: str, value: Node) -> str | None:
         """Return the qualified column that has the count, sum, min or max of a value, or None if none has."""
-        names = {one.name for one in self._arguments if one.signature == self.select.signature_of(value)}
+        names = {one.name for one in self._arguments if self._holds(one, value)}
         stored = enumerate(self._aggregates)
         found = (
             at
@@ -148,7 +156,7 @@ class CoreBuilder:
     def value_set(self, expressions: Sequence[Node]) -> tuple[int, Sequence[Input]]:
         """Have a view store a count for each combination of these values; return that set's number and columns."""
         for part, inputs in enumerate(self._value_sets, 1):
-            if [one.signature for one in inputs] == [*map(self.select.signature_of, expressions)]:
+            if len(inputs) == len(expressions) and all(map(self._holds, inputs, expressions)):
                 return part, inputs
         self._check_may_add()
         first = sum(map(len, self._value_sets))

@@ -1,6 +1,6 @@
 """This module estimates how much work a view saves a query, in units of one row that is scanned and aggregated.
 
-The statistics come from the view's state, which knows the rows of each tenant and the span of their times. A *tenant*
+The statistics come from the view's state, which knows the rows of each tenant and of each time. A *tenant*
 is a value of the table's first sort column, or else of its shard key. No estimate can change a result.
 """
 
@@ -23,17 +23,22 @@ from ...parser.parameters import named_parameters
 from ...types import Parameters, fold
 from .definition import Core
 from .storage import CoreStorage, full_name
-from .times.ranges import NEVER, Range, Split, share_of
+from .times.ranges import DAY_US, Range, Split, share_of
 
 if TYPE_CHECKING:
     from ...gateway.gateway import Gateway
+    from ...gateway.services.cluster import PrimarySession
 
 FIXED_COST = 400_000
 """DuckDB takes this much longer to plan and start a query that merges state, deltas and edges."""
 _GROUP_COST, _ZONED_ROW_COST, _SKIPPED_ROW_COST = 4, 8, 0.1
-_LARGEST_TENANTS, _MAX_STATES = 1000, 256
+_LARGEST_TENANTS, _PERIODS, _MAX_STATES = 1000, 64, 256
 _MIN_AGE_S, _MAX_AGE_S, _AGE_PER_DURATION = 10.0, 600.0, 500
 _VALUE = re.compile(r"\$(\w+)|'([^']*)'|(-?\d+)")
+
+
+Period = tuple[Range, float]
+"""A period is a range of times, and its share of the rows."""
 
 
 class Size(NamedTuple):
@@ -51,7 +56,7 @@ class Statistics:
     whole: Size = field(default_factory=Size)
     tenants: Mapping[str, Size] = field(default_factory=dict)
     others: Size = field(default_factory=Size)
-    span: Range = (-NEVER, NEVER)
+    periods: Sequence[Period] = ()
     table_rows: float = 0
 
 
@@ -62,7 +67,7 @@ class Estimate:
     core: Core
     size: Size
     skipped_rows: float
-    span: Range
+    periods: Sequence[Period] = ()
 
     def saving(self, split: Split | None = None, *, is_zoned: bool | None = None) -> float:
         """Return the saved work, which is negative if the table is cheaper. The defaults give an upper bound."""
@@ -72,7 +77,9 @@ class Estimate:
         saved = (
             self.size.rows * row_cost - self.size.groups * _GROUP_COST + self.skipped_rows * _SKIPPED_ROW_COST
         )
-        return saved * (1 if split is None else share_of(split.stored, self.span)) - FIXED_COST
+        if split is not None and self.periods:
+            saved *= sum(share * share_of(split.stored, times) for times, share in self.periods)
+        return saved - FIXED_COST
 
 
 @while_unchanged(lambda gateway: gateway.instance_in_any_state)
@@ -102,7 +109,7 @@ def estimate(
         scanned *= (
             size.rows / max(statistics.whole.rows, 1) if table.sort_key else 1 / table.strategy.shard_count
         )
-    return Estimate(core, size, max(scanned - size.rows, 0), statistics.span)
+    return Estimate(core, size, max(scanned - size.rows, 0), statistics.periods)
 
 
 def note_compaction(gateway: Gateway, storage: CoreStorage, deltas: int) -> None:
@@ -140,23 +147,34 @@ def _compared(sql: str, column: str) -> Sequence[tuple[str, str, str]]:
     return [value for comparison in found for value in _VALUE.findall(comparison[1])]
 
 
+def _read_periods(session: PrimarySession, storage: CoreStorage, rows: int) -> list[Period]:
+    """Return periods with about as many rows each, so that a stray time distorts only one. Raises errors.Error."""
+    key, state = storage.core.time_keys[0], full_name(storage.state)
+    times = f"SELECT epoch_us({key.key.name}) AS us, sum(n) AS n FROM {state} WHERE part = 0 GROUP BY 1"
+    numbered = (
+        f"SELECT *, (sum(n) OVER (ORDER BY us ASC) - 1) * {_PERIODS} // {rows} AS period FROM ({times})"
+    )
+    found = session.execute(
+        f"SELECT min(us), max(us), sum(n) FROM ({numbered}) WHERE us IS NOT NULL GROUP BY period"
+    )
+    width_us = key.grid.width_us or key.grid.months * 30 * DAY_US
+    return [((low, high + width_us), count / rows) for low, high, count in found.fetchall()]
+
+
 def _read_statistics(gateway: Gateway, storage: CoreStorage) -> Statistics:
     """Scan a state, and keep the result for hundreds of times as long as that took. Raises errors.Error."""
     core, began_s = storage.core, time.monotonic()
-    time_us = f"epoch_us({core.time_keys[0].key.name})" if core.time_keys else "CAST(NULL AS BIGINT)"
     tenants = (
         f"SELECT CAST({_tenant_key(core) or 'NULL'} AS VARCHAR) AS tenant, coalesce(sum(n) FILTER (part = 0), 0) AS n,"
-        f" count(*) AS stored, min({time_us}) AS low, max({time_us}) AS high FROM {full_name(storage.state)} GROUP BY 1"
+        f" count(*) AS stored FROM {full_name(storage.state)} GROUP BY 1"
     )
-    totals = ", ".join(
-        f"{call} OVER ()" for call in ("sum(n)", "sum(stored)", "count(*)", "min(low)", "max(high)")
-    )
+    totals = ", ".join(f"{call} OVER ()" for call in ("sum(n)", "sum(stored)", "count(*)"))
     query = f"SELECT tenant, n, stored, {totals} FROM ({tenants}) ORDER BY n DESC LIMIT {_LARGEST_TENANTS}"
     with closing(gateway.services.open_session(Client(application="view statistics"))) as session:
         session.execute("SET statement_timeout = '5s'")
         largest = session.execute(query).fetchall()
-        rows, groups, count, low, high = largest[0][3:] if largest else (0, 0, 0, None, None)
-        table_rows = rows
+        rows, groups, count = largest[0][3:] if largest else (0, 0, 0)
+        table_rows, periods = rows, _read_periods(session, storage, rows) if core.time_keys and rows else []
         if core.condition_signatures:
             session.execute("SET view_rewrite = off")
             ((table_rows,),) = session.execute(f"SELECT count(*) FROM {core.sources[0].name}").fetchall()
@@ -168,6 +186,6 @@ def _read_statistics(gateway: Gateway, storage: CoreStorage) -> Statistics:
         Size(
             (rows - sum(row[1] for row in largest)) / rest, (groups - sum(row[2] for row in largest)) / rest
         ),
-        (-NEVER, NEVER) if low is None else (low, high + (core.time_keys[0].grid.width_us or 1)),
+        periods,
         table_rows,
     )

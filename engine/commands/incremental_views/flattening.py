@@ -10,6 +10,7 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import field, replace
+from hashlib import sha256
 from itertools import islice
 from typing import TYPE_CHECKING, Any
 
@@ -92,6 +93,7 @@ class FlatSelect:
         """This has the ON conditions of each table that is the right side of a LEFT JOIN."""
         self._gateway = gateway
         self._is_nested = is_nested
+        self._signatures: dict[int, tuple[Node, str]] = {}
         self.scope, self.items = self._select(select)
 
     @property
@@ -119,27 +121,32 @@ class FlatSelect:
 
     def signature_of(self, expression: Node) -> str:
         """Return a signature of a resolved expression that ignores the order of commutative operands."""
-        return signature(replace_expressions(expression, self._in_order))
-
-    def _in_order(self, node: Node) -> Node | None:
-        """Return a commutative operation with its operands sorted, or None for other nodes."""
-
-        def ordered(operands: Sequence[Node]) -> list[Node]:
-            return sorted(replace_expressions([*operands], self._in_order), key=signature)
-
-        if node["type"] in MIRRORED:
-            (left,), (right,) = ordered([node["left"]]), ordered([node["right"]])
-            forms = (
-                {"left": left, "right": right},
-                {"left": right, "right": left, "type": MIRRORED[node["type"]]},
+        if id(expression) not in self._signatures:
+            flat = replace_expressions(
+                expression, lambda one: None if one is expression else {"is": self.signature_of(one)}
             )
-            return min((node | form for form in forms), key=signature)
-        if node["class"] == "CONJUNCTION":
-            return node | {"children": ordered(node["children"])}
-        with suppress(NotSupportedError):  # Inside a lambda it does not bind alone.
-            if function_name(node) == "*" or (function_name(node) == "+" and "[" not in self.type_of(node)):
-                return node | {"arguments": ordered(node["arguments"])}
-        return None
+            self._signatures[id(expression)] = (
+                expression,
+                sha256(signature(self._in_order(flat, expression)).encode()).hexdigest(),
+            )
+        return self._signatures[id(expression)][1]
+
+    def _in_order(self, flat: Node, original: Node) -> Node:
+        """Sort the operands of a commutative operation, in a copy that has their signatures in their place."""
+        if flat.get("type") in MIRRORED:
+            mirrored = {"left": flat["right"], "right": flat["left"], "type": MIRRORED[flat["type"]]}
+            return min(flat, flat | mirrored, key=signature)
+        if flat.get("class") == "CONJUNCTION":
+            return flat | {"children": sorted(flat["children"], key=signature)}
+        if (
+            function_name(flat) in ("*", "+")
+            and (ordered := sorted(flat["arguments"], key=signature)) != flat["arguments"]
+        ):
+            with suppress(NotSupportedError):  # Inside a lambda it does not bind alone.
+                return (
+                    flat if "[" in self.type_of(original) else flat | {"arguments": ordered}
+                )  # + joins lists.
+        return flat
 
     def is_required(self, column: Node) -> bool:
         """Return whether a resolved column is never NULL."""

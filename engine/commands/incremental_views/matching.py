@@ -97,7 +97,7 @@ def match(
 ) -> list[Match | str]:
     """Return for each core a match that prefers it to the others, or the reason why it answers no SELECT."""
     found: list[Match | str] = []
-    with open_parser(gateway, settings, parameters, template.filled) as parser:
+    with open_parser(gateway, settings, parameters, template) as parser:
         for core in cores:
             try:
                 found.append(_Matcher(gateway, parser, settings).match(template.sql, core, cores))

@@ -29,9 +29,10 @@ class Partials:
         """Return the partial aggregate of a value. Raises NotSupportedError."""
         if (constant := self._builder.over_keys(value)) is not None:
             return self._of_copies(constant, _ROWS)
-        kinds = {self._kind, self._select.type_of(value)}
-        if self._function != "count" and len(kinds) > 1 and not all(map(_WIDENED.fullmatch, kinds)):
-            raise unsupported_error("a value that is cast")
+        if (kind := self._select.type_of(value)) != self._kind:
+            if self._function != "count" and not all(map(_WIDENED.fullmatch, (kind, self._kind))):
+                raise unsupported_error("a value that is cast")
+            return Partials(self._builder, self._function, kind, self._total_type).of(value)
         if (stored := self._builder.stored_partial(self._function, value)) is not None:
             return f"CAST({stored} AS {self._total_type})"
         if self._function == "count" and self._is_never_null(value):
@@ -49,7 +50,11 @@ class Partials:
         condition, value = first["when_expr"], first["then_expr"]
         rest = case | {"case_checks": others} if others else case["else_expr"]
         if (decided := self._builder.over_keys(condition)) is not None:
-            return f"CASE WHEN {self._parser.sql(decided)} THEN {self.of(value)} ELSE {self.of(rest)} END"
+            # On their own, the later branches might have another type.
+            later = self._of_case(rest) if others else self.of(rest)
+            return f"CASE WHEN {self._parser.sql(decided)} THEN {self.of(value)} ELSE {later} END"
+        if others:
+            raise unsupported_error("several conditions that it does not store")
         filtered, marked = (
             self._parser.case_when(condition, one) for one in (value, self._parser.expression("1"))
         )

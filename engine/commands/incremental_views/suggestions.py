@@ -20,6 +20,7 @@ from ...gateway.services.sessions import Client
 from ...gateway.shards.names import user_table
 from ...lazy import dataclass
 from ...parser.fingerprint import number_parameters, without_terminator
+from ...parser.mentions import identifiers
 from ...parser.parameters import parameters_in
 from ...types import Parameters, Row, fold, quote_identifier
 from .analysis import analyze, open_parser, reduces, with_selects
@@ -30,9 +31,9 @@ from .inlining import Inliner
 from .matching import Match, match
 from .storage import incremental_views
 from .substitution import may_aggregate
-from .syntax import Node, all_of, is_aggregate, nodes, non_row_wise_part, replace_expressions
+from .syntax import Node, all_of, arguments, is_aggregate, nodes, non_row_wise_part, replace_expressions
 from .templates import Template
-from .times.ranges import NEVER, ZONED
+from .times.ranges import ZONED
 
 if TYPE_CHECKING:
     from ...gateway.gateway import Gateway
@@ -121,27 +122,33 @@ def _views_for(gateway: Gateway, sql: str, parameters: Parameters) -> Iterator[t
     with open_parser(gateway, (), parameters) as parser:
         with_selects(Inliner(gateway, parser, keeps_incremental=True).expand(sql, "main"), collect)
         for select, flat in selects:
-            for view in dict.fromkeys(_candidate(select, flat, width) for width in _WIDTHS):
+            for view in dict.fromkeys(_candidate(gateway, select, flat, width) for width in _WIDTHS):
                 if answers([core := _core_of(gateway, view)]):
                     whole, selected = _sizes(gateway, core, flat, parameters)
-                    if Estimate(core, selected, 0, (-NEVER, NEVER)).saving() > 0:
+                    if Estimate(core, selected, 0).saving() > 0:
                         yield view, whole
                     break
 
 
-def _candidate(select: Node, flat: FlatSelect, width: str) -> _View:
+def _candidate(gateway: Gateway, select: Node, flat: FlatSelect, width: str) -> _View:
     """Return the view that has a SELECT's aggregates, and all else that it reads of their table as keys."""
     clauses = [select[name] for name in ("group_expressions", "having", "qualify")]
     clauses += [order["expression"] for one in select["modifiers"] for order in one.get("orders", ())]
     parts = [value for _, value in flat.items] + flat.resolve(
         [one for one in clauses if not _is_star(one)], flat.scope
     )
-    calls = [*filter(is_aggregate, nodes(parts))]
+    filters = [flat.conditions, *flat.left_joins.values()]
+    calls = [one for call in filter(is_aggregate, nodes(parts)) for one in _unconditional(call, filters)]
     alias = min(_aliases(calls) or flat.tables, key=lambda one: flat.tables[one].is_reference)
     others = replace_expressions(
         parts, lambda node: flat.parser.expression("0") if is_aggregate(node) else None
     )
-    keys = set[str]()
+    table, keys = flat.tables[alias], set[str]()
+    security = gateway.catalog.access.row_security.get((RELATION, *table.key))
+    guarded = identifiers(" ".join(policy.using for policy in (security.policies if security else ())))
+    filters.append(
+        [flat.parser.column(alias, one.name) for one in table.columns if fold(one.name) in guarded]
+    )
 
     def add_key(node: Node) -> Node | None:
         is_time = any(is_column(one) and flat.type_of(one) in ("TIMESTAMP", ZONED) for one in nodes(node))
@@ -156,13 +163,20 @@ def _candidate(select: Node, flat: FlatSelect, width: str) -> _View:
         return node
 
     grouped = [part for part in parts if not any(map(is_aggregate, nodes(part)))]
-    replace_expressions(
-        [grouped or others, *filter(is_column, nodes([flat.conditions, *flat.left_joins.values()]))], add_key
-    )
+    replace_expressions([grouped or others, *filter(is_column, nodes(filters))], add_key)
     aggregates = [flat.shown(call) for call in calls if has_columns(call)]
-    return _View(
-        flat.tables[alias], user_table(flat.tables[alias]), tuple(sorted(keys)), ("count(*)", *aggregates)
-    )
+    return _View(table, user_table(table), tuple(sorted(keys)), ("count(*)", *aggregates))
+
+
+def _unconditional(call: Node, filters: list[list[Node]]) -> list[Node]:
+    """Return the aggregates from which one with FILTER or CASE is derived, and add its conditions to `filters`."""
+    filters.append([call["filter"]])
+    call, given = call | {"filter": None}, arguments(call)
+    if len(given) != 1 or given[0]["class"] != "CASE" or call["distinct"]:
+        return [call]
+    filters.append([check["when_expr"] for check in given[0]["case_checks"]])
+    values = [*(check["then_expr"] for check in given[0]["case_checks"]), given[0]["else_expr"]]
+    return [call | {"arguments": [{"name": "", "expression": value}]} for value in values]
 
 
 def _is_star(part: object) -> bool:

@@ -15,6 +15,7 @@ from ...parser.parameters import parameters_in
 from ...planner.mergeable import AGGREGATES
 from ...storage import duck
 from ...types import Column, Parameters, Row, fold
+from .templates import Template
 
 Node = dict[str, Any]
 
@@ -69,13 +70,14 @@ def unsupported_error(construct: str, hint: str = "") -> NotSupportedError:
 class Parser:
     """A parser converts between text and trees, and binds queries, on one connection. It raises errors.Error.
 
-    `fill` replaces the markers of a template in the SQL that it runs.
+    It runs SQL with the literals of a `template`, whose `fixed` parameters are the same in each execution.
     """
 
     def __init__(
-        self, connection: duck.Connection, parameters: Parameters, fill: Callable[[str], str]
+        self, connection: duck.Connection, parameters: Parameters, template: Template | None
     ) -> None:
-        self.fill = fill
+        self.fill: Callable[[str], str] = str if template is None else template.filled
+        self.fixed = frozenset() if template is None else template.shaping
         self._written: dict[str, str] = {}
         self.connection = connection
         self._parameters = parameters

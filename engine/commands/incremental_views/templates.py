@@ -14,7 +14,9 @@ from ...storage.duck import Value
 from ...types import Parameters
 
 _FIRST_NUMBER = 90_000
-_MARKER = re.compile(r"""'[^']*'|"[^"]*"|\$(?:literal_)?(9\d{4})\b""")
+_MARKER = re.compile(r"""(?s)'[^']*'|"[^"]*"|--[^\n]*|/\*.*?\*/|\$(?:literal_)?(9\d{4})\b""")
+_UNMARKABLE = re.compile(r"(?i)\$\w*9\d{4}|\$\w*\$|\be'")
+"""In a query with one of these, `_MARKER` might not find exactly the markers."""
 _CLAUSES = frozenset(
     {"SELECT", "FROM", "WHERE", "GROUP", "HAVING", "WINDOW", "QUALIFY", "ORDER", "LIMIT", "OFFSET"}
 )
@@ -47,7 +49,8 @@ class Template:
         """Return what a match depends on of some parameters."""
         named = named_parameters(parameters) if parameters else {}
         return tuple(
-            (name, repr(value) if name in self.shaping else _type_of(value)) for name, value in named.items()
+            (name, repr(value) if name.lower() in self.shaping else _type_of(value))
+            for name, value in named.items()
         )
 
 
@@ -57,7 +60,7 @@ def template_of(query: str, lexemes: Sequence[Lexeme], kept: frozenset[str]) -> 
     names = {at: one.text[1:].lower() for at, one in enumerate(lexemes) if one.kind is Kind.PARAMETER}
     prefix = "$" if all(map(str.isdigit, names.values())) else "$literal_"
     edits, types, literals = list[Edit](), list[str](), []
-    for at in () if any(found[1] for found in _MARKER.finditer(query)) else sorted(filters):
+    for at in () if _UNMARKABLE.search(query) else sorted(filters):
         if lexemes[at].kind not in (Kind.STRING, Kind.NUMBER) or words[at] in kept:
             continue
         first = before = _start_of_run(words, at, _TYPE_WORDS)
@@ -91,7 +94,7 @@ def _in_filters(lexemes: Sequence[Lexeme]) -> Iterator[int]:
             clauses.append("")
         elif lexeme.text == ")" and clauses[1:]:
             clauses.pop()
-        elif lexeme.upper in _CLAUSES:
+        elif lexeme.upper in _CLAUSES and (lexemes[at - 1].upper, lexeme.upper) != ("DISTINCT", "FROM"):
             clauses[-1] = lexeme.upper
         elif "WHERE" in clauses and {"", "FROM", "WHERE"}.issuperset(clauses):
             yield at

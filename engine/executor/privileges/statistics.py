@@ -14,7 +14,7 @@ from .uses import Call, Trace
 
 READING_STATISTICS = frozenset({"stats", "vector_type", "bitstring_agg"})
 _WITH_COLUMN_VALUES = frozenset({"statistics", "storage_info", "pragma_storage_info"})
-_WITH_VALUES = _WITH_COLUMN_VALUES | {"advice", "shard_load"}
+_WITH_VALUES = _WITH_COLUMN_VALUES | {"advice", "shard_load", "view_suggestions"}
 _WITH_BOUNDS = (RangeStrategy, DirectoryStrategy)
 
 

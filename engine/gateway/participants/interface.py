@@ -11,7 +11,7 @@ from contextlib import AbstractContextManager
 from typing import TYPE_CHECKING, Any, Literal, Protocol, TypeAlias
 
 from ...lazy import dataclass
-from ...node_requests import Execute, Hint
+from ...node_requests import Execute
 from ...storage.value_codec import read_value, write_value
 from ...types import Column, Parameters, Row, quote_identifier
 from ..results.result import Result
@@ -220,12 +220,12 @@ class Remote(Participant, Protocol):
         """Return so many durable values of a call of `nextval`, which is given with its column's type, as text."""
 
     def write_batch(
-        self, write: Write, parts: Mapping[int, BatchPart], hints: Hint, keys: Set[Hashable] | None
+        self, write: Write, parts: Mapping[int, BatchPart], checked: str, keys: Set[Hashable] | None
     ) -> int | None:
         """Run a change batch in all groups at once, and return its row count, or None without an effect.
 
         An autocommit batch is committed. If it writes each of its rows, `keys` may have those of them that no batch in
-        the same commit may have.
+        the same commit may have. `checked` is as in `StageBatch`.
         """
 
     def write_executions(self, write: Write, shard: int, rows: pa.RecordBatch) -> Sequence[int] | None:

@@ -19,7 +19,7 @@ from ...storage.table_info import generated_columns
 from ...transactions.writer import ShardWriter
 from ...types import fold, fold_sql, quote_string
 from .names import shard_table
-from .stub_tables import DATABASE
+from .stub_tables import DATABASE, defining_table
 
 _IN_SCHEMA = f"database_name = $1 AND {fold_sql('schema_name')} = {fold_sql('$2')}"
 OF_TABLE = f"{_IN_SCHEMA} AND {fold_sql('table_name')} = {fold_sql('$3')}"
@@ -333,7 +333,7 @@ def defaults_and_generated(
 
 def nullable_columns(connection: duck.Connection, table: Table) -> frozenset[str]:
     """Return the lowercase names of a table's nullable columns."""
-    described = duck.rows(connection, f"DESCRIBE {shard_table(table, 0)}")
+    described = duck.rows(connection, f"DESCRIBE {defining_table(table)}")
     return frozenset(fold(str(row[0])) for row in described if row[2] == "YES")
 
 

@@ -27,7 +27,7 @@ from ....executor.remote.failover_wait import is_no_primary_error
 from ....executor.remote.group_sessions import GroupSessions, is_node_unavailable
 from ....gateway.composed import at_position
 from ....gateway.derived import ShapePart
-from ....gateway.results.query_start import AlwaysArrow, exact_arrow
+from ....gateway.results.query_start import AlwaysArrow, always, exact_arrow
 from ....gateway.results.result import Result
 from ....lazy import logger
 from ....monitoring.recorder import recording
@@ -284,18 +284,20 @@ def _run_in_group(
 ) -> Result:
     """Run the user's SQL unchanged in one group."""
 
+    wants, hints = context.call.wants_arrow, context.call.request.hints & Hint.PLANNED
+
     def run(by: GroupSessions) -> Result:
-        return wrap_group_result(
-            by.execute(
-                group,
-                sql,
-                parameters,
-                arrow=_arrow_wanted(context),
-                is_harmless=True,
-                hints=context.call.request.hints & Hint.PLANNED,
-                ticket=sessions.ticket,
-            )
+        execute = partial(
+            by.execute, group, sql, parameters, is_harmless=True, hints=hints, ticket=sessions.ticket
         )
+        if wants is not None and not isinstance(wants, AlwaysArrow) and context.session.was_rerun(sql):
+            result = execute(
+                arrow=always
+            )  # As values, the rows would probably have to be computed twice again.
+            if (casts := wants(result.columns)) and (casts is True or not any(casts)):
+                return wrap_group_result(result)
+            result.close()
+        return wrap_group_result(execute(arrow=_arrow_wanted(context)))
 
     if consistent_snapshots.enlist_if_needed(context, sessions, [group]):
         return run(sessions)
@@ -351,4 +353,4 @@ def wrap_group_result(result: Result) -> Result:
 def _arrow_wanted(context: Context) -> AlwaysArrow | None:
     """Return the client's Arrow format if another node can produce it, or None to request Python values."""
     wants = context.call.wants_arrow
-    return wants if isinstance(wants, AlwaysArrow) and not wants.types else None
+    return replace(wants, types=()) if isinstance(wants, AlwaysArrow) and not any(wants.types) else None

@@ -11,13 +11,15 @@ from dataclasses import replace
 from typing import Any
 
 from ....lazy import dataclass
+from ....types import fold
 from ..definition import TimeKey
 from ..flattening import FlatSelect, has_columns
-from ..syntax import MIRRORED, Node, arguments, function_name, nodes, signature
+from ..syntax import MIRRORED, Node, arguments, function_name, literal, nodes, signature
 from .ranges import DAY_US, NEVER, ZONED, Range, Split, split_range
 from .steps import DAY, TIME_TYPES, UTC, cast_type, interval_of, step_of
 from .zones import Zone
 
+_WEEKDAYS = frozenset({"dow", "dayofweek", "isodow"})
 _AT_LEAST, _AT_MOST = "COMPARE_GREATERTHANOREQUALTO", "COMPARE_LESSTHANOREQUALTO"
 _OPERATORS = {
     _AT_LEAST: ((0, 0), True, False),
@@ -147,7 +149,11 @@ class TimeProver:
     def _is_step(self, node: Node) -> bool:
         """Prove a step function of a shifted time."""
         step, grid = step_of(self._select, node), self._key.grid
-        time = self._shifted(step.time) if step is not None and grid.divides(step.grid) else None
+        time = (
+            (self._shifted(step.time) or self._by_weekday(step.time))
+            if step is not None and grid.divides(step.grid)
+            else None
+        )
         if step is None or time is None or not all(map(grid.survives, time.shifts_us)):
             return False
         if time.type == ZONED:
@@ -156,6 +162,23 @@ class TimeProver:
         self._zones |= dict.fromkeys((zone, time.slack_us) for zone in zones)
         self._has_steps = True
         return True
+
+    def _by_weekday(self, node: Node) -> _Shifted | None:
+        """Return `time - dayofweek(time) * INTERVAL 1 DAY`, the start of a week on Sunday, as a shifted time."""
+        given = arguments(node) if function_name(node) == "-" else []
+        if len(given) != 2 or function_name(given[1]) != "*" or (time := self._shifted(given[0])) is None:
+            return None
+        unit, weekday = sorted(arguments(given[1]), key=has_columns)
+        weekday = weekday["child"] if cast_type(weekday) in ("DECIMAL", "DOUBLE", "INTEGER") else weekday
+        names = {function_name(weekday), *(fold(literal(one, "STRING")) for one in arguments(weekday))}
+        if (
+            names.isdisjoint(_WEEKDAYS)
+            or interval_of(self._select, unit) != (0, 1, 0)
+            or not self._is_step(weekday)
+        ):
+            return None
+        zones = time.through(self._zone).through(self._zone).zones if time.type == ZONED else time.zones
+        return _Shifted(time.type, (*time.shifts_us, *[DAY_US] * 7), zones)
 
     def _is_truncation(self, time: Node, elapsed: Node) -> bool:
         """Prove `time - (local - date_trunc(unit, local))`, which is PostgreSQL's `date_trunc` with a zone."""

@@ -11,7 +11,7 @@ from ....lazy import dataclass
 from ....types import fold
 from ..definition import Input, TimeKey
 from ..flattening import FlatSelect, has_columns
-from ..syntax import Node, arguments, function_name, literal, non_row_wise_part
+from ..syntax import Node, arguments, function_name, literal, non_row_wise_part, replace_expressions
 from .ranges import DAY_US, SECOND_US, ZONED, Grid
 
 TIME_TYPES = ("DATE", "TIMESTAMP", ZONED)
@@ -100,10 +100,14 @@ def _bucket_step(select: FlatSelect, width: Node, time: Node, third: Node | None
     if third is None:
         return step
     kind, time_type = select.type_of(third), select.type_of(time)
-    if kind == "VARCHAR" and time_type == ZONED and not rest_us:
-        return replace(step, zone=select.parser.sql(third))
-    if kind == "INTERVAL" and (offset := interval_of(select, third)) and not offset[0]:
-        origin_us: int | None = _MONDAY_US + offset[1] * DAY_US + offset[2]
+    if kind == "VARCHAR" and time_type == ZONED:
+        if not rest_us:
+            return replace(step, zone=select.parser.sql(third))
+        origin_us = (
+            None if days else _constant(select, third, f"epoch_us(timezone(c, make_timestamp({_MONDAY_US})))")
+        )
+    elif kind == "INTERVAL" and (offset := interval_of(select, third)) and not offset[0]:
+        origin_us = _MONDAY_US + offset[1] * DAY_US + offset[2]
     else:
         is_origin = (
             kind in TIME_TYPES[: TIME_TYPES.index(time_type) + 1] if time_type in TIME_TYPES else False
@@ -147,7 +151,10 @@ def _text(select: FlatSelect, node: Node) -> str:
 
 def _constant(select: FlatSelect, node: Node, wanted: str) -> Any:
     """Evaluate SQL of the constant `c`, or return None if the node is not the same in each execution."""
-    if has_columns(node) or non_row_wise_part(node):
+    varying = replace_expressions(
+        node, lambda one: {} if one.get("identifier") in select.parser.fixed else None
+    )
+    if has_columns(node) or non_row_wise_part(varying):
         return None
     return select.parser.rows(f"SELECT {wanted} FROM (SELECT {select.parser.sql(node)} AS c)")[0][0]
 

@@ -24,7 +24,6 @@ from ....gateway.participants.key_hashes import Shards
 from ....gateway.participants.time_literals import with_time_literals
 from ....gateway.results.result import Result
 from ....gateway.shards.names import user_table
-from ....node_requests import Hint
 from ....parser.dml import Action, DmlParts
 from ....parser.insert import InsertParts
 from ....parser.parameters import parameters_in
@@ -124,7 +123,7 @@ def _write_at_once(
     if is_insert and writes_all and len(rows) <= _MAX_SHARING_ROWS:
         keys = set(values_in(plan.target, rows, merge.key.positions) if merge.matched and merge.key else ())
     remote = Finder(context.gateway, context.connections).remote
-    return remote.write_batch(write, sent, Hint.EVALUATED if is_insert else Hint.NONE, keys)
+    return remote.write_batch(write, sent, plan.target.constraints_digest if is_insert else "", keys)
 
 
 def _check_supported(plan: BatchPlan, source: pa.RecordBatch, *, has_policies: bool) -> None:

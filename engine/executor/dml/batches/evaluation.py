@@ -11,7 +11,7 @@ from numpy.typing import NDArray
 
 from ....errors import DataError, IntegrityError, NotSupportedError, ProgrammingError
 from ....gateway.connections.transport import are_plain
-from ....node_requests import Hint
+from ....node_requests import Execute
 from ....parser.dml import Action
 from ....parser.parameters import check_parameters, parameters_in
 from ....parser.statement import Statement
@@ -87,7 +87,7 @@ class Evaluation:
         check_parameters(self.statement.numbered.text, self.parameters)
         context.security.prepare_for(" ".join(target.defaults.values()))
         last_value.before_write(context, self.statement)
-        if plan.is_bound and Hint.EVALUATED in context.call.request.hints and self._has_table_schema():
+        if plan.is_bound and self._is_checked():
             self.source, self._is_valid = self._uploaded, True
             return
         for probe in plan.probes:
@@ -108,9 +108,11 @@ class Evaluation:
         else:
             self.source = self.whole_rows(rows)
 
-    def _has_table_schema(self) -> bool:
-        """Return whether the uploaded rows have exactly the columns of the table."""
-        return self._uploaded is not None and self._uploaded.schema.equals(self.plan.target.schema)
+    def _is_checked(self) -> bool:
+        """Return whether a coordinator has evaluated the uploaded rows, for the very same columns and constraints."""
+        request, target = self.context.call.request, self.plan.target
+        is_checked = isinstance(request, Execute) and request.checked == target.constraints_digest
+        return is_checked and self._uploaded is not None and self._uploaded.schema.equals(target.schema)
 
     def valid_source(self) -> pa.RecordBatch:
         """Return the source if all its rows are valid."""

@@ -7,7 +7,7 @@ from functools import cached_property
 
 import pyarrow as pa
 
-from ....catalog.capture import Capture, capture_of
+from ....catalog.capture import Capture, capture_of, digest
 from ....catalog.objects import KeyKind, Table, UniqueKey
 from ....gateway.columns import described_columns, user_defined_names
 from ....gateway.connections.transport import are_plain
@@ -64,6 +64,11 @@ class BatchTable:
     keys: tuple[LocalKey, ...]
     enforced: TableKeys
     capture: Capture | None
+
+    @cached_property
+    def constraints_digest(self) -> str:
+        """Return a digest of all that decides whether a single row is valid."""
+        return digest((self.columns, self.required, self.checks, self.generated))
 
     @cached_property
     def positions(self) -> Mapping[str, int]:

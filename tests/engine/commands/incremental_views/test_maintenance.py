@@ -257,7 +257,7 @@ def test_each_group_stores_and_answers_its_own_part_of_a_view_by_the_shard_key(d
     create(session, "totals", sql)
     for change in (
         "DELETE FROM orders WHERE v > 90",
-        "ALTER TABLE orders SHARD BY RANGE (tenant) (7, 11, MAXVALUE)",
+        "ALTER TABLE orders SHARD BY RANGE (tenant) (VALUES LESS THAN (7), VALUES LESS THAN (11), MAXVALUE)",
     ):
         rows(
             session,

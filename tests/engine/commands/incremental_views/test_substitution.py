@@ -59,6 +59,8 @@ def database(database_with, monkeypatch):
             False,
         ),
         ("SELECT kind AS a, sum(v) FROM positive WHERE " + "a + " * 100 + "1 > 0 GROUP BY 1", False),
+        ("SELECT sum(CASE kind WHEN 0 THEN 0.5 WHEN 1 THEN '1.5' ELSE v END) FROM positive", True),
+        ("SELECT count(*) -- it's\n FROM positive WHERE kind = 1 AND ts > '2026-01-31 04:30'", True),
         ("SELECT sum(v) FROM t", False),
         ("SELECT sum(v) FROM positive WHERE v > 1", False),
         ("SELECT max(v) FROM positive", False),
@@ -93,6 +95,15 @@ def test_one_match_serves_all_values_of_a_parameter(session):
             ["m"],
             [(count,)],
         )
+
+
+def test_a_match_does_not_keep_what_shapes_the_result(session):
+    rows(session, "SET view_rewrite = always")
+    for kind, unit, count in ((1, "month", 2), (2, "month", 2), (2, "day", 4)):
+        sql = f"SELECT date_trunc(?, ts), 1 IS DISTINCT FROM 2, sum(v) FILTER (WHERE kind = {kind}) FROM positive"
+        result = session.execute(f"{sql} GROUP BY 1", [unit])
+        assert (f"= {kind}" in result.columns[2].name, len(result.fetchall())) == (True, count)
+    assert "incremental views" in str(session.execute(f"EXPLAIN {sql} GROUP BY 1", [unit]).fetchall())
 
 
 def test_equal_keys_that_a_query_can_tell_apart_do_not_answer_it(session):

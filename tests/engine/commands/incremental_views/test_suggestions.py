@@ -11,7 +11,7 @@ pytestmark = pytest.mark.sql
 
 _QUERIES = (
     "SELECT date_trunc('day', ts) AS d, sum(v) FROM t WHERE k = 1 AND ts > '2026-01-01 00:17' GROUP BY 1 ORDER BY d",
-    "SELECT name, hour(ts), max(v) FROM names JOIN t USING (k) GROUP BY ALL ORDER BY ALL",
+    "SELECT name, hour(ts), max(CASE WHEN ts < now() THEN v END) FROM names JOIN t USING (k) GROUP BY ALL ORDER BY ALL",
     "SELECT v % 3, count(*) FROM t GROUP BY 1 HAVING avg(id) > 0",
 )
 _SUGGESTED = "SELECT statement, len(queries), expected_rows FROM duckraft.view_suggestions ORDER BY 2"

@@ -45,6 +45,8 @@ _GRAINS = (
     "time_bucket(INTERVAL 6 HOUR, {t})",
     "time_bucket(INTERVAL 1 DAY, {t}, INTERVAL 3 HOUR)",
     "time_bucket(INTERVAL 1 DAY, CAST(at_ AS TIMESTAMPTZ), '{zone}')",
+    "time_bucket(INTERVAL 2 HOUR, CAST(at_ AS TIMESTAMPTZ), '{zone}')",
+    "CAST({t} - extract(dow FROM {t}) * INTERVAL 1 DAY AS DATE)",
     "at_ IS NULL",
     "status",
 )
@@ -66,6 +68,7 @@ _AGGREGATES = (
     ),
     "sum(CASE WHEN status = 'paid' THEN amount ELSE 0 END)",
     "sum(CASE status WHEN 'new' THEN 1 WHEN 'paid' THEN amount END)",
+    "sum(CASE tenant WHEN 1 THEN amount WHEN 2 THEN '1.5' ELSE 0 END)",
     "count(CASE WHEN status IS NULL THEN 1 END)",
     "sum(CASE WHEN 50 < amount THEN 1 ELSE 0 END)",
     "sum(amount) FILTER (at_ >= '2026-10-03 15:41:00')",
