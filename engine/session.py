@@ -18,13 +18,14 @@ from types import SimpleNamespace
 from typing import TYPE_CHECKING, Protocol
 
 from . import forking
+from .commands import frame_views
 from .commands.settings import set_initial
 from .dispatch.context_factory import new_context
 from .dispatch.frontend import SqlFrontend
 from .dispatch.group_writes import run_referencing, stage_batch
 from .dispatch.lifecycle import Lifecycle
 from .errors import Notice, QueryCanceledError
-from .executor.dml import frame_views, temporary
+from .executor.dml import temporary
 from .executor.handles import Handle
 from .executor.privileges import permission
 from .executor.queries import routed_queries

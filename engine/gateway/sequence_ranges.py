@@ -54,8 +54,11 @@ class SequenceRanges:
 
     def take(self, name: Hashable, count: int, now_s: float, sequence: Source) -> list[str | None]:
         """Return so many values of a sequence, as text. Raises errors.Error."""
-        ranges = {key: one for key, one in self._ranges.items() if now_s - one.drawn_s < LIFETIME_S}
+        ranges = {key: one for key, one in self._ranges.items() if now_s - one.drawn_s < 2 * LIFETIME_S}
         own = ranges.setdefault(name, _Range())
+        if now_s - own.drawn_s >= LIFETIME_S:
+            own.size -= len(own.values)
+            own.values.clear()
         if (missing := count - len(own.values)) > 0:
             ahead = min(
                 own.size * 2 if now_s - own.drawn_s < LIFETIME_S / 4 else own.size * 3 // 4, _MAX_AHEAD
@@ -74,6 +77,13 @@ class SequenceRanges:
             int(str(taken[-1])),
         )  # The statement of a draw has discarded them.
         return taken
+
+    def take_drawn(self, name: Hashable, now_s: float) -> str | None:
+        """Return one value that was drawn ahead, or None if there is none."""
+        if (own := self._ranges.get(name)) is None or not own.values or now_s - own.drawn_s >= LIFETIME_S:
+            return None
+        self.last_taken = int(str(own.values[0]))
+        return own.values.popleft()
 
     def discard(self) -> None:
         """Forget all unused values, because the session uses a sequence in another way."""

@@ -72,6 +72,8 @@ _SIDE_EFFECT_FREE = frozenset(
 DDL_KINDS = DDL | {StatementKind.MATERIALIZED}
 NON_TRANSACTIONAL_KINDS = frozenset({StatementKind.FILES, StatementKind.ATTACHMENT, StatementKind.CHECKPOINT})
 """These kinds of statements run outside transactions and return no rows."""
+_HEAD_CHARS = 256
+"""A write usually names its table within so many characters, and lexing its rows would take long."""
 _MAY_WRITE = re.compile(
     r"(?is)\s*(?:/\*.*?\*/\s*)?(?:insert|update|merge|execute|copy|with\b.*\b(?:insert|update))\b"
 )
@@ -255,7 +257,7 @@ class Preparer(Generic[_P]):
         if self.has_caught_up or gateway.cluster is None or gateway.cluster.is_primary:
             return
         if _MAY_WRITE.match(sql) and not gateway.find_distributed(
-            name_of_target(sql[:LONG_INSERT_LENGTH]) or ("",)
+            name_of_target(sql[:_HEAD_CHARS]) or name_of_target(sql[:LONG_INSERT_LENGTH]) or ("",)
         ):
             session.catch_up()
             self.has_caught_up = True

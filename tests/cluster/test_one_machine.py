@@ -378,14 +378,17 @@ def test_a_group_encodes_the_rows_of_a_repeated_query(nodes, admin, is_binary):
     )
     with postgres(nodes[1].settings["postgres"][0]) as client:
 
-        def answers(keys, comment=""):
-            sql = f"SELECT * FROM wide WHERE k = %s ORDER BY f {comment}"
+        def answers(keys, alias=""):
+            sql = f"SELECT * FROM wide {alias} WHERE k = %s ORDER BY f"
             return repr(
-                [client.execute(sql, [key], prepare=True, binary=is_binary).fetchall() for key in keys]
+                [
+                    client.execute(sql.format(key), [key], prepare=True, binary=is_binary).fetchall()
+                    for key in keys
+                ]
             )
 
         client.execute("SET TimeZone = 'Asia/Kolkata'")
-        short, long = answers(range(-1, 5), "-- uncached"), answers([5], "-- uncached")
+        short, long = answers(range(-1, 5), '"uncached {}"'), answers([5], "uncached")
         answers([*range(5)] * 2)
         before = queued_scans(nodes[1])
         assert (answers(range(-1, 5)), queued_scans(nodes[1])) == (short, before)

@@ -48,7 +48,7 @@ from .queries import query_execution
 from .queries.query_sinks import run_with_buffered_query
 from .queries.remote_rows import localized, run_listing
 from .routing import can_coordinate, runs_insert_query_here
-from .serial_keys import with_serial_column
+from .serial_keys import with_serial_keys
 from .transactions import commit_driver, transaction_control
 
 
@@ -168,10 +168,13 @@ def _write(
             handling_group_errors(context, sessions, statement, writes=True),
             transactions.changing(statement.text) as transaction,
         ):
-            if is_primary(context) or not context.gateway.catalog.sequences:
+            if statement.kind is not StatementKind.INSERT or not (
+                is_remote and context.gateway.catalog.sequences
+            ):
                 result = run_here(context, statement, parameters)
             else:
-                result = with_serial_column(
+                transaction.check_may_write("INSERT")
+                result = with_serial_keys(
                     context, statement, lambda keyed: run_here(context, keyed, parameters)
                 )
             if is_outermost:

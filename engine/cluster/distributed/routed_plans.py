@@ -27,6 +27,7 @@ from ...gateway.results.result import Result
 from ...lazy import dataclass
 from ...node_requests import MISSING_REFERENCE, Begin, Execute
 from ...parser.consistency import Consistency
+from ...parser.fingerprint import fingerprint
 from ...parser.statement import Statement
 from ...planner.tier import Tier
 from ...tasks import BLOCKING, Task
@@ -36,6 +37,7 @@ from .coordinator import handling_group_errors, locks_tables_here
 from .names.named_tables import distributed_tables_of
 from .queries.group_plans import cached_group, cached_shard_keys
 from .remote import RemoteParticipant
+from .serial_keys import KeyedInsert
 
 Routed = Callable[[Context, Statement, Sequence[str], list[Any]], Task[Result | None]]
 """This runs a statement of the planned shape, given its literals and parameters."""
@@ -46,6 +48,9 @@ _MAX_SKIPPED_RUNS = 256
 
 def routed_write(context: Context, catalog: Catalog, statement: Statement) -> Routed | None:
     """Return a task that sends a write by key straight to its group, or None. Raises errors.Error."""
+    if (insert := KeyedInsert.of(context, statement)) is not None:
+        send = routed_write(context, catalog, Statement("0".join(insert.around)))
+        return None if send is None else partial(_with_serial_key, insert, send)
     gateway, sql = context.gateway, statement.text
     if context.client.node or is_scan(context, statement) or gateway.sequences.may_advance(sql):
         return None
@@ -65,6 +70,21 @@ def routed_write(context: Context, catalog: Catalog, statement: Statement) -> Ro
     if any(one.change is not None for one in parents):
         return None
     return partial(_write, catalog, [*tables, *parents], shape)
+
+
+def _with_serial_key(
+    insert: KeyedInsert,
+    send: Routed,
+    context: Context,
+    statement: Statement,
+    _: Sequence[str],
+    parameters: list[Any],
+) -> Task[Result | None]:
+    """Send an INSERT with a key that was drawn ahead, or return None. Without one, the general path draws more."""
+    keyed = insert.with_next_key(context) if statement.text == insert.sql else None
+    if keyed is None or (found := fingerprint(keyed.text)) is None:
+        return None
+    return (yield from send(context, keyed, found[1], parameters))
 
 
 def _allows_fast_path(context: Context, sessions: GroupSessions) -> bool:

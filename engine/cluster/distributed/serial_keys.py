@@ -12,17 +12,25 @@ from typing import TYPE_CHECKING
 from ...access.privileges import TablePrivilege
 from ...access.roles import RELATION
 from ...executor import last_value
-from ...executor.dml.generated_keys import GeneratedValue, omitted_serial_columns, only_sequence, values_query
+from ...executor.dml.generated_keys import (
+    GeneratedValue,
+    omitted_serial_columns,
+    only_sequence,
+    serial_key_rows,
+    values_query,
+    with_generated_keys,
+)
 from ...executor.dml.uploaded_rows import with_uploaded_rows
 from ...gateway.columns import Insertable, described_columns
 from ...gateway.composed import at_position
 from ...gateway.listed_columns import as_array
 from ...gateway.sequence_ranges import Source
-from ...lazy import regex
+from ...lazy import dataclass, regex
 from ...parser.statement import Statement
 from ...planner.mergeable import AGGREGATES
 from ...storage.rows import INPUT_ROWS
 from ...types import fold, quote_identifier
+from .connections.metadata_group import is_primary
 
 if TYPE_CHECKING:
     from ...executor.context import Context
@@ -55,7 +63,7 @@ def draw(context: Context, generated: GeneratedValue, count: int) -> Sequence[st
     if not ddl or _SHORT.search(ddl) or not is_long or context.temporaries.has_state:
         return query(count)
     source = Source(int(found[1]) if (found := _INCREMENT.search(ddl)) else 1, query, current)
-    name = generated[0], context.gateway.catalog.version
+    name = generated[0], context.client.role, context.gateway.catalog.version
     values = context.nodes.sequence_ranges.take(name, count, time.monotonic(), source)
     last_value.record(context, values)
     return values
@@ -109,7 +117,45 @@ def uploaded_serial_column(context: Context, statement: Statement) -> Insertable
     )
 
 
-def with_serial_column(context: Context, statement: Statement, run: Callable[[Statement], Result]) -> Result:
+def with_serial_keys(context: Context, statement: Statement, run: Callable[[Statement], Result]) -> Result:
+    """Run an INSERT as one that names its serial keys, which can then have a cached route. Raises errors.Error."""
+    if context.connections.uploaded_rows is not None:
+        return run(statement) if is_primary(context) else _with_serial_column(context, statement, run)
+    if context.connections.row_guards:
+        return run(statement)
+    with with_generated_keys(context, statement) as keyed:
+        return run(statement if keyed is statement else Statement(keyed.text))
+
+
+@dataclass(frozen=True, slots=True)
+class KeyedInsert:
+    """A `KeyedInsert` is an INSERT of one row, as the texts `around` the value that it takes from `call`."""
+
+    sql: str
+    around: tuple[str, ...]
+    call: str
+
+    @staticmethod
+    def of(context: Context, statement: Statement) -> KeyedInsert | None:
+        """Return a statement as a `KeyedInsert`, or None. Raises errors.Error."""
+        parts = statement.insert if statement.verb == "INSERT" and context.gateway.catalog.sequences else None
+        rows = None if parts is None else serial_key_rows(context, parts)
+        if parts is None or rows is None or len(rows.rows) != 1 or "\0" in statement.text:
+            return None
+        (generated,) = rows.counts
+        text = rows.with_literals(parts, statement.text, {generated: iter("\0")})
+        return KeyedInsert(statement.text, tuple(text.split("\0")), generated[0])
+
+    def with_next_key(self, context: Context) -> Statement | None:
+        """Return the statement with a value that the session has drawn ahead, or None. This never blocks."""
+        name = self.call, context.client.role, context.gateway.catalog.version
+        if (value := context.nodes.sequence_ranges.take_drawn(name, time.monotonic())) is None:
+            return None
+        last_value.record(context, [value])
+        return Statement(value.join(self.around))
+
+
+def _with_serial_column(context: Context, statement: Statement, run: Callable[[Statement], Result]) -> Result:
     """Run a write, with the values of any `uploaded_serial_column` added to its rows. Raises errors.Error."""
     uploaded, serial = context.connections.uploaded_rows, uploaded_serial_column(context, statement)
     rows = uploaded.peek(_MAX_ROWS, _MAX_BYTES) if uploaded and serial else None

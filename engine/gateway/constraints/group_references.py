@@ -7,6 +7,7 @@ transaction that has locked them may go on to remove their parent.
 
 from __future__ import annotations
 
+import json
 from collections.abc import Hashable, Mapping, Set
 from dataclasses import replace
 from typing import TYPE_CHECKING
@@ -16,7 +17,6 @@ from ...catalog.stored_keys import table_key
 from ...node_requests import MISSING_REFERENCE
 from ..connections.table_locks import Uses
 from ..derived import per_catalog_version
-from ..participants.interface import decoded, encoded
 from ..results.result import Result
 from .checks import ForeignKeyCheck
 from .enforced_keys import MAX_LISTED_VALUES, BoundForeignKey, Key, Value, key_of
@@ -72,14 +72,14 @@ def request_for(
     else:
         is_there = {parent.groups[shard] for shard in shards_of(link.parent, values)} == {group}
     key = lowered(parent.key), link.parent.columns, link.parent.types
-    return encoded(*key, list(values), wait, is_brief) if is_there else None
+    return json.dumps([*key, list(values), wait, is_brief]).encode() if is_there else None
 
 
 def answer_request(finder: Finder, data: bytes, *, may_block: bool) -> Result | None:
     """Run a `LockReferenced` request. Raises errors.Error, or returns None if it may not block and would have to."""
-    name, columns, types, listed, wait, is_brief = decoded(data)
+    name, columns, types, listed, wait, is_brief = json.loads(data)
     gateway, transactions, catalog = finder.gateway, finder.transactions, finder.gateway.catalog
-    uses, values = Uses(written={table_key(catalog, *name)}), frozenset(listed)
+    uses, values = Uses(written={table_key(catalog, *name)}), frozenset(map(tuple, listed))
     if may_block:
         transactions.check_usable()
         transactions.lock_tables(lambda: uses)

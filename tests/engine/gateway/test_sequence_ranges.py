@@ -34,4 +34,5 @@ def test_concurrent_sessions_draw_ranges_that_expire():
     assert (len(set(values)), sessions[1].last_taken) == (2000, values[-1])
     assert sequence.draws < 100
     sequence.values = itertools.count(10**6, 5)
-    assert take(sessions, sequence, 1, LIFETIME_S) == [10**6, 10**6 + 5]
+    assert [sessions[1].take_drawn("s", now_s) for now_s in (0, LIFETIME_S)] == [str(values[-1] + 5), None]
+    assert take(sessions, sequence, 1, LIFETIME_S)[0] == 10**6

@@ -28,7 +28,6 @@ from ....tasks import Task, complete
 from ....transactions.distributed.steps import Stage, StepRequest
 from ....transactions.distributed.two_phase_commit import DECISION_RETENTION_S, commit_batch, stage_batch
 from ..connections import loads
-from ..connections.metadata_group import is_primary
 from ..connections.step_requests import drive, perform_step
 from .commit_driver import warn_of_unreachable
 from .shared_commits import SharedCommits
@@ -120,8 +119,6 @@ def _autocommit(
     keys: Set[Hashable] | None,
 ) -> int | None:
     """Commit a batch, perhaps together with others, and return its row count, or None without an effect."""
-    if context.gateway.catalog.sequences and is_primary(context):
-        context.gateway.sequences.settle()  # Make the values durable before they are visible.
     run, rows = partial(_commit, context, request), sum(len(part.rows) for part in parts.values())
     interruption.check()
     with interruption.uninterruptible():

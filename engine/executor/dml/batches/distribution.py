@@ -122,6 +122,8 @@ def _write_at_once(
     writes_all = all(one.action is Action.UPDATE and not one.condition for one in merge.matched)
     if is_insert and writes_all and len(rows) <= _MAX_SHARING_ROWS:
         keys = set(values_in(plan.target, rows, merge.key.positions) if merge.matched and merge.key else ())
+    if plan.draws:
+        context.gateway.sequences.settle()  # Make the values durable before they are visible.
     remote = Finder(context.gateway, context.connections).remote
     return remote.write_batch(write, sent, plan.target.constraints_digest if is_insert else "", keys)
 

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Sized
 
-from ...storage import duck
-from ...types import fold
-from ..context import Context
-from .temporary import refresh_temporaries
+from ..executor.context import Context
+from ..executor.dml.temporary import refresh_temporaries
+from ..storage import duck
+from ..types import fold
 
 
 def register_frame(context: Context, name: str, frame: object) -> None:
