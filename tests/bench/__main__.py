@@ -45,6 +45,7 @@ from . import (
     reads,
     reshard,
     retention,
+    rollups,
     route,
     scale,
     shell,
@@ -90,6 +91,7 @@ main.add_command(jobs.jobs)
 main.add_command(large.large)
 main.add_command(mirror.mirror)
 main.add_command(retention.retention)
+main.add_command(rollups.rollups)
 main.add_command(scale.scale)
 main.add_command(subscribe.subscribe)
 main.add_command(views.views)

@@ -21,7 +21,7 @@ from tests.proxy.postgresql import running_server
 from . import overload
 from .keyed_table import LAYOUTS, LOAD_ROWS, START, connect, deployed
 
-PARTS = ("throughput", "policy", "growth", "aging", "checkpoint", "overload")
+PARTS = ("throughput", "policy", "growth", "aging", "checkpoint", "view", "overload")
 CLIENTS, WRITES_PER_S, _WRITERS = 8, 200, 8
 UPSERTED_ROWS_PER_S, _UPSERT_ROWS, _UPSERTERS = 5000, 500, 2
 _SHARE_ON_GROUPS, _SHARE_WITH_POLICY = 0.75, 0.8
@@ -30,7 +30,7 @@ _MEMORY = "4GB"
 _ROUNDS = 3
 _SPAN, _MONTH = timedelta(days=90), timedelta(days=30)
 _QUIET_S = 30
-_TABLE = (
+TABLE = (
     "CREATE TABLE event (tenant INTEGER, id BIGINT, created TIMESTAMP, page TEXT, visitor INTEGER, amount INTEGER,"
     " PRIMARY KEY (tenant, id))"
 )
@@ -235,7 +235,7 @@ def _postgresql(rows, tenants):
     settings = [f"shared_buffers={_MEMORY}", "work_mem=64MB", "max_wal_size=16GB", "jit=off"]
     with running_server(settings) as server:
         events = Events(partial(psycopg.connect, server.address, autocommit=True), rows, tenants)
-        events.run(_TABLE)
+        events.run(TABLE)
         events.load(0, rows, LOAD_ROWS)
         events.run("CREATE INDEX ON event (tenant, created)", "VACUUM ANALYZE event", "CHECKPOINT", *_POLICY)
         yield events
@@ -245,7 +245,7 @@ def _postgresql(rows, tenants):
 def _duckraft(layout, rows, tenants):
     with deployed(layout, _MEMORY) as (cluster, on):
         events = Events(partial(connect, cluster), rows, tenants, on=on)
-        events.run(f"{_TABLE} SORTED BY (tenant, created) SHARD BY HASH (tenant){on}")
+        events.run(f"{TABLE} SORTED BY (tenant, created) SHARD BY HASH (tenant){on}")
         began_s = time.perf_counter()
         events.load(0, rows, LOAD_ROWS)
         loaded_s = time.perf_counter()
@@ -284,6 +284,29 @@ def _policy(layout, plain, seconds):
     own, other = _side_by_side([pooled, plain], [], seconds)
     click.echo(f"{layout}, SET and a policy: {own.rate / other.rate:.2f} of a WHERE (goal 0.8); {own}")
     click.echo(f"  with a WHERE: {other}")
+
+
+def _view(layout, events, runs=200):
+    """Print how a view changes each query's latency, against a session in the same run that ignores views."""
+    events.run(
+        "CREATE INCREMENTAL MATERIALIZED VIEW hourly SORTED BY (tenant) AS"
+        " SELECT tenant, date_trunc('hour', created), count(*), sum(amount) FROM event GROUP BY ALL"
+    )
+    with events.connect() as aware, events.connect() as plain:
+        plain.execute("SET view_rewrite = off")
+        for name, tenants in (("any tenant", events.tenants), ("the largest", 1)):
+            ratios = []
+            for sql in QUERIES:
+                latencies_s = {aware: [], plain: []}
+                for tenant in random.choices(range(tenants), k=runs):
+                    for connection in random.sample([aware, plain], 2):
+                        began_s = time.perf_counter()
+                        events._query(connection, sql, tenant)
+                        latencies_s[connection].append(time.perf_counter() - began_s)
+                ratios.append(
+                    f"{statistics.median(latencies_s[aware]) / statistics.median(latencies_s[plain]):.2f}"
+                )
+            click.echo(f"{layout}, latency of each query with a view, {name}: {', '.join(ratios)} (goal 1.1)")
 
 
 def _growth(small, seconds):
@@ -356,5 +379,7 @@ def tenants_command(parts, layouts, rows, tenants, seconds):
                     _aging(ours, seconds)
                 if "checkpoint" in parts:
                     _checkpoint(layout, ours)
+                if "view" in parts:
+                    _view(layout, ours)
     if "overload" in parts:
         overload.run(seconds=seconds)

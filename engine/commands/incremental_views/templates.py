@@ -103,5 +103,7 @@ def _in_filters(lexemes: Sequence[Lexeme]) -> Iterator[int]:
 def _type_of(value: object) -> Hashable:
     """Return what determines the type of a parameter in a comparison."""
     return (
-        str(value.type) if isinstance(value, Value) else (type(value), getattr(value, "tzinfo", None) is None)
+        str(value.type)
+        if isinstance(value, Value)
+        else (type(value).__name__, getattr(value, "tzinfo", None) is None)
     )
