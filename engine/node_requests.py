@@ -224,6 +224,16 @@ class LastScans(_Plain):
     sql: ClassVar[str] = "SELECT '' AS last_scans WHERE false"
 
 
+@dataclass(frozen=True, slots=True)
+class Macros(_Plain):
+    """Return the schema and name of each scalar macro in `main`. The query takes 50 ms, and the catalog knows them."""
+
+    sql: ClassVar[str] = (
+        "SELECT DISTINCT schema_name, function_name FROM system.main.duckdb_functions()"
+        " WHERE database_name = 'memory' AND schema_name = 'main' AND function_type = 'macro' AND NOT internal"
+    )
+
+
 Request = (
     Execute
     | StageBatch
@@ -239,4 +249,5 @@ Request = (
     | Handover
     | HasWaiters
     | LastScans
+    | Macros
 )

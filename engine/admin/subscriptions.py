@@ -14,7 +14,7 @@ from ..retry import attempts
 from ..types import quote_identifier, quote_string
 from .session_interface import SessionFactory, execute_in_new_session
 
-_POLL_S = 0.05
+_POLL_S = 0.15
 
 
 class Subscriptions:

@@ -20,7 +20,7 @@ from ..gateway.derived import ShapePart
 from ..gateway.results.result import Result
 from ..parser.transaction import Commit
 from ..tasks import Task
-from ..types import Parameters
+from ..types import Column, Parameters
 from .frontend import may_need_resolution
 from .group_writes import answer_lock_referenced
 
@@ -133,6 +133,17 @@ class CachedPlans:
                 plan.task = lambda *_: transactions.end_prepared(context, name, commits=commits)
             case node_requests.LockReferenced(data):
                 plan.run = lambda *_: answer_lock_referenced(context, data, may_block=False)
+            case node_requests.Macros():
+                rows = [
+                    (one.schema, one.name)
+                    for one in stamp.catalog.definitions
+                    if one.key[:2] == ("MACRO", "main")
+                ]
+                columns = [Column(name, "VARCHAR") for name in ("schema_name", "function_name")]
+                plan.run, plan.is_query = (
+                    lambda *_: Result(columns, "SELECT", rows=rows, kept_rows=len(rows)),
+                    True,
+                )
             case node_requests.Validate():
                 plan.run, plan.is_query = lambda *_: transactions.release_commits(context), True
             case node_requests.DataVersion():

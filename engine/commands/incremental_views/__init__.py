@@ -8,7 +8,8 @@ cores, and the rest of its query is evaluated on reading (`analysis.py`).
   nothing of the view and take no lock for it.
 - A *state table* has the core's groups as they were before those deltas.
 - A statement that reads the view, or asks what a core can answer, is rewritten to merge both in one snapshot
-  (`query_rewrite.py`, `delta_merge.py`).
+  (`query_rewrite.py`, `delta_merge.py`). What it asks is matched once (`matching.py`), and each execution chooses by
+  cost (`choice.py`).
 - A job folds the deltas into the state and deletes them, in one transaction (`maintenance.py`).
 
 These are ordinary tables, so transactions, replication, distribution and backups need nothing new for them. Their names

@@ -18,9 +18,11 @@ from ....commands.ddl.user_types import inline_user_types
 from ....errors import DataError, Error, IntegrityError, NotSupportedError, ProgrammingError
 from ....executor.remote.group_sessions import GroupSessions, groups_of
 from ....gateway.shards.stub_tables import index_names
+from ....node_requests import Execute, Macros
 from ....parser.mentions import references_in
 from ....parser.references import ReferenceKind
 from ....parser.target import find_target, name_of_target
+from ....tasks import complete
 from ....types import fold, quote_identifier
 from .catalog_sync import fetch_table_ddl, refresh
 
@@ -29,10 +31,6 @@ if TYPE_CHECKING:
     from ....gateway.gateway import Gateway
 
 _DROP = "DROP MACRO IF EXISTS"
-_COPIES = (
-    "SELECT DISTINCT schema_name, function_name FROM system.main.duckdb_functions()"
-    " WHERE database_name = 'memory' AND schema_name = 'main' AND function_type = 'macro' AND NOT internal"
-)
 
 
 def share_macros(context: Context, groups: Iterable[str], sql: str) -> None:
@@ -51,7 +49,8 @@ def share_macros(context: Context, groups: Iterable[str], sql: str) -> None:
 
 def _drop_stale(gateway: Gateway, sessions: GroupSessions, group: str) -> None:
     """Drop a group's copies of macros that the catalog no longer has and that shadow built-in functions."""
-    for schema, name in sessions.execute(group, _COPIES, is_harmless=True).fetchall():
+    request = Macros() if sessions.open_group(group).has_batch_requests else Execute(Macros.sql)
+    for schema, name in complete(sessions.submit(group, request, is_harmless=True)).fetchall():
         is_gone = all(one.key != ("MACRO", fold(schema), fold(name)) for one in gateway.catalog.definitions)
         if is_gone and fold(name) in native_names().scalars:
             sessions.execute(group, macro_change(schema, name).sql).close()

@@ -10,13 +10,14 @@ import pytest
 from duckraft.engine.catalog.objects import SCHEMA
 from duckraft.engine.commands import jobs
 from duckraft.engine.commands.incremental_views import maintenance, storage
+from duckraft.engine.commands.incremental_views.definition import Core
 from duckraft.engine.commands.incremental_views.storage import IncrementalViews, incremental_views
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, ProgrammingError
 from duckraft.engine.restore import restore
 from tests.engine.executor.support import until
 
-from .model import assert_current, create, is_stored, rows
+from .model import assert_current, assert_equal, create, is_stored, rows
 
 TOTALS = "SELECT k, count(*) AS n, sum(v) AS total, max(v) AS most FROM t GROUP BY k"
 
@@ -278,3 +279,23 @@ def test_each_group_stores_and_answers_its_own_part_of_a_view_by_the_shard_key(d
                 tuple(totals)
             ]
             assert storage.state in session.context.execution.routed_sql
+
+
+@pytest.mark.sql("distributed")
+def test_a_state_from_before_co_location_is_replaced(database, session, monkeypatch):
+    sql = "SELECT tenant, count(*) FROM orders GROUP BY 1"
+    rows(session, "CREATE TABLE orders SHARD BY HASH (tenant) AS SELECT range % 20 AS tenant FROM range(99)")
+    with monkeypatch.context() as earlier:
+        earlier.setattr(Core, "is_by_shard_key", False)
+        create(session, "totals", sql)
+        (old,) = incremental_views(database.gateway).get(("main", "totals")).cores
+    rows(
+        session,
+        "INSERT INTO orders VALUES (1)",
+        "CREATE SCHEMA next_version",
+        "DELETE FROM orders WHERE tenant = 2",
+    )
+    assert_equal(session, "totals", sql)
+    rows(session, "REFRESH MATERIALIZED VIEW totals")
+    assert_current(session, "totals", sql)
+    assert old.state not in str(rows(session, "EXPLAIN FROM totals"))
