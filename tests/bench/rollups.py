@@ -64,7 +64,7 @@ def answers(layout, queries, seed):
     Rows change between the queries. During them, another session keeps replacing rows by equal ones under other keys.
     """
     with deployed(layout, "4GB") as (cluster, on), connect(cluster) as other:
-        session = connect_remote(f"{cluster['n1'].place.url}?direct=off").session()
+        session = connect_remote(f"{cluster['n1'].place.url}&direct=off").session()
 
         def execute(*query):
             return session.execute(*query).fetchall()

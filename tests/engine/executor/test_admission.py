@@ -71,7 +71,7 @@ def admissions(database):
     return sum(sum(one.gateway.admission.outcomes.values()) for one in with_groups(database))
 
 
-def test_a_scan_passes_admission_once_wherever_its_parts_run(database, session, tmp_path):
+def test_a_scan_passes_admission_once_at_its_coordinator(database, session, tmp_path):
     session.execute("PREPARE p AS SELECT count(*), $1::VARCHAR FROM t")
     for sql in 2 * (
         SCAN,
@@ -87,9 +87,10 @@ def test_a_scan_passes_admission_once_wherever_its_parts_run(database, session, 
         "CREATE OR REPLACE TEMP TABLE copied AS FROM t",
         f"COPY t TO '{tmp_path}/t.csv'",
     ):
-        before = admissions(database)
+        before = sum(database.gateway.admission.outcomes.values())
         rows(session, sql)
-        assert (admissions(database) - before, database.gateway.admission.counts()) == (1, (0, 0)), sql
+        assert sum(database.gateway.admission.outcomes.values()) - before == 1, sql
+        assert {one.gateway.admission.counts() for one in with_groups(database)} == {(0, 0)}, sql
 
 
 def test_short_and_administrative_statements_bypass_admission(database, session, tmp_path):

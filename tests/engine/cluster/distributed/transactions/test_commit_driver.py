@@ -16,7 +16,9 @@ from duckraft.engine.errors import (
     SerializationError,
 )
 from duckraft.engine.executor.remote.group_sessions import GroupSessions
+from duckraft.engine.node_requests import StageBatch
 from duckraft.engine.session import Session
+from duckraft.engine.settings import FAST_PATH
 from tests.engine.cluster.distributed.in_process import InProcess
 from tests.engine.two_nodes import Node
 
@@ -51,22 +53,26 @@ def count(session: Session) -> int:
 
 
 @pytest.mark.parametrize(
-    ("last", "rows"),
+    ("last", "rows", "fast_path"),
     [
-        ("PREPARE TRANSACTION", 0),
-        ("INSERT INTO group_decisions", 0),
-        ("COMMIT", 100),
-        ("COMMIT PREPARED", 100),
+        ("PREPARE TRANSACTION", 0, "off"),
+        ("INSERT INTO group_decisions", 0, "off"),
+        ("COMMIT", 100, "off"),
+        ("COMMIT PREPARED", 100, "off"),
+        ("PREPARE TRANSACTION", 0, "on"),
+        ("COMMIT", 100, "on"),
     ],
 )
 def test_what_it_has_left_is_settled_as_the_deciding_group_says(
-    home: Database, monkeypatch: pytest.MonkeyPatch, last: str, rows: int
+    home: Database, monkeypatch: pytest.MonkeyPatch, last: str, rows: int, fast_path: str
 ) -> None:
+    (writer := home.session()).execute(f"SET {FAST_PATH} = {fast_path}")
     submit, end = GroupSessions.submit, GroupSessions.end
 
     def and_then_goes(run):
         def step(sessions, group, request, *more, **named):
             result, sql = (yield from run(sessions, group, request, *more, **named)), request.sql
+            sql = "PREPARE TRANSACTION" if isinstance(request, StageBatch) and not request.decides else sql
             if sql == last or (last != "COMMIT" and sql.startswith(last)):
                 sessions.close()
                 raise Gone
@@ -78,7 +84,7 @@ def test_what_it_has_left_is_settled_as_the_deciding_group_says(
         patched.setattr(GroupSessions, "submit", and_then_goes(submit))
         patched.setattr(GroupSessions, "end", and_then_goes(end))
         with pytest.raises(Gone):
-            home.session().execute("INSERT INTO t SELECT * FROM range(100)")
+            writer.execute("INSERT INTO t SELECT * FROM range(100)")
     session = home.session()
     settle(session)
     assert count(session) == rows
