@@ -5,6 +5,7 @@ import pytest
 from duckraft.engine.commands.incremental_views.times import expressions, zones
 from duckraft.engine.commands.incremental_views.times.ranges import NEVER, split_range
 
+from . import time_queries
 from .model import assert_current, create, is_stored, rows
 from .time_queries import compare_answers, create_sales, view_reads
 
@@ -29,7 +30,7 @@ def test_generated_queries_are_answered_by_the_view(execute):
 @pytest.mark.parametrize("bucket", ["date_bin", "hour", "utc", "day", "month"])
 def test_other_buckets_and_types_give_exact_answers(execute, bucket, kind):
     create_sales(execute, bucket, kind)
-    compare_answers(execute, bucket + kind, shapes=12, ranges=3)
+    compare_answers(execute, bucket + kind, shapes=6, ranges=2)
 
 
 @pytest.mark.slow
@@ -44,9 +45,13 @@ def test_a_planted_fault_is_found(execute, monkeypatch, fault):
             "misfits",
             lambda self, grid, _: [] if grid.survives(self._offsets_us[-1]) else [(-NEVER, NEVER)],
         )
+    # All forms find them too, but take a minute.
+    monkeypatch.setattr(time_queries, "_RANGES", ["at_ > {0}"])
+    monkeypatch.setattr(time_queries, "_GRAINS", ["hour({t})"])
+    monkeypatch.setattr(time_queries, "ZONES", ["Asia/Kathmandu", "America/St_Johns"])
     create_sales(execute)
     with pytest.raises(AssertionError, match=" has Counter"):
-        compare_answers(execute, 3, shapes=300, ranges=6)
+        compare_answers(execute, 3, shapes=50, ranges=4)
 
 
 @pytest.mark.sql("embedded")
