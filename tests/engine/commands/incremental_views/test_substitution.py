@@ -106,6 +106,16 @@ def test_a_match_does_not_keep_what_shapes_the_result(session):
     assert "incremental views" in str(session.execute(f"EXPLAIN {sql} GROUP BY 1", [unit]).fetchall())
 
 
+def test_a_left_join_to_a_lookup_table_without_the_key_keeps_its_rows(session):
+    rows(
+        session, "CREATE TABLE names REFERENCE AS SELECT 0 AS kind, 'a' AS name", "SET view_rewrite = always"
+    )
+    sql = "SELECT sum(coalesce(v, 0)), ts::DATE FROM positive LEFT JOIN names USING (kind)"
+    sql += " WHERE kind = 2 GROUP BY 2, name"
+    assert_current(session, f"({sql})", sql)
+    assert len(rows(session, f"{sql} LIMIT 1")) == 1
+
+
 def test_equal_keys_that_a_query_can_tell_apart_do_not_answer_it(session):
     rows(session, "CREATE TABLE z (i INTERVAL)", "INSERT INTO z VALUES ('1 month'), ('30 days')")
     create(session, "lengths", "SELECT i, count(*) FROM z GROUP BY 1")
