@@ -114,6 +114,13 @@ def test_a_left_join_to_a_lookup_table_without_the_key_keeps_its_rows(session):
     sql += " WHERE kind = 2 GROUP BY 2, name"
     assert_current(session, f"({sql})", sql)
     assert len(rows(session, f"{sql} LIMIT 1")) == 1
+    rows(
+        session,
+        "CREATE TABLE cased (kind INT, name TEXT COLLATE NOCASE) REFERENCE",
+        "INSERT INTO cased VALUES (2, 'A')",
+    )
+    sql = "SELECT name = 'a', count(*) FROM positive LEFT JOIN cased USING (kind) GROUP BY 1"
+    assert_current(session, f"({sql})", sql)
 
 
 def test_equal_keys_that_a_query_can_tell_apart_do_not_answer_it(session):
