@@ -13,6 +13,7 @@ if TYPE_CHECKING:
     from ..catalog.objects import Table
     from ..gateway.results.query_start import WantsArrow
     from ..parser.statement import Statement
+    from ..storage.row_writes import Filters
 
 
 class GroupDdl(Protocol):
@@ -47,6 +48,8 @@ class Call(NamedTuple):
     """The coordinator gives this to DDL that affects distributed tables."""
     routed_as: Statement | None = None
     """The query is a rewrite of this one over co-located tables, so any single group that answers this answers it."""
+    filters: Filters = None
+    """Only the rows that pass these can change the result of the query, which is not planned."""
     encoding: str = ""
     """A protocol gives this if it takes an `EncodedResult` (`node_requests.Execute`)."""
 

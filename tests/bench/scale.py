@@ -35,6 +35,7 @@ PARTS = ("cpu", "interpreter", "delay")
 CLIENTS, _SERVER_SHARDS = 8, 4
 _IDLE_S, _SAMPLES_PER_S = 3.0, 100
 _DELAY_S, _LONG_DELAY_S, _TIMINGS = 0.002, 0.1, 9
+_MAX_IDLE_SHARE, _MAX_IDLE_READINGS = 0.15, 40
 _OF_TENANT = "FROM orders WHERE tenant = %s"
 _DASHBOARD = (
     f"SELECT date_trunc('day', created AT TIME ZONE 'UTC'), count(*), sum(amount) {_OF_TENANT} GROUP BY 1 ORDER BY 1",
@@ -156,9 +157,12 @@ def _cpu_s_during(cluster, work):
 
 
 def idle_shares(cluster):
-    """Return the share of a core that each idle node uses, which is the lower of two readings."""
-    readings = [_cpu_s_during(cluster, partial(time.sleep, _IDLE_S)) for _ in range(2)]
-    return {name: min(used[name] / took_s for used, took_s in readings) for name in cluster.nodes}
+    """Wait until the work that follows the load has ended, and return the share of a core that each node then uses."""
+    for _ in range(_MAX_IDLE_READINGS):
+        used, took_s = _cpu_s_during(cluster, partial(time.sleep, _IDLE_S))
+        if max(used.values()) < _MAX_IDLE_SHARE * took_s:
+            return {name: used_s / took_s for name, used_s in used.items()}
+    raise click.ClickException(f"the nodes do not become idle: {used}")
 
 
 def cpu_ms(cluster, clients, operation, idle):

@@ -15,18 +15,24 @@ from ...catalog.capture import Key
 from ...catalog.objects import SCHEMA
 from ...errors import DataError, ProgrammingError, SerializationError
 from ...executor.dml.subtransactions import atomic_block
+from ...executor.queries.routed_queries import cached_route, route_or_plan
 from ...executor.uncommitted_ddl import used_names
 from ...gateway.composed import at_position
+from ...gateway.derived import ShapePart
 from ...gateway.results.result import Result
 from ...node_requests import Execute, Hint
 from ...parser.classify import StatementKind, begins_as_write
+from ...parser.fingerprint import without_terminator
 from ...parser.statement import Statement
+from ...planner.tier import Tier
+from ...storage.row_writes import Filters, RowFilter
 from ...types import Parameters, fold
 from .substitution import Substitution, cached_statement, may_aggregate
 
 if TYPE_CHECKING:
     from ...executor.context import Context
 
+_PLANNED_TIER = ShapePart[Tier]()
 _Run = Callable[["Context", Statement], Result]
 
 
@@ -70,7 +76,7 @@ def run_on_stored_rows(
             else None
         )
     if statement.kind is StatementKind.QUERY:
-        context = _with_shortcuts(context, statement, substitution)
+        context = _with_shortcuts(context, statement, parameters, substitution)
     with at_position(None):
         result = (_run_query if is_query else _run_write)(
             context, substitution, head + query + tail, run, can_retry
@@ -83,14 +89,38 @@ def run_on_stored_rows(
     )
 
 
-def _with_shortcuts(context: Context, original: Statement, substitution: Substitution) -> Context:
+def _with_shortcuts(
+    context: Context, original: Statement, parameters: Parameters, substitution: Substitution
+) -> Context:
     """Spare a rewritten query its planning, which would take longer than its execution."""
     call = context.call
     if all(storage.groups for storage in substitution.cores.values()):
         call = call._replace(routed_as=original)
     if substitution.has_edges:  # It spans shards, and its text is new each time.
-        call = call._replace(request=Execute("", hints=Hint.PLANNED))
+        call = call._replace(
+            request=Execute("", hints=Hint.PLANNED),
+            filters=_filters(context, original, parameters, substitution),
+        )
     return context.with_call(call)
+
+
+def _filters(
+    context: Context, original: Statement, parameters: Parameters, substitution: Substitution
+) -> Filters:
+    """Return the row filters of a tenant's rewritten query, so that its edges do not flush the writes of all others."""
+    storages, sql = substitution.cores.values(), without_terminator(original.text)
+    if (
+        context.gateway.catalog.grouped
+        or context.temporaries.names
+        or any(one.core.sources[1:] for one in storages)
+    ):
+        return None
+    _PLANNED_TIER.cached(
+        context.gateway, sql, lambda: route_or_plan(context, sql, parameters).tier
+    )  # It caches a route.
+    _, filters = cached_route(context, sql, parameters) or (0, None)
+    own = (RowFilter((SCHEMA, name), {}) for one in storages for name in (one.state, *one.deltas.values()))
+    return [*filters, *own] if filters else None
 
 
 def _split(statement: Statement) -> tuple[str, str, str] | None:

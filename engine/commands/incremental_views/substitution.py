@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 from ...access.roles import RELATION
 from ...catalog.capture import Key
 from ...executor.uncommitted_ddl import used_names
+from ...gateway.derived import ShapePart
 from ...parser.bodies import qualified, view_query
 from ...parser.isolation import Isolation
 from ...parser.lexer import Lexeme
@@ -33,6 +34,8 @@ if TYPE_CHECKING:
 
 cached_statement = cached_by_text(Statement)
 
+_READ = ShapePart[set[str]]()
+"""These are the names of the views' tables that a query may read. They only select the candidates for a match."""
 _QUERY_STARTS = frozenset({"SELECT", "FROM", "WITH", "TABLE", "("})
 _AGGREGATING_WORDS = frozenset({"group", "distinct", "percentile_cont", "percentile_disc", *AGGREGATES})
 _WORD = re.compile(r"[a-z_]\w+")
@@ -104,9 +107,10 @@ class Substitution:
         if obstacle and not is_explained:
             return query
         owners = {storage: key for key, view in self._shared.all().items() for storage in view.cores}
-        read = {
-            *used_names(context, cached_statement(query), {name for one in owners for _, name in one.deltas})
-        }
+        captured = {name for one in owners for _, name in one.deltas}
+        read = _READ.cached(
+            context.gateway, query, lambda: {*used_names(context, cached_statement(query), captured)}
+        )
         usable = {}
         for storage, key in owners.items():
             names, core = {name for _, name in storage.deltas}, storage.core_for(settings)

@@ -365,7 +365,7 @@ def _run(context: Context, plan: Plan, sql: str, parameters: Parameters) -> Resu
     if snapshots.is_held and snapshots.overlay is not None:
         snapshots.overlay.show(sql)
         return _run_over_views(context, sql, parameters)
-    filters = _filters(context, plan, sql, parameters)
+    filters = (snapshots.may_overlay and context.call.filters) or _filters(context, plan, sql, parameters)
     try:
         if plan.tier is Tier.ROUTE and plan.shard is not None:
             start = partial(_run_on_shard, context, plan, plan.shard, parameters=parameters, filters=filters)

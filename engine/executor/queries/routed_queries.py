@@ -35,13 +35,13 @@ def run_routed(context: Context, sql: str, parameters: Parameters) -> Result | N
     """Run a query on the single shard that the plan cache routes it to, without planning, or else return None."""
     if Hint.PLANNED in context.call.request.hints:
         return None
-    route = _cached_route(context, sql, parameters)
+    route = cached_route(context, sql, parameters)
     transaction = context.connections.transactions.explicit
     if route is not None and transaction is not None:
         if not may_route(transaction):
             return None
         lock_queried(context, sql)  # The table may change until it is locked.
-        route = _cached_route(context, sql, parameters)
+        route = cached_route(context, sql, parameters)
     try:
         if route is None:
             return _run_by_unique_key(context, sql, parameters)
@@ -173,7 +173,7 @@ def may_route(transaction: Transaction) -> bool:
 
 def cached_shard(context: Context, sql: str, parameters: Parameters) -> int | None:
     """Return the single shard to which the plan cache routes a query, or None if it has no such route."""
-    route = _cached_route(context, sql, parameters)
+    route = cached_route(context, sql, parameters)
     return None if route is None else route[0]
 
 
@@ -186,7 +186,7 @@ def route_or_plan(context: Context, sql: str, parameters: Parameters) -> Plan:
     return Plan(Tier.ROUTE, "cached statement shape", (), context.gateway.catalog.version, shard)
 
 
-def _cached_route(context: Context, sql: str, parameters: Parameters) -> tuple[int, Filters] | None:
+def cached_route(context: Context, sql: str, parameters: Parameters) -> tuple[int, Filters] | None:
     """Return the shard and row filters that the plan cache has for a query's shape, or None."""
     route, literals = (context.plans_are_shared and ROUTE.find(context.gateway, sql)) or (None, ())
     return None if route is None else route.bind(parameters, literals)
