@@ -55,17 +55,9 @@ class DelayedNetwork(ExitStack):
                 for key, at in hosts.items()
             }
             cluster.nodes[name] = Node(
-                replace(node.place, **moved),
-                lambda place: [
-                    "ip",
-                    "netns",
-                    "exec",
-                    _namespace(place.name),
-                    *program(place),
-                    "--allow-anyone",
-                ],
-                None,
+                replace(node.place, **moved), lambda place: [*program(place), "--allow-anyone"], None
             )
+            cluster.nodes[name].wrapper = "ip", "netns", "exec", _namespace(name)
         (router := threading.Thread(target=self._route)).start()
         self.callback(router.join)
         self.callback(self._is_closed.set)

@@ -139,6 +139,8 @@ class Node:
     def __init__(self, place: NodeConfig, program: Program, disk: Disk | None = None) -> None:
         self.place = place
         self.disk = disk
+        self.wrapper: Sequence[str] = ()
+        """This command runs the node outside of pytest, as `ip netns exec` does."""
         self._arguments = list(program(place))
         self._process: subprocess.Popen[bytes] | ForkedNode | None = None
         self.is_detached = False
@@ -182,7 +184,7 @@ class Node:
                 self._arguments, self.place.log, environment, is_detached=self.is_detached
             )
             return
-        command = [sys.executable, "-m", "duckraft.shell", *self._arguments]
+        command = [*self.wrapper, sys.executable, "-m", "duckraft.shell", *self._arguments]
         with self.place.log.open("ab") as log:
             self._process = subprocess.Popen(
                 command if self.disk is None else self.disk.inside(command),
