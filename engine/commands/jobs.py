@@ -302,7 +302,7 @@ class _Worker:
             return None
         with self._session_for(key, Client()) as session:
             if options.is_incremental:
-                return maintenance.maintain(gateway, session, key)
+                return maintenance.maintain(gateway, session, key, may_defer=True)
             maintenance.drop(session, obsolete)
         return None
 

@@ -29,6 +29,8 @@ if TYPE_CHECKING:
 
 DELETED = -1
 """This is the location of a key that has no row."""
+TimeRanges = Sequence[tuple[int, int]]
+"""Each range has its start and its exclusive end, in microseconds since 1970."""
 
 _QUOTED = r'"(?>[^"]|"")*+"'
 _HEAD = regex(rf"(INSERT INTO|DELETE FROM) ({_QUOTED}\.{_QUOTED}) /\*batch((?: \d+)*)\*/")
@@ -50,6 +52,8 @@ class Chunk:
     sql: str
     rows: pa.RecordBatch
     key: tuple[int, ...]
+    old: pa.RecordBatch | None = None
+    """A deletion may know some timestamp columns of its rows."""
 
 
 def insert_sql(table: str, columns: Sequence[str], key: Sequence[int], order_by: str = "") -> str:
@@ -91,7 +95,16 @@ class ChangeBatch:
     key, a table takes only inserts. `size_bytes` estimates the memory, including rows that were overwritten.
     """
 
-    __slots__ = ("_by_columns", "_by_part", "_deletes", "_inserts", "_rows", "locations", "size_bytes")
+    __slots__ = (
+        "_by_columns",
+        "_by_part",
+        "_deletes",
+        "_inserts",
+        "_rows",
+        "_times",
+        "locations",
+        "size_bytes",
+    )
 
     def __init__(self) -> None:
         self.locations: dict[Key, int] = {}
@@ -100,6 +113,7 @@ class ChangeBatch:
         self._inserts: dict[int, Chunk] = {}
         self._rows = 0
         self._by_columns: dict[tuple[int, ...], tuple[dict[Key, Key], int]] = {}
+        self._times: dict[str, tuple[NDArray[np.int64], int, int]] = {}
         self._by_part: dict[int, tuple[dict[Any, list[Key]], int]] = {}
         """These indexes are built on demand. Each has the number of chunks or keys that it covers."""
 
@@ -179,6 +193,25 @@ class ChangeBatch:
             found = [key for key in found if key[at] in allowed[at]]
         return found
 
+    def may_touch(self, column: str, ranges: TimeRanges) -> bool:
+        """Return False if no old or new row has a timestamp column within some ranges."""
+        import numpy as np
+        import pyarrow as pa
+
+        times, deletes, inserts = self._times.get(column) or (np.empty(0, np.int64), 0, 0)
+        added = [chunk.old for chunk in self._deletes[deletes:]]
+        added += [chunk.rows for chunk in islice(self._inserts.values(), inserts, None)]
+        parts = [times]
+        for rows in added:
+            values = None if rows is None or column not in rows.schema.names else rows.column(column)
+            if values is None or not pa.types.is_timestamp(values.type) or values.type.unit != "us":
+                return True
+            # A NULL has an arbitrary value here, which is harmless.
+            parts.append(np.frombuffer(values.buffers()[1], np.int64, len(values), 8 * values.offset))
+        times = np.concatenate(parts) if added else times
+        self._times[column] = times, len(self._deletes), len(self._inserts)
+        return any(((times >= start) & (times <= end - 1)).any() for start, end in ranges)
+
     def where(self, allowed: Mapping[int, Set[Any]]) -> ChangeBatch:
         """Return a copy with only the keys that `keys_with` selects, or with all if nothing is restricted."""
         part = ChangeBatch()
@@ -188,7 +221,7 @@ class ChangeBatch:
         keys = self.keys_with(allowed)
         if keys and self._deletes:
             like = self._deletes[0]
-            part.delete(replace(like, rows=batch_of(keys, like.rows.schema)), keys)
+            part.delete(replace(like, rows=batch_of(keys, like.rows.schema), old=None), keys)
         if live := {at: key for key in keys if (at := self.locations[key]) != DELETED}:
             import pyarrow as pa
 

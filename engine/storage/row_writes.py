@@ -17,7 +17,7 @@ from itertools import chain, groupby
 from typing import Any, NamedTuple
 
 from ..lazy import dataclass, regex
-from .change_batches import ChangeBatch, strip_batch_marker
+from .change_batches import ChangeBatch, TimeRanges, strip_batch_marker
 from .key_values import Key, is_already_plain, plain_value
 from .rows import Rows, arrow_rows
 
@@ -43,6 +43,8 @@ class RowFilter:
 
     table: tuple[str, str]
     values: Mapping[Field, Set[Any]]
+    times: tuple[str, TimeRanges] | None = None
+    """The rows must also be within these ranges of a timestamp column."""
 
 
 Filters = Sequence[RowFilter] | None

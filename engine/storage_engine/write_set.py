@@ -11,11 +11,11 @@ from typing import TYPE_CHECKING, Any
 from ..errors import invariant
 from ..lazy import dataclass
 from ..storage import shard
-from ..storage.change_batches import DELETED, ChangeBatch
+from ..storage.change_batches import DELETED, ChangeBatch, TimeRanges
 from ..storage.key_values import Key, plain_value
 from ..storage.operations import Operation
 from ..storage.row_writes import Field, Filters, RowFilter, RowWrites
-from ..types import Row
+from ..types import Row, quote_identifier
 
 if TYPE_CHECKING:
     import pyarrow as pa
@@ -93,6 +93,8 @@ class TableWrites:
 
     def affects(self, read: RowFilter) -> bool:
         """Return whether a row that passes a filter may have been written."""
+        if read.times is not None and not self._may_touch(*read.times):
+            return False
         if (batch := self.writes.batch) is not None and (
             not (allowed := self.allowed_keys([read])) or batch.keys_with(allowed)
         ):
@@ -104,6 +106,18 @@ class TableWrites:
             field in fields and values.isdisjoint(map(itemgetter(fields.index(field)), self.images))
             for field, values in read.values.items()
         )
+
+    def _may_touch(self, column: str, ranges: TimeRanges) -> bool:
+        """Return False if no old or new row has a timestamp column within some ranges."""
+        if self.layout is not None:
+            names = [name for name, _ in self.layout.fields]
+            if (quoted := quote_identifier(column)) not in names:
+                return True
+            for value in {*map(itemgetter(names.index(quoted)), self.images)} - {None}:
+                time_us = plain_value(value, "TIMESTAMP")
+                if any(start <= time_us < end for start, end in ranges):
+                    return True
+        return self.writes.batch is not None and self.writes.batch.may_touch(column, ranges)
 
     def allowed_keys(self, reads: Collection[RowFilter]) -> dict[int, Set[Any]]:
         """Return the plain values to which all these filters restrict a key column, by its position in the key."""

@@ -35,16 +35,18 @@ _WORK_TABLE = 'temp."view compaction"'
 _SCALAR_TYPE = re.compile(r"[A-Z_ ]+|DECIMAL\([\d,]+\)")
 _GROUP_WAIT_S = 10
 _BATCH_IDS = 100_000
+_FEW_DELTAS = 10_000
+"""A compaction flushes all memtables, which costs more than merging so many deltas in hundreds of queries."""
 
 
-def maintain(gateway: Gateway, session: PrimarySession, key: Key) -> int:
+def maintain(gateway: Gateway, session: PrimarySession, key: Key, *, may_defer: bool = False) -> int:
     """Fold an incremental view's pending deltas into its stored rows, and build its missing tables.
 
-    Return the number of deltas removed.
+    Return the number of deltas removed. With `may_defer`, a few deltas are left while more keep arriving.
     """
     views = incremental_views(gateway)
     count = sum(
-        _at_each_site(gateway, session, one, partial(_compact, gateway, one))
+        _at_each_site(gateway, session, one, partial(_compact, gateway, one, may_defer))
         for one in views.get(key).cores
         if one.version is not None
     )
@@ -59,14 +61,17 @@ def maintain(gateway: Gateway, session: PrimarySession, key: Key) -> int:
 
 
 def _at_each_site(
-    gateway: Gateway, session: PrimarySession, storage: CoreStorage, work: Callable[[PrimarySession], int]
+    gateway: Gateway,
+    session: PrimarySession,
+    storage: CoreStorage,
+    work: Callable[[PrimarySession, str], int],
 ) -> int:
     """Call `work` with a session in each group of a co-located state, or else with this one, and add the counts.
 
     A group that fails does not keep the others from their turn.
     """
     if gateway.groups is None or not storage.groups:
-        return work(session)
+        return work(session, "")
     count, errors = 0, list[Error]()
     ((timeout,),) = session.execute("SHOW lock_timeout").fetchall()
     for group in storage.groups:
@@ -74,7 +79,7 @@ def _at_each_site(
             there = gateway.groups.open_session(group, Client(application="views"), _GROUP_WAIT_S)
             with closing(there), interruption.wake_on_cancel(there.cancel):
                 there.execute(f"SET lock_timeout = {quote_string(timeout)}")
-                count += work(there)
+                count += work(there, group)
         except OperationalError as error:
             errors.append(error)
     if errors:
@@ -82,12 +87,17 @@ def _at_each_site(
     return count
 
 
-def _compact(gateway: Gateway, storage: CoreStorage, session: PrimarySession) -> int:
+def _compact(
+    gateway: Gateway, storage: CoreStorage, may_defer: bool, session: PrimarySession, group: str
+) -> int:
     """Fold an incremental view's pending deltas into one state table, and return how many were removed."""
-    any_delta = " UNION ALL ".join(
-        f"(SELECT 1 FROM {full_name(name)} LIMIT 1)" for name in storage.deltas.values()
-    )
-    if not session.execute(any_delta).fetchall():
+    deltas = " UNION ALL ".join(f"SELECT 1 FROM {full_name(name)}" for name in storage.deltas.values())
+    ((count,),) = session.execute(f"SELECT count(*) FROM ({deltas})").fetchall()
+    core, is_growing = storage.core, count > storage.pending.get(group, count)
+    is_cheap_to_read = count < _FEW_DELTAS and not (core.may_be_dirty or core.value_sets or core.sources[1:])
+    is_deferred = may_defer and is_growing and is_cheap_to_read
+    storage.pending[group] = count * is_deferred
+    if is_deferred or not count:
         return 0
     try:
         return _fold(gateway, session, storage, storage.state, is_whole=False)
@@ -172,7 +182,7 @@ def _build(gateway: Gateway, session: PrimarySession, key: Key, slot: str) -> in
         gateway,
         session,
         storage,
-        lambda site: _fold(gateway, site, storage, storage.unfinished, is_whole=True),
+        lambda site, _: _fold(gateway, site, storage, storage.unfinished, is_whole=True),
     )
     session.execute(
         f"ALTER TABLE {full_name(storage.unfinished)} RENAME TO {quote_identifier(storage.state)}"

@@ -9,6 +9,7 @@ from __future__ import annotations
 import json
 from collections.abc import Callable
 from contextlib import nullcontext, suppress
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from ...catalog.capture import Key
@@ -33,6 +34,8 @@ if TYPE_CHECKING:
     from ...executor.context import Context
 
 _PLANNED_TIER = ShapePart[Tier]()
+_QUERY = Statement("SELECT 1")
+"""A text that replaces this one needs no lexing."""
 _Run = Callable[["Context", Statement], Result]
 
 
@@ -76,7 +79,7 @@ def run_on_stored_rows(
             else None
         )
     if statement.kind is StatementKind.QUERY:
-        context = _with_shortcuts(context, statement, parameters, substitution)
+        context = _with_shortcuts(context, statement, query, parameters, substitution)
     with at_position(None):
         result = (_run_query if is_query else _run_write)(
             context, substitution, head + query + tail, run, can_retry
@@ -90,7 +93,7 @@ def run_on_stored_rows(
 
 
 def _with_shortcuts(
-    context: Context, original: Statement, parameters: Parameters, substitution: Substitution
+    context: Context, original: Statement, rewritten: str, parameters: Parameters, substitution: Substitution
 ) -> Context:
     """Spare a rewritten query its planning, which would take longer than its execution."""
     call = context.call
@@ -99,15 +102,15 @@ def _with_shortcuts(
     if substitution.has_edges:  # It spans shards, and its text is new each time.
         call = call._replace(
             request=Execute("", hints=Hint.PLANNED),
-            filters=_filters(context, original, parameters, substitution),
+            filters=_filters(context, original, rewritten, parameters, substitution),
         )
     return context.with_call(call)
 
 
 def _filters(
-    context: Context, original: Statement, parameters: Parameters, substitution: Substitution
+    context: Context, original: Statement, rewritten: str, parameters: Parameters, substitution: Substitution
 ) -> Filters:
-    """Return the row filters of a tenant's rewritten query, so that its edges do not flush the writes of all others."""
+    """Return the row filters of a rewritten query, so that only writes to its tenant and its edges cause a flush."""
     storages, sql = substitution.cores.values(), without_terminator(original.text)
     if (
         context.gateway.catalog.grouped
@@ -119,6 +122,9 @@ def _filters(
         context.gateway, sql, lambda: route_or_plan(context, sql, parameters).tier
     )  # It caches a route.
     _, filters = cached_route(context, sql, parameters) or (0, None)
+    if len(filters or ()) < 2 and (edges := substitution.edge_filters(rewritten)):
+        tenant = {read.table: read.values for read in filters or ()}
+        filters = [replace(read, values=tenant.get(read.table, {})) for read in edges]
     own = (RowFilter((SCHEMA, name), {}) for one in storages for name in (one.state, *one.deltas.values()))
     return [*filters, *own] if filters else None
 
@@ -164,7 +170,9 @@ def _run_query(
     for may_fail in (True, False) if can_retry else (False,):
         # A group is dirty, an expression fails for a row that is gone, or the job has replaced the tables.
         with suppress(DataError, ProgrammingError) if can_retry else nullcontext():
-            result = run(context, cached_statement(substitution.filled(sql, may_fail=may_fail)))
+            text = substitution.filled(sql, may_fail=may_fail)
+            is_new_query = substitution.has_edges and cached_statement(sql).kind is StatementKind.QUERY
+            result = run(context, _QUERY.with_text(text) if is_new_query else cached_statement(text))
             if can_retry and "UNION" in sql.upper():  # Its error could follow the first rows.
                 result.complete(context.gateway.scratch.path)
             if _is_captured(context, substitution):

@@ -55,6 +55,8 @@ class CoreStorage:
         )
         self.literals = frozenset(one.text for one in lexemes if one.kind in (Kind.STRING, Kind.NUMBER))
         """A query's match may depend on whether its conditions have these literals."""
+        self.pending: dict[str, int] = {}
+        """The last compaction has left so many deltas in each group, or in the database "" itself."""
         self._texts: dict[bool, str] = {}
         self._versions = {one.table.key: one.table.rows_version for one in core.sources}
         names = identifiers(full_compute_sql(core))

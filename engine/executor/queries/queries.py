@@ -372,7 +372,7 @@ def _run(context: Context, plan: Plan, sql: str, parameters: Parameters) -> Resu
             narrowed = run_index_scan(context, sql, parameters, plan.shard, start)
             return start(sql) if narrowed is None else narrowed
         start = partial(_run_over_views, context, parameters=parameters, filters=filters)
-        if (narrowed := run_index_scan(context, sql, parameters, None, start)) is not None:
+        if not context.call.filters and (narrowed := run_index_scan(context, sql, parameters, None, start)):
             return narrowed
         with at_position(None):
             plan, replica_scan, _ = plan_replica_scan(context, plan, sql, parameters)

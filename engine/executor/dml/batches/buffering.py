@@ -90,9 +90,9 @@ def _add(
 ) -> None:
     """Add the deletion of some old rows and the insertion of their new versions, which have `keys`, to a batch."""
     if old is not None:
-        deleted = Chunk(
-            target.delete_sql, old.select(target.names(target.identity)), tuple(range(len(target.identity)))
-        )
+        key = target.names(target.identity)
+        times = [field.name for field in old.schema if pa.types.is_timestamp(field.type)]
+        deleted = Chunk(target.delete_sql, old.select(key), tuple(range(len(key))), old.select(times))
         batch.delete(deleted, plain_keys(deleted.rows, deleted.key) if keys is None else keys)
     if new is not None:
         batch.insert(Chunk(target.insert_sql, new, target.identity), keys or ())

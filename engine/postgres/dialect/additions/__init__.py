@@ -164,14 +164,14 @@ def _rewrite_schema_dependent(context: Context, sql: str) -> str:
         return sql
     from . import grouping, identities, serials, tables, truncate_cascade
 
-    if has_groups or has_serials or has_cascade:
+    if has_serials or has_cascade:
         context.nodes.catch_up()
     if has_identities:
         sql = identities.without_overriding(context, sql)
     if has_cascade:
         sql = truncate_cascade.with_referring_tables(context, sql)
     if has_groups:
-        sql = grouping.with_dependent_columns(sql, partial(tables.table_named, context))
+        sql = grouping.with_dependent_columns(sql, partial(tables.current_table_named, context))
     if has_serials:
         sql = serials.with_sequences(context, sql)
     return sql

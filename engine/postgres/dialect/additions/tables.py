@@ -20,6 +20,17 @@ def sequence_named(context: Context, name: tuple[str, ...]) -> Sequence | None:
     return next(filter(None, found), None)
 
 
+def current_table_named(context: Context, name: tuple[str, ...]) -> Table | None:
+    """Resolve a name like `table_named`, once this node has the DDL that the session must see. Raises errors.Error.
+
+    A distributed table needs no request to the metadata group, since its own groups reject an outdated statement.
+    """
+    if (table := table_named(context, name)) is not None and table.key in context.gateway.catalog.grouped:
+        return table
+    context.nodes.catch_up()
+    return table_named(context, name)
+
+
 def table_named(context: Context, name: tuple[str, ...]) -> Table | None:
     """Resolve a table name in a session. Return None if it is not certain to be a table of the catalog."""
     catalog, last = context.gateway.catalog, fold(name[-1])
