@@ -27,6 +27,8 @@ Key = tuple[str, str]
 
 DELTA_COLUMNS = (Column("delta id", "BIGINT"), Column("delta weight", "BIGINT"))
 """These precede the captured columns: the transaction's `delta_id`, and how often it added or removed the row."""
+WORK_TABLE = "view compaction"
+"""The compaction of a view keeps its new groups in this temporary table."""
 DECISIONS_TABLE = ("main", "group_decisions")
 PREPARED_TABLE = ("duckraft", "prepared")
 """Captured rows of these tables identify a distributed transaction in its deciding group and in the other groups."""

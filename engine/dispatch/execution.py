@@ -8,6 +8,8 @@ from functools import partial
 
 from ..admin.system_tables.population import system_tables_in
 from ..admin.system_tables.protection import check_target
+from ..catalog.capture import WORK_TABLE
+from ..catalog.objects import REFERENCE_SHARD, SCHEMA
 from ..commands import settings, utility
 from ..commands.transactions import transact
 from ..errors import Error
@@ -19,11 +21,13 @@ from ..executor.privileges import permission
 from ..executor.queries import routed_queries
 from ..executor.queries.own_writes import run_with_own_writes
 from ..executor.settings import on_commit
+from ..gateway.connections.referenced_names import reachable_tables
 from ..gateway.results.result import Result
 from ..gateway.setting_macros import as_written, rewrite_current_setting
 from ..monitoring.recorder import recording
 from ..parser.classify import CREATE_OBJECT, StatementKind
 from ..parser.fingerprint import without_terminator
+from ..parser.isolation import Isolation
 from ..parser.statement import Statement
 from ..types import Parameters, fold
 from .handlers import HANDLERS
@@ -84,7 +88,10 @@ def execute(context: Context, statement: Statement, parameters: Parameters) -> R
     if statement.kind is StatementKind.EMPTY:
         return Result((), "")
     admission.admit(context, statement)
-    with permission.auditing(context, statement):
+    with (
+        permission.auditing(context, statement),
+        context.gateway.transactions.reading_only(_view_shards(context, statement)),
+    ):
         result = _general_path(context, statement, parameters, is_hidden=is_shadowed)
     if statement.kind is StatementKind.QUERY and context.gateway.catalog.tables and not is_shadowed:
         from ..executor.dml.point.execution import accept_query  # Imported lazily: it needs sqlglot.
@@ -155,6 +162,28 @@ def _spill(context: Context) -> None:
     if transactions.explicit is not None:
         transactions.snapshots.catch_up()
         transactions.write_sets.spill()
+
+
+def _view_shards(context: Context, statement: Statement) -> set[int]:
+    """Return the shards of a step of a view's compaction that reads no user's table, and none for other statements."""
+    catalog, transaction = context.gateway.catalog, context.connections.transactions.explicit
+    is_step = statement.kind in (StatementKind.INSERT, StatementKind.DELETE) or statement.is_temporary
+    if not is_step or transaction is None or transaction.isolation is not Isolation.READ_COMMITTED:
+        return set()
+    if (
+        SCHEMA not in statement.text
+        or context.temporaries.has_macros
+        or {*context.temporaries.names} - {WORK_TABLE}
+    ):
+        return set()
+    tables = reachable_tables(statement.text, catalog, catalog.ready_tables())
+    if any(table.schema != SCHEMA for table in tables):
+        return set()
+    return {
+        REFERENCE_SHARD,
+        *transaction.writers,
+        *(number for table in tables for number in table.placements),
+    }
 
 
 def _general_path(

@@ -11,6 +11,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Collection, Hashable, Iterator, Sequence, Set
 from contextlib import AbstractContextManager, ExitStack, contextmanager, suppress
+from contextvars import ContextVar
 from functools import partial
 from pathlib import Path
 from threading import Lock
@@ -90,6 +91,9 @@ class Undo(Protocol):
 
         The statement was admitted under catalog `version`, and restarts if that version no longer suffices.
         """
+
+
+_READ_SHARDS = ContextVar[Collection[int]]("read_shards", default=())
 
 
 class Transactions:
@@ -195,12 +199,25 @@ class Transactions:
         it flushes only if they need it, and raises MemtablePinnedError where the query must overlay them instead.
         """
         self.supervisor.check()
-        for number in list(self.stores) if numbers is None else numbers:
+        for number in self._read_shards(numbers):
             memtable = self.stores[number].memtable
             if filters is None or memtable.affects(filters):
                 if memtable.prefers_overlay(filters):
                     raise MemtablePinnedError
                 memtable.flush(waits=filters is None)
+
+    @contextmanager
+    def reading_only(self, numbers: Collection[int]) -> Iterator[None]:
+        """Promise that this thread reads no other shards during the block, so that their memtables are not flushed."""
+        token = _READ_SHARDS.set(numbers)
+        try:
+            yield
+        finally:
+            _READ_SHARDS.reset(token)
+
+    def _read_shards(self, numbers: Collection[int] | None) -> Collection[int]:
+        """Return the given shards, or for None all that this thread may read."""
+        return (_READ_SHARDS.get() or list(self.stores)) if numbers is None else numbers
 
     def flush_unpinned(self) -> None:
         """Flush every memtable to DuckDB unless a checkpoint or compaction blocks it. This never raises.
@@ -215,10 +232,7 @@ class Transactions:
     def is_flush_blocked(self, numbers: Collection[int] | None = None) -> bool:
         """Return whether flushing these shards' memtables would wait for a checkpoint. Every snapshot calls this."""
         self._snapshot_s = time.monotonic()
-        return any(
-            self.stores[one].memtable.is_flush_blocked()
-            for one in (list(self.stores) if numbers is None else numbers)
-        )
+        return any(self.stores[one].memtable.is_flush_blocked() for one in self._read_shards(numbers))
 
     @contextmanager
     def frozen(

@@ -14,6 +14,7 @@ import statistics
 import subprocess
 import tempfile
 import time
+import timeit
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
@@ -198,18 +199,15 @@ def _print_delay(size):
 
     def median_s(operation, delay_s):
         network.round_trip_s = delay_s
-        return statistics.median(
-            _cpu_s_during(cluster, partial(operation, clients[1]))[1] for _ in range(_TIMINGS)
-        )
+        return statistics.median(timeit.repeat(partial(operation, clients[1]), number=1, repeat=_TIMINGS))
 
     with (
         DelayedNetwork() as network,
-        deployed(size, Orders("usual", "bigint", 100_000), network) as (cluster, clients),
+        deployed(size, Orders("usual", "bigint", 100_000), network) as (_, clients),
     ):
         queries = [partial(Client.latest_of, tenant=tenant) for tenant in range(8)]
-        remote = max(
-            queries, key=lambda query: median_s(query, 10 * _DELAY_S)
-        )  # Its group is on another node.
+        # The slowest query has its group on another node.
+        remote = max(queries, key=lambda query: median_s(query, _LONG_DELAY_S))
         for name, operation in (
             ("a COPY of 200 rows", partial(Client.copy, count=200)),
             ("a routed query", remote),

@@ -14,7 +14,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from ... import interruption
-from ...catalog.capture import DELTA_COLUMNS, Key
+from ...catalog.capture import DELTA_COLUMNS, WORK_TABLE, Key
 from ...catalog.objects import SCHEMA
 from ...errors import DataError, Error, OperationalError, ProgrammingError
 from ...gateway.services.sessions import Client
@@ -31,12 +31,12 @@ if TYPE_CHECKING:
     from ...gateway.gateway import Gateway
     from ...gateway.services.cluster import PrimarySession
 
-_WORK_TABLE = 'temp."view compaction"'
+_WORK_TABLE = f"temp.{quote_identifier(WORK_TABLE)}"
 _SCALAR_TYPE = re.compile(r"[A-Z_ ]+|DECIMAL\([\d,]+\)")
 _GROUP_WAIT_S = 10
 _BATCH_IDS = 100_000
 _FEW_DELTAS = 10_000
-"""A compaction flushes all memtables, which costs more than merging so many deltas in hundreds of queries."""
+"""The fixed cost of a compaction exceeds that of merging so many deltas in dozens of queries."""
 
 
 def maintain(gateway: Gateway, session: PrimarySession, key: Key, *, may_defer: bool = False) -> int:
@@ -246,13 +246,14 @@ def _move_deltas(gateway: Gateway, session: PrimarySession, merge: DeltaMerge, *
     session.execute(f"CREATE OR REPLACE TEMP TABLE {_WORK_TABLE} AS {inline_user_types(gateway, query)}")
     ((lowest,),) = session.execute(f"SELECT coalesce(min(id), 0) FROM {state}").fetchall()
     ids = [id_ for (id_,) in session.execute(f"SELECT id FROM {_WORK_TABLE} WHERE id IS NOT NULL").fetchall()]
-    if is_whole:
-        session.execute(f"DELETE FROM {state}")
-    else:
-        _delete(session, state, "id", [id_ for id_ in ids if id_ < 0])
+    # The INSERT comes first, since a query of a temporary table would copy what the transaction has written.
     session.execute(
         f"INSERT INTO {state} SELECT {lowest} - row_number() OVER (), * EXCLUDE (id) FROM {_WORK_TABLE} WHERE n > 0"
     )
+    if is_whole:
+        session.execute(f"DELETE FROM {state} WHERE id >= {lowest}")
+    else:
+        _delete(session, state, "id", [id_ for id_ in ids if id_ < 0])
     ids = [id_ for id_ in ids if id_ >= 0]
     return sum(_delete(session, delta, DELTA_ID, ids) for delta in merge.deltas.values())
 

@@ -43,4 +43,5 @@ def _may_contain(sql: str, name: str) -> bool:
         return True
     name = fold(name)
     # Try a substring search first: a catalog may have ten thousand names, and each pattern must be compiled.
-    return name in sql and re.search(rf"(?<!\w){re.escape(name)}(?!\w)", sql) is not None
+    # An incremental view reads the deltas of a table `t` under the alias `"t #0"`.
+    return name in sql and re.search(rf'(?<!\w){re.escape(name)}(?!\w| #\d+")', sql) is not None

@@ -10,8 +10,15 @@ from typing import Any
 from ....lazy import dataclass
 from ....types import fold
 from ..definition import Input, TimeKey
-from ..flattening import FlatSelect, has_columns
-from ..syntax import Node, arguments, function_name, literal, non_row_wise_part, replace_expressions
+from ..flattening import FlatSelect, has_columns, is_column
+from ..syntax import (
+    Node,
+    arguments,
+    function_name,
+    literal,
+    non_row_wise_part,
+    replace_expressions,
+)
 from .ranges import DAY_US, SECOND_US, ZONED, Grid
 
 TIME_TYPES = ("DATE", "TIMESTAMP", ZONED)
@@ -180,6 +187,10 @@ def time_keys(select: FlatSelect, key: Input, node: Node, *, is_utc: bool) -> It
         times.insert(0, given[1])
     for time in times:
         instant = Input(
-            TimeKey.INSTANT, select.type_of(time), select.parser.sql(time), select.signature_of(time), ""
+            TimeKey.INSTANT,
+            select.type_of(time),
+            select.parser.sql(time),
+            select.signature_of(time),
+            time["column_names"][1] if is_column(time) else "",
         )
         yield TimeKey(key, instant, step.grid), time
