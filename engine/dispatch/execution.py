@@ -167,11 +167,14 @@ def _spill(context: Context) -> None:
 def _view_shards(context: Context, statement: Statement) -> set[int]:
     """Return the shards of a step of a view's compaction that reads no user's table, and none for other statements."""
     catalog, transaction = context.gateway.catalog, context.connections.transactions.explicit
-    is_step = statement.kind in (StatementKind.INSERT, StatementKind.DELETE) or statement.is_temporary
+    is_step = (
+        statement.kind in (StatementKind.QUERY, StatementKind.INSERT, StatementKind.DELETE)
+        or statement.is_temporary
+    )
     if not is_step or transaction is None or transaction.isolation is not Isolation.READ_COMMITTED:
         return set()
     if (
-        SCHEMA not in statement.text
+        not (SCHEMA in statement.text or WORK_TABLE in statement.text)
         or context.temporaries.has_macros
         or {*context.temporaries.names} - {WORK_TABLE}
     ):

@@ -216,8 +216,9 @@ class Transactions:
             _READ_SHARDS.reset(token)
 
     def _read_shards(self, numbers: Collection[int] | None) -> Collection[int]:
-        """Return the given shards, or for None all that this thread may read."""
-        return (_READ_SHARDS.get() or list(self.stores)) if numbers is None else numbers
+        """Return those of some shards, or of all for None, that this thread may read."""
+        numbers, only = list(self.stores) if numbers is None else numbers, _READ_SHARDS.get()
+        return [number for number in numbers if number in only] if only else numbers
 
     def flush_unpinned(self) -> None:
         """Flush every memtable to DuckDB unless a checkpoint or compaction blocks it. This never raises.
@@ -244,7 +245,7 @@ class Transactions:
         visible commit's number and, if `waits` is false, the writes by shard that a checkpoint or compaction keeps out
         of the snapshot.
         """
-        shards = sorted({*numbers, REFERENCE_SHARD}) if numbers else ()
+        shards = sorted({*self._read_shards(numbers), REFERENCE_SHARD}) if numbers else ()
         memtables = {number: self.stores[number].memtable for number in shards}
         with ExitStack() as frozen, ExitStack() as gate:
             while True:
