@@ -22,6 +22,10 @@ if TYPE_CHECKING:
     from .backup.clusters import Restoration
     from .catalog.model import Catalog
     from .catalog.objects import SCHEMA
+    from .catalog.sources import API
+    from .cdc.ingest import formats, screening
+    from .cdc.ingest.requests import write_once
+    from .cdc.ingest.targets import Presence, Target, writable_target
     from .cluster.distributed.routing import is_distributed_ddl
     from .cluster.partitions.group_staging import referenced_rows
     from .cluster.partitions.owners import route_of, state_digest

@@ -166,9 +166,11 @@ class Database:
             self.resume_tasks()
 
     def resume_tasks(self) -> None:
-        """Resume resharding, subscriptions and jobs, if this is the primary. Raises errors.Error."""
+        """Resume sources, and on the primary resharding, subscriptions and jobs. Raises errors.Error."""
         if self.catalog.options or self.catalog.has_incremental_views:
             self._services.wake_jobs()
+        if self.catalog.sources:
+            self.gateway.services.sources.wake()
         if self.catalog.subscriptions:
             self.gateway.services.subscriptions.wake()
         if self.catalog.resharding.unfinished:

@@ -18,6 +18,7 @@ from .session import Session
 
 if TYPE_CHECKING:
     from .backup.service import BackupService
+    from .cdc.kafka.service import SourceService
     from .cdc.mirror.service import SubscriptionService
     from .cluster.resharding.runner import Runners
     from .commands.jobs import Jobs
@@ -34,6 +35,7 @@ class BackgroundServices:
         self._creating = threading.RLock()
         self._backups: BackupService | None = None
         self._subscriptions: SubscriptionService | None = None
+        self._sources: SourceService | None = None
         self._jobs: Jobs | None = None
         self._resharding: Runners | None = None
 
@@ -54,6 +56,15 @@ class BackgroundServices:
         with self._creating:
             self._subscriptions = self._subscriptions or SubscriptionService(self._gateway, self._session)
             return self._subscriptions
+
+    @property
+    def sources(self) -> SourceService:
+        """Return the service that reads Kafka topics."""
+        from .cdc.kafka.service import SourceService
+
+        with self._creating:
+            self._sources = self._sources or SourceService(self._gateway, self._session)
+            return self._sources
 
     def open_session(self, client: Client) -> PrimarySession:
         """Open a session that works for another one, and is left out of the statement statistics.
@@ -108,8 +119,14 @@ class BackgroundServices:
         self.backups.archiver.follow()
 
     def close_tasks(self) -> None:
-        """End the threads of subscriptions, jobs, compaction and resharding."""
-        for service in (self._subscriptions, self._jobs, self._gateway.compactor, self._resharding):
+        """End the threads of sources, subscriptions, jobs, compaction and resharding."""
+        for service in (
+            self._sources,
+            self._subscriptions,
+            self._jobs,
+            self._gateway.compactor,
+            self._resharding,
+        ):
             if service is not None:
                 service.close()
 

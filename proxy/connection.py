@@ -224,8 +224,8 @@ class Connection(asyncio.Protocol, WireProtocol[M]):
     def cancel(self, why: QueryCanceledError | None = None) -> None:
         """Cancel the statement that is running or waiting for RESUME, if any. Any thread may call this."""
         self._is_cancelled = True
-        if self._session is not None:
-            self._session.cancel(why)
+        if (session := self._session) is not None:
+            session.cancel(why)
 
     def close_when_idle(self) -> None:
         """Close the connection for shutdown as soon as it has no work in progress. Runs in the event loop."""

@@ -236,7 +236,7 @@ class Databases:
 def _sessions_of_clients(database: Database) -> int:
     """Count the open client sessions. A session outlives its connection until its statement has stopped."""
     members = database.gateway.sessions.members()
-    return sum(one.client.protocol in ("postgres", "lines", "quack") for one in members)
+    return sum(one.client.protocol in ("postgres", "lines", "quack", "api") for one in members)
 
 
 def _directory(parent: Path, name: str) -> Path:

@@ -46,7 +46,7 @@ _RESERVED_FILES = 512
 class ClientOptions:
     """These options configure how clients are served.
 
-    - `postgres`, `lines` and `quack` list addresses as `HOST:PORT` or `unix:PATH`.
+    - `postgres`, `lines`, `quack` and `api` list addresses as `HOST:PORT` or `unix:PATH`.
     - `certificate` and `key` are PEM files, or None for no TLS. `requires_tls` makes TLS mandatory over TCP.
     - `client_authority` has the CAs of which one must have signed each client's certificate.
     - `allow_anyone` permits listening beyond loopback although there are no users.
@@ -69,6 +69,7 @@ class ClientOptions:
     dialect: str = Dialect.DUCKDB.value
     quack: tuple[str, ...] = ()
     shared_postgres: str | None = None
+    api: tuple[str, ...] = ()
 
 
 def prepare_process(options: ClientOptions) -> None:
@@ -154,6 +155,10 @@ async def _serve(
         from .quack.connection import QuackConnection  # Imported lazily: it loads Arrow.
 
         listeners += [(QuackConnection, Address.parse(text)) for text in options.quack]
+    if options.api:
+        from .api.connection import ApiConnection  # Imported lazily: it loads Arrow.
+
+        listeners += [(ApiConnection, Address.parse(text)) for text in options.api]
     access = database.gateway.access
     access.allow_files = options.allow_files
     http = None if options.http is None else Address.parse(options.http)

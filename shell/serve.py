@@ -97,6 +97,12 @@ def _fail(error: Error, code: int) -> int:
     "[default: disabled]",
 )
 @click.option(
+    "--api",
+    multiple=True,
+    metavar="HOST:PORT",
+    help="Serve the HTTP API at this address.  [default: disabled]",
+)
+@click.option(
     "--http",
     type=ADDRESS.converter,
     metavar="HOST:PORT",
@@ -160,6 +166,7 @@ def serve_command(
     postgres: tuple[str, ...],
     lines: tuple[str, ...],
     quack: tuple[str, ...],
+    api: tuple[str, ...],
     http: str | None,
     shards: int | None,
     threads: int | None,
@@ -202,5 +209,6 @@ def serve_command(
         http,
         dialect,
         quack,
+        api=api,
     )
     return run_server(ServeOptions(path, clients, shards, threads, memory_limit))

@@ -14,6 +14,7 @@ from ..types import Column, Parameters, Row
 from .grammar import Arguments, Grammar
 
 if TYPE_CHECKING:
+    from ..catalog.objects import Table
     from ..gateway.gateway import Gateway
 
 
@@ -29,6 +30,7 @@ class Call:
     session: str
     execute: Callable[[str, Parameters], Result]
     arguments: Arguments
+    resolve_table: Callable[[str], Table]
     text: str = ""
     add_notices: Callable[[Iterable[Notice]], None] = lambda _: None
     in_transaction: bool = False

@@ -9,6 +9,7 @@
     HELP [word …]                                   `…` after a name takes all remaining words
     SET CLUSTER name = value                        a name after `=` is a string, a number or a word
     CREATE ALERT name WHEN condition [FOR …]        a name after `WHEN` is an expression, up to the next keyword
+    CREATE SOURCE … [AS query]                      so is `query`
 
 A mismatch raises ProgrammingError (42601) at its position, with the grammar as the hint. Commands that end in a query
 or have their own parser use only `next_words`.
@@ -143,6 +144,8 @@ def _node(token: str, before: str) -> _Node:
         return _Argument(token.split()[0], "values" if before == "(" else "identifiers")
     if token.endswith("…"):
         return _Argument(token.split()[0], "words")
+    if token == "query":
+        return _Argument(token, "expression")
     if token == "n":
         return _Argument(token, "number")
     return _Argument(token, "name") if token.islower() else _Word(token)

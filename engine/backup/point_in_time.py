@@ -17,6 +17,7 @@ from pathlib import Path
 
 from .. import interruption
 from ..catalog.model import Catalog
+from ..catalog.sources import paused_for_copy
 from ..catalog.store import CatalogStore
 from ..catalog.subscriptions import stopped_for_copy
 from ..errors import DataError, OperationalError
@@ -165,6 +166,7 @@ def restore(
             position=0,
             standby=None,
             subscriptions=stopped_for_copy(catalog.subscriptions),
+            sources=paused_for_copy(catalog.sources),
         )
         CatalogStore(path).create(amend(copy, restored))
     return restored

@@ -37,6 +37,7 @@ from .objects import (
     Table,
 )
 from .resharding import Layout, Resharding, Task
+from .sources import KafkaSource
 from .standby import Source
 from .stored_keys import from_stored, to_stored
 from .subscriptions import MirroredTable, SourceTable, Subscription
@@ -123,6 +124,7 @@ def _stored_to_json(catalog: Catalog) -> dict[str, Any]:
         "archive": catalog.archive != ArchiveSettings() and _to_json(catalog.archive),
         "standby": _to_json(catalog.standby),
         "subscriptions": _to_json(catalog.subscriptions),
+        "sources": _to_json(catalog.sources),
         "options": _options_to_json(catalog.options),
     }
     return {
@@ -164,6 +166,7 @@ def catalog_from_json(value: Any) -> Catalog:
         archive=_from_json(ArchiveSettings, value["archive"]) if "archive" in value else ArchiveSettings(),
         standby=_from_json(Source, value["standby"]) if "standby" in value else None,
         subscriptions=_from_json(tuple[Subscription, ...], _optional_list(value, "subscriptions")),
+        sources=_from_json(tuple[KafkaSource, ...], _optional_list(value, "sources")),
         options=dict(map(_options_from_json, _optional_list(value, "options"))),
     )
     return from_stored(stored)

@@ -31,6 +31,7 @@ from .objects import (
     TableState,
 )
 from .resharding import Resharding
+from .sources import KafkaSource
 from .standby import Source
 from .subscriptions import ORIGINS, Subscription
 from .table_options import TableOptions
@@ -158,6 +159,11 @@ class Catalog:
     standby: Source | None = None
     subscriptions: tuple[Subscription, ...] = ()
     options: Mapping[tuple[str, str], TableOptions] = field(default_factory=dict)
+    sources: tuple[KafkaSource, ...] = ()
+
+    def source(self, name: str) -> KafkaSource | None:
+        """Return the Kafka source of this name, or None."""
+        return next((source for source in self.sources if source.name == name), None)
 
     def subscription_of(self, key: tuple[str, str]) -> Subscription | None:
         """Return the subscription that mirrors a table from PostgreSQL and alone may write it, or None.

@@ -83,7 +83,10 @@ FORMAT_WITH_CASE_VARIANTS = 16
 FORMAT_WITH_BARRIERS = 17
 """This format marks views with `security_barrier`, which earlier releases would not enforce."""
 
-NEWEST_FORMAT = FORMAT_WITH_BARRIERS
+FORMAT_WITH_SOURCES = 18
+"""This format marks Kafka sources, which earlier releases would forget."""
+
+NEWEST_FORMAT = FORMAT_WITH_SOURCES
 
 _AS_STORED = json.JSONEncoder()
 _CANONICAL = json.JSONEncoder(sort_keys=True, separators=(",", ":"))
@@ -212,20 +215,26 @@ def encode(catalog: Catalog) -> bytes:
 
 
 def for_archive(data: bytes) -> bytes:
-    """Remove the passwords of subscriptions from an encoded catalog."""
+    """Remove the passwords of subscriptions and sources from an encoded catalog."""
 
     def stripped(catalog: Catalog) -> Catalog:
         if (uncommitted := catalog.uncommitted) is not None:
             levels = tuple(replace(level, before=stripped(level.before)) for level in uncommitted.levels)
             catalog = replace(catalog, uncommitted=replace(uncommitted, levels=levels))
-        return replace(catalog, subscriptions=tuple(one.without_password() for one in catalog.subscriptions))
+        return replace(
+            catalog,
+            subscriptions=tuple(one.without_password() for one in catalog.subscriptions),
+            sources=tuple(source.without_passwords() for source in catalog.sources),
+        )
 
-    return encode(stripped(decode(data))) if b'"conninfo"' in data else data
+    return encode(stripped(decode(data))) if b'"conninfo"' in data or b'"brokers"' in data else data
 
 
 def _format_of(catalog: Catalog) -> int:
     """Return the earliest format that can represent the catalog, so that as many releases as possible can read it."""
     levels = () if catalog.uncommitted is None else catalog.uncommitted.levels
+    if catalog.sources:
+        return FORMAT_WITH_SOURCES
     if catalog.access.has_barriers or any(level.before.access.has_barriers for level in levels):
         return FORMAT_WITH_BARRIERS
     if has_case_variants(catalog):

@@ -1,5 +1,5 @@
-"""Change data capture in both directions: `stream/` serves `SUBSCRIBE`, and `mirror/` follows PostgreSQL tables.
+"""Changes flow in and out: `stream/` serves `SUBSCRIBE`, `mirror/` follows PostgreSQL, and `kafka/` reads topics.
 
-Start with `stream/statement.py` or `mirror/service.py`.
+`ingest/` decodes the records of Kafka and of the HTTP API. Start with `stream/statement.py` or a `service.py`.
 It may import `backup` and the layers below.
 """

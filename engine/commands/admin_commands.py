@@ -8,6 +8,7 @@ from ..gateway.results.result import Result
 from ..parser.statement import Statement
 from ..types import Parameters
 from . import databases
+from .table_names import resolve_table
 
 _UNKNOWN = ("42601", "42P01")
 """DuckDB raises these SQLSTATEs for an unknown first word and for an unknown SHOW."""
@@ -29,7 +30,7 @@ def administer(context: Context, statement: Statement, parameters: Parameters) -
     try:
         arguments = command.grammar.parse(sql)
     except ProgrammingError as error:
-        if statement.object_kind != "SUBSCRIPTION":
+        if statement.object_kind not in ("SUBSCRIPTION", "SOURCE"):
             raise
         # The word at which it fails may be the connection string, or a part of it.
         raise ProgrammingError(
@@ -44,6 +45,7 @@ def administer(context: Context, statement: Statement, parameters: Parameters) -
         own.session,
         context.run,
         arguments,
+        lambda name: resolve_table(context, name),
         text=sql,
         add_notices=context.notices.extend,
         in_transaction=own.explicit is not None,

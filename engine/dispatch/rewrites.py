@@ -9,6 +9,7 @@ import json
 from functools import partial
 
 from ..catalog.rows_version import running_ddl
+from ..commands.ddl.source_dependencies import check_keeps_sources
 from ..executor import derived_tables
 from ..executor.context import Context, Handler
 from ..executor.queries import fragments
@@ -84,6 +85,8 @@ def rewrite(proceed: Handler, context: Context, statement: Statement, parameters
     clause may run as online resharding.
     """
     catalog = context.gateway.catalog
+    if catalog.sources:
+        check_keeps_sources(context, statement)
     if catalog.subscriptions or catalog.options:
         derived_tables.check_statement(context, statement)
         if any(one.is_incremental for one in catalog.options.values()):

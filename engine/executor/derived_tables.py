@@ -107,11 +107,11 @@ def check_statement(context: Context, statement: Statement) -> None:
         _check_references(context, statement)
         _check_mirrors(context, statement)
         if statement.kind is StatementKind.ALTER and statement.alteration.action is Action.RENAME:
-            for key in _ddl_target_keys(context, statement):
+            for key in ddl_target_keys(context, statement):
                 if rollups := rollups_using(catalog, key):
                     raise rollup_dependency(f'rename table "{key[1]}"', min(rollups))
         if statement.kind is StatementKind.CREATE_TABLE:
-            for key in () if context.connections.is_subscriber else _ddl_target_keys(context, statement):
+            for key in () if context.connections.is_subscriber else ddl_target_keys(context, statement):
                 _check_replaceable(catalog, key)
     options = catalog.options if owns_uncommitted_ddl(context, catalog) else committed_options(catalog)
     if empty := {key for key, one in options.items() if not one.is_populated}:
@@ -238,7 +238,7 @@ def _check_mirrors(context: Context, statement: Statement) -> None:
     ):
         return
     keeps_table = statement.kind is StatementKind.ALTER and statement.alteration.action is not Action.RENAME
-    for key in _ddl_target_keys(context, statement):
+    for key in ddl_target_keys(context, statement):
         if (owner := catalog.subscription_of(key)) is None:
             continue
         can_be_allowed = keeps_table and key in owner.keys
@@ -253,7 +253,7 @@ def _check_mirrors(context: Context, statement: Statement) -> None:
             )
 
 
-def _ddl_target_keys(context: Context, statement: Statement) -> list[tuple[str, str]]:
+def ddl_target_keys(context: Context, statement: Statement) -> list[tuple[str, str]]:
     """Return the keys of the tables that a statement may alter, drop, replace or add a trigger to."""
     kind, what, name = statement.kind, statement.object_kind, statement.target
     if kind is StatementKind.DROP and what == "SCHEMA":

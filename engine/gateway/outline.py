@@ -14,6 +14,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from ..catalog.objects import SCHEMA
+from ..catalog.sources import INGEST_SCHEMA
 from ..catalog.triggers import triggers_of
 from ..errors import DataError, Error
 from ..lazy import dataclass
@@ -173,9 +174,11 @@ def outline(gateway: Gateway, name: str = NAME) -> Iterator[Outline]:
     """
     with scratch(gateway, name) as connection:
         duck.execute(connection, f"SET search_path = '{SEARCH_PATH}'")
-        # What incremental views store is valid only in this database, and jobs build it again.
+        # The state of incremental views and of ingestion is valid only in this database.
         definitions = [
-            _exportable(gateway, one) for one in _definitions(gateway, connection) if one.schema != SCHEMA
+            _exportable(gateway, one)
+            for one in _definitions(gateway, connection)
+            if one.schema not in (SCHEMA, INGEST_SCHEMA)
         ]
         duck.execute(connection, f"USE {name}")
         created, missing = _create_all(connection, definitions)

@@ -7,7 +7,7 @@ from ..lazy import interface
 if TYPE_CHECKING:
     from . import type_names
     from .brackets import outermost
-    from .classify import StatementKind, begins_as_write, classify
+    from .classify import ROW_WRITES, StatementKind, begins_as_write, classify
     from .collations import collations_in
     from .consistency import Consistency
     from .dialect import Dialect

@@ -196,7 +196,7 @@ CATALOG_LISTS = frozenset(
         *("GROUP_REPLICAS", "ALERTS", "ALERT_HISTORY", "TASKS"),
         *("ADVICE", "SHARD_LOAD", "NODE_LOAD"),
         *("STATEMENTS", "STATEMENTS_WINDOW", "METRICS", "PROGRESS"),
-        *("ARCHIVE", "BACKUPS", "CERTIFICATES", "STANDBY", "SUBSCRIPTIONS", "JOBS"),
+        *("ARCHIVE", "BACKUPS", "CERTIFICATES", "STANDBY", "SUBSCRIPTIONS", "JOBS", "SOURCES"),
     }
 )
 """SHOW accepts these lists, besides SLOW QUERIES and DuckDB's own. The admin command registry has the same."""
@@ -219,7 +219,16 @@ LIVE_LISTS = frozenset(
         *("group_replicas", "alerts", "alert_history", "tasks"),
         *("advice", "shard_load", "node_load"),
         *("statements", "statements_window", "slow_queries", "metrics"),
-        *("archive", "backups", "certificates", "standby", "subscriptions", "jobs"),
+        *(
+            "archive",
+            "backups",
+            "certificates",
+            "standby",
+            "subscriptions",
+            "jobs",
+            "sources",
+            "source_partitions",
+        ),
     }
 )
 """These lists show live state, independent of a transaction's snapshot and of commits on other nodes."""
@@ -253,6 +262,8 @@ def classify(text: str) -> Classified:
         return Classified(StatementKind.ADMIN, object_kind="GROUP")
     if first in (*_DDL_VERBS, "VERIFY") and [one.upper for one in lexemes[1:2]] == ["SUBSCRIPTION"]:
         return Classified(StatementKind.ADMIN, object_kind="SUBSCRIPTION")
+    if first in _DDL_VERBS and [lexeme.upper for lexeme in lexemes[1:2]] == ["SOURCE"]:
+        return Classified(StatementKind.ADMIN, object_kind="SOURCE")
     if first in ("CREATE", "DROP") and [lexeme.upper for lexeme in lexemes[1:2]] == ["DATABASE"]:
         return Classified(StatementKind.ADMIN, object_kind="DATABASE")
     if first in _ALERT_VERBS and _is_alert_command(lexemes):

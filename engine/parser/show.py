@@ -9,7 +9,16 @@ from .lexer import significant
 from .names import name_at
 from .statement import Statement
 
-UNRESERVED_LISTS = ("ARCHIVE", "BACKUPS", "CERTIFICATES", "COMMITS", "JOBS", "STANDBY", "SUBSCRIPTIONS")
+UNRESERVED_LISTS = (
+    "ARCHIVE",
+    "BACKUPS",
+    "CERTIFICATES",
+    "COMMITS",
+    "JOBS",
+    "SOURCES",
+    "STANDBY",
+    "SUBSCRIPTIONS",
+)
 """If a table has one of these names, SHOW describes the table instead, for backward compatibility."""
 
 _TABLES_AND_VIEWS = """(

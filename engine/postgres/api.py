@@ -7,7 +7,6 @@ from ..lazy import interface
 if TYPE_CHECKING:
     from . import preparation
     from .client import engine_name_of
-    from .column_bounds import bound_of
     from .dialect.additions import translated, uses_pg_catalog
     from .dialect.additions.forms import NO_COLUMN
     from .dialect.additions.parameters import Targets, normalized_parameters, parameter_targets
@@ -54,7 +53,7 @@ if TYPE_CHECKING:
     from .statement import NoticeOnly, Statement, refuse_parameters
     from .values import scalars, temporal
     from .values.arrays import MAX_DIMENSIONS, map_elements, parse_array
-    from .values.columns import cast_sql, normalized_column
+    from .values.columns import check_bound, column_sql, normalized_column
     from .values.datetimes import parse_time, parse_timestamp
     from .values.inputs import PLAIN_TIMESTAMP, input_of, normalized, shortened
     from .values.intervals import parse_interval

@@ -8,7 +8,7 @@ if TYPE_CHECKING:
     from . import duck, operations
     from .archive.objects import Objects
     from .archive.timeline import Timeline, format_time
-    from .batch_writes import BatchWrite
+    from .batch_writes import BatchAction, BatchWrite
     from .directory import (
         CATALOG_NAME,
         JOURNAL_NAME,

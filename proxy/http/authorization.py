@@ -11,9 +11,11 @@ from __future__ import annotations
 
 import hashlib
 import hmac
+import re
 import secrets
 import time
 from base64 import b64decode
+from collections.abc import Mapping
 from ipaddress import ip_address
 from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
@@ -59,7 +61,8 @@ class Visitor:
 class Authorizer:
     """This thread-safe class authorizes the visitors of one server, which listens on `host`."""
 
-    def __init__(self, server: Server, host: str) -> None:
+    def __init__(self, server: Server, host: str, protocol: str = "http") -> None:
+        self._protocol = protocol
         self._database = server.database
         self._access = server.database.gateway.access
         self._logins = server.logins
@@ -73,25 +76,26 @@ class Authorizer:
         If the database has no users, only the host name is checked. Raises RefusedError.
         """
         address = "" if request.client is None else f"{request.client.host}:{request.client.port}"
-        if not self._access.has_users:
-            self._check_host(request.url.hostname or "")
-            return Visitor("", address)
-        header = request.headers.get("authorization", "")
-        is_private = request.url.scheme == "https" or is_loopback(address.rpartition(":")[0])
-        if not is_private:
-            raise RefusedError(
-                403, "Passwords are accepted only over HTTPS. Start the server with --tls-certificate."
-            )
-        if not header:
-            raise RefusedError(
-                401, "Log in as a database user with the MONITOR privilege.", _CHALLENGE_HEADERS
-            )
-        visitor = self._authenticate(header, address)
+        visitor = self.identify(request.headers, address, is_private=request.url.scheme == "https")
         if not self.is_still_authorized(visitor):
             raise RefusedError(
                 403, f"{visitor.user} needs the MONITOR privilege: GRANT MONITOR ON SYSTEM TO …"
             )
         return visitor
+
+    def identify(self, headers: Mapping[str, str], address: str, *, is_private: bool) -> Visitor:
+        """Return who has sent a request with these headers, whatever their privileges. Raises RefusedError."""
+        if not self._access.has_users:
+            self._check_host(re.sub(r":\d*\Z", "", headers.get("host", "localhost")))
+            return Visitor("", address)
+        if not (is_private or is_loopback(address.rpartition(":")[0])):
+            raise RefusedError(
+                403, "Passwords are accepted only over HTTPS. Start the server with --tls-certificate."
+            )
+        if not (header := headers.get("authorization", "")):
+            needs = " with the MONITOR privilege" * (self._protocol == "http")
+            raise RefusedError(401, f"Log in as a database user{needs}.", _CHALLENGE_HEADERS)
+        return self._authenticate(header, address)
 
     def is_still_authorized(self, visitor: Visitor) -> bool:
         """Return whether a visitor still has its password and MONITOR, or if anonymous, no user exists yet."""
@@ -132,7 +136,7 @@ class Authorizer:
         if known is not None and until > time.monotonic() and self._has_same_password(known):
             return Visitor(known.user, address, known.verifier)
         user, password = _user_and_password(header)
-        client = Client(user, "http", address)
+        client = Client(user, self._protocol, address)
         # Read the verifier before the check, so that a concurrent password change forces a new login.
         verifier = self._access.authenticate_lookup(user)
         try:

@@ -69,6 +69,7 @@ class Snapshot:
     group_replicas: Sequence[Record] = ()
     points: Sequence[Point] = ()
     subscriptions: Sequence[SubscriptionStatus] = ()
+    sources: Sequence[Record] = ()
 
 
 class Observer:
@@ -109,6 +110,7 @@ class Observer:
             group_replicas=self._group_replicas,
             points=self._history.points(),
             subscriptions=_subscriptions(gateway),
+            sources=_records(gateway, "sources"),
         )
 
     @property

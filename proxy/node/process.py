@@ -96,7 +96,7 @@ def run_node(options: NodeOptions, announce: Announce) -> bool:
     options = replace(options, member=with_machine_share(options.member))
     has_served = False
     while True:
-        addresses: dict[str, list[str]] = {"postgres": [], "lines": [], "quack": [], "http": []}
+        addresses: dict[str, list[str]] = {"postgres": [], "lines": [], "quack": [], "api": [], "http": []}
 
         def note(protocol: str, address: Address, found: dict[str, list[str]] = addresses) -> None:
             found.setdefault(protocol, []).append(str(address))
@@ -115,9 +115,13 @@ def run_node(options: NodeOptions, announce: Announce) -> bool:
             log.warning("restarting in %g s: %s", _DISK_FULL_RETRY_S, error.message)
             time.sleep(_DISK_FULL_RETRY_S)
         if any(addresses.values()):
-            postgres, lines, quack = (tuple(addresses[name]) for name in ("postgres", "lines", "quack"))
+            postgres, lines, quack, api = (
+                tuple(addresses[name]) for name in ("postgres", "lines", "quack", "api")
+            )
             http = next(iter(addresses["http"]), None)
-            clients = replace(options.clients, postgres=postgres, lines=lines, quack=quack, http=http)
+            clients = replace(
+                options.clients, postgres=postgres, lines=lines, quack=quack, api=api, http=http
+            )
             options = replace(options, clients=clients)
 
 

@@ -106,6 +106,7 @@ def node_options(given: Mapping[str, Any], file: Path | None) -> NodeOptions:
         postgres=values["postgres"],
         lines=values["lines"],
         quack=values["quack"],
+        api=values["api"],
         limits=limits,
         certificate=values["tls_certificate"],
         key=values["tls_key"],

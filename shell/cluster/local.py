@@ -94,7 +94,12 @@ class LocalNode:
     def ports(self) -> set[int]:
         """Return the ports on which the node is configured to listen."""
         settings = self.settings
-        places = [settings.get("listen"), settings.get("http"), *settings.get("postgres", ())]
+        places = [
+            settings.get("listen"),
+            settings.get("http"),
+            *settings.get("postgres", ()),
+            *settings.get("api", ()),
+        ]
         places += [*settings.get("lines", ()), *settings.get("quack", ()), settings.get("shared_postgres")]
         return {Address.parse(place).port for place in places if place}
 

@@ -268,6 +268,7 @@ GROUPS: dict[str, tuple[Setting, ...]] = {
         Setting(
             "quack", LISTENERS, "Addresses to listen on for DuckDB clients (Quack protocol).", (), "disabled"
         ),
+        Setting("api", LISTENERS, "Addresses to serve the HTTP API at.", (), "disabled"),
         Setting(
             "http",
             ADDRESS,

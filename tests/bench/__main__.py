@@ -49,6 +49,7 @@ from . import (
     route,
     scale,
     shell,
+    sources,
     spread,
     start,
     statement_path,
@@ -93,6 +94,7 @@ main.add_command(mirror.mirror)
 main.add_command(retention.retention)
 main.add_command(rollups.rollups)
 main.add_command(scale.scale)
+main.add_command(sources.sources)
 main.add_command(subscribe.subscribe)
 main.add_command(views.views)
 main.add_command(oltp.oltp)

@@ -28,7 +28,7 @@ KEYS = {"bigint": "i", "uuid": "md5(i::text)::uuid", "text": f"'{_PREFIX}' || md
 """This maps each type of `id` to SQL for the `id` of row number `i`."""
 TENANTS = 2000
 _FOREIGN_KEY = "FOREIGN KEY (tenant) REFERENCES tenants (id)"
-_DAILY = (
+DAILY = (
     "SELECT tenant, date_trunc('day', created AT TIME ZONE 'UTC') d, count(*) n, sum(amount) total"
     " FROM orders GROUP BY 1, 2"
 )
@@ -104,7 +104,7 @@ class Orders:
                 )
                 self._load(connection)
                 if is_usual:
-                    connection.execute(f"CREATE INCREMENTAL MATERIALIZED VIEW daily AS {_DAILY}")
+                    connection.execute(f"CREATE INCREMENTAL MATERIALIZED VIEW daily AS {DAILY}")
                 connection.execute("OPTIMIZE TABLE orders")
             else:
                 connection.execute(f"CREATE TABLE orders ({columns})")
@@ -130,7 +130,7 @@ class Orders:
         """Return a list with a message if the table has a view that differs from its query in one snapshot."""
         if self.kind != "usual" or not target.is_duckraft:
             return []
-        rows = target.query(f"SELECT true, * FROM daily UNION ALL SELECT false, * FROM ({_DAILY}) q")
+        rows = target.query(f"SELECT true, * FROM daily UNION ALL SELECT false, * FROM ({DAILY}) q")
         stored, computed = (Counter(row[1:] for row in rows if row[0] is side) for side in (True, False))
         wrong = (stored - computed) + (computed - stored)
         return [f"the view and its query differ in {wrong.total():,} rows"] if wrong else []

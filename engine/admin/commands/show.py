@@ -23,7 +23,16 @@ _MONITORED = frozenset(
         *("group_replicas", "alerts", "alert_history", "tasks"),
         *("advice", "shard_load", "node_load", "sort_keys", "view_suggestions"),
         *("statements", "statements_window", "slow_queries", "metrics"),
-        *("archive", "backups", "certificates", "standby", "subscriptions", "jobs"),
+        *(
+            "archive",
+            "backups",
+            "certificates",
+            "standby",
+            "subscriptions",
+            "jobs",
+            "sources",
+            "source_partitions",
+        ),
     }
 )
 
@@ -83,7 +92,15 @@ def _command(word: str, table: str, help_text: str) -> Command:
 _SHOW_SPELLINGS = {"slow_queries": "SLOW QUERIES"}
 """SHOW spells the names of these tables differently."""
 _WITHOUT_SHOW_COMMAND = frozenset(
-    {"databases", "cluster_settings", "definitions", "sort_keys", "policies", "view_suggestions"}
+    {
+        "databases",
+        "cluster_settings",
+        "definitions",
+        "sort_keys",
+        "policies",
+        "view_suggestions",
+        "source_partitions",
+    }
 )
 """These tables have no SHOW command of the same name.
 

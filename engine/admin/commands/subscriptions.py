@@ -12,9 +12,9 @@ from dataclasses import astuple, fields
 from ...errors import Notice, NotSupportedError, ProgrammingError
 from ...gateway.results.result import Result
 from ...gateway.services.subscriptions import NewSubscription, SubscriptionControl, VerifiedTable
-from ...parser.words import Words
 from ...types import Column
 from ..command import Call, Command
+from .feed_arguments import check_autocommit, name_of, options_of, user_of
 
 _GROUP = "Subscriptions"
 _IGNORED_OPTIONS = ("binary", "streaming", "synchronous_commit", "disable_on_error")
@@ -27,43 +27,14 @@ _BOOLEANS = {"true": True, "on": True, "1": True, "false": False, "off": False, 
 
 def _control(call: Call) -> SubscriptionControl:
     """Return the subscription service. Raises ProgrammingError in a transaction or read-only session."""
-    verb = " ".join(call.arguments.words[:2])
-    if call.in_transaction:
-        raise ProgrammingError(
-            f"{verb} cannot run inside a transaction block",
-            sqlstate="25001",
-            hint="COMMIT or ROLLBACK first.",
-        )
-    if call.is_read_only:
-        raise ProgrammingError(f"cannot execute {verb} in a read-only transaction", sqlstate="25006")
+    check_autocommit(call)
     return call.gateway.services.subscriptions
-
-
-def _name(call: Call) -> str:
-    """Return the command's subscription name in lowercase. Raises ProgrammingError if it is qualified."""
-    *schema, name = call.arguments.names["name"]
-    if schema:
-        raise ProgrammingError("subscription name cannot be schema-qualified", sqlstate="42601")
-    return name.lower()
-
-
-def _user(call: Call) -> str:
-    """Return the calling session's user name, or "" if it has none."""
-    member = call.gateway.sessions.find(call.session)
-    return "" if member is None else member.client.user
 
 
 def _options(call: Call, known: Collection[str]) -> dict[str, str]:
     """Parse the WITH options into values by name. Raises NotSupportedError for a name not in `known`."""
-    options = {}
-    for text in call.arguments.values.get("option", ()):
-        words = Words(text, "")
-        try:
-            name = words.name().lower()
-            options[name] = words.value() if words.take("=") else "true"
-            words.finish()
-        except ProgrammingError:  # Omit the option's text, which may be a misplaced password.
-            raise ProgrammingError("syntax error in a subscription parameter", sqlstate="42601") from None
+    options = options_of(call)
+    for name in options:
         if name not in known:
             raise NotSupportedError(
                 f'subscription parameter "{name}" is not supported here',
@@ -88,7 +59,7 @@ def _stops_on_schema_change(options: dict[str, str]) -> bool:
 
 def _verify(call: Call) -> Result:
     """Run VERIFY SUBSCRIPTION, and return a row per table that compares it with the publisher's."""
-    rows = [astuple(one) for one in _control(call).verify(_name(call))]
+    rows = [astuple(one) for one in _control(call).verify(name_of(call))]
     return Result(_VERIFIED, "VERIFY SUBSCRIPTION", rows=rows, rowcount=len(rows))
 
 
@@ -109,7 +80,7 @@ def _create(call: Call) -> Result:
     if options.get("slot_name", "").lower() == "none":
         raise NotSupportedError("a new subscription needs a replication slot", hint="Omit slot_name = NONE.")
     new = NewSubscription(
-        _name(call),
+        name_of(call),
         call.arguments.strings["conninfo"],
         tuple(dict.fromkeys(call.arguments.values["publication"])),
         _boolean_option(options, "copy_data"),
@@ -119,13 +90,13 @@ def _create(call: Call) -> Result:
         _stops_on_schema_change(options),
         _boolean_option(options, "failover", "false"),
     )
-    call.add_notices(_control(call).create(new, _user(call)))
+    call.add_notices(_control(call).create(new, user_of(call)))
     return Result((), "CREATE SUBSCRIPTION")
 
 
 def _alter(call: Call) -> Result:
     """Run ALTER SUBSCRIPTION: enable, disable, refresh or reconfigure it, or give up its slot."""
-    control, name = _control(call), _name(call)
+    control, name = _control(call), name_of(call)
     match call.arguments.words[2]:
         case "ENABLE" | "DISABLE" as word:
             control.set_enabled(name, is_enabled=word == "ENABLE")
@@ -135,7 +106,7 @@ def _alter(call: Call) -> Result:
                 _boolean_option(options, "copy_data"),
                 _boolean_option(options, "resync", "false"),
             )
-            call.add_notices(control.refresh(name, _user(call), copy_data=copy_data, resync=resync))
+            call.add_notices(control.refresh(name, user_of(call), copy_data=copy_data, resync=resync))
         case "SET" if "ON_SCHEMA_CHANGE" in call.arguments.words:
             control.set_stops_on_change(
                 name, stops=_stops_on_schema_change({"on_schema_change": call.arguments.strings["mode"]})
@@ -149,7 +120,7 @@ def _alter(call: Call) -> Result:
 
 def _drop(call: Call) -> Result:
     """Run DROP SUBSCRIPTION. With IF EXISTS, a missing subscription only causes a notice."""
-    control, name = _control(call), _name(call)
+    control, name = _control(call), name_of(call)
     if "EXISTS" in call.arguments.words and all(
         one.name != name for one in call.gateway.catalog.subscriptions
     ):

@@ -47,6 +47,8 @@ def inactive_alert_keys(gateway: Gateway) -> set[str]:
         inactive.update(_STANDBY_ALERTS)
     if not gateway.catalog.subscriptions:
         inactive.update(_SUBSCRIPTION_ALERTS)
+    if not gateway.catalog.sources:
+        inactive.update(("source_behind", "source_failing", "source_rejecting"))
     if not gateway.catalog.options:
         inactive.update(("job_behind", "job_failing"))
     if not gateway.catalog.resharding.unfinished:

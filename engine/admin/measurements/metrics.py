@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from ...gateway.services.groups import GroupState
     from ...gateway.services.jobs import JobStatus
     from ...gateway.services.server import Listener
+    from ...gateway.services.sources import PartitionStatus
     from ...gateway.services.standby import StandbyStatus
     from ...gateway.services.subscriptions import SubscriptionStatus
     from ...storage_engine.memtable import Memtable
@@ -171,6 +172,19 @@ def _subscription_metric(
         has_some = gateway.catalog.subscriptions and gateway.accepts_writes
         statuses = gateway.services.subscriptions.statuses() if has_some else ()
         return [((one.name,), value) for one in statuses if (value := value_of(one)) is not None]
+
+    return read
+
+
+def _source_metric(value_of: Callable[[PartitionStatus], float | None]) -> Callable[[Gateway], Readings]:
+    """Return a metric reader for a value of each Kafka partition that this node reads."""
+
+    def read(gateway: Gateway) -> Readings:
+        return [
+            ((status.source, "" if status.partition is None else str(status.partition)), value)
+            for status in (gateway.services.sources.partitions() if gateway.catalog.sources else ())
+            if (value := value_of(status)) is not None
+        ]
 
     return read
 
@@ -418,6 +432,34 @@ DATABASE_METRICS: tuple[Metric[Gateway], ...] = (
         "1 while a subscription is retrying, has stopped or cannot copy a table, else 0.",
         _subscription_metric(lambda status: status.state != "disabled" and status.error is not None),
         ("subscription",),
+    ),
+    Metric(
+        "duckraft_source_lag",
+        MetricKind.GAUGE,
+        "Kafka offsets to read.",
+        _source_metric(lambda status: status.lag),
+        ("source", "partition"),
+    ),
+    Metric(
+        "duckraft_source_lag_seconds",
+        MetricKind.GAUGE,
+        "Time for which they have waited.",
+        _source_metric(lambda status: status.lag_s),
+        ("source", "partition"),
+    ),
+    Metric(
+        "duckraft_source_rejects_total",
+        MetricKind.COUNTER,
+        "Rejected messages.",
+        _source_metric(lambda status: status.rejects),
+        ("source", "partition"),
+    ),
+    Metric(
+        "duckraft_source_failing",
+        MetricKind.GAUGE,
+        "1 while a source is retrying or has stopped, else 0.",
+        _source_metric(lambda status: status.error is not None),
+        ("source", "partition"),
     ),
     Metric(
         "duckraft_job_lag_seconds",

@@ -158,7 +158,7 @@ TABLES = (
             SystemColumn("happened_at", "TIMESTAMPTZ", "event time"),
             SystemColumn("event", "VARCHAR", "`statement`, `log-in` or `refused`"),
             SystemColumn("user_name", "VARCHAR", "user; `NULL` without users"),
-            SystemColumn("protocol", "VARCHAR", "`embedded`, `postgres`, `lines`, `quack` or `http`"),
+            SystemColumn("protocol", "VARCHAR", "`embedded`, `postgres`, `lines`, `quack`, `api` or `http`"),
             SystemColumn("address", "VARCHAR", "client address"),
             SystemColumn("application", "VARCHAR", "application name"),
             SystemColumn("session", "VARCHAR", "session ID"),

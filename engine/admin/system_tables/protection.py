@@ -8,6 +8,7 @@ from pathlib import PurePath
 from ...access.roles import BACKUP_ROLE, NO_USER
 from ...catalog import objects
 from ...catalog.catalogs import CREATOR_ROLE
+from ...catalog.sources import INGEST_SCHEMA
 from ...errors import ProgrammingError
 from ...gateway.home import HOME
 from ...gateway.user_catalog import FUNCTIONS
@@ -82,12 +83,12 @@ def check_target(statement: Statement) -> None:
 
 
 def check_may_create_in(schema: str) -> None:
-    """Raise ProgrammingError (42501) if a user would create an object in the schema of incremental views.
+    """Raise ProgrammingError (42501) if a user would create an object in the schema of views or of ingestion.
 
-    A table there could receive any other table's changed rows.
+    A table there could receive any other table's changed rows, or rejects.
     """
-    if fold(schema) == objects.SCHEMA and CREATOR_ROLE.get() not in ("", NO_USER):
-        raise ProgrammingError(f"permission denied for schema {objects.SCHEMA}", sqlstate="42501")
+    if fold(schema) in (objects.SCHEMA, INGEST_SCHEMA) and CREATOR_ROLE.get() not in ("", NO_USER):
+        raise ProgrammingError(f"permission denied for schema {fold(schema)}", sqlstate="42501")
 
 
 def _system_object_error(lexeme: Lexeme) -> ProgrammingError:

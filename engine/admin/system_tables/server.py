@@ -76,7 +76,7 @@ TABLES = (
         "stats",
         "Statistics per listener since server start; empty without a server.",
         (
-            SystemColumn("protocol", "VARCHAR", "`postgres`, `lines`, `quack` or `http`"),
+            SystemColumn("protocol", "VARCHAR", "`postgres`, `lines`, `quack`, `api` or `http`"),
             SystemColumn("address", "VARCHAR", "`host:port` or `unix:path`"),
             SystemColumn("tls", "VARCHAR", "`off`, `offered` or `required`"),
             SystemColumn("connections", "BIGINT", "open connections"),

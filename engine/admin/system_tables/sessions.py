@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 _COLUMNS = (
     SystemColumn("session", "VARCHAR", "ID for `CANCEL SESSION` and `KILL SESSION`"),
     SystemColumn("user_name", "VARCHAR", "user; `NULL` without users"),
-    SystemColumn("protocol", "VARCHAR", "`embedded`, `postgres`, `lines` or `quack`"),
+    SystemColumn("protocol", "VARCHAR", "`embedded`, `postgres`, `lines`, `quack` or `api`"),
     SystemColumn("address", "VARCHAR", "client address; `NULL` if embedded"),
     SystemColumn("application", "VARCHAR", "application name"),
     SystemColumn(

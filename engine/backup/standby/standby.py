@@ -19,6 +19,7 @@ from contextlib import suppress
 from dataclasses import replace
 
 from ... import crashpoints, interruption
+from ...catalog.sources import paused_for_copy
 from ...catalog.standby import ReplayPosition, Source, not_standby_error
 from ...catalog.subscriptions import stopped_for_copy
 from ...commands.ddl.recovery import resolve_uncommitted_ddl, resolve_unfinished_tables
@@ -266,7 +267,10 @@ def _promote(gateway: Gateway) -> None:
     """
     transactions, catalog = gateway.transactions, gateway.catalog
     promoted = replace(
-        catalog.next_version(), standby=None, subscriptions=stopped_for_copy(catalog.subscriptions)
+        catalog.next_version(),
+        standby=None,
+        subscriptions=stopped_for_copy(catalog.subscriptions),
+        sources=paused_for_copy(catalog.sources),
     )
     # First set up everything that the first write will need.
     for sequence in catalog.sequences:

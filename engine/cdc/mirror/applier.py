@@ -18,11 +18,11 @@ from ...gateway.shards.names import user_table
 from ...storage.batch_writes import BatchAction, BatchWrite
 from ...storage.rows import INPUT_ROWS
 from ...types import fold, quote_identifier
+from ..sessions import LocalSession
 from . import records
 from .changes import NetChanges
 from .pgoutput import Values
 from .schema import target_of
-from .sessions import LocalSession
 from .type_mapping import conversion_sql, losses
 
 _ROWS = quote_identifier(INPUT_ROWS)

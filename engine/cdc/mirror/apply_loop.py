@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterator
 from ... import crashpoints
 from ...catalog.subscriptions import Subscription
 from ...errors import invariant
+from ..sessions import LocalSession
 from . import origins, pgoutput, records, source
 from .batch import Batch
 from .connection import Connection
@@ -16,7 +17,6 @@ from .failures import RestartError, TableError
 from .migrations import Migrations
 from .origins import Origin
 from .progress import Progress
-from .sessions import LocalSession
 
 INTERVAL_S = 0.4
 """Batches begin at most this often: one costs much the same whatever its size."""

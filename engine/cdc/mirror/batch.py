@@ -9,11 +9,11 @@ from collections.abc import Callable, Collection, Sequence
 
 from ...catalog.subscriptions import MirroredTable
 from ...errors import Error
+from ..sessions import LocalSession
 from . import pgoutput
 from .applier import Applier, missing_row_error
 from .changes import KeyedChanges, KeylessChanges, OverwritingChanges
 from .failures import schema_change_error, table_errors
-from .sessions import LocalSession
 
 BUFFER_BYTES = 16 << 20
 """This limits the raw size of buffered messages. Their Python objects take several times as much."""

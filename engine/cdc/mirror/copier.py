@@ -22,6 +22,7 @@ from ...catalog.subscriptions import ORIGINS, MirroredTable, SourceTable, Staged
 from ...errors import LockTimeoutError
 from ...gateway.shards.names import user_table
 from ...lazy import dataclass
+from ..sessions import LocalSession
 from . import copy_text, origins, pgoutput, publications, records, schema, source
 from .applier import Applier
 from .batch import Batch
@@ -29,7 +30,6 @@ from .connection import Connection, SourceError
 from .failures import RestartError, TableError, table_errors
 from .migrations import match_sources
 from .progress import Progress
-from .sessions import LocalSession
 
 STEP_BLOCKS = 32_768
 """A copy of more than these 256 MB is staged, in steps of this size."""

@@ -16,11 +16,11 @@ from ...catalog.subscriptions import MirroredTable, SourceTable, Subscription
 from ...errors import Error, LockTimeoutError, ProgrammingError
 from ...parser.mentions import identifiers
 from ...types import quote_identifier
+from ..sessions import LocalSession
 from . import publications, records, schema
 from .connection import Connection
 from .failures import TableError, is_permanent, schema_change_error, table_errors
 from .progress import Progress
-from .sessions import LocalSession
 
 _Step = Callable[[], None]
 _GONE = "it was dropped, or removed from the publication"

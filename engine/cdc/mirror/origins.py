@@ -9,8 +9,8 @@ from ...catalog.subscriptions import ORIGINS
 from ...errors import ProgrammingError, SerializationError
 from ...lazy import dataclass
 from ...transactions.prepared import MAJORITY_MODE
+from ..sessions import LocalSession
 from .pgoutput import Begin
-from .sessions import LocalSession
 
 _TABLE = ".".join(ORIGINS)
 

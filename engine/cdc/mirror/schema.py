@@ -15,9 +15,9 @@ from ...errors import DataError, NotSupportedError, ProgrammingError
 from ...gateway.home import HOME
 from ...parser.mentions import identifiers
 from ...types import fold, fold_sql, quote_identifier, quote_string
+from ..sessions import LocalSession
 from . import publications
 from .connection import Connection
-from .sessions import LocalSession
 from .type_mapping import conversion_sql, local_type, losses
 
 NEW = Staleness("it has not been copied yet", 0)

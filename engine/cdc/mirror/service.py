@@ -19,12 +19,12 @@ from ...catalog.subscriptions import MirroredTable, Subscription
 from ...errors import Error, Notice, OperationalError, ProgrammingError
 from ...gateway.gateway import Gateway
 from ...gateway.services.subscriptions import NewSubscription, SubscriptionStatus, VerifiedTable
+from ..sessions import LocalSession, OpenSession, subscriber_session
 from . import continuity, origins, publications, records, schema, source, verification
 from .connection import Connection, SourceError, address_of
 from .copier import drop_staging_tables
 from .migrations import match_sources, new_table
 from .progress import status_of
-from .sessions import LocalSession, OpenSession, subscriber_session
 from .worker import Worker
 
 _SLOT_NAME = re.compile(r"[a-z0-9_]{1,63}")

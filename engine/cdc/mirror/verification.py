@@ -13,6 +13,7 @@ from ... import interruption
 from ...catalog.subscriptions import MirroredTable, Subscription
 from ...errors import OperationalError, SerializationError
 from ...gateway.services.subscriptions import VerifiedTable
+from ..sessions import LocalSession
 from . import copy_text, origins, pgoutput, records, source
 from .applier import Applier
 from .apply_loop import Stream
@@ -20,7 +21,6 @@ from .connection import Connection
 from .failures import RestartError
 from .migrations import Migrations
 from .progress import Progress
-from .sessions import LocalSession
 
 _CHUNK_BYTES = 32 << 20
 

@@ -18,13 +18,13 @@ from ...catalog.subscriptions import MirroredTable, Subscription
 from ...errors import Error, QueryCanceledError, as_error
 from ...gateway.gateway import Gateway
 from ...threads import join_canceling, start_thread
+from ..sessions import LocalSession, OpenSession, subscriber_session
 from . import apply_loop, continuity, origins, records
 from .connection import Connection
 from .copier import Copier
 from .failures import RestartError, TableError, is_permanent
 from .migrations import Migrations
 from .progress import Progress
-from .sessions import LocalSession, OpenSession, subscriber_session
 
 log = logging.getLogger("duckraft.subscriptions")
 

@@ -80,7 +80,7 @@ _DEFAULT_DESTINATIONS: dict[StatementKind, Destination] = {
 CATALOG_CHANGES = DDL | {StatementKind.ACCESS}
 """These kinds of statements change the catalog."""
 
-_ADMINISTERED_AT_PRIMARY = frozenset({"ALERT", "GROUP", "ARCHIVE", "SUBSCRIPTION"})
+_ADMINISTERED_AT_PRIMARY = frozenset({"ALERT", "GROUP", "ARCHIVE", "SUBSCRIPTION", "SOURCE"})
 _LISTS_OF_PRIMARY = frozenset({"archive", "standby", "subscriptions", "jobs"})
 _LISTS_OF_CATALOG = frozenset(
     {"tables", "shards", "columns", "statistics", "users", "roles", "grants", "policies"}

@@ -15,30 +15,25 @@ from typing import TYPE_CHECKING
 
 import pyarrow as pa
 
+from ...commands.table_names import resolve_table
 from ...commands.transactions import own_transaction
-from ...errors import ProgrammingError
 from ...executor.dml.uploaded_rows import with_uploaded_rows
 from ...executor.privileges import permission
 from ...gateway.home import HOME
 from ...gateway.results.result import Result
 from ...gateway.services.access_control import EMBEDDED
 from ...lazy import dataclass
-from ...parser.lexer import significant
-from ...parser.names import name_at
 from ...parser.partitions import malformed
 from ...parser.statement import Statement
-from ...parser.target import name_of_target
 from ...storage.batch_writes import BatchAction, BatchWrite
 from ...storage.row_files import RowFiles, spool_closed_error
-from ...types import Column, fold, quote_identifier
-from ..distributed.names.named_tables import find
+from ...types import Column, quote_identifier
 from . import registry
 from .addresses import addresses
 from .direct_sinks import StagedFile, Stagings, insert_in_groups, open_stagings
 from .group_staging import WRITTEN, save_upload
 
 if TYPE_CHECKING:
-    from ...catalog.objects import Table
     from ...executor.context import Context
 
 _OPENED = (
@@ -70,7 +65,7 @@ def open_sink(context: Context, named: str, on_conflict: str, *, is_direct: bool
     if on_conflict not in _INSERTS:
         raise malformed()
     context.nodes.catch_up()
-    table = _table(context, named)
+    table = resolve_table(context, named)
     # Qualify the name fully, so that a temporary table created later cannot get the rows.
     target = ".".join([HOME, quote_identifier(table.schema), quote_identifier(table.name)])
     insert = BatchWrite(target, action=_INSERTS[on_conflict]).sql()
@@ -87,32 +82,6 @@ def open_sink(context: Context, named: str, on_conflict: str, *, is_direct: bool
     if is_direct:
         return Result((*_OPENED, Column("routing", "VARCHAR")), "SELECT", rows=[(*row, routing)], rowcount=1)
     return Result(_OPENED, "SELECT", rows=[row], rowcount=1)
-
-
-def _table(context: Context, named: str) -> Table:
-    """Resolve a table name in the session. Raises ProgrammingError."""
-    lexemes = significant(named)
-    found = name_at(lexemes, 0) if lexemes else None
-    if found is None or found[1] != len(lexemes):
-        raise ProgrammingError(
-            f"invalid table name {named!r}",
-            sqlstate="42602",
-            hint='Use SQL syntax, for example shop."Order Lines".',
-        )
-    written = ".".join(map(quote_identifier, found[0]))
-    name = (
-        name_of_target(context.frontend.translate_nested(f"INSERT INTO {written} DEFAULT VALUES")) or found[0]
-    )
-    gateway, grouped = context.gateway, find(context, name)
-    table = grouped.table if grouped else gateway.catalog.table(*gateway.schema_and_name(name))
-    is_temporary = len(name) == 1 and fold(name[0]) in context.temporaries.names
-    if table is None or is_temporary or gateway.is_elsewhere(name):
-        raise ProgrammingError(
-            f"table {named} does not exist",
-            sqlstate="42P01",
-            hint="Create the table first with CREATE TABLE. A sink cannot write to a temporary or attached table.",
-        )
-    return table
 
 
 def write(context: Context, name: str) -> Result:

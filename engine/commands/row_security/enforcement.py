@@ -9,6 +9,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from ...access.roles import Object
+from ...catalog.sources import API, REQUEST_STATEMENTS
 from ...errors import ProgrammingError
 from ...executor.context import Context, Handler
 from ...executor.derived_tables import ROLLUP_ALIAS, TTL_JOB
@@ -89,7 +90,8 @@ def cached_rewrite(context: Context, statement: Statement, parameters: Parameter
     Raises errors.Error.
     """
     is_expiry = context.client.address == TTL_JOB and ROLLUP_ALIAS not in statement.written
-    if not may_have_policies(context) or is_expiry or statement.reads_nothing:
+    is_key = context.client.protocol == API and statement.written in REQUEST_STATEMENTS
+    if not may_have_policies(context) or is_expiry or is_key or statement.reads_nothing:
         return None
     if (role := context.gateway.access.restricted_role(context.client)) is None:
         return None

@@ -20,6 +20,7 @@ from ...access.principal import AnonymousPrincipal, Principal, RolePrincipal
 from ...access.privileges import Privilege
 from ...access.roles import NO_USER
 from ...catalog.catalogs import CREATOR_ROLE
+from ...catalog.sources import API, REQUEST_STATEMENTS
 from ...errors import Error, IntegrityError, NoShardError
 from ...gateway.services.access_control import EMBEDDED
 from ...lazy import regex
@@ -108,6 +109,8 @@ def check(context: Context, statement: Statement) -> None:
         context.security.note_file_access(is_permitted=True)
         return
     if _needs_no_privilege(statement, has_role=bool(client.role)):
+        return
+    if client.protocol == API and sql in REQUEST_STATEMENTS:
         return
     passed = passed_checks(context.gateway)
     principal = _principal(context)

@@ -12,6 +12,7 @@ if TYPE_CHECKING:
     from ...types import Row
     from .backups import Backups
     from .cluster import PrimarySession
+    from .sources import SourceControl
     from .subscriptions import SubscriptionControl
 
 
@@ -25,6 +26,10 @@ class Services(Protocol):
     @property
     def subscriptions(self) -> SubscriptionControl:
         """Return the service that mirrors PostgreSQL publications."""
+
+    @property
+    def sources(self) -> SourceControl:
+        """Return the service that reads Kafka topics."""
 
     def open_session(self, client: Client) -> PrimarySession:
         """Open a session that works for another one, and is left out of the statement statistics."""

@@ -269,6 +269,27 @@ COMMON_RULES: tuple[AlertRule, ...] = (
         "a subscription makes its publisher retain {value} MB of WAL",
     ),
     AlertRule(
+        "source_behind",
+        "(SELECT max(lag_s) FROM duckraft.sources WHERE state <> 'paused') > 60",
+        30 * _S,
+        Level.WARNING,
+        "source lag is {value} s",
+    ),
+    AlertRule(
+        "source_failing",
+        "(SELECT string_agg(name || ' (' || error || ')', ', ' ORDER BY name) FROM duckraft.sources) IS NOT NULL",
+        30 * _S,
+        Level.ERROR,
+        "sources are failing: {value}",
+    ),
+    AlertRule(
+        "source_rejecting",
+        "(SELECT string_agg(name, ', ' ORDER BY name) FROM duckraft.sources WHERE since_reject_s < 300) IS NOT NULL",
+        0,
+        Level.WARNING,
+        "sources have rejected messages: {value}",
+    ),
+    AlertRule(
         "job_behind",
         "(SELECT string_agg(table_name || ' (waits for ' || waits_for || ')', ', ' ORDER BY table_name)"
         " FROM duckraft.jobs WHERE lag_s > 60 AND error IS NULL) IS NOT NULL",

@@ -15,28 +15,38 @@ import pyarrow as pa
 
 from ...errors import DataError
 from ...storage.arrow_types import compute, joined, parse_uuids
-from ...types import INTEGER_TYPES
+from ...types import INTEGER_TYPES, Column
+from ..column_bounds import bound_of
 from . import scalars
 from .inputs import Input, element_type, input_of, is_plain, normalized
 from .options import InputOptions
 
 _DIGITS = b"0123456789"
 _ONLY_ONES = bytes.maketrans(_DIGITS, b"1" * len(_DIGITS))
+_MANY_DIGITS = r"[.]\d{11}|\d{29}|[eE]"
 _MAX_NUMBER_CHARS = 38
 _FEW_ROWS = 128
 """Python checks this many texts in the time that Arrow needs to compile a pattern."""
+
+
+Report = Callable[[DataError, int], None]
+"""This gets the error and the index of an invalid text. Unless it raises, the others are still checked."""
+
+
+def _fail(error: DataError, _row: int) -> None:
+    """Raise the error of the first invalid text."""
+    raise error from None
 
 
 def normalized_column(
     texts: pa.Array,
     kind: str,
     options: InputOptions,
-    locate: Callable[[DataError, int], DataError] = lambda error, _: error,
+    report: Report = _fail,
 ) -> pa.Array:
     """Return a string array in the form that `cast_sql` converts to PostgreSQL's values of the DuckDB type `kind`.
 
-    Bytes are decoded, and arrays become JSON. `locate` gets the error and index of the first invalid text, and returns
-    the error to raise.
+    Bytes are decoded, and arrays become JSON. An invalid text becomes NULL.
     """
     reader = input_of(kind)
     if not kind.endswith("]") and (reader is None or _is_evidently_plain(texts, kind, reader)):
@@ -46,14 +56,37 @@ def normalized_column(
     if not mask.true_count and kind != "BLOB":
         return texts
     encoded = texts.filter(mask).dictionary_encode()
-    values: list[str | bytes] = []
+    values: list[str | bytes | None] = []
     for text in encoded.dictionary.to_pylist():
         try:
             values.append(_array(text, kind, options) if reader is None else _scalar(text, reader, options))
         except DataError as error:
-            raise locate(error, texts.index(text).as_py()) from None
+            values.append(None)
+            for row in compute.indices_nonzero(compute.equal(texts, text)).to_pylist():
+                report(error, row)
     result = texts.cast(pa.binary()) if kind == "BLOB" else texts
     return compute.replace_with_mask(result, mask, pa.array(values, result.type).take(encoded.indices))
+
+
+def check_bound(texts: pa.Array, column: Column, report: Report, *, rounds: bool) -> None:
+    """Report the texts that a column would truncate, such as a number with too many decimals."""
+    if (bound := bound_of(column, rounds=rounds) if column.declared else None) is None:
+        return
+    if bound.length:
+        doubtful = compute.greater(compute.utf8_length(texts), bound.length)
+    else:
+        doubtful = compute.match_substring_regex(texts, _MANY_DIGITS)
+    for row in compute.indices_nonzero(doubtful).to_pylist():
+        try:
+            bound.fits(texts[row].as_py())
+        except DataError as error:
+            report(error, row)
+
+
+def column_sql(name: str, column: Column) -> str:
+    """Return SQL that converts checked and normalized texts to a column's type and length."""
+    value, bound = cast_sql(name, column.type), bound_of(column)
+    return value if bound is None or not bound.length else bound.cut(value)
 
 
 def cast_sql(column: str, kind: str) -> str:

@@ -37,6 +37,7 @@ def document(parts: Mapping[str, Html]) -> str:
         part("findings", "section", aria_label="Problems"),
         _section("Nodes", part("nodes")),
         part("subscriptions", "section"),
+        part("sources", "section"),
         _section("Activity on this node", part("charts")),
         _side_by_side(_section("Running", part("running")), _section("Lock waits", part("locks"))),
         _side_by_side(

@@ -88,6 +88,25 @@ def _subscription(status: SubscriptionStatus) -> tuple[Child, ...]:
     )
 
 
+def sources(snapshot: Snapshot) -> Html:
+    """Render the Kafka sources with their heading, or nothing if there are none."""
+    rows: list[tuple[Child, ...]] = []
+    for source in snapshot.sources:
+        error, is_read = source["error"], source["lag"] is not None
+        state = element("b", source["state"], class_="alert-failing" if error else None)
+        rows.append(
+            (
+                source["name"],
+                f"{source['topic']} → {source['table_name']}",
+                join((state, element("small", f" {error}") if error else None)),
+                f"{source['lag']:,} ({duration(source['lag_s'])})" if is_read else "",
+                f"{source['rejects']:,}" if is_read else "",
+            )
+        )
+    headings = ("Name", "Topic and table", "State", "Lag", "Rejects")
+    return join((element("h2", "Sources"), table(headings, rows, "sources")) if rows else ())
+
+
 def tables(snapshot: Snapshot) -> Html:
     """Render the largest tables, with a bar for each shard's row count."""
     found: dict[tuple[str, str], list[ShardInfo]] = defaultdict(list)

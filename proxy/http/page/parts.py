@@ -10,7 +10,7 @@ from ..snapshot import Snapshot
 from .activity import locks, running
 from .charts import charts
 from .formats import count, duration, duration_since
-from .lists import alerts, configuration, events, subscriptions, tables
+from .lists import alerts, configuration, events, sources, subscriptions, tables
 from .nodes import nodes
 from .statements import costly, slow
 
@@ -27,6 +27,7 @@ def parts_of(snapshot: Snapshot) -> Mapping[str, Html]:
         "findings": _findings(snapshot),
         "nodes": nodes(snapshot),
         "subscriptions": subscriptions(snapshot),
+        "sources": sources(snapshot),
         "charts": charts(snapshot),
         BUTTONS: running(snapshot, may_operate=False),
         "locks": locks(snapshot),

@@ -7,19 +7,18 @@ spool is loaded.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Any
+from functools import partial
+from typing import TYPE_CHECKING
 
 from duckraft.engine.errors import DataError
 from duckraft.engine.lazy import dataclass
-from duckraft.engine.postgres.api import InputOptions, bound_of, input_of, shortened
+from duckraft.engine.postgres.api import InputOptions, input_of, shortened
 from duckraft.engine.types import Column
 
 from .copy_rows import LINE, bad_line, column_name
 
 if TYPE_CHECKING:
     import pyarrow as pa
-
-_MANY_DIGITS = r"[.]\d{11}|\d{29}|[eE]"
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,18 +32,19 @@ class Target:
     def sql(self, index: int) -> str:
         """Return the SQL expression that casts buffered COPY column `index` to this column's type and length."""
         # Imported lazily: it needs Arrow.
-        from duckraft.engine.postgres.api import cast_sql
+        from duckraft.engine.postgres.api import column_sql
 
-        value, bound = cast_sql(column_name(index), self.column.type), bound_of(self.column)
-        return value if bound is None or not bound.length else bound.cut(value)
+        return column_sql(column_name(index), self.column)
 
     def prepared(self, texts: pa.Array, lines: pa.Array) -> pa.Array:
         """Normalize an Arrow column of COPY text. Raises DataError with the line of an invalid value."""
         from duckraft.engine.postgres.api import normalized_column
 
-        return normalized_column(
-            texts, self.column.type, self.options, lambda error, row: self.located(error, lines[row].as_py())
-        )
+        return normalized_column(texts, self.column.type, self.options, partial(self.fail, lines))
+
+    def fail(self, lines: pa.Array, error: DataError, row: int) -> None:
+        """Raise the error of a row with its line."""
+        raise self.located(error, lines[row].as_py()) from None
 
     def wrong(self, text: str, line: int) -> DataError:
         """Return the error for text that DuckDB has failed to cast to the column's type."""
@@ -77,25 +77,9 @@ def prepared_batch(batch: pa.RecordBatch, targets: Sequence[Target]) -> pa.Recor
 
 def check_bounds(batch: pa.RecordBatch, targets: Sequence[Target], *, rounds: bool) -> None:
     """Raise DataError for a value that its column would truncate, such as a number with too many decimals."""
-    for index, target in enumerate(targets):
-        bound = bound_of(target.column, rounds=rounds) if target.column.declared else None
-        if bound is None:
-            continue
-        import pyarrow.compute
+    from duckraft.engine.postgres.api import check_bound
 
-        compute: Any = (
-            pyarrow.compute
-        )  # Its functions are generated on import, so type checkers cannot see them.
-        texts = batch.column(index)
-        if bound.length:
-            doubtful = compute.greater(compute.utf8_length(texts), bound.length)
-        else:
-            doubtful = compute.match_substring_regex(texts, _MANY_DIGITS)
-        if not compute.any(doubtful).as_py():
-            continue
-        lines = compute.filter(batch.column(LINE), doubtful).to_pylist()
-        for text, line in zip(compute.filter(texts, doubtful).to_pylist(), lines, strict=True):
-            try:
-                bound.fits(text)
-            except DataError as error:
-                raise target.located(error, line) from None
+    for index, target in enumerate(targets):
+        check_bound(
+            batch.column(index), target.column, partial(target.fail, batch.column(LINE)), rounds=rounds
+        )

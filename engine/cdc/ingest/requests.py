@@ -1,0 +1,47 @@
+"""An idempotency key is a row that commits with the write of its request, and has that write's row count.
+
+A repetition waits for the lock of that row, on whichever node it arrives, even if the first request is in doubt.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from hashlib import sha256
+from uuid import UUID
+
+from ... import crashpoints
+from ...catalog.sources import ANSWER_REQUEST, CLAIM_REQUEST, READ_REQUEST
+from ...errors import IntegrityError, SerializationError
+from ..sessions import LocalSession
+from .state import create_table, transaction
+
+
+def write_once(session: LocalSession, key: str, digest: bytes, write: Callable[[], int]) -> tuple[int, bool]:
+    """Call `write` unless the user has used a key. Return the first count, and whether this call was a repetition.
+
+    `digest` identifies the request's content. Raises errors.Error, after which the request can be repeated.
+    """
+    context = session.context
+    create_table(context.gateway, "requests")
+    secret = repr((context.gateway.catalog.database_id, context.client.identity, key))
+    id_, content = UUID(bytes=sha256(secret.encode()).digest()[:16]), UUID(bytes=digest[:16])
+    with transaction(session):
+        if not session.execute(CLAIM_REQUEST, [id_, content], written=CLAIM_REQUEST).rowcount:
+            return _first_count(session, id_, content), True
+        count = write()
+        session.execute(ANSWER_REQUEST, [id_, count], written=ANSWER_REQUEST)
+    crashpoints.reach("request-committed")
+    return count, False
+
+
+def _first_count(session: LocalSession, id_: UUID, content: UUID) -> int:
+    """Return the count of the request that has used a key. Raises errors.Error if that had other content."""
+    for first_content, count in session.execute(READ_REQUEST, [id_], written=READ_REQUEST).fetchall():
+        if first_content == content and count is not None:
+            return int(count)
+        raise IntegrityError(
+            "the Idempotency-Key was used for a different request",
+            sqlstate="23505",
+            hint="Repeat a request unchanged, and give each other request a new key.",
+        )
+    raise SerializationError("the Idempotency-Key has just expired")

@@ -1,0 +1,204 @@
+"""A `Target` arranges decoded fields as *staged rows* of a table, and describes the batch write that casts them.
+
+Staged rows have their record's `number`, `is_deleted`, a column `c<i>` for column i of the table, and `m<i>`, which says
+that the record lacks it, if that column has a default. Text stays text, so their schema does not depend on the records.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass, field
+from functools import partial
+from typing import TYPE_CHECKING
+
+import pyarrow as pa
+
+from ...errors import DataError, ProgrammingError
+from ...gateway.columns import described_columns
+from ...gateway.derived import per_catalog_version
+from ...gateway.shards.names import user_table
+from ...postgres.values.columns import check_bound, column_sql, normalized_column
+from ...postgres.values.options import options_of
+from ...storage.batch_writes import BatchAction, BatchWrite
+from ...storage.arrow_types import compute
+from ...types import Column, fold
+from .formats import Faults, Fields, texts_of, unknown_column_error
+from ...gateway.shards.definitions import nullable_columns
+from ...gateway.shards.definitions import constraints_of
+from ...gateway.shards.definitions import table_ddl
+from ...parser.constraints import uses_column
+from ...cluster.forwarding.collations import collations_of
+from ...postgres.column_bounds import bound_of
+from ...types import quote_identifier
+from ...commands.table_names import resolve_table
+from ...storage.rows import INPUT_ROWS
+
+if TYPE_CHECKING:
+    from ...catalog.objects import Table
+    from ...executor.context import Context
+    from ...gateway.gateway import Gateway
+
+NUMBER, IS_DELETED = "number", "is_deleted"
+
+
+@dataclass(slots=True)
+class Presence:
+    """A `Presence` has the positions of the columns that some record has `given`, and of those that some has `omitted`."""
+
+    given: set[int] = field(default_factory=set)
+    omitted: set[int] = field(default_factory=set)
+
+
+class Target:
+    """A `Target` describes a table in one catalog. `positions` are by folded name, and `key` is the primary key."""
+
+    def __init__(self, context: Context, table: Table) -> None:
+        described = described_columns(context.gateway, table)
+        self.table = table
+        self.columns = [known.column for known in described.insertable]
+        self.defaults = {at: known.default for at, known in enumerate(described.insertable) if known.default}
+        self.positions = {fold(column.name): at for at, column in enumerate(self.columns)}
+        self.key = [self.positions[fold(name)] for name in table.primary_key]
+        with context.gateway.internal_connection(about_rows=False) as connection:
+            nullable, constraints = nullable_columns(connection, table), constraints_of(connection, table)
+            is_collated = " COLLATE " in (table_ddl(connection, table) or "")
+        self.required = [at for name, at in self.positions.items() if name not in nullable or at in self.key]
+        self.checks = [
+            constraint.text.removeprefix("CHECK")
+            for constraint in constraints
+            if constraint.kind == "CHECK"
+            and not any(uses_column(constraint.text, fold(name)) for name in described.generated)
+        ]
+        listed = ", ".join(quote_identifier(column.name) for column in self.columns)
+        self._collations = collations_of(context, f"SELECT {listed} FROM {user_table(table)}", None) if is_collated else {}
+
+    def check_names(self, names: Collection[str]) -> None:
+        """Raise ProgrammingError unless each folded name is that of a column."""
+        for name in names:
+            if name not in self.positions:
+                raise unknown_column_error(name)
+
+    def check_has_key(self, purpose: str) -> None:
+        """Raise ProgrammingError unless the table has a primary key."""
+        if not self.key:
+            raise ProgrammingError(f'{purpose} requires a primary key on table "{self.table.name}"', sqlstate="42P10")
+
+    def stage(
+        self,
+        context: Context,
+        fields: Fields,
+        presence: Presence,
+        faults: Faults,
+        *,
+        deleted: Collection[int] = (),
+        has_json_in_strings: bool = False,
+    ) -> pa.RecordBatch:
+        """Return staged rows, including those with faults, and add their columns to `presence`.
+
+        The records with the numbers `deleted` name a row to delete. `has_json_in_strings` means that the value of a
+        JSON column arrives as a string with its text.
+        """
+        numbers, count = pa.array(fields.numbers, pa.int64()), len(fields.numbers)
+        is_deleted = compute.is_in(numbers, pa.array(deleted, pa.int64()))
+        staged = {NUMBER: numbers, IS_DELETED: is_deleted}
+        for name, at in self.positions.items():
+            column, is_given = self.columns[at], name in fields.columns
+            values = fields.columns[name] if is_given else pa.nulls(count, pa.string())
+            if deleted and at not in self.key:
+                values = values.filter(compute.if_else(is_deleted, None, True), null_selection_behavior="emit_null")
+            report = partial(_report, faults, fields.numbers, column)
+            if at in self.defaults:
+                is_json = name in fields.json
+                staged[f"m{at}"] = compute.equal(values, "").fill_null(False) if is_json else pa.repeat(not is_given, count)
+                presence.omitted.update([at] if staged[f"m{at}"].true_count else ())
+            if name in fields.json:
+                for row in _numeric_times(values, column):
+                    report(DataError("a date or time must be a string, not a number", sqlstate="22007"), row)
+                values = texts_of(values, keeps_quotes=column.type == "JSON" and not has_json_in_strings)
+            if values.type == pa.string():
+                check_bound(values, column, report, rounds=False)
+                values = normalized_column(values, column.type, options_of(context), report)
+            staged[f"c{at}"] = values
+            presence.given.update([at] if is_given else ())
+        return pa.RecordBatch.from_pydict(staged)
+
+    def value_sql(self, schema: pa.Schema, at: int) -> str:
+        """Return SQL that casts a column of staged rows to its type."""
+        column, name = self.columns[at], f"c{at}"
+        if schema.field(name).type == pa.string():
+            return column_sql(name, column)
+        bound = bound_of(column)
+        return f"CAST({name if bound is None else bound.guarded(name)} AS {column.type})"
+
+    def collated(self, sql: str, at: int) -> str:
+        """Return an expression with the collation of a column."""
+        collation = self._collations.get(self.columns[at].name)
+        return f"({sql}) COLLATE {collation}" if collation else sql
+
+    def latest_rows_sql(self, schema: pa.Schema) -> str:
+        """Return a relation with the last staged row of each key, and the rows that leave their key to a default."""
+        key = ", ".join(self.collated(self.value_sql(schema, at), at) for at in self.key)
+        is_last = f"row_number() OVER (PARTITION BY {key} ORDER BY {NUMBER} DESC) = 1"
+        has_no_key = " OR ".join(f"c{at} IS NULL" for at in self.key)
+        return f"(SELECT * FROM {quote_identifier(INPUT_ROWS)} QUALIFY {is_last} OR {has_no_key})"
+
+    def write(self, schema: pa.Schema, presence: Presence, action: BatchAction) -> BatchWrite:
+        """Return the write of staged rows. REPLACE sets all columns, and UPSERT only those that are given."""
+        values, key = {}, {self.columns[at].name: self.value_sql(schema, at) for at in self.key}
+        for at in range(len(self.columns)) if action is BatchAction.REPLACE else sorted(presence.given):
+            column, value = self.columns[at], self.value_sql(schema, at)
+            if at in presence.omitted:
+                value = f"CASE WHEN m{at} THEN CAST(({self.defaults[at]}) AS {column.type}) ELSE {value} END"
+            values[column.name] = value
+        action = BatchAction.UPSERT if action is BatchAction.REPLACE else action
+        return BatchWrite(user_table(self.table), values, action, key)
+
+
+def target_of(context: Context, key: tuple[str, str]) -> Target:
+    """Return the description of a table in the current catalog. Raises errors.Error."""
+    known, table = _targets(context.gateway), context.gateway.placed.table(*key)
+    if table is None:
+        raise ProgrammingError(f'table "{key[1]}" does not exist', sqlstate="42P01")
+    if key not in known or known[key].table is not table:
+        known[key] = Target(context, table)
+    return known[key]
+
+
+def writable_target(context: Context, name: str) -> Target:
+    """Return the description of a table with a name in SQL syntax, if the client may write it. Raises errors.Error."""
+    table = resolve_table(context, name)
+    if not context.gateway.access.may_write(context.client, table.key):
+        raise ProgrammingError(f"permission denied for table {table.name}", sqlstate="42501")
+    return target_of(context, table.key)
+
+
+def without_records(rows: pa.RecordBatch, numbers: Collection[int]) -> pa.RecordBatch:
+    """Return staged rows without those of some records."""
+    if not numbers:
+        return rows
+    return rows.filter(compute.invert(compute.is_in(rows.column(NUMBER), pa.array(list(numbers), pa.int64()))))
+
+
+def reader_of(rows: pa.RecordBatch) -> pa.RecordBatchReader:
+    """Return rows in the form that a statement reads."""
+    return pa.RecordBatchReader.from_batches(rows.schema, [rows])
+
+
+@per_catalog_version
+def _targets(_gateway: Gateway) -> dict[tuple[str, str], Target]:
+    """Return the tables that have been described in the current catalog."""
+    return {}
+
+
+def _report(faults: Faults, numbers: Sequence[int], column: Column, error: DataError, row: int) -> None:
+    """Record the error of a value as that of its record."""
+    located = DataError(f'column "{column.name}": {error.message}', sqlstate=error.sqlstate, hint=error.hint)
+    faults.setdefault(numbers[row], located)
+
+
+def _numeric_times(values: pa.Array, column: Column) -> list[int]:
+    """Return the rows with a JSON number for a temporal column. Its unit is unknown, and its digits may form a date."""
+    if not column.type.startswith(("DATE", "TIME", "INTERVAL")):
+        return []
+    is_number = compute.and_(compute.greater_equal(values, "-"), compute.less(values, ":"))
+    return list(compute.indices_nonzero(is_number).to_pylist())

@@ -1,0 +1,154 @@
+"""A `Loader` commits messages with their rejects and offsets. Of several messages for one key, it writes the last.
+
+Screening finds most bad messages in advance. If a batch still fails because of its data, its halves are loaded in turn,
+down to the one message that is rejected.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from datetime import UTC, datetime
+
+import numpy as np
+import pyarrow as pa
+
+from ... import crashpoints
+from ...catalog.sources import KafkaSource
+from ...errors import Error, SerializationError
+from ...storage.batch_writes import BatchAction, BatchWrite
+from ..ingest.formats import Faults
+from ...storage.arrow_types import compute
+from ..ingest.screening import KEY_VIOLATIONS, find_bad_keys, find_bad_values
+from ..ingest.state import transaction
+from ..ingest.targets import IS_DELETED, Presence, Target, reader_of, target_of, without_records
+from ..sessions import LocalSession
+from . import offsets
+from .envelopes import Decoder
+from .offsets import Position
+from .options import max_rejects
+from .topic import Message, StopError
+
+_Write = tuple[BatchWrite, pa.RecordBatch]
+
+_DATA_ERRORS = ("21", "22", "23", "P0")
+"""Only these SQLSTATE classes blame a message."""
+_MAX_BYTES, _MAX_REASON_CHARS = 8 << 20, 1000
+_REJECT = pa.struct(
+    {
+        "source": pa.string(),
+        "partition": pa.int32(),
+        "slot": pa.int64(),
+        "offset": pa.int64(),
+        "sqlstate": pa.string(),
+        "reason": pa.string(),
+        "key": pa.binary(),
+        "value": pa.binary(),
+        "rejected_at": pa.timestamp("us", "UTC"),
+    }
+)
+
+
+class Loader:
+    """A `Loader` keeps the claimed `positions` up to date. After an error it must not be used again."""
+
+    def __init__(self, session: LocalSession, source: KafkaSource, positions: Mapping[int, Position]) -> None:
+        self.positions = dict(positions)
+        self._session, self._source, self._decoder = session, source, Decoder(source)
+        self._expects_bad_keys = False
+        """Screening for keys reads tables, so it goes on only while it finds any."""
+
+    def load(self, messages: Sequence[Message]) -> None:
+        """Commit the next messages of the partitions. Raises errors.Error, perhaps after committing the first ones."""
+        is_small = len(messages) < 2 or sum(map(len, messages)) <= _MAX_BYTES
+        if not messages or (is_small and (error := self._try_load(messages)) is None):
+            return
+        if len(messages) > 1:
+            self.load(messages[: len(messages) // 2])
+            self.load(messages[len(messages) // 2 :])
+        elif error is not None:
+            self._commit(messages, [], {0: error})
+
+    def skip_to(self, ends: Mapping[int, int]) -> None:
+        """Move past offsets without messages, which Kafka may delete before the next one comes. Raises errors.Error."""
+        old = self.positions
+        if new := {at: old[at]._replace(next_offset=end) for at, end in ends.items() if end > old[at].next_offset}:
+            with transaction(self._session):
+                offsets.advance(self._session, self._source.name, old, new)
+            self.positions |= new
+
+    def _try_load(self, messages: Sequence[Message]) -> Error | None:
+        """Commit messages in one transaction, or return the error of a bad one without an effect."""
+        context, faults, has_screened_keys = self._session.context, Faults(), self._expects_bad_keys
+        context.nodes.catch_up()  # A producer may already send a column that was just added.
+        target = target_of(context, self._source.table)
+        try:
+            writes = self._writes(target, messages, faults)
+            if faults and self._source.option("on_error") == "stop":
+                return faults[min(faults)]
+            self._commit(messages, writes, faults)
+        except Error as error:
+            if not (error.sqlstate.startswith(_DATA_ERRORS) and error.outcome_known):
+                raise
+            context.nodes.catch_up()
+            if target_of(context, self._source.table).table.version != target.table.version:
+                raise SerializationError("the table was altered concurrently") from None
+            if error.sqlstate not in KEY_VIOLATIONS or has_screened_keys or len(messages) < 2:
+                return error
+            self._expects_bad_keys = True
+            return self._try_load(messages)
+        return None
+
+    def _writes(self, target: Target, messages: Sequence[Message], faults: Faults) -> list[_Write]:
+        """Return the writes of the good messages, and add the others to `faults`."""
+        session, presence, inserts = self._session, Presence(), self._source.envelope == "INSERT"
+        if not inserts:
+            target.check_has_key(f"ENVELOPE {self._source.envelope}")
+        fields, deleted = self._decoder.decode(session, target, messages, faults)
+        if not (fields.numbers and fields.columns):
+            return []
+        rows = target.stage(
+            session.context, fields, presence, faults, deleted=deleted, has_json_in_strings=self._decoder.has_json_in_strings
+        )
+        # No row of a bad message may supersede another row, or make it a duplicate.
+        if self._expects_bad_keys or (self._source.query and not inserts):
+            find_bad_values(session, target, rows, faults, nets=not inserts)
+        if self._expects_bad_keys:
+            count = len(faults)
+            find_bad_keys(session, target, rows, faults, inserts=inserts)
+            self._expects_bad_keys = len(faults) > count
+        rows = without_records(rows, faults)
+        if superseded := find_bad_values(session, target, rows, faults, nets=not inserts):
+            rows = rows.take(np.delete(np.arange(len(rows)), superseded))
+        rows = without_records(rows, faults)
+        parts = {
+            BatchAction.DELETE: rows.filter(rows.column(IS_DELETED)),
+            BatchAction.INSERT if inserts else BatchAction.REPLACE: rows.filter(compute.invert(rows.column(IS_DELETED))),
+        }
+        return [(target.write(rows.schema, presence, action), part) for action, part in parts.items() if len(part)]
+
+    def _commit(self, messages: Sequence[Message], writes: Sequence[_Write], faults: Faults) -> None:
+        """Commit the writes and rejects of some messages, with the offsets that follow them."""
+        last = {message.partition(): message for message in messages}
+        new = {at: self.positions[at]._replace(next_offset=message.offset() + 1) for at, message in last.items()}
+        if faults:
+            writes = [*writes, (BatchWrite(offsets.REJECTS, action=BatchAction.REPLACE), self._rejects(messages, faults, new))]
+        with transaction(self._session):
+            offsets.advance(self._session, self._source.name, self.positions, new)
+            for write, rows in writes:
+                write.run(self._session.execute, reader_of(rows))
+            crashpoints.reach("source-applied")
+        crashpoints.reach("source-committed")
+        self.positions |= new
+
+    def _rejects(self, messages: Sequence[Message], faults: Faults, new: dict[int, Position]) -> pa.RecordBatch:
+        """Count bad messages in their positions, and return their rows, which replace the oldest. Raises StopError."""
+        source, rows, now = self._source, {}, datetime.now(UTC)
+        for at, error in sorted(faults.items()):
+            message, reason = messages[at], error.message[:_MAX_REASON_CHARS]
+            partition, offset = message.partition(), message.offset()
+            if source.option("on_error") == "stop":
+                raise StopError(f"offset {offset} of partition {partition}: {reason} ({error.sqlstate})")
+            place = source.name, partition, new[partition].rejects % max_rejects(source)
+            rows[place] = *place, offset, error.sqlstate, reason, message.key(), message.value(), now
+            new[partition] = new[partition]._replace(rejects=new[partition].rejects + 1)
+        return pa.RecordBatch.from_struct_array(pa.array(rows.values(), _REJECT))

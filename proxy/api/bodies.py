@@ -1,0 +1,54 @@
+"""A body is received whole before it is used, so that a slow client holds no lock. It takes little memory."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from contextlib import ExitStack, contextmanager
+from functools import partial
+from http import HTTPStatus
+from pathlib import Path
+from tempfile import SpooledTemporaryFile
+from typing import IO
+
+import pyarrow as pa
+
+from duckraft.engine.errors import DataError
+from duckraft.engine.storage.api import file_error
+
+from .messages import HttpError, Request, too_large_error
+
+ENCODINGS = ("identity", "gzip", "zstd")
+_IN_MEMORY_BYTES, _BLOCK_BYTES = 4 << 20, 1 << 20
+
+
+@contextmanager
+def received(request: Request, chunks: Iterable[bytes], limit_bytes: int, directory: Path) -> Iterator[IO[bytes]]:
+    """Yield a file with the decompressed body. Raises errors.Error if it exceeds a limit in either form."""
+    if (encoding := request.headers.get("content-encoding", "identity").lower()) not in ENCODINGS:
+        raise HttpError(HTTPStatus.UNSUPPORTED_MEDIA_TYPE, f"Content-Encoding must be one of: {', '.join(ENCODINGS)}")
+    if int(request.headers.get("content-length", 0)) > limit_bytes:
+        raise too_large_error("the body", limit_bytes)
+
+    def stored(pieces: Iterable[bytes], what: str) -> IO[bytes]:
+        file = files.enter_context(SpooledTemporaryFile(_IN_MEMORY_BYTES, dir=str(directory)))  # noqa: SIM115
+        try:
+            for piece in pieces:
+                if file.tell() + len(piece) > limit_bytes:
+                    raise too_large_error(what, limit_bytes)
+                file.write(piece)
+            file.seek(0)
+        except OSError as error:
+            raise file_error(error, "cannot store the request's body") from None
+        return file
+
+    with ExitStack() as files:
+        body = stored(chunks, "the body")
+        yield body if encoding == "identity" else stored(_decompressed(body, encoding), "the decompressed body")
+
+
+def _decompressed(file: IO[bytes], encoding: str) -> Iterator[bytes]:
+    """Yield blocks of bounded size. Raises DataError."""
+    try:
+        yield from iter(partial(pa.CompressedInputStream(pa.PythonFile(file, "r"), encoding).read, _BLOCK_BYTES), b"")
+    except (OSError, pa.ArrowException) as error:
+        raise DataError(f"the body is not valid {encoding}: {error}", sqlstate="22P03") from None

@@ -1,0 +1,90 @@
+"""POST /v1/tables/NAME decodes and spools its whole body, and then writes it with one statement."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import closing, suppress
+from typing import IO
+
+import pyarrow as pa
+
+from duckraft.engine.api import Presence, Session, formats, screening, writable_target
+from duckraft.engine.errors import DataError, Error, IntegrityError
+from duckraft.engine.storage.api import BatchAction
+
+from ..spool import Spool
+from .columnar import columnar_fields
+from .messages import ARROW, CSV, NDJSON, PARQUET, RecordError, Request, Response, too_large_error
+from .records import csv_fields, ndjson_fields
+
+MEDIA_TYPES = (NDJSON, CSV, PARQUET, ARROW)
+ACTIONS = {
+    "error": BatchAction.INSERT,
+    "ignore": BatchAction.IGNORE,
+    "replace": BatchAction.REPLACE,
+    "update": BatchAction.UPSERT,
+}
+_MAX_EXPANSION = 8
+"""A short record becomes a row with all columns, so the spool has a limit of its own."""
+
+
+class Load:
+    """A `Load` checks all that it can before the body is received. Raises errors.Error."""
+
+    def __init__(self, session: Session, request: Request, table: str, limit_bytes: int) -> None:
+        request.check_options("on_conflict", "delimiter")
+        self._session, self._request, self._limit_bytes = session, request, limit_bytes
+        self._media_type = request.media_type(*MEDIA_TYPES)
+        self._action = ACTIONS[request.choice("on_conflict", ACTIONS)]
+        self._delimiter = formats.checked_delimiter(request.options.get("delimiter", ","))
+        session.catch_up()
+        self._target, self._presence = writable_target(session.context, table), Presence()
+        self._directory = session.context.gateway.scratch.path
+        self._overwrites = self._action in (BatchAction.REPLACE, BatchAction.UPSERT)
+        if self._overwrites:
+            self._target.check_has_key(f"on_conflict={request.options['on_conflict']}")
+
+    def run(self, body: IO[bytes]) -> Response:
+        """Load a body. Raises errors.Error."""
+        with closing(Spool(self._directory)) as spool:
+            try:
+                return self._request.write(self._session, body, lambda: self._write(body, spool))
+            except (DataError, IntegrityError) as error:
+                raise self._located(error, spool) from None
+
+    def _write(self, body: IO[bytes], spool: Spool) -> int:
+        """Write the rows of the body, and return their count."""
+        faults, size_bytes, target = formats.Faults(), 0, self._target
+        for fields in self._fields(body, faults):
+            rows = target.stage(self._session.context, fields, self._presence, faults)
+            if faults:
+                raise RecordError(min(faults), faults[min(faults)])
+            if (size_bytes := size_bytes + rows.nbytes) > _MAX_EXPANSION * self._limit_bytes:
+                raise too_large_error("the decoded body", _MAX_EXPANSION * self._limit_bytes)
+            spool.add(rows)
+        if not spool.count:
+            return 0
+        reader: pa.RecordBatchReader = spool.reader()
+        write = target.write(reader.schema, self._presence, self._action)
+        sql = write.sql(target.latest_rows_sql(reader.schema)) if self._overwrites else write.sql()
+        return self._session.execute(sql, rows=reader, written=sql).rowcount
+
+    def _fields(self, body: IO[bytes], faults: formats.Faults) -> Iterator[formats.Fields]:
+        """Decode the body, a part at a time."""
+        if self._media_type == NDJSON:
+            return ndjson_fields(body, self._target, faults)
+        if self._media_type == CSV:
+            return csv_fields(body, self._target, self._delimiter, faults)
+        return columnar_fields(body, self._target, self._limit_bytes, self._directory)
+
+    def _located(self, error: Error, spool: Spool) -> Error:
+        """Return the error of the first bad line, or `error` if the user's own queries find none."""
+        faults, inserts = formats.Faults(), self._action is BatchAction.INSERT
+        with suppress(Error):
+            for rows in spool.reader() if spool.count else ():
+                screening.find_bad_values(self._session, self._target, rows, faults)
+                if error.sqlstate in screening.KEY_VIOLATIONS:
+                    screening.find_bad_keys(self._session, self._target, rows, faults, inserts=inserts)
+                if faults:
+                    return RecordError(min(faults), faults[min(faults)])
+        return error

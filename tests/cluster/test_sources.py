@@ -1,0 +1,40 @@
+"""Kafka sources and idempotency keys hold on real nodes with replication groups."""
+
+from contextlib import closing
+
+import pytest
+
+from tests.bench.sources import create_source, deployed
+from tests.engine.cdc.kafka.broker import Broker, wait_for
+from tests.engine.cdc.kafka.order_events import OrderEvents
+from tests.proxy.api.client import Api
+
+pytestmark = [pytest.mark.slow, pytest.mark.timed]
+
+
+def test_nodes_share_partitions_and_keys_and_take_over_from_a_killed_primary():
+    events = OrderEvents(2000, bad_share=0.01, partitions=3)
+    with deployed("groups") as (cluster, ports), Broker() as broker:
+        create_source(cluster, topic := broker.topic(3), "UPSERT")
+        for node in cluster.nodes.values():
+            wait_for(node.ask, "SELECT count(partition) FROM duckraft.source_partitions", [(1,)], 0.3)
+        events.send(topic, 3000)
+        (primary := cluster.primary()).kill()
+        events.send(topic, 3000)
+        survivors = [name for name in cluster.nodes if name != primary.name]
+        ask = cluster[survivors[0]].ask
+        wait_for(ask, "SELECT sum(next_offset) FROM pg_ingest.offsets", [(6000,)], 0.5)
+        assert events.differences(ask) == {}
+        wait_for(
+            ask, "SELECT partitions, lag, rejects FROM duckraft.sources", [(3, 0, len(events.rejects))], 0.3
+        )
+
+        ask("CREATE USER root SUPERUSER PASSWORD 'p'")
+        with closing(Api("127.0.0.1", ports[survivors[0]])) as api:
+            api.rows("CREATE USER ann PASSWORD 'a'", "GRANT INSERT ON orders TO ann", login="root:p")
+        for key, name in [*enumerate(survivors), *enumerate(reversed(survivors))]:
+            with closing(Api("127.0.0.1", ports[name])) as api:
+                answer = api.post(
+                    "tables/orders", f'{{"tenant": 5, "id": {key}}}', login="ann:a", idempotency_key=key
+                )
+                assert answer.body == {"count": 1}

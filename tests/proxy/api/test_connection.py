@@ -1,0 +1,78 @@
+"""The API has the logins, privileges, policies and limits of the other protocols."""
+
+import json
+import re
+import socket
+import ssl
+import subprocess
+from contextlib import closing
+
+import pytest
+
+from duckraft.proxy.api.connection import ApiConnection
+from duckraft.proxy.tls import server_context
+from tests.clients.programs import program
+from tests.proxy.certificates import make_certificate
+from tests.proxy.server_thread import serving
+from tests.test_docs import ROOT, page_named
+
+from .client import Api
+
+
+def test_each_request_has_the_privileges_and_policies_of_its_own_user(api, session):
+    for sql in (
+        "CREATE USER root SUPERUSER PASSWORD 'p'; CREATE USER ann PASSWORD 'a' CONNECTION LIMIT 1;"
+        "CREATE USER bob PASSWORD 'b'; CREATE TABLE t (owner TEXT); CREATE TABLE hidden (v INT);"
+        "GRANT SELECT, INSERT ON t TO ann, bob; ALTER TABLE t ENABLE ROW LEVEL SECURITY;"
+        "CREATE POLICY own ON t USING (owner = current_user)"
+    ).split(";"):
+        session.execute(sql)
+    for name in ("ann", "bob"):
+        assert api.post("tables/t", f'{{"owner": "{name}"}}', login=f"{name}:{name[0]}", idempotency_key="k").body == {"count": 1}
+    assert api.rows("FROM t", login="ann:a") == [["ann"]]
+    assert api.query("FROM t").error == api.query("FROM t", login="ann:b").error == (401, "28P01")
+    for refused in (
+        api.post("tables/t", '{"owner": "bob"}', login="ann:a"),
+        api.post("tables/hidden", '{"w": 1}', login="ann:a"),
+        api.query("FROM pg_ingest.requests", login="ann:a"),
+    ):
+        assert refused.error == (403, "42501")
+    with closing(Api(api.host, api.port)) as other:
+        assert other.query("FROM t", login="ann:a").error == (503, "53300")
+
+
+def test_web_pages_and_invalid_requests_are_refused(api):
+    api.rows("CREATE TABLE t (v INT)")
+    assert api.query("SELECT 1", origin="null").status == 403
+    assert api.query("SELECT 1", host="rebound.example").status == 421
+    assert api.post("tables/t", "v=1", "text/plain").status == 415
+    statuses = {"tables/u": 404, "tables/t?database=u": 404, "tables/t?x=1": 400, "tables/t;": 400, "x": 404, "openapi.json": 405}
+    assert {path: api.post(path, "").status for path in statuses} == statuses
+    api.request("GET", "/v1/openapi.json")
+    assert list(json.load(api.getresponse())["paths"]) == ["/v1/tables/{name}", "/v1/query"]
+    with socket.create_connection((api.host, api.port)) as raw:
+        raw.sendall(b"SELECT 1\r\n\r\n")
+        assert raw.recv(12) == b"HTTP/1.1 400"
+
+
+def test_a_server_can_require_tls(database, tmp_path):
+    certificate, key = make_certificate(tmp_path)
+    with serving(database, ApiConnection, tls=server_context(certificate, key), requires_tls=True) as server:
+        with closing(Api("127.0.0.1", server.port)) as api:
+            assert api.query("SELECT 1").error == (403, "28000")
+        with closing(api):
+            api.connect()
+            api.sock = ssl.create_default_context(cafile=certificate).wrap_socket(api.sock, server_hostname=api.host)
+            assert api.rows("SELECT 1") == [[1]]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("page", [ROOT / "README.md", page_named("ingestion.md")], ids=["README", "guide"])
+def test_the_curl_commands_of_the_manual_succeed(api, page):
+    program("curl")
+    api.rows(re.search(r"(?s)CREATE TABLE.*?;", page.read_text())[0])
+    commands = re.findall(r"(?m)^curl localhost:8000((?:.*\\\n)*.*)", page.read_text())
+    assert commands
+    for command in commands:
+        subprocess.run(f"curl -fsS --noproxy '*' localhost:{api.port}{command}", shell=True, check=True)
+    assert api.rows("SELECT sum(rows) FROM duckraft.tables WHERE table_schema = 'main'") == [[1]]
