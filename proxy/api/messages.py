@@ -79,14 +79,18 @@ class Request:
     def media_type(self, *accepted: str) -> str:
         """Return the type of the body. Raises HttpError."""
         if (found := self.headers.get("content-type", "").partition(";")[0].strip().lower()) not in accepted:
-            raise HttpError(HTTPStatus.UNSUPPORTED_MEDIA_TYPE, f"Content-Type must be one of: {', '.join(accepted)}")
+            raise HttpError(
+                HTTPStatus.UNSUPPORTED_MEDIA_TYPE, f"Content-Type must be one of: {', '.join(accepted)}"
+            )
         return found
 
     @property
     def idempotency_key(self) -> str | None:
         """Return the key of the request, if it has one. Raises ProgrammingError."""
         if (key := self.headers.get("idempotency-key")) is not None and not 0 < len(key) <= MAX_KEY_CHARS:
-            raise ProgrammingError(f"an Idempotency-Key must have 1 to {MAX_KEY_CHARS} characters", sqlstate="22023")
+            raise ProgrammingError(
+                f"an Idempotency-Key must have 1 to {MAX_KEY_CHARS} characters", sqlstate="22023"
+            )
         return key
 
     def write(self, session: Session, body: IO[bytes], write: Callable[[], int]) -> Response:
@@ -95,9 +99,11 @@ class Request:
             return Response(encoded({"count": write()}))
         body.seek(0)
         head = repr((self.path, sorted(self.options.items()))).encode()
-        digest = file_digest(body, lambda: sha256(head)).digest()  # type: ignore[arg-type]
+        digest = file_digest(body, lambda: sha256(head)).digest()  # type: ignore[call-overload]
         count, is_repeated = write_once(session, key, digest, write)
-        return Response(encoded({"count": count}), headers={"Idempotent-Replayed": "true"} if is_repeated else {})
+        return Response(
+            encoded({"count": count}), headers={"Idempotent-Replayed": "true"} if is_repeated else {}
+        )
 
 
 def encoded(value: object) -> bytes:

@@ -86,14 +86,16 @@ def _strike(cluster, fault, rng):
         time.sleep(4 * _FAILURE_TIMEOUT_S)
         victim.resume()
     else:
+        ((leader,), *_) = victim.ask("SELECT primary_node FROM duckraft.groups ORDER BY random()")
         for attempt in itertools.count():
             try:
-                victim.ask(rng.choice(["FAILOVER", "FAILOVER GROUP a", "FAILOVER GROUP b"]))
+                victim.ask(f"DRAIN NODE {leader}")
                 break
             except Error:  # No replica may have caught up yet.
                 if attempt == 20:
                     raise
                 time.sleep(1)
+        victim.ask(f"RESUME NODE {leader}")
     cluster.wait_until_healthy()
     wait_for_groups(cluster)
 

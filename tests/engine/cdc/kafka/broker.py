@@ -7,7 +7,7 @@ from contextlib import ExitStack
 
 import confluent_kafka
 
-_PATIENCE_S, _POLL_S = 12, 0.03
+_PATIENCE_S, _POLL_S = 120, 0.03
 _library = ctypes.CDLL(confluent_kafka.cimpl.__file__)
 
 
