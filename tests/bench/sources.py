@@ -46,14 +46,19 @@ def sources():
 
 
 @contextmanager
-def deployed(layout):
+def deployed(layout, options=("--allow-files",)):
     """Yield a server, or three nodes with two groups of three replicas, and the ports of their APIs."""
     size = 1 if layout == "server" else 3
     ports = free_ports(4 * size)
     api_ports = {f"n{number}": ports[-number] for number in range(1, size + 1)}
 
     def program(place):
-        return [*(alone if size == 1 else node)(place), "--api", f"127.0.0.1:{api_ports[place.name]}"]
+        return [
+            *(alone if size == 1 else node)(place),
+            *options,
+            "--api",
+            f"127.0.0.1:{api_ports[place.name]}",
+        ]
 
     timeout = f"{_FAILURE_TIMEOUT_S}s" if size > 1 else None
     with (
@@ -276,7 +281,7 @@ def _print_latency(ask, topic, new_rows, seconds=30, ticks_per_s=20, rate=10_000
 @click.option("--examples", default=500, show_default=True)
 def abuse(examples):
     """Send a body of 10 GB, compressed, under a cap on memory. Then run schemathesis, which must be installed."""
-    with deployed("server") as (cluster, ports), closing(Api("127.0.0.1", ports["n1"])) as api:
+    with deployed("server", ()) as (cluster, ports), closing(Api("127.0.0.1", ports["n1"])) as api:
         api.rows("CREATE TABLE events (id INT PRIMARY KEY, v TEXT)")
         resource.prlimit(cluster["n1"].process_id, resource.RLIMIT_DATA, (1 << 30, 1 << 30))
         body, began_s = gzip.compress(b"\n" * 10**7) * 1000, time.monotonic()
