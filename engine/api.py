@@ -22,7 +22,8 @@ if TYPE_CHECKING:
     from .backup.clusters import Restoration
     from .catalog.model import Catalog
     from .catalog.objects import SCHEMA
-    from .catalog.sources import API
+    from .catalog.sources import API, paused_for_copy
+    from .catalog.store import CatalogStore
     from .cdc.ingest import formats, screening
     from .cdc.ingest.requests import write_once
     from .cdc.ingest.targets import Presence, Target, writable_target

@@ -1,7 +1,8 @@
 """This module manages a server's databases: the main one, and the additional ones from CREATE DATABASE.
 
 Each additional database has its own DuckDB instance, catalog and files, in `databases/NAME` under the main directory.
-If the main database is in memory, so are the others. A database is opened on first use.
+If the main database is in memory, so are the others. A database is opened on first use, or at once if it has
+Kafka sources.
 
 No statement can reach another database's tables. Creating and dropping are atomic across crashes, because they work
 under a temporary name. A database is never closed while a client uses it.
@@ -16,11 +17,20 @@ import logging
 import shutil
 import threading
 from collections.abc import Callable, Collection, Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
+from dataclasses import replace
 from pathlib import Path
 from urllib.parse import quote, unquote
 
-from duckraft.engine.api import DATABASE_OBJECT, MAIN, Database, PermissionCheck, console
+from duckraft.engine.api import (
+    DATABASE_OBJECT,
+    MAIN,
+    CatalogStore,
+    Database,
+    PermissionCheck,
+    console,
+    paused_for_copy,
+)
 from duckraft.engine.errors import Error, NotSupportedError, OperationalError, ProgrammingError
 from duckraft.engine.retry import Retry
 from duckraft.engine.storage.api import file_error, sync_directory, sync_tree
@@ -62,6 +72,16 @@ class Databases:
         self._lock = threading.Lock()
         """This is held to create, open, enter or drop a database. Clients of the main database never wait for it."""
 
+    def resume_sources(self) -> None:
+        """Open the databases that have sources. A failure is logged."""
+        with self._lock:
+            for name in self.names():
+                try:
+                    if self._path is not None and CatalogStore(_directory(self._path, name)).load().sources:
+                        self._get_or_open(name)
+                except Error as error:
+                    log.error("could not open database %s: %s", name, error)
+
     def names(self) -> list[str]:
         """Return the sorted names of the additional databases."""
         return sorted(self._names.values())
@@ -85,7 +105,7 @@ class Databases:
 
     def create(self, name: str, owner: str, template: str | None, permit: PermissionCheck | None) -> None:
         """Create an empty database or a copy of `template`, which `permit` must allow. Raises errors.Error."""
-        with self._lock:
+        with ExitStack() as afterwards, self._lock:
             if self.exists(name):
                 raise ProgrammingError(f'database "{name}" already exists', sqlstate="42P04")
             if len(self._names) >= DATABASES_MAX:
@@ -96,6 +116,7 @@ class Databases:
                 )
             if template is not None:
                 self._close_template(template, permit)
+                afterwards.callback(self.resume_sources)
             if self._path is None:
                 self._open[name.lower()] = self._create_database(None, name, owner)
             else:
@@ -183,6 +204,8 @@ class Databases:
                 shutil.rmtree(_temporary_path(path), ignore_errors=True)
                 if template is not None:
                     shutil.copytree(_directory(parent, self._canonical_name(template)), _temporary_path(path))
+                    if (catalog := (store := CatalogStore(_temporary_path(path))).load()).sources:
+                        store.save(replace(catalog, sources=paused_for_copy(catalog.sources)))
                     sync_tree(_temporary_path(path))
                 self._create_database(_temporary_path(path), name, owner).close()
                 _temporary_path(path).rename(path)

@@ -199,6 +199,8 @@ async def _serve(
             http_server = HttpServer(server, http)
             announce(PROTOCOL, http_server.address)
         server.workers.start(partial(_warm_up, database))
+        if server.databases.names():
+            server.workers.start(server.databases.resume_sources)
         waits = await server.stop_requested
         log.info("stopping: %d clients", len(server.connections))
         await server.run_blocking(end)

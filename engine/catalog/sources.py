@@ -46,6 +46,6 @@ class KafkaSource:
 
 
 def paused_for_copy(sources: tuple[KafkaSource, ...]) -> tuple[KafkaSource, ...]:
-    """Return the sources of a restored database or promoted standby, which must not leave its point in time unasked."""
+    """Return the sources of a copied or restored database, which must not leave its point in time unasked."""
     error = "the database is a copy; set the source's passwords again, and resume it"
-    return tuple(replace(source, is_paused=True, error=error) for source in sources)
+    return tuple(replace(source.without_passwords(), is_paused=True, error=error) for source in sources)

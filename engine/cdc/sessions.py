@@ -29,7 +29,7 @@ class LocalSession(Protocol):
         self,
         sql: str,
         parameters: Parameters = None,
-        rows: pa.RecordBatchReader | None = None,
+        rows: pa.RecordBatchReader | pa.RecordBatch | None = None,
         *,
         arrow: WantsArrow | None = None,
         written: str | None = None,

@@ -18,18 +18,25 @@ _PROJECTED = "__duckraft_projected"
 
 @contextmanager
 def registered_stream(
-    connection: duck.Connection, name: str, schema: pa.Schema, batches: Iterable[pa.RecordBatch]
+    connection: duck.Connection,
+    name: str,
+    schema: pa.Schema,
+    batches: Iterable[pa.RecordBatch] | pa.RecordBatch,
 ) -> Iterator[None]:
     """Register `batches` as the table `name` for a single scan inside the block. Raises errors.Error.
 
     An exception from `batches` aborts the statement and is re-raised unchanged, since DuckDB would pass on only its
-    traceback as text.
+    traceback as text. A batch that is given by itself can be scanned repeatedly.
     """
     import pyarrow as pa
 
     failure: list[Exception] = []
-    reader = pa.RecordBatchReader.from_batches(schema, _capture_failure(batches, failure))
-    duck.register(connection, name, reader)
+    if isinstance(batches, pa.RecordBatch):
+        register_batch(connection, name, batches)
+    else:
+        duck.register(
+            connection, name, pa.RecordBatchReader.from_batches(schema, _capture_failure(batches, failure))
+        )
     try:
         yield
     except BaseException as error:

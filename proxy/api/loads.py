@@ -72,7 +72,7 @@ class Load:
     def _fields(self, body: IO[bytes], faults: formats.Faults) -> Iterator[formats.Fields]:
         """Decode the body, a part at a time."""
         if self._media_type == NDJSON:
-            return ndjson_fields(body, self._target, faults)
+            return ndjson_fields(body, self._target, faults, is_uniform=self._action is BatchAction.UPSERT)
         if self._media_type == CSV:
             return csv_fields(body, self._target, self._delimiter, faults)
         return columnar_fields(body, self._target, self._limit_bytes, self._directory)

@@ -16,13 +16,24 @@ from .messages import MAX_RECORD_BYTES, RecordError, too_large_error
 _CHUNK_BYTES, _CHUNK_RECORDS = 4 << 20, 16_384
 
 
-def ndjson_fields(body: IO[bytes], target: Target, faults: formats.Faults) -> Iterator[formats.Fields]:
-    """Yield the fields of each chunk of lines. Raises errors.Error."""
+def ndjson_fields(
+    body: IO[bytes], target: Target, faults: formats.Faults, *, is_uniform: bool
+) -> Iterator[formats.Fields]:
+    """Yield the fields of each chunk of lines, which must all have the same if `is_uniform`. Raises errors.Error."""
+    names = None
     for lines in _chunks(line for line in _lines(body) if not line[1].isspace()):
-        yield formats.json_fields(formats.json_records(lines, faults), target.positions, faults, is_strict=True)
+        records = formats.json_records(lines, faults)
+        for number, record in records.items() if is_uniform else ():
+            if record.keys() != (names := names or record.keys()):
+                faults[number] = DataError(
+                    "on_conflict=update requires the fields of the first line", sqlstate="22P04"
+                )
+        yield formats.json_fields(records, target.positions, faults, is_strict=True)
 
 
-def csv_fields(body: IO[bytes], target: Target, delimiter: str, faults: formats.Faults) -> Iterator[formats.Fields]:
+def csv_fields(
+    body: IO[bytes], target: Target, delimiter: str, faults: formats.Faults
+) -> Iterator[formats.Fields]:
     """Yield the fields of each chunk of rows after the header. Raises errors.Error."""
     rows = _csv_rows(body)
     if (header := next(rows, None)) is None:
@@ -32,7 +43,9 @@ def csv_fields(body: IO[bytes], target: Target, delimiter: str, faults: formats.
         target.check_names(names)
     except (Error, ValueError, csv.Error) as cause:
         error = cause if isinstance(cause, Error) else DataError("invalid header", sqlstate="22P04")
-        error.hint = f'The first line must have the names of the columns, in UTF-8 and separated by "{delimiter}".'
+        error.hint = (
+            f'The first line must have the names of the columns, in UTF-8 and separated by "{delimiter}".'
+        )
         raise RecordError(1, error) from None
     # With one column, a blank line is a NULL.
     for chunk in _chunks(row for row in rows if row[1].strip(b"\r\n") or len(names) == 1):

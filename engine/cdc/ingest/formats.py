@@ -16,7 +16,6 @@ from ...errors import DataError, Error, ProgrammingError
 from ...storage.arrow_types import compute
 from ...types import fold
 
-
 Record = dict[str, Any]
 """A record has the JSON text of each field, as a buffer."""
 Faults = dict[int, Error]
@@ -63,7 +62,9 @@ def json_fields(
     """Return the wanted fields of some records. A record must have one of them and, if `is_strict`, no other."""
     names = set[str]().union(*records.values())
     if any(name != fold(name) for name in names):
-        records = {at: {fold(name): value for name, value in record.items()} for at, record in records.items()}
+        records = {
+            at: {fold(name): value for name, value in record.items()} for at, record in records.items()
+        }
         names = set(map(fold, names))
     known = names.intersection(wanted)
     if known != names or not all(records.values()):
@@ -72,7 +73,9 @@ def json_fields(
                 faults.setdefault(at, unknown_column_error(min(record.keys() - known)))
             elif known.isdisjoint(record):
                 faults.setdefault(at, DataError("no field has the name of a column", sqlstate="22P04"))
-    columns = {name: _json_column(map(dict.get, records.values(), repeat(name), repeat(b""))) for name in known}
+    columns = {
+        name: _json_column(map(dict.get, records.values(), repeat(name), repeat(b""))) for name in known
+    }
     return Fields(list(records), columns, known)
 
 
@@ -98,7 +101,7 @@ def texts_of(values: pa.Array, *, keeps_quotes: bool) -> pa.Array:
 def csv_fields(records: Mapping[int, bytes], names: Sequence[str], delimiter: str, faults: Faults) -> Fields:
     """Return the fields of the records that are one CSV row each (RFC 4180). An unquoted empty field is NULL."""
     separator = re.escape(delimiter)
-    field = rf'(?:"(?:[^"]++|"")*+"|[^"\r\n{separator}]*+)'
+    field = rf'(?:"(?>[^"]++|"")*+"|[^"\r\n{separator}]*+)'
     is_row = re.compile(rf"{field}(?:{separator}{field}){{{len(names) - 1}}}\r?\n?").fullmatch
     valid = {}
     for at, data in records.items():
@@ -128,7 +131,9 @@ def csv_fields(records: Mapping[int, bytes], names: Sequence[str], delimiter: st
 def checked_delimiter(text: str) -> str:
     """Return a valid delimiter of CSV fields. Raises ProgrammingError."""
     if len(text) != 1 or not text.isascii() or text in '"\r\n\0':
-        raise ProgrammingError("the delimiter must be one ASCII character, and no quote or newline", sqlstate="22023")
+        raise ProgrammingError(
+            "the delimiter must be one ASCII character, and no quote or newline", sqlstate="22023"
+        )
     return text
 
 

@@ -17,7 +17,7 @@ from ...storage.rows import INPUT_ROWS
 from ...types import Row, fold, quote_identifier
 from ..sessions import LocalSession
 from .formats import Faults
-from .targets import IS_DELETED, NUMBER, Target, reader_of, without_records
+from .targets import IS_DELETED, NUMBER, Target, without_records
 
 KEY_VIOLATIONS = _MISSING_PARENT, _DUPLICATE = "23503", "23505"
 _ROWS = quote_identifier(INPUT_ROWS)
@@ -34,7 +34,9 @@ def find_bad_values(
     conditions, errors = zip(*_tests(target, needs_key=nets), strict=True)
     fault = f"CASE {' '.join(f'WHEN {condition} THEN {at}' for at, condition in enumerate(conditions))} END"
     key = ", ".join(quote_identifier(target.columns[at].name) for at in target.key)
-    superseded = f"row_number() OVER (PARTITION BY {key}, {fault} ORDER BY {_AT} DESC) > 1" if nets else "false"
+    superseded = (
+        f"row_number() OVER (PARTITION BY {key}, {fault} ORDER BY {_AT} DESC) > 1" if nets else "false"
+    )
     judged = f"SELECT {_AT}, {fault} AS fault, {superseded} AS is_old FROM ({_typed(target, rows)})"
     found = _run(session, f"SELECT {_AT}, fault FROM ({judged}) WHERE is_old OR fault IS NOT NULL", rows)
     for at, test in found:
@@ -43,17 +45,23 @@ def find_bad_values(
     return [at for at, test in found if test is None]
 
 
-def find_bad_keys(session: LocalSession, target: Target, rows: pa.RecordBatch, faults: Faults, *, inserts: bool) -> None:
+def find_bad_keys(
+    session: LocalSession, target: Target, rows: pa.RecordBatch, faults: Faults, *, inserts: bool
+) -> None:
     """Add the records with a missing parent to `faults`, and with `inserts` those with a duplicate primary key."""
     table, joins = target.table, list[tuple[str, Error]]()
     for key in table.foreign_keys:
         if key.parent_key != table.key and all(fold(name) in target.positions for name in key.columns):
             parent = ".".join(map(quote_identifier, key.parent))
             is_set = "".join(f" AND new.{quote_identifier(name)} IS NOT NULL" for name in key.columns)
-            error = IntegrityError(f'the row violates foreign key constraint "{key.name}"', sqlstate=_MISSING_PARENT)
+            error = IntegrityError(
+                f'the row violates foreign key constraint "{key.name}"', sqlstate=_MISSING_PARENT
+            )
             joins.append((f"ANTI JOIN {parent} {_on(key.columns, key.parent_columns)}{is_set}", error))
     if inserts and target.key:
-        error = IntegrityError(f'duplicate key value violates the primary key of "{table.name}"', sqlstate=_DUPLICATE)
+        error = IntegrityError(
+            f'duplicate key value violates the primary key of "{table.name}"', sqlstate=_DUPLICATE
+        )
         joins.append((f"SEMI JOIN {user_table(table)} {_on(table.primary_key, table.primary_key)}", error))
         names = [*map(quote_identifier, table.primary_key)]
         is_repeated = f"row_number() OVER (PARTITION BY {', '.join(names)} ORDER BY {_AT} ASC) > 1"
@@ -96,10 +104,13 @@ def _tests(target: Target, *, needs_key: bool) -> Iterator[tuple[str, Error]]:
     for check in target.checks:
         used = (at for at in target.defaults if uses_column(check, fold(target.columns[at].name)))
         is_known = is_kept + "".join(f" AND NOT {_STAGED}.m{at}" for at in used)
-        yield f"CASE WHEN {is_known} THEN NOT {check} END", IntegrityError(f"the row violates CHECK {check}", sqlstate="23514")
+        yield (
+            f"CASE WHEN {is_known} THEN NOT {check} END",
+            IntegrityError(f"the row violates CHECK {check}", sqlstate="23514"),
+        )
 
 
 def _run(session: LocalSession, sql: str, rows: pa.RecordBatch) -> list[Row]:
     """Run a query of staged rows and their positions."""
     numbered = rows.append_column(_AT.strip('"'), pa.array(np.arange(len(rows))))
-    return session.execute(sql, rows=reader_of(numbered), written=sql).fetchall() if len(rows) else []
+    return session.execute(sql, rows=numbered, written=sql).fetchall() if len(rows) else []

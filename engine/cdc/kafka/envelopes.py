@@ -5,8 +5,10 @@ What becomes of a message does not depend on the others in its batch.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
+from decimal import Decimal
 
 import msgspec
 import pyarrow as pa
@@ -16,8 +18,17 @@ from ...errors import DataError, NotSupportedError
 from ...gateway.results.query_start import always
 from ...storage.rows import INPUT_ROWS
 from ...types import fold, quote_identifier
-from ..ingest.formats import Faults, Fields, Record, csv_fields, distinct_names, json_fields, json_record, json_records
-from ..ingest.targets import Target, reader_of
+from ..ingest.formats import (
+    Faults,
+    Fields,
+    Record,
+    csv_fields,
+    distinct_names,
+    json_fields,
+    json_record,
+    json_records,
+)
+from ..ingest.targets import Target
 from ..sessions import LocalSession
 from .avro import AvroDecoder
 from .debezium import change_of
@@ -35,6 +46,8 @@ _MESSAGE = pa.schema(
         "deleted": pa.bool_(),
     }
 )
+_MANY_DIGITS = re.compile(rb"[\d.]{17}")
+_STRING_OR_NUMBER = re.compile(rb'"[^"\\]*(?:\\.[^"\\]*)*"|-?\d+(\.\d+)?(?:[eE][-+]?\d+)?')
 _MAX_TIME_MS = 1 << 52
 
 
@@ -52,9 +65,13 @@ class Decoder:
         """Return the fields of the rows, and the numbers of the messages that delete theirs. Raises errors.Error."""
         values = {at: value for at, message in enumerate(messages) if (value := message.value()) is not None}
         records, deleted = self._records(values, faults), list[int]()
-        tombstones = [at for at in range(len(messages)) if at not in values] if len(values) < len(messages) else []
+        tombstones = (
+            [at for at in range(len(messages)) if at not in values] if len(values) < len(messages) else []
+        )
         if self._source.envelope == "INSERT":
-            faults |= dict.fromkeys(tombstones, DataError("a null value requires ENVELOPE UPSERT", sqlstate="22004"))
+            faults |= dict.fromkeys(
+                tombstones, DataError("a null value requires ENVELOPE UPSERT", sqlstate="22004")
+            )
         elif self._source.envelope == "UPSERT":
             deleted = tombstones
             records = self._with_keys(target, messages, records | {at: {} for at in deleted}, faults)
@@ -68,7 +85,13 @@ class Decoder:
         for at in faults:
             records.pop(at, None)
         if self._source.query:
-            return self._reshaped(session, target, messages, records, set(deleted)), deleted
+            try:
+                return self._reshaped(session, target, messages, records, set(deleted)), deleted
+            except (
+                NotSupportedError
+            ) as error:  # DuckDB reports some bad values so, such as an unknown time zone.
+                self._reshaped(session, target, [], {}, set())
+                raise DataError(error.message, sqlstate="22023") from None
         return json_fields(records, target.positions, faults, is_strict=False), deleted
 
     def _records(self, values: Mapping[int, bytes], faults: Faults) -> dict[int, Record]:
@@ -85,11 +108,15 @@ class Decoder:
                 faults[at] = error
         return records
 
-    def _csv_records(self, values: Mapping[int, bytes], names: Sequence[str], faults: Faults) -> dict[int, Record]:
+    def _csv_records(
+        self, values: Mapping[int, bytes], names: Sequence[str], faults: Faults
+    ) -> dict[int, Record]:
         """Decode CSV rows into records of strings."""
         fields = csv_fields(values, names, self._source.option("delimiter", ","), faults)
         columns = (map(msgspec.json.encode, column.to_pylist()) for column in fields.columns.values())
-        return {at: dict(zip(names, row, strict=True)) for at, *row in zip(fields.numbers, *columns, strict=True)}
+        return {
+            at: dict(zip(names, row, strict=True)) for at, *row in zip(fields.numbers, *columns, strict=True)
+        }
 
     def _with_keys(
         self, target: Target, messages: Sequence[Message], records: dict[int, Record], faults: Faults
@@ -98,19 +125,31 @@ class Decoder:
         names = [*map(fold, target.table.primary_key)]
         needed = set(names)
         for at, record in records.items():
-            if not record.keys() >= needed and (key := self._key_text(messages[at])) is not None:
+            if record.keys() >= needed:
+                continue
+            # With its key, an unrelated value would replace the row by defaults.
+            is_related = (
+                self._source.query or not record or not target.positions.keys().isdisjoint(map(fold, record))
+            )
+            if is_related and (key := self._key_text(messages[at])) is not None:
                 records[at] = self._key_record(key, names) | record
             if not (records[at] or self._source.query):
-                faults[at] = DataError(f"the message's key does not give {', '.join(names)}", sqlstate="22P04")
+                faults[at] = DataError(
+                    f"the message's key does not give {', '.join(names)}", sqlstate="22P04"
+                )
         return {at: records[at] for at in sorted(records)}
 
     def _key_record(self, key: str, names: Sequence[str]) -> Record:
         """Decode a key that is a record, or the bare value of the only key column. Any other has no fields."""
         if key.startswith("{"):
-            with suppress(DataError):
-                return json_record(key.encode())
-        if self._source.format == "CSV":
-            return self._csv_records({0: key.encode()}, names, {}).get(0, {})
+            with suppress(DataError, RecursionError):
+                record = json_record(key.encode())
+                is_wrapped = (
+                    record.keys() == {"schema", "payload"} and "payload" not in names
+                )  # By Kafka Connect.
+                return self._key_record(bytes(record["payload"]).decode(), names) if is_wrapped else record
+        if self._source.format == "CSV" and (rows := self._csv_records({0: key.encode()}, names, {})):
+            return rows[0]
         with suppress(msgspec.DecodeError):
             key = msgspec.json.decode(key, type=str)
         return {} if names[1:] else {names[0]: msgspec.json.encode(key)}
@@ -136,7 +175,15 @@ class Decoder:
             message, value = messages[at], {name: msgspec.Raw(text) for name, text in record.items()}
             time_us = 1000 * time_ms if 0 <= (time_ms := message.timestamp()[1]) < _MAX_TIME_MS else None
             position = message.partition(), message.offset(), time_us
-            rows.append((at, msgspec.json.encode(value), self._key_text(message), *position, at in deleted))
+            rows.append(
+                (
+                    at,
+                    _with_exact_numbers(msgspec.json.encode(value)),
+                    self._key_text(message),
+                    *position,
+                    at in deleted,
+                )
+            )
         batch = pa.RecordBatch.from_struct_array(pa.array(rows, pa.struct(_MESSAGE)))
         listed = ", ".join(f'"each message"."{name}"' for name in _MESSAGE.names[2:])
         sql = (
@@ -144,9 +191,25 @@ class Decoder:
             f' LATERAL (WITH messages AS NOT MATERIALIZED (SELECT CAST("each message".value AS JSON) AS value, {listed})'
             f" FROM ({self._source.query}\n)) AS reshaped ORDER BY 1 ASC"
         )
-        result = session.execute(sql, rows=reader_of(batch), arrow=always)
+        result = session.execute(sql, rows=batch, arrow=always)
         names = distinct_names(column.name for column in result.columns[1:])
         numbers, *columns = (column.combine_chunks() for column in result.fetch_arrow_table().columns)
         target.check_names(names)
         json = {fold(column.name) for column in result.columns if column.type == "JSON"}
-        return Fields(numbers.to_pylist(), dict(zip(names, columns, strict=True)), json)
+        named = {
+            name: column.fill_null("") if name in json else column
+            for name, column in zip(names, columns, strict=True)
+        }
+        return Fields(numbers.to_pylist(), named, json)
+
+
+def _with_exact_numbers(json: bytes) -> bytes:
+    """Quote the fractions that DuckDB's JSON functions would change, since they read them as DOUBLE."""
+
+    def exact(token: re.Match[bytes]) -> bytes:
+        with suppress(ArithmeticError):
+            if token[1] is not None and Decimal(token[0].decode()) != Decimal(repr(float(token[0]))):
+                return b'"%b"' % token[0]
+        return token[0]
+
+    return _STRING_OR_NUMBER.sub(exact, json) if _MANY_DIGITS.search(json) else json

@@ -473,6 +473,8 @@ def _run_original(context: Context, sql: str, parameters: Parameters, error: Err
     if snapshots.is_held:
         raise _original_error(context, sql, parameters, error) from None
     snapshots.end_reading()
+    if context.connections.reads_once(sql) and not isinstance(error, ProgrammingError):
+        raise error
     context.execution.measure = None  # The SQL that runs is not the plan's.
     return _run_over_views(context, sql, parameters)
 

@@ -24,6 +24,10 @@ class Connections(Protocol):
     def gateway(self) -> duck.Connection:
         """Return the session's DuckDB connection that sees all shards, after registering any uploaded rows on it."""
 
+    @property
+    def uploaded_rows(self) -> object:
+        """Return the rows that the running statement may be able to read only once, or None."""
+
     def shard(self, number: int, filters: Filters = ...) -> duck.Connection:
         """Return the session's connection to a shard, after flushing the committed writes that `filters` may match."""
 

@@ -240,7 +240,7 @@ class SessionSnapshots:
             return
         self._admit(numbers)
         before = gate.commits
-        if before == self._commits_seen and gate.quiet and not writers:
+        if before == self._commits_seen and gate.quiet and not (writers or self._connections.uploaded_rows):
             # Nothing has committed recently, so rerunning after a concurrent commit is cheaper than taking a snapshot.
             self._shared.show(numbers, filters)
             run()

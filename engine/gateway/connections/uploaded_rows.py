@@ -117,8 +117,10 @@ class UploadedRows:
         """Register the rows as a table, at most once. This never raises, because its caller may be rolling back."""
         if self._is_pending and not self.is_optional:
             try:
+                rows, batches = self.in_memory, self.take()
+                is_small = rows is not None and len(rows) <= duck.ROW_GROUP_ROWS
                 self._registration.enter_context(
-                    registered_stream(connection, INPUT_ROWS, self.schema, self.take())
+                    registered_stream(connection, INPUT_ROWS, self.schema, rows if is_small else batches)
                 )
             except Error as error:
                 self.refusal = error

@@ -18,7 +18,9 @@ pytestmark = pytest.mark.sql("embedded", "distributed")
 
 @pytest.fixture(autouse=True)
 def _table(session):
-    session.execute("CREATE TABLE t (id INT PRIMARY KEY, v VARCHAR(3) DEFAULT 'd', n INT CHECK (n > 0)) SHARD BY HASH (id)")
+    session.execute(
+        "CREATE TABLE t (id INT PRIMARY KEY, v VARCHAR(3) DEFAULT 'd', n INT CHECK (n > 0)) SHARD BY HASH (id)"
+    )
 
 
 def arrow(columns, **options):
@@ -40,7 +42,9 @@ def test_every_format_and_compression_loads(api):
         api.post("tables/t", pa.compress(b'{"id": 4}', "zstd", asbytes=True), content_encoding="zstd"),
         api.post("tables/t?delimiter=;", '\ufeffV;id\r\n"a\nb";5\r\n\r\n"";6\r\n', CSV),
         api.post("tables/t", arrow({"id": [7]}), ARROW),
-        api.post("tables/t", parquet({"id": [8], "v": pa.array(["p"]).dictionary_encode(), "n": [None]}), PARQUET),
+        api.post(
+            "tables/t", parquet({"id": [8], "v": pa.array(["p"]).dictionary_encode(), "n": [None]}), PARQUET
+        ),
         api.post("tables/t", ""),
     ]
     assert [answer.body for answer in answers] == [{"count": count} for count in (2, 1, 1, 2, 1, 1, 0)]
@@ -61,16 +65,27 @@ def test_a_bad_record_is_named_and_nothing_is_loaded(api):
     }.items():
         assert api.post("tables/t", f'{{"id": 1}}\n\n{line}').error == (*error, 3)
     assert api.post("tables/t", 'id,v\n1,"\n"\n2\n', CSV).error == (400, "22P04", 4)
+    assert api.post("tables/t?on_conflict=update", '{"id": 1, "n": 1}\n{"id": 0}').error == (400, "22P04", 2)
     assert api.post("tables/t", "1,a\n", CSV).error == (400, "42703", 1)
     assert api.post("tables/t", arrow({"id": [1, 1 << 40]}), ARROW).error == (400, "22P02", 2)
-    assert api.post("tables/t", gzip.compress(b'{"id": 1}')[:-4], content_encoding="gzip").error == (400, "22P03")
+    assert api.post("tables/t", gzip.compress(b'{"id": 1}')[:-4], content_encoding="gzip").error == (
+        400,
+        "22P03",
+    )
     assert api.rows("SELECT id FROM t") == [[0]]
 
 
-@pytest.mark.parametrize(("action", "row"), [("ignore", ["old", 1]), ("replace", ["d", 3]), ("update", ["old", 3])])
+@pytest.mark.parametrize(
+    ("action", "row"), [("ignore", ["old", 1]), ("replace", ["d", 3]), ("update", ["old", 3])]
+)
 def test_on_conflict_decides_what_becomes_of_an_existing_row(api, action, row):
     api.rows("INSERT INTO t VALUES (1, 'old', 1)")
-    assert api.post(f"tables/t?on_conflict={action}", '{"id": 1, "n": 2}\n{"id": "01", "n": 3}\n{"id": 2}').status == 200
+    assert (
+        api.post(
+            f"tables/t?on_conflict={action}", '{"id": 1, "n": 2}\n{"id": "01", "n": 3}\n{"id": 2, "n": null}'
+        ).status
+        == 200
+    )
     assert api.rows("SELECT v, n FROM t ORDER BY id") == [row, ["d", None]]
 
 

@@ -8,7 +8,10 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 from io import BytesIO
 
 import fastavro
+import pyarrow as pa
 import pytest
+
+from duckraft.engine.storage.rows import INPUT_ROWS
 
 pytestmark = pytest.mark.sql
 
@@ -23,7 +26,11 @@ _AVRO_TYPES = {
     "data": "bytes",
     "more": "string",
 }
-_SCHEMA = {"type": "record", "name": "r", "fields": [{"name": name, "type": kind} for name, kind in _AVRO_TYPES.items()]}
+_SCHEMA = {
+    "type": "record",
+    "name": "r",
+    "fields": [{"name": name, "type": kind} for name, kind in _AVRO_TYPES.items()],
+}
 
 
 class _Registry(BaseHTTPRequestHandler):
@@ -31,7 +38,9 @@ class _Registry(BaseHTTPRequestHandler):
         is_known, is_allowed = self.path == "/schemas/ids/1", self.headers["Authorization"] == "Basic dTpw"
         self.send_response_only((200 if is_known else 404) if is_allowed else 401)
         self.end_headers()
-        self.wfile.write(json.dumps({"schema": json.dumps(_SCHEMA)} if is_known else {"error_code": 40403}).encode())
+        self.wfile.write(
+            json.dumps({"schema": json.dumps(_SCHEMA)} if is_known else {"error_code": 40403}).encode()
+        )
 
 
 @pytest.fixture
@@ -55,7 +64,12 @@ def test_avro_waits_for_its_registry_and_rejects_only_bad_messages(feed, registr
 
 def test_debezium_events_are_converted_by_their_schema(feed):
     fields = [
-        {"field": "price", "type": "bytes", "name": "org.apache.kafka.connect.data.Decimal", "parameters": {"scale": "2"}},
+        {
+            "field": "price",
+            "type": "bytes",
+            "name": "org.apache.kafka.connect.data.Decimal",
+            "parameters": {"scale": "2"},
+        },
         {"field": "day", "type": "int32", "name": "io.debezium.time.Date"},
         {"field": "seen", "type": "int64", "name": "io.debezium.time.MicroTimestamp"},
         {"field": "data", "type": "bytes"},
@@ -78,18 +92,46 @@ def test_debezium_events_are_converted_by_their_schema(feed):
 
 def test_a_csv_message_is_one_row(feed):
     feed.topic.send('"a;\n""";1\n', '"";2', ";3", "x;4", ("4", None), '"open;5', "a;6\nb;7")
-    feed.create("id INT PRIMARY KEY, v TEXT", "FORMAT CSV ENVELOPE UPSERT", ", columns = 'v, id', delimiter = ';'")
+    feed.create(
+        "id INT PRIMARY KEY, v TEXT", "FORMAT CSV ENVELOPE UPSERT", ", columns = 'v, id', delimiter = ';'"
+    )
     assert feed.rows_at(7) == [(1, 'a;\n"'), (2, ""), (3, None)]
     assert feed.rejects() == {5: "22P04", 6: "22P04"}
 
 
 def test_a_query_reshapes_filters_and_looks_up_each_message(feed):
     feed.ask("CREATE TABLE names AS SELECT 'k' AS code, 'name' AS name")
-    feed.topic.send(("k", '{"ids": [1, 2], "v": "a"}'), ("skip", '{"ids": [3]}'), ("k", '{"ids": ["x"]}'), partition=1)
+    feed.topic.send(
+        ("k", '{"ids": [1, 2], "v": "a"}'), ("skip", '{"ids": [3]}'), ("k", '{"ids": ["x"]}'), partition=1
+    )
     feed.create(
         "id INT, v TEXT, about TEXT",
         "FORMAT JSON AS SELECT unnest(value.ids::INT[]) AS id, value.v,"
         " concat_ws(' ', name, partition, \"offset\", year(timestamp) > 2000) AS about FROM messages JOIN names ON code = key",
     )
     assert feed.rows_at(3) == [(1, "a", "name 1 0 true"), (2, "a", "name 1 0 true")]
-    assert feed.rejects().keys() == {2}
+    assert feed.rejects() == {2: "22P02"}
+
+
+def test_a_query_keeps_digits_and_defaults_and_survives_a_bad_zone(feed):
+    feed.topic.send('{"id": 12345678901234567.89}', '{"id": 1, "v": null}', '{"id": 2, "zone": "Foo/Bar"}')
+    feed.create(
+        "id DECIMAL(20, 2), v INT DEFAULT 7",
+        "FORMAT JSON AS SELECT value.id, value.v FROM messages WHERE timezone(value->>'zone', timestamp) IS NULL",
+    )
+    assert feed.rows_at(3) == [(1, None), (Decimal("12345678901234567.89"), 7)]
+    assert feed.rejects() == {2: "22023"}
+
+
+@pytest.mark.internals
+def test_a_commit_during_a_query_does_not_make_it_read_uploaded_rows_twice(session, database):
+    def batches():
+        database.gateway.transactions.gate.try_commit(lambda _: None)
+        yield rows
+
+    rows, sql = pa.record_batch({"id": [1]}), f'SELECT count(*) FROM "{INPUT_ROWS}" JOIN t USING (id)'
+    session.execute("CREATE TABLE t SHARD BY HASH (id) AS SELECT 1 AS id")
+    for given in ([rows], batches()):
+        assert session.execute(
+            sql, rows=pa.RecordBatchReader.from_batches(rows.schema, given)
+        ).fetchall() == [(1,)]

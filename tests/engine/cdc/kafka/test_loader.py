@@ -42,7 +42,10 @@ def test_bad_messages_are_rejected_and_their_neighbours_are_loaded(feed):
         "id INT PRIMARY KEY, v VARCHAR(3) NOT NULL DEFAULT 'x', n DECIMAL(20, 2) CHECK (n > 0),"
         " p INT UNIQUE REFERENCES p (id), d DATE"
     )
-    assert feed.rows_at(len(outcomes)) == [(1, "x", Decimal("12345678901234567.89"), None, None), (2, '"é"', None, 1, None)]
+    assert feed.rows_at(len(outcomes)) == [
+        (1, "x", Decimal("12345678901234567.89"), None, None),
+        (2, '"é"', None, 1, None),
+    ]
     assert feed.rejects() == {at: sqlstate for at, sqlstate in enumerate(outcomes.values()) if sqlstate}
     assert feed.ask('SELECT value FROM pg_ingest.rejects WHERE "offset" = 1') == [(b'{"id": 2',)]
     feed.wait_for_status(state="streaming", lag=0, rejects=len(outcomes) - 2)
@@ -56,10 +59,10 @@ def test_the_last_good_message_of_a_key_decides(feed):
         *('{"id": 1, "v": 2}', '{"id": 1, "v": -1}'),
         *(("2", None), ("2", '{"v": 3}')),
         *('{"id": 3, "v": 2}', ('{"id": "03"}', None)),
-        *('{"id": 4}', None),
+        *('{"id": 4}', None, ("4", '{"junk": 1}')),
     )
-    assert feed.rows_at(12) == [(1, 2), (2, 3), (4, 7)]
-    assert feed.rejects() == {5: "23514", 11: "22P04"}
+    assert feed.rows_at(13) == [(1, 2), (2, 3), (4, 7)]
+    assert feed.rejects() == {5: "23514", 11: "22P04", 12: "22P04"}
 
 
 def test_only_the_latest_rejects_are_kept(feed):
@@ -74,7 +77,9 @@ def test_on_error_stop_halts_exactly_before_the_bad_message(feed):
     feed.create("id INT", options=", on_error = 'stop'")
     feed.wait_for_status(state="stopped", lag=2)
     assert feed.rows_at(1) == [(1,)]
-    assert feed.ask("SELECT error FROM duckraft.sources")[0][0].startswith('offset 1 of partition 0: column "id"')
+    assert feed.ask("SELECT error FROM duckraft.sources")[0][0].startswith(
+        'offset 1 of partition 0: column "id"'
+    )
     feed.ask("ALTER SOURCE s SEEK PARTITION 0 TO '2'", "ALTER SOURCE s RESUME")
     assert feed.rows_at(3) == [(1,), (3,)]
 

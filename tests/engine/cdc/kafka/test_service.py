@@ -2,6 +2,7 @@
 
 import ctypes
 import re
+from contextlib import closing
 
 import pytest
 
@@ -12,6 +13,7 @@ from duckraft.engine.errors import Error
 from duckraft.engine.gateway.services.sessions import Client
 from duckraft.engine.parser.split import split_script
 from duckraft.engine.restore import restore
+from duckraft.proxy.databases import Databases
 from tests.test_docs import page_named
 
 from .broker import wait_for
@@ -147,6 +149,16 @@ def test_a_source_goes_on_after_resharding_reopening_and_a_restore(broker, tmp_p
                 feed.wait_for_status(state="stopped", lag=1)
                 feed.ask("ALTER SOURCE s RESUME")
             assert feed.rows_at(2) == [(1,), (2,)]
+
+
+@pytest.mark.slow
+def test_the_source_of_a_template_goes_on_and_its_copy_is_stopped(broker, tmp_path):
+    with Database.open(tmp_path) as main, closing(Databases(main, list)) as databases:
+        databases.create("a", "", None, None)
+        Feed(databases._get_or_open("a").session(), broker).create("id INT")
+        databases.create("b", "", "a", None)
+        assert list(databases._open) == ["a", "b"]
+        assert [copy.catalog.source("s").is_paused for copy in databases._open.values()] == [False, True]
 
 
 def test_passwords_are_masked():
