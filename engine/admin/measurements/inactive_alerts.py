@@ -13,7 +13,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
+from ...monitoring.alerts.builtin import RECENT_REJECT_S
 from ...transactions.transaction import State
+from ..system_tables.sources import all_partitions
 from .machine import host_health_problems
 
 if TYPE_CHECKING:
@@ -47,8 +49,7 @@ def inactive_alert_keys(gateway: Gateway) -> set[str]:
         inactive.update(_STANDBY_ALERTS)
     if not gateway.catalog.subscriptions:
         inactive.update(_SUBSCRIPTION_ALERTS)
-    if not gateway.catalog.sources:
-        inactive.update(("source_behind", "source_failing", "source_rejecting"))
+    inactive.update(_inactive_source_alerts(gateway))
     if not gateway.catalog.options:
         inactive.update(("job_behind", "job_failing"))
     if not gateway.catalog.resharding.unfinished:
@@ -70,6 +71,19 @@ def is_healthy(gateway: Gateway) -> bool:
 def _inactive_host_alerts(gateway: Gateway) -> tuple[str, ...]:
     """Return the keys of the health alerts if the host's disk and memory are fine, and otherwise none."""
     return () if host_health_problems(gateway) else _HEALTH_ALERTS
+
+
+def _inactive_source_alerts(gateway: Gateway) -> Iterator[str]:
+    """Yield the alerts on Kafka sources that cannot fire now."""
+    statuses = all_partitions(gateway)
+    if all((status.lag_s or 0) < _NEGLIGIBLE_S for status in statuses):
+        yield "source_behind"
+    if not (
+        any(status.error for status in statuses) or any(source.error for source in gateway.catalog.sources)
+    ):
+        yield "source_failing"
+    if all(status.since_reject_s is None or status.since_reject_s > RECENT_REJECT_S for status in statuses):
+        yield "source_rejecting"
 
 
 def _inactive_cluster_alerts(cluster: Cluster) -> Iterator[str]:

@@ -23,12 +23,18 @@ def local_partitions(gateway: Gateway) -> Sequence[PartitionStatus]:
     return gateway.services.sources.partitions() if gateway.catalog.sources else []
 
 
-def _sources(gateway: Gateway) -> Sequence[Row]:
-    """Return the rows of `duckraft.sources`, without the partitions of nodes that do not answer."""
-    statuses, sources = list(local_partitions(gateway)), gateway.catalog.sources
-    if sources and gateway.cluster is not None:
+def all_partitions(gateway: Gateway) -> Sequence[PartitionStatus]:
+    """Return the status of the partitions on all nodes that answer."""
+    statuses = list(local_partitions(gateway))
+    if gateway.catalog.sources and gateway.cluster is not None:
         for rows in gateway.cluster.peer_system_rows("source_partitions", _NODE_TIMEOUT_S).values():
             statuses += [] if isinstance(rows, Error) else map(PartitionStatus._make, rows)
+    return statuses
+
+
+def _sources(gateway: Gateway) -> Sequence[Row]:
+    """Return the rows of `duckraft.sources`."""
+    statuses, sources = all_partitions(gateway), gateway.catalog.sources
     return [
         _summary(source, [status for status in statuses if status.source == source.name])
         for source in sources

@@ -9,6 +9,7 @@ from itertools import repeat
 from typing import Any, NamedTuple
 
 import msgspec
+import numpy as np
 import pyarrow as pa
 import pyarrow.csv
 
@@ -23,6 +24,7 @@ Faults = dict[int, Error]
 
 _decode_object = msgspec.json.Decoder(dict[str, msgspec.Raw]).decode
 _decode_string = msgspec.json.Decoder(str).decode
+_SLICE_RECORDS = 512
 _NO_TEXT = pa.scalar(None, pa.string())
 
 
@@ -73,15 +75,24 @@ def json_fields(
                 faults.setdefault(at, unknown_column_error(min(record.keys() - known)))
             elif known.isdisjoint(record):
                 faults.setdefault(at, DataError("no field has the name of a column", sqlstate="22P04"))
-    columns = {
-        name: _json_column(map(dict.get, records.values(), repeat(name), repeat(b""))) for name in known
-    }
+    listed = list(records.values())
+    # All fields of a few records are read while these are in the processor's cache.
+    slices = (listed[start : start + _SLICE_RECORDS] for start in range(0, len(listed), _SLICE_RECORDS))
+    joined = [
+        [b"\0".join(map(dict.get, some, repeat(name), repeat(b""))) for name in known] for some in slices
+    ]
+    columns = dict(zip(known, map(_split, zip(*joined, strict=True)), strict=True))
     return Fields(list(records), columns, known)
 
 
-def _json_column(texts: Iterable[Any]) -> pa.Array:
-    """Return one or more buffers of JSON, which cannot contain NUL, as a column."""
-    return compute.split_pattern(pa.array([b"\0".join(texts)], pa.binary()), b"\0").values.cast(pa.string())
+def _split(pieces: Iterable[bytes]) -> pa.Array:
+    """Return a column of valid JSON texts, given with the separator NUL, which they cannot contain."""
+    data = b"\0".join([b"", *pieces, b""])
+    separators = np.flatnonzero(np.frombuffer(data, np.uint8) == 0)
+    offsets = (separators - np.arange(len(separators))).astype(np.int32)
+    return pa.StringArray.from_buffers(
+        len(offsets) - 1, pa.py_buffer(offsets), pa.py_buffer(data.replace(b"\0", b""))
+    )
 
 
 def texts_of(values: pa.Array, *, keeps_quotes: bool) -> pa.Array:

@@ -48,6 +48,7 @@ _MESSAGE = pa.schema(
 )
 _MANY_DIGITS = re.compile(rb"[\d.]{17}")
 _STRING_OR_NUMBER = re.compile(rb'"[^"\\]*(?:\\.[^"\\]*)*"|-?\d+(\.\d+)?(?:[eE][-+]?\d+)?')
+_EACH = '"each message"'
 _MAX_TIME_MS = 1 << 52
 
 
@@ -185,10 +186,10 @@ class Decoder:
                 )
             )
         batch = pa.RecordBatch.from_struct_array(pa.array(rows, pa.struct(_MESSAGE)))
-        listed = ", ".join(f'"each message"."{name}"' for name in _MESSAGE.names[2:])
+        listed = ", ".join(f'{_EACH}."{name}"' for name in _MESSAGE.names[2:])
         sql = (
-            f'SELECT "each message".number AS "message number", reshaped.* FROM {quote_identifier(INPUT_ROWS)} AS "each message",'
-            f' LATERAL (WITH messages AS NOT MATERIALIZED (SELECT CAST("each message".value AS JSON) AS value, {listed})'
+            f'SELECT {_EACH}.number AS "message number", reshaped.* FROM {quote_identifier(INPUT_ROWS)} AS {_EACH},'
+            f" LATERAL (WITH messages AS NOT MATERIALIZED (SELECT CAST({_EACH}.value AS JSON) AS value, {listed})"
             f" FROM ({self._source.query}\n)) AS reshaped ORDER BY 1 ASC"
         )
         result = session.execute(sql, rows=batch, arrow=always)

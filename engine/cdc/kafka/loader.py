@@ -6,7 +6,9 @@ down to the one message that is rejected.
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from datetime import UTC, datetime
 
 import numpy as np
@@ -15,9 +17,9 @@ import pyarrow as pa
 from ... import crashpoints
 from ...catalog.sources import KafkaSource
 from ...errors import Error, SerializationError
+from ...storage.arrow_types import compute
 from ...storage.batch_writes import BatchAction, BatchWrite
 from ..ingest.formats import Faults
-from ...storage.arrow_types import compute
 from ..ingest.screening import KEY_VIOLATIONS, find_bad_keys, find_bad_values
 from ..ingest.state import transaction
 from ..ingest.targets import IS_DELETED, Presence, Target, reader_of, target_of, without_records
@@ -32,6 +34,7 @@ _Write = tuple[BatchWrite, pa.RecordBatch]
 
 _DATA_ERRORS = ("21", "22", "23", "P0")
 """Only these SQLSTATE classes blame a message."""
+_VALUES, _KEYS, _SCREENED_BATCHES = "values", "keys", 20
 _MAX_BYTES, _MAX_REASON_CHARS = 8 << 20, 1000
 _REJECT = pa.struct(
     {
@@ -54,8 +57,8 @@ class Loader:
     def __init__(self, session: LocalSession, source: KafkaSource, positions: Mapping[int, Position]) -> None:
         self.positions = dict(positions)
         self._session, self._source, self._decoder = session, source, Decoder(source)
-        self._expects_bad_keys = False
-        """Screening for keys reads tables, so it goes on only while it finds any."""
+        self._screenings = Counter[str]()
+        """So many more batches are screened for bad values or keys. That is cheaper than a failure, but not free."""
 
     def load(self, messages: Sequence[Message]) -> None:
         """Commit the next messages of the partitions. Raises errors.Error, perhaps after committing the first ones."""
@@ -71,18 +74,21 @@ class Loader:
     def skip_to(self, ends: Mapping[int, int]) -> None:
         """Move past offsets without messages, which Kafka may delete before the next one comes. Raises errors.Error."""
         old = self.positions
-        if new := {at: old[at]._replace(next_offset=end) for at, end in ends.items() if end > old[at].next_offset}:
+        if new := {
+            at: old[at]._replace(next_offset=end) for at, end in ends.items() if end > old[at].next_offset
+        }:
             with transaction(self._session):
                 offsets.advance(self._session, self._source.name, old, new)
             self.positions |= new
 
     def _try_load(self, messages: Sequence[Message]) -> Error | None:
         """Commit messages in one transaction, or return the error of a bad one without an effect."""
-        context, faults, has_screened_keys = self._session.context, Faults(), self._expects_bad_keys
+        context, faults, screened = self._session.context, Faults(), set(self._screenings)
+        self._screenings -= Counter(screened)
         context.nodes.catch_up()  # A producer may already send a column that was just added.
         target = target_of(context, self._source.table)
         try:
-            writes = self._writes(target, messages, faults)
+            writes = self._writes(target, messages, faults, screened)
             if faults and self._source.option("on_error") == "stop":
                 return faults[min(faults)]
             self._commit(messages, writes, faults)
@@ -92,13 +98,16 @@ class Loader:
             context.nodes.catch_up()
             if target_of(context, self._source.table).table.version != target.table.version:
                 raise SerializationError("the table was altered concurrently") from None
-            if error.sqlstate not in KEY_VIOLATIONS or has_screened_keys or len(messages) < 2:
+            kind = _KEYS if error.sqlstate in KEY_VIOLATIONS else _VALUES
+            self._screenings[kind] = _SCREENED_BATCHES
+            if kind in screened:
                 return error
-            self._expects_bad_keys = True
             return self._try_load(messages)
         return None
 
-    def _writes(self, target: Target, messages: Sequence[Message], faults: Faults) -> list[_Write]:
+    def _writes(
+        self, target: Target, messages: Sequence[Message], faults: Faults, screened: set[str]
+    ) -> list[_Write]:
         """Return the writes of the good messages, and add the others to `faults`."""
         session, presence, inserts = self._session, Presence(), self._source.envelope == "INSERT"
         if not inserts:
@@ -107,31 +116,58 @@ class Loader:
         if not (fields.numbers and fields.columns):
             return []
         rows = target.stage(
-            session.context, fields, presence, faults, deleted=deleted, has_json_in_strings=self._decoder.has_json_in_strings
+            session.context,
+            fields,
+            presence,
+            faults,
+            deleted=deleted,
+            has_json_in_strings=self._decoder.has_json_in_strings,
         )
         # No row of a bad message may supersede another row, or make it a duplicate.
-        if self._expects_bad_keys or (self._source.query and not inserts):
-            find_bad_values(session, target, rows, faults, nets=not inserts)
-        if self._expects_bad_keys:
-            count = len(faults)
-            find_bad_keys(session, target, rows, faults, inserts=inserts)
-            self._expects_bad_keys = len(faults) > count
-        rows = without_records(rows, faults)
-        if superseded := find_bad_values(session, target, rows, faults, nets=not inserts):
-            rows = rows.take(np.delete(np.arange(len(rows)), superseded))
+        if (screened and inserts) or (self._source.query and not inserts):
+            with self._screening(_VALUES, faults):
+                find_bad_values(session, target, rows, faults, nets=not inserts)
+        if _KEYS in screened:
+            with self._screening(_KEYS, faults):
+                find_bad_keys(session, target, rows, faults, inserts=inserts)
+        if not inserts:
+            rows = without_records(rows, faults)
+            rows = rows.take(
+                np.delete(np.arange(len(rows)), find_bad_values(session, target, rows, faults, nets=True))
+            )
         rows = without_records(rows, faults)
         parts = {
             BatchAction.DELETE: rows.filter(rows.column(IS_DELETED)),
-            BatchAction.INSERT if inserts else BatchAction.REPLACE: rows.filter(compute.invert(rows.column(IS_DELETED))),
+            BatchAction.INSERT if inserts else BatchAction.REPLACE: rows.filter(
+                compute.invert(rows.column(IS_DELETED))
+            ),
         }
-        return [(target.write(rows.schema, presence, action), part) for action, part in parts.items() if len(part)]
+        return [
+            (target.write(rows.schema, presence, action), part) for action, part in parts.items() if len(part)
+        ]
+
+    @contextmanager
+    def _screening(self, kind: str, faults: Faults) -> Iterator[None]:
+        """Go on with a kind of screening if the block finds a fault."""
+        count = len(faults)
+        yield
+        if len(faults) > count:
+            self._screenings[kind] = _SCREENED_BATCHES
 
     def _commit(self, messages: Sequence[Message], writes: Sequence[_Write], faults: Faults) -> None:
         """Commit the writes and rejects of some messages, with the offsets that follow them."""
         last = {message.partition(): message for message in messages}
-        new = {at: self.positions[at]._replace(next_offset=message.offset() + 1) for at, message in last.items()}
+        new = {
+            at: self.positions[at]._replace(next_offset=message.offset() + 1) for at, message in last.items()
+        }
         if faults:
-            writes = [*writes, (BatchWrite(offsets.REJECTS, action=BatchAction.REPLACE), self._rejects(messages, faults, new))]
+            writes = [
+                *writes,
+                (
+                    BatchWrite(offsets.REJECTS, action=BatchAction.REPLACE),
+                    self._rejects(messages, faults, new),
+                ),
+            ]
         with transaction(self._session):
             offsets.advance(self._session, self._source.name, self.positions, new)
             for write, rows in writes:
@@ -140,7 +176,9 @@ class Loader:
         crashpoints.reach("source-committed")
         self.positions |= new
 
-    def _rejects(self, messages: Sequence[Message], faults: Faults, new: dict[int, Position]) -> pa.RecordBatch:
+    def _rejects(
+        self, messages: Sequence[Message], faults: Faults, new: dict[int, Position]
+    ) -> pa.RecordBatch:
         """Count bad messages in their positions, and return their rows, which replace the oldest. Raises StopError."""
         source, rows, now = self._source, {}, datetime.now(UTC)
         for at, error in sorted(faults.items()):

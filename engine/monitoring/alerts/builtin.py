@@ -13,6 +13,7 @@ from dataclasses import replace
 
 from ...catalog.alert_rules import AlertRule, AlertRules, Level
 
+RECENT_REJECT_S = 300
 _S, _MIN = 1000, 60_000
 
 _VERSIONS = "('duckraft ' || version || ' with DuckDB ' || duckdb)"
@@ -284,7 +285,8 @@ COMMON_RULES: tuple[AlertRule, ...] = (
     ),
     AlertRule(
         "source_rejecting",
-        "(SELECT string_agg(name, ', ' ORDER BY name) FROM duckraft.sources WHERE since_reject_s < 300) IS NOT NULL",
+        "(SELECT string_agg(name, ', ' ORDER BY name) FROM duckraft.sources"
+        f" WHERE since_reject_s < {RECENT_REJECT_S}) IS NOT NULL",
         0,
         Level.WARNING,
         "sources have rejected messages: {value}",

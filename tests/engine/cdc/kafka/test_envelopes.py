@@ -107,7 +107,8 @@ def test_a_query_reshapes_filters_and_looks_up_each_message(feed):
     feed.create(
         "id INT, v TEXT, about TEXT",
         "FORMAT JSON AS SELECT unnest(value.ids::INT[]) AS id, value.v,"
-        " concat_ws(' ', name, partition, \"offset\", year(timestamp) > 2000) AS about FROM messages JOIN names ON code = key",
+        " concat_ws(' ', name, partition, \"offset\", year(timestamp) > 2000) AS about"
+        " FROM messages JOIN names ON code = key",
     )
     assert feed.rows_at(3) == [(1, "a", "name 1 0 true"), (2, "a", "name 1 0 true")]
     assert feed.rejects() == {2: "22P02"}

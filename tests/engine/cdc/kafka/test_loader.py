@@ -102,8 +102,8 @@ def test_failures_around_a_commit_lose_nothing_unless_the_offset_commits_apart(
     feed.ask(
         "CREATE TABLE tenants (id INT PRIMARY KEY) REFERENCE",
         f"INSERT INTO tenants FROM range({TENANTS})",
-        f"CREATE TABLE orders ({TABLES['usual'].format(id='bigint').replace('jsonb', 'json')}, PRIMARY KEY (tenant, id),"
-        " FOREIGN KEY (tenant) REFERENCES tenants (id)) SHARD BY HASH (tenant)",
+        f"CREATE TABLE orders ({TABLES['usual'].format(id='bigint').replace('jsonb', 'json')},"
+        " PRIMARY KEY (tenant, id), FOREIGN KEY (tenant) REFERENCES tenants (id)) SHARD BY HASH (tenant)",
         f"CREATE INCREMENTAL MATERIALIZED VIEW daily AS {DAILY}",
         f"CREATE SOURCE s INTO orders FROM KAFKA ({feed.topic.options}) FORMAT JSON ENVELOPE UPSERT",
     )
