@@ -76,7 +76,7 @@ def disable_inherited(instance: Any) -> None:
     if hasattr(instance, "__dict__"):  # DuckDB's objects have no __dict__, and only our objects call them.
         kind = type(instance)
         # A second base class could change the memory layout, which `__class__` must keep.
-        refusals = {name: one for name, one in vars(_Inherited).items() if callable(one)}
+        refusals = {name: method for name, method in vars(_Inherited).items() if callable(method)}
         instance.__class__ = type(kind.__name__, (kind,), refusals)
 
 

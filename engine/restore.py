@@ -96,13 +96,15 @@ def list_backups(
     """List an archive's base backups, oldest first, the groups' after their cluster's. Raises duckraft.Error."""
     key = None if key_file is None else os.fspath(key_file)
     listed = []
-    for one in timelines(Objects.open(os.fspath(archive), key)):
-        if timeline not in (None, one.name):
+    for history in timelines(Objects.open(os.fspath(archive), key)):
+        if timeline not in (None, history.name):
             continue
         groups = [
-            (name, own) for name, objects in ClusterArchive(one, key).groups() for own in timelines(objects)
+            (name, own)
+            for name, objects in ClusterArchive(history, key).groups()
+            for own in timelines(objects)
         ]
-        for name, part in (("", one), *groups):
+        for name, part in (("", history), *groups):
             reaches = [(base, part.reach(base)) for base in part.bases()]
-            listed += [Listed(one.name, name, base, reach.until_us) for base, reach in reaches if reach]
+            listed += [Listed(history.name, name, base, reach.until_us) for base, reach in reaches if reach]
     return listed

@@ -22,8 +22,8 @@ def access_to_json(access: Access) -> dict[str, Any]:
     """Encode a database's roles, grants, owners and row-level security as a JSON object."""
     identity_count = {"made": access.made} if access.made else {}
     secured = [
-        {"object": list(key), **_row_security_to_json(one)}
-        for key, one in sorted(access.row_security.items())
+        {"object": list(key), **_row_security_to_json(security)}
+        for key, security in sorted(access.row_security.items())
     ]
     return {
         **identity_count,
@@ -66,14 +66,14 @@ def _row_security(value: Any) -> RowSecurity:
     """Decode a table's row-level security flags and policies from JSON."""
     policies = tuple(
         Policy(
-            _text(one["name"]),
-            _text(one["command"]),
-            _boolean(one["is_permissive"]),
-            tuple(map(_text, one["roles"])),
-            _text(one["using"]),
-            _text(one["check"]),
+            _text(policy["name"]),
+            _text(policy["command"]),
+            _boolean(policy["is_permissive"]),
+            tuple(map(_text, policy["roles"])),
+            _text(policy["using"]),
+            _text(policy["check"]),
         )
-        for one in value["policies"]
+        for policy in value["policies"]
     )
     return RowSecurity(
         _boolean(value["is_enabled"]),
@@ -132,7 +132,7 @@ def _role_from_json(value: Any) -> Role:
         bypasses_policies=_boolean(value.get("bypasses_policies", False)),
         inherits=_boolean(value.get("inherits", True)),
         locked_settings={
-            _text(name): _text(one) for name, one in dict(value.get("locked_settings", {})).items()
+            _text(name): _text(setting) for name, setting in dict(value.get("locked_settings", {})).items()
         },
     )
 

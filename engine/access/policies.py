@@ -24,7 +24,7 @@ class Policy:
     @property
     def expressions(self) -> list[str]:
         """Return the SQL of the policy's USING and WITH CHECK conditions, omitting absent ones."""
-        return [one for one in (self.using, self.check) if one]
+        return [condition for condition in (self.using, self.check) if condition]
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,28 +42,30 @@ class RowSecurity:
 
     def find(self, name: str) -> Policy | None:
         """Return the policy of this name, ignoring case, or None."""
-        return next((one for one in self.policies if fold(one.name) == fold(name)), None)
+        return next((policy for policy in self.policies if fold(policy.name) == fold(name)), None)
 
     def replacing(self, old: Policy | None, new: Policy | None) -> RowSecurity:
         """Return a copy without the policy `old` and with the policy `new`. Either may be None."""
-        kept = [one for one in (*self.policies, new) if one is not None and one is not old]
-        return replace(self, policies=tuple(sorted(kept, key=lambda one: one.name)))
+        kept = [policy for policy in (*self.policies, new) if policy is not None and policy is not old]
+        return replace(self, policies=tuple(sorted(kept, key=lambda policy: policy.name)))
 
     def with_renamed_column(self, old: str, new: str) -> RowSecurity:
         """Return a copy with a column renamed in all policies. DDL has ensured that no subquery names it."""
         names = {old: quote_identifier(new)}
         renamed = (
             replace(
-                one, using=substitute_columns(one.using, names), check=substitute_columns(one.check, names)
+                policy,
+                using=substitute_columns(policy.using, names),
+                check=substitute_columns(policy.check, names),
             )
-            for one in self.policies
+            for policy in self.policies
         )
         return replace(self, policies=tuple(renamed))
 
     def with_role_names(self, names: Mapping[str, str]) -> RowSecurity:
         """Return a copy whose policies' roles are renamed by a mapping. Unmapped roles are left out."""
         renamed = (
-            replace(one, roles=tuple(names[role] for role in one.roles if role in names))
-            for one in self.policies
+            replace(policy, roles=tuple(names[role] for role in policy.roles if role in names))
+            for policy in self.policies
         )
         return replace(self, policies=tuple(renamed))

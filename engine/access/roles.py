@@ -126,13 +126,13 @@ class Access:
             bool(self.row_security)
             or any(kind.startswith(COLUMN) for kind, _, _ in self.grants)
             or any(
-                one.concurrency_limit
-                or one.priority
-                or one.bypasses_policies
-                or one.locked_settings
-                or not one.inherits
-                or any("." in name for name in one.settings)
-                for one in self.roles.values()
+                role.concurrency_limit
+                or role.priority
+                or role.bypasses_policies
+                or role.locked_settings
+                or not role.inherits
+                or any("." in name for name in role.settings)
+                for role in self.roles.values()
             )
         )
 
@@ -180,10 +180,10 @@ class Access:
         found: set[str] = {PUBLIC}
         waiting = [name.lower()]
         while waiting:
-            one = waiting.pop()
-            role = self.roles.get(one)
-            if one not in found and role is not None:
-                found.add(one)
+            role_name = waiting.pop()
+            role = self.roles.get(role_name)
+            if role_name not in found and role is not None:
+                found.add(role_name)
                 waiting += role.members_of if role.inherits or not only_inherited else ()
         return frozenset(found)
 
@@ -195,7 +195,7 @@ class Access:
 
     def _with_groups(self, name: str) -> list[Role]:
         """Return the `Role` of this name and all those whose privileges it inherits."""
-        return [self.roles[one] for one in self.effective_roles(name) if one in self.roles]
+        return [self.roles[role] for role in self.effective_roles(name) if role in self.roles]
 
     def statement_limit_ms(self, name: str) -> int | None:
         """Return the shortest statement time limit of a role and those that it inherits from.
@@ -244,19 +244,23 @@ class Access:
         if self.owns(name, target):
             return True
         granted = self.grants.get(target, {})
-        return any(privilege in granted.get(one, ()) for one in self.effective_roles(name))
+        return any(privilege in granted.get(role, ()) for role in self.effective_roles(name))
 
     def granted_columns(self, name: str, table: Object, privilege: TablePrivilege) -> set[str]:
         """Return the columns on which a role has a privilege through a column-level grant."""
         return {
-            one[0].removeprefix(COLUMN)
-            for one in self.columns_of(table)
-            if self.has_table_privilege(name, one, privilege)
+            target[0].removeprefix(COLUMN)
+            for target in self.columns_of(table)
+            if self.has_table_privilege(name, target, privilege)
         }
 
     def columns_of(self, table: Object) -> list[Object]:
         """Return the keys of the column-level grants of a table, one per column that has any."""
-        return [one for one in self.grants if one[1:] == table[1:] and _table_key(one) == table != one]
+        return [
+            target
+            for target in self.grants
+            if target[1:] == table[1:] and _table_key(target) == table != target
+        ]
 
     def policies_apply(self, name: str, table: Object) -> bool:
         """Return whether a table's row-level security is enabled and a role is not exempt from it."""
@@ -285,8 +289,8 @@ class Access:
 
     def restricted_tables(self, name: str) -> set[Object]:
         """Return the tables of which policies or column privileges hide a part from a role."""
-        with_columns = (_table_key(one) for one in self.grants if one[0].startswith(COLUMN))
-        return {one for one in {*self.row_security, *with_columns} if self.is_restricted(name, one)}
+        with_columns = (_table_key(target) for target in self.grants if target[0].startswith(COLUMN))
+        return {table for table in {*self.row_security, *with_columns} if self.is_restricted(name, table)}
 
     def reader_of(self, view: Object, current_role: str) -> str:
         """Return the role as which a view reads its tables, or an empty name for the superusers."""
@@ -300,7 +304,10 @@ class Access:
     def with_row_security(self, table: Object, security: RowSecurity) -> Access:
         """Return a copy with new row-level security flags and policies for a table or view."""
         changed = {**self.row_security, table: security}
-        return replace(self, row_security={key: one for key, one in changed.items() if one != RowSecurity()})
+        return replace(
+            self,
+            row_security={key: security for key, security in changed.items() if security != RowSecurity()},
+        )
 
     def with_columns(self, table: Object, old: Sequence[str], new: Sequence[str]) -> Access:
         """Update grants and policies for a renamed column, and remove the grants of dropped columns."""
@@ -328,8 +335,8 @@ class Access:
             TablePrivilege.TRUNCATE,
         )
         return any(
-            self.has_table_privilege(name, one, privilege)
-            for one in (target, *self.columns_of(target))
+            self.has_table_privilege(name, key, privilege)
+            for key in (target, *self.columns_of(target))
             for privilege in privileges
         )
 
@@ -361,7 +368,7 @@ class Access:
                 hint="Reassign the objects with ALTER TABLE … OWNER TO …, or drop them.",
             )
         for table, security in self.row_security.items():
-            if policy := next((one for one in security.policies if role.name in one.roles), None):
+            if policy := next((policy for policy in security.policies if role.name in policy.roles), None):
                 raise ProgrammingError(
                     f'role "{role.name}" cannot be dropped because policy "{policy.name}" on "{table[2]}" names it',
                     sqlstate="2BP01",
@@ -385,13 +392,15 @@ class Access:
         creators = {**names, NO_USER: NO_USER}
         grants = {
             (kind, schema, creators[name] if _is_default(kind) else name): {
-                names[one]: privileges for one, privileges in granted.items() if one in names
+                names[grantee]: privileges for grantee, privileges in granted.items() if grantee in names
             }
             for (kind, schema, name), granted in self.grants.items()
             if name in creators or not _is_default(kind)
         }
         owners = {target: names[owner] for target, owner in self.owners.items() if owner in names}
-        row_security = {table: one.with_role_names(names) for table, one in self.row_security.items()}
+        row_security = {
+            table: security.with_role_names(names) for table, security in self.row_security.items()
+        }
         return Access(other.roles, _without_empty(grants), owners, other.made, row_security)
 
     def with_membership(self, name: str, group: str) -> Access:
@@ -408,15 +417,15 @@ class Access:
     def with_grant(self, target: Object, name: str, privileges: Iterable[TablePrivilege]) -> Access:
         """Grant privileges on an object to a role or to PUBLIC."""
         granted = self.grants.get(target, {})
-        one = self._grantee(name)
-        added = {**granted, one: granted.get(one, frozenset()) | frozenset(privileges)}
+        grantee = self._grantee(name)
+        added = {**granted, grantee: granted.get(grantee, frozenset()) | frozenset(privileges)}
         return replace(self, grants={**self.grants, target: added})
 
     def without_grant(self, target: Object, name: str, privileges: Iterable[TablePrivilege]) -> Access:
         """Revoke a role's privileges on an object."""
         granted = self.grants.get(target, {})
-        one = self._grantee(name)
-        left = {**granted, one: granted.get(one, frozenset()) - frozenset(privileges)}
+        grantee = self._grantee(name)
+        left = {**granted, grantee: granted.get(grantee, frozenset()) - frozenset(privileges)}
         return replace(self, grants=_without_empty({**self.grants, target: left}))
 
     def with_owner(self, target: Object, name: str) -> Access:
@@ -442,23 +451,31 @@ class Access:
     def without_objects(self, dropped: Iterable[Object]) -> Access:
         """Remove the owners, grants and policies of dropped objects."""
         left = set(dropped)
-        left |= {one for one in self.grants if _is_default(one[0]) and ("SCHEMA", "main", one[1]) in left}
-        left |= {one for one in self.grants if _table_key(one) in left}
+        left |= {
+            target
+            for target in self.grants
+            if _is_default(target[0]) and ("SCHEMA", "main", target[1]) in left
+        }
+        left |= {target for target in self.grants if _table_key(target) in left}
         return replace(
             self,
-            row_security={target: one for target, one in self.row_security.items() if target not in left},
+            row_security={
+                target: security for target, security in self.row_security.items() if target not in left
+            },
             grants={target: granted for target, granted in self.grants.items() if target not in left},
             owners={target: owner for target, owner in self.owners.items() if target not in left},
         )
 
     def with_renamed(self, old: Object, new: Object) -> Access:
         """Move an object's owner, grants and policies to its new name."""
-        names = {old: new} | {one: (one[0], *new[1:]) for one in self.columns_of(old)}
+        names = {old: new} | {column: (column[0], *new[1:]) for column in self.columns_of(old)}
         return replace(
             self,
             grants={names.get(target, target): granted for target, granted in self.grants.items()},
             owners={names.get(target, target): owner for target, owner in self.owners.items()},
-            row_security={names.get(target, target): one for target, one in self.row_security.items()},
+            row_security={
+                names.get(target, target): security for target, security in self.row_security.items()
+            },
         )
 
     def check_grantees(self, names: Iterable[str]) -> None:

@@ -110,7 +110,7 @@ def _starts_new_statement(text: str, lexemes: _Lexemes, start: int, index: int) 
         if words[:1] and words[0] in verbs.SCOPES and words[1:2] != [""]:
             return True
         words_before = (lexeme.upper for lexeme in reversed(lexemes[start:index]))
-        return next((one for one in words_before if one in ("SET", "UPDATE", "ALTER")), "SET") == "SET"
+        return next((word for word in words_before if word in ("SET", "UPDATE", "ALTER")), "SET") == "SET"
     if word == "ATTACH":
         return any(lexeme.kind is Kind.STRING for lexeme in following[:1])
     return next((found for found in words if found not in verbs.MODIFIERS), "") in verbs.OBJECTS

@@ -400,7 +400,11 @@ def _granted_names(words: Words, columns: list[tuple[TablePrivilege, str]] | Non
             named[-1] += f" {words.name()}"
         if columns is not None and words.next is not None and words.next.text == "(":
             written = named.pop()
-            if not (privileges := [one for one in _table_privileges([written]) if one in COLUMN_PRIVILEGES]):
+            if not (
+                privileges := [
+                    privilege for privilege in _table_privileges([written]) if privilege in COLUMN_PRIVILEGES
+                ]
+            ):
                 raise _invalid_privilege([written], "a column", [*COLUMN_PRIVILEGES])
             columns += [(privilege, name) for name in words.names() for privilege in privileges]
     return named

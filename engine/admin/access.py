@@ -182,7 +182,7 @@ def _password(password: str | None) -> list[str]:
 def _privilege_list(rights: Any) -> str:
     """Format privileges for GRANT. They cannot be quoted, so a text that could end the list is refused."""
     listed = str(rights) if isinstance(rights, str) else ", ".join(map(str, rights))
-    if any(one.upper in ("ON", "TO", "FROM") for one in significant(listed)):
+    if any(lexeme.upper in ("ON", "TO", "FROM") for lexeme in significant(listed)):
         raise ProgrammingError(f'invalid list of privileges: "{listed}"', sqlstate="42601")
     return listed
 

@@ -65,7 +65,7 @@ class Failover:
         unknown node, and OperationalError (55000, 57P03) if no other node takes over in time. The node then returns to
         its previous state.
         """
-        was_active = any(one.name == node and one.state == "active" for one in self.nodes())
+        was_active = any(member.name == node and member.state == "active" for member in self.nodes())
         try:
             self._drain(node, timeout_s)
         except Error:
@@ -94,9 +94,11 @@ class Failover:
 
     def _groups_to_hand_over(self, node: str) -> list[str]:
         """Return the groups that a node leads and that have another live, undrained node."""
-        others = {one.name for one in self.nodes() if one.state == "active"} - {node}
+        others = {member.name for member in self.nodes() if member.state == "active"} - {node}
         states = () if self._gateway.groups is None else self._gateway.groups.states()
-        return [one.name for one in states if one.primary == node and others.intersection(one.present)]
+        return [
+            group.name for group in states if group.primary == node and others.intersection(group.present)
+        ]
 
     def restart(self, node: str | None = None, *, timeout_s: float = RESTART_TIMEOUT_S) -> list[str]:
         """Restart a node with the installed version, or all nodes in turn for None, and return the order.
@@ -123,7 +125,7 @@ class Failover:
         """
         cluster, groups = cluster_of(self._gateway), self._gateway.groups
         self._evacuate(node, timeout_s)
-        member = next((one for one in cluster.nodes() if one.name == node), None)
+        member = next((member for member in cluster.nodes() if member.name == node), None)
         if groups is not None and member is not None:
             # This comes first, since the node may be needed for the quorum that removes it.
             _remove_from_groups(groups, member)
@@ -138,14 +140,19 @@ class Failover:
             """Return the node's state, or None if it is down or balancing is not on."""
             is_on = cluster.configuration()["balancing"] == "on"
             return next(
-                (one.state for one in cluster.nodes() if one.name == node and one.is_present and is_on), None
+                (
+                    member.state
+                    for member in cluster.nodes()
+                    if member.name == node and member.is_present and is_on
+                ),
+                None,
             )
 
         if state() == "active" and all(self._movable_groups(node)):
             self.drain(node, timeout_s=timeout_s)
             until(lambda: state() != "active", timeout_s)  # The local view may lag.
         while state() == "draining" and any(self._movable_groups(node)):
-            until(lambda: all(node not in one.nodes for one in records.read().groups), _EVACUATION_POLL_S)
+            until(lambda: all(node not in group.nodes for group in records.read().groups), _EVACUATION_POLL_S)
 
     def _movable_groups(self, node: str) -> list[bool]:
         """Return, for each group on a node, whether the balancer will move it off that node."""
@@ -158,9 +165,9 @@ class Failover:
         move = move_in_progress(cluster_of(self._gateway).store)
         moving = None if move is None else move.group
         return [
-            one.name == moving or drain_would_move(state, node, one)
-            for one in state.groups
-            if node in one.nodes
+            group.name == moving or drain_would_move(state, node, group)
+            for group in state.groups
+            if node in group.nodes
         ]
 
     def set_recovery(self, node: str, strategy: str) -> None:
@@ -177,7 +184,7 @@ def _remove_from_groups(groups: Groups, node: NodeState) -> None:
 
     Raises errors.Error, with 55006 for a live node that a group needs.
     """
-    states = [one for one in groups.states() if node.name in one.nodes]
+    states = [group for group in groups.states() if node.name in group.nodes]
     if node.is_present:
         for state in states:
             _check_removable(state, node.name)

@@ -295,7 +295,8 @@ def _match_prefix(nodes: Sequence[_Node], lexemes: list[Lexeme], at: int) -> tup
                     return None, words
                 continue
             option = next(
-                (one for one in node.options if not one or _can_start_with(one[0], lexemes[at])), None
+                (option for option in node.options if not option or _can_start_with(option[0], lexemes[at])),
+                None,
             )
             if option is None:
                 return None, set()

@@ -68,8 +68,8 @@ class Monitoring(Alerting):
     def statements(self, window: Literal["minute", "hour", "day"] | None = None) -> list[StatementInfo]:
         """Return statement statistics by descending total time, optionally for the last minute, hour or day only."""
         stats = self._gateway.monitor.statements(window or "")
-        rows = [StatementInfo(*statement_row(one)) for one in stats]
-        return sorted(rows, key=lambda one: one.total_ms, reverse=True)
+        rows = [StatementInfo(*statement_row(entry)) for entry in stats]
+        return sorted(rows, key=lambda row: row.total_ms, reverse=True)
 
     def reset_statements(self) -> None:
         """Reset the statistics of `statements`. Prometheus metrics are unaffected."""

@@ -49,13 +49,13 @@ def _help(call: Call) -> Result:
     found = commands_named(words[words.index("HELP") + 1 :])
     rows = [
         (
-            " ".join(one.words),
-            one.notation,
-            one.help,
-            one.example,
-            None if one.right is None else str(one.right),
+            " ".join(command.words),
+            command.notation,
+            command.help,
+            command.example,
+            None if command.right is None else str(command.right),
         )
-        for one in found
+        for command in found
     ]
     return rows_result(_HELP_COLUMNS, rows, "HELP")
 
@@ -134,8 +134,8 @@ def commands_named(words: Sequence[str]) -> list[Command]:
     Raises ProgrammingError if there are none.
     """
     length = len(words)
-    found = [one for one in COMMANDS if one.words[:length] == tuple(words)]
-    found = found or [one for one in COMMANDS if set(words) <= set(one.words)]
+    found = [command for command in COMMANDS if command.words[:length] == tuple(words)]
+    found = found or [command for command in COMMANDS if set(words) <= set(command.words)]
     if found:
         return found
     raise ProgrammingError(
@@ -147,7 +147,7 @@ def commands_named(words: Sequence[str]) -> list[Command]:
 
 def continuations(lexemes: Sequence[Lexeme]) -> list[str]:
     """Return the sorted keywords that can continue the beginning of an admin command."""
-    return sorted({word for one in COMMANDS for word in one.grammar.next_words(lexemes)})
+    return sorted({word for command in COMMANDS for word in command.grammar.next_words(lexemes)})
 
 
 def system_tables() -> list[str]:
@@ -159,9 +159,11 @@ def incomplete_command_error(sql: str) -> ProgrammingError:
     """Return the syntax error for a statement that starts like an admin command but matches none."""
     words = Words(sql, "")
     first = words.name().upper()
-    candidates = [one for one in COMMANDS if one.words[0] == first]
-    named = [one for one in candidates if words.next is not None and words.next.upper == one.words[-1]]
-    words.usage = " or ".join(one.notation for one in named or candidates)
+    candidates = [command for command in COMMANDS if command.words[0] == first]
+    named = [
+        command for command in candidates if words.next is not None and words.next.upper == command.words[-1]
+    ]
+    words.usage = " or ".join(command.notation for command in named or candidates)
     return words.error()
 
 
@@ -184,7 +186,9 @@ def _suggestion(words: Sequence[str]) -> str | None:
     # A shared `SHOW ` prefix would make unrelated names look similar.
     shared = "SHOW " if words[0] == "SHOW" else ""
     names = [
-        " ".join(one.words).removeprefix(shared) for one in COMMANDS if shared == "" or one.words[0] == "SHOW"
+        " ".join(command.words).removeprefix(shared)
+        for command in COMMANDS
+        if shared == "" or command.words[0] == "SHOW"
     ]
     typed = words[1:] if shared else words
     for length in range(len(typed), 0, -1):

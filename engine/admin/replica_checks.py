@@ -91,7 +91,7 @@ def check_database(cluster: Cluster, timeout_s: float, *, is_group: bool) -> lis
     With `is_group`, the database is a replication group, whose commit decision table is compared but not counted.
     Raises OperationalError (57P03) without a primary.
     """
-    found = {one.node: one for one in cluster.checksums(timeout_s)}
+    found = {checksum.node: checksum for checksum in cluster.checksums(timeout_s)}
     nodes = cluster.nodes()
     primary = next((found[node.name] for node in nodes if node.is_primary and node.name in found), None)
     if primary is None:

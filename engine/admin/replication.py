@@ -133,9 +133,12 @@ class Replication:
         group = records.read().find(name)
         if group is None:
             raise no_such_group(name)
-        _check_nodes(nodes, {one.name: one.is_present or one.name in group.nodes for one in cluster.nodes()})
+        _check_nodes(
+            nodes,
+            {member.name: member.is_present or member.name in group.nodes for member in cluster.nodes()},
+        )
         leaving = [node for node in group.nodes if node not in nodes]
-        live_nodes = {one.name for one in cluster.nodes() if one.is_present}
+        live_nodes = {member.name for member in cluster.nodes() if member.is_present}
         if leaving and 2 * len(live_nodes.intersection(nodes)) <= len(nodes):
             raise OperationalError(
                 f'''group "{group.name}" would have no primary: too few of {", ".join(nodes)} are reachable''',
@@ -161,7 +164,7 @@ class Replication:
         if node not in self._state_of(name).nodes:
             raise _not_in_group(node, name)
         return self.place_group(
-            name, [one for one in self._group_members(name) if one != node], timeout_s=timeout_s
+            name, [member for member in self._group_members(name) if member != node], timeout_s=timeout_s
         )
 
     def _group_members(self, name: str) -> list[str]:
@@ -171,7 +174,7 @@ class Replication:
 
     def _state_of(self, name: str) -> GroupState:
         """Return the state of a group. Raises ProgrammingError (42704)."""
-        state = next((one for one in self.groups() if one.name.lower() == name.lower()), None)
+        state = next((group for group in self.groups() if group.name.lower() == name.lower()), None)
         if state is None:
             raise no_such_group(name)
         return state
@@ -204,7 +207,7 @@ class Replication:
 def _wait_for_group(groups: Groups, name: str, nodes: Sequence[str], timeout_s: float) -> GroupState:
     """Wait until a group has a primary and `nodes` are up, and return its state. Raises OperationalError (57P03)."""
     for _ in attempts(timeout_s, _POLL_S):
-        state = next((one for one in groups.states() if one.name.lower() == name.lower()), None)
+        state = next((group for group in groups.states() if group.name.lower() == name.lower()), None)
         missing = nodes if state is None else [node for node in nodes if node not in state.present]
         if state is not None and state.primary is not None and not missing:
             return state

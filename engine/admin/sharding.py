@@ -196,11 +196,11 @@ class Sharding:
         """Return a `TableInfo` for each table, with its shards and their row counts."""
         shards = self._shard_rows(tables)
         found: list[TableInfo] = []
-        for one in tables:
-            if isinstance(one, DistributedTable):
-                table, (row,) = one.table, distributed_table_rows(self._gateway, [one], shards)
+        for listed in tables:
+            if isinstance(listed, DistributedTable):
+                table, (row,) = listed.table, distributed_table_rows(self._gateway, [listed], shards)
             else:
-                table, (row,) = one, table_rows(self._gateway, [one], shards)
+                table, (row,) = listed, table_rows(self._gateway, [listed], shards)
             _, _, strategy, _, count, clause, _, colocated, _, _, rows = row
             found.append(
                 TableInfo(
@@ -225,11 +225,11 @@ class Sharding:
 
     def _shard_rows(self, tables: Sequence[Table | DistributedTable]) -> list[Row]:
         """Return the rows of `duckraft.shards` for these tables."""
-        local_tables = [one for one in tables if isinstance(one, Table)]
+        local_tables = [table for table in tables if isinstance(table, Table)]
         with self._gateway.internal_connection() as connection:
             rows = shard_rows(self._gateway, connection, local_tables)
         return rows + distributed_shard_rows(
-            self._gateway, [one for one in tables if isinstance(one, DistributedTable)]
+            self._gateway, [table for table in tables if isinstance(table, DistributedTable)]
         )
 
     def _placement(self, one: Table | DistributedTable, number: int) -> Placement:

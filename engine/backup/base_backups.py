@@ -97,7 +97,7 @@ class Backup:
         start = self._wait_for_start_position()
         before = None if is_whole else self._timeline.newest_base()
         self._archived_pieces = (
-            {one.digest: one for one in self._timeline.available_pieces(before)} if before else {}
+            {piece.digest: piece for piece in self._timeline.available_pieces(before)} if before else {}
         )
         try:
             with self._gateway.write_lock:
@@ -106,9 +106,9 @@ class Backup:
                 position = self._source.position_of_catalog(catalog)
                 stores = dict(self._gateway.transactions.stores)
             files = tuple(
-                self._upload_shard(stores[one.number], directory, one.file)
-                for one in catalog.shards
-                if one.file
+                self._upload_shard(stores[shard.number], directory, shard.file)
+                for shard in catalog.shards
+                if shard.file
             )
         except OSError as error:
             raise file_error(error, f'cannot read the files of "{directory}" for a base backup') from None
@@ -122,7 +122,9 @@ class Backup:
             catalog=for_archive(data),
             catalog_position=position,
             files=files,
-            new_bytes=sum(one.size_bytes for file in files for one in file.pieces if self._id in one.key),
+            new_bytes=sum(
+                piece.size_bytes for file in files for piece in file.pieces if self._id in piece.key
+            ),
         )
         if not self._has_log_from(start):
             raise _busy_error("a gap appeared in the WAL during the backup")
@@ -227,10 +229,10 @@ def fetch(timeline: Timeline, base: BaseBackup, directory: Path) -> None:
             )
         return data
 
-    for one in base.files:
-        path = directory / SHARDS_NAME / Path(one.name).name
+    for archived in base.files:
+        path = directory / SHARDS_NAME / Path(archived.name).name
         try:
-            with path.open("xb") as file, closing(in_parallel(get, one.pieces)) as pieces:
+            with path.open("xb") as file, closing(in_parallel(get, archived.pieces)) as pieces:
                 for data in pieces:
                     interruption.check()
                     file.write(data)

@@ -67,7 +67,9 @@ class ClusterArchive:
 
     def groups(self) -> Iterator[tuple[str, Objects]]:
         """Yield the name and archive of every group that has archived under this timeline."""
-        names = {one.id: one.name for outline in outlines_from(self._timeline, 0) for one in outline.groups}
+        names = {
+            group.id: group.name for outline in outlines_from(self._timeline, 0) for group in outline.groups
+        }
         return ((names.get(id_, id_), self._objects(id_)) for id_ in self._ids)
 
     def restore(
@@ -151,9 +153,9 @@ class ClusterArchive:
         """
         found: dict[GroupOutline, tuple[Timeline, BaseBackup]] = {}
         for name in sorted(used.union(group.name.lower() for group in outlines[0].groups)):
-            named = (one for outline in outlines for one in outline.groups if one.name.lower() == name)
+            named = (group for outline in outlines for group in outline.groups if group.name.lower() == name)
             failures: list[Error] = []
-            for group in dict.fromkeys(one for one in named if one.id in self._ids):
+            for group in dict.fromkeys(group for group in named if group.id in self._ids):
                 try:
                     found[group] = choose_base_backup(self._objects(group.id), Target(time_us))
                     break
@@ -166,7 +168,7 @@ class ClusterArchive:
                     raise DataError(
                         f'the archive does not have the group "{name}" as of {format_time(time_us)}',
                         sqlstate="22023",
-                        detail=next((one.detail or one.message for one in failures), None),
+                        detail=next((failure.detail or failure.message for failure in failures), None),
                         hint="Choose a time that all groups cover. See `duckraft restore --list`.",
                     )
         return found
@@ -183,7 +185,9 @@ def _resolve_prepared(directories: Mapping[str, Path], scratch: ScratchDatabase)
     decided: set[str] = set()
     for group, directory in directories.items():
         with scratch.opened(directory) as gateway, gateway.internal_connection() as connection:
-            prepared[group] = [one for one in gateway.transactions.prepared.names if one.startswith(PREFIX)]
+            prepared[group] = [
+                name for name in gateway.transactions.prepared.names if name.startswith(PREFIX)
+            ]
             if group != HOME and gateway.catalog.table("main", "group_decisions") is not None:
                 rows = duck.rows(connection, "SELECT id FROM group_decisions WHERE is_committed")
                 decided.update(name for (name,) in rows)

@@ -48,7 +48,7 @@ def last_commits(
     wanted = None if table is None else (fold(table[0]), fold(table[1]))
     found: deque[CommitInfo] = deque(maxlen=limit)
     for timeline in timelines:
-        segments = [one for one in timeline.segments() if one.until_us >= since_us]
+        segments = [segment for segment in timeline.segments() if segment.until_us >= since_us]
         for change in changes_in(timeline, segments, scratch):
             if until_us is not None and change.time_us > until_us:
                 break

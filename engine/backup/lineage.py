@@ -21,8 +21,8 @@ def own_timelines(current: Timeline, database_id: str) -> list[Timeline]:
 
     Those encrypted with another key are skipped. Raises errors.Error.
     """
-    earlier = (one for one in timelines(current.objects) if one.name < current.name)
-    return [*(one for one in earlier if _belongs_to(one, database_id)), current]
+    earlier = (timeline for timeline in timelines(current.objects) if timeline.name < current.name)
+    return [*(timeline for timeline in earlier if _belongs_to(timeline, database_id)), current]
 
 
 def base_for(own: Sequence[Timeline], target: Target) -> tuple[Timeline, BaseBackup]:
@@ -35,14 +35,14 @@ def base_for(own: Sequence[Timeline], target: Target) -> tuple[Timeline, BaseBac
         return choose_base_backup(current.objects, target, current.name)
     except DataError:
         found = []
-        for one in earlier:
+        for timeline in earlier:
             with suppress(DataError):
-                found.append(choose_base_backup(one.objects, target, one.name))
+                found.append(choose_base_backup(timeline.objects, target, timeline.name))
         if not found:
             raise
     if found[1:]:
         raise DataError(
-            f"several timelines cover that point in time: {', '.join((one.name for one, _ in found))}",
+            f"several timelines cover that point in time: {', '.join((timeline.name for timeline, _ in found))}",
             sqlstate="22023",
             hint="Use `duckraft restore --timeline` to restore the database from one of them.",
         )

@@ -44,7 +44,7 @@ def expire_outlines(timeline: Timeline) -> None:
     if not old:
         return
     before, since = (
-        {one.id for each in _read(timeline, keys) for one in each.groups} for keys in (old, kept)
+        {group.id for each in _read(timeline, keys) for group in each.groups} for keys in (old, kept)
     )
     for id_ in sorted(before.intersection(archived_groups(timeline)) - since):
         remove(timeline.objects, f"{timeline.name}/{_GROUPS}/{id_}")

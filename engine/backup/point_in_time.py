@@ -86,13 +86,15 @@ def choose_base_backup(
     """Return the latest base backup from which a target can be reached, and its timeline. Raises errors.Error."""
     histories = _histories(objects, timeline)
     windows = [
-        window for one, bases in histories if (window := _recovery_window(one, bases, target)) is not None
+        window
+        for candidate, bases in histories
+        if (window := _recovery_window(candidate, bases, target)) is not None
     ]
     if not windows:
         raise _not_covered(objects, histories, target)
     last = windows[-1]
     if target.time_us is None:  # Ignore predecessors, which had ended when the last timeline began.
-        windows = [one for one in windows if not _is_superseded(one, last, histories)]
+        windows = [window for window in windows if not _is_superseded(window, last, histories)]
     if len(windows) > 1:
         raise DataError(
             f'the archive "{objects.location}" has several timelines for {target}',
@@ -108,12 +110,12 @@ def position_of(objects: Objects, transaction: str, timeline: str | None = None)
     begun_us = 0
     with suppress(ValueError):
         begun_us = int(transaction.partition("-")[0], 16) // 1000
-    for one, bases in reversed(_histories(objects, timeline)):
+    for candidate, bases in reversed(_histories(objects, timeline)):
         base = next((base for base in reversed(bases) if base.end_us <= begun_us), bases[0])
-        with Changes(one, base.start) as changes:
+        with Changes(candidate, base.start) as changes:
             for change in changes.read():
                 if isinstance(change, Commit) and change.transaction == transaction:
-                    return one, change.position
+                    return candidate, change.position
     raise DataError(
         f'the archive "{objects.location}" has no commit for transaction "{transaction}"',
         sqlstate="22023",
@@ -128,7 +130,7 @@ def just_before(timeline: Timeline, position: int) -> Target:
     """
     _, base = choose_base_backup(timeline.objects, Target(position=position - 1), timeline.name)
     with Changes(timeline, base.start) as changes:
-        time_us = next((one.time_us - 1 for one in changes.read() if one.position >= position), None)
+        time_us = next((change.time_us - 1 for change in changes.read() if change.position >= position), None)
         return Target(time_us or changes.until_us, position - 1)
 
 
@@ -237,13 +239,13 @@ def _histories(objects: Objects, name: str | None) -> _Histories:
 
     Earlier timelines with another encryption key are skipped. Raises OperationalError (58P01) if none is found.
     """
-    found = [one for one in timelines(objects) if name in (None, one.name)]
+    found = [timeline for timeline in timelines(objects) if name in (None, timeline.name)]
     histories = []
-    for one in found:
+    for candidate in found:
         try:
-            histories += [(one, bases)] if (bases := one.bases()) else []
+            histories += [(candidate, bases)] if (bases := candidate.bases()) else []
         except OperationalError as error:
-            if error.sqlstate != _WRONG_KEY or one is found[-1]:
+            if error.sqlstate != _WRONG_KEY or candidate is found[-1]:
                 raise
     if not histories:
         raise OperationalError(
@@ -296,8 +298,9 @@ def _not_covered(objects: Objects, histories: _Histories, target: Target) -> Dat
 def _describe_windows(windows: Sequence[_RecoveryWindow]) -> str:
     """Return a line of text for each recovery window, with its timeline and time range."""
     return "\n".join(
-        f"Timeline {one.timeline.name} covers {format_time(one.base.end_us)} to {format_time(one.reach.until_us)}."
-        for one in windows
+        f"Timeline {window.timeline.name} covers {format_time(window.base.end_us)} "
+        f"to {format_time(window.reach.until_us)}."
+        for window in windows
     )
 
 

@@ -197,7 +197,7 @@ class Relay:
         base = known if known is not None and ids[-1:] == [known.id] else timeline.newest_base()
         is_emptied = known is not None and base is None
         if self.coverage is None or self.coverage.tip is None or is_emptied or sends != self._was_sender:
-            starts = [one.after for one in self.spool.waiting[:1]] + [base.start if base else 0]
+            starts = [segment.after for segment in self.spool.waiting[:1]] + [base.start if base else 0]
             segments = timeline.segments(min(starts))
             if self.coverage is None and not self._is_own(timeline, segments):
                 return
@@ -215,7 +215,7 @@ class Relay:
 
         A lagging node cannot know yet, and gets False.
         """
-        first = min([self.last_cut.last, *(one.after for one in self.spool.waiting[:1])])
+        first = min([self.last_cut.last, *(segment.after for segment in self.spool.waiting[:1])])
         archived = last_record_headers(timeline, segments, first)
         with self._cut_lock:
             if self._is_ended:
@@ -223,7 +223,7 @@ class Relay:
             rest = self._source.stretch(self.last_cut.last)
             is_behind = rest.last < max(archived, default=0)
             self.has_diverged = (is_behind and rest.until_us > 0) or any(
-                has_diverged(archived, one) for one in chain(spooled(self.spool, archived), [rest])
+                has_diverged(archived, stretch) for stretch in chain(spooled(self.spool, archived), [rest])
             )
         if self.has_diverged:
             log.warning(DIVERGED_MESSAGE)

@@ -81,8 +81,8 @@ class ArchiveReplayer:
             undo.callback(gateway.close)
             gateway.shard_files.open_wal(create=True)
             attach_shards(gateway, directory)
-            for one in gateway.transactions.stores.values():
-                one.reset_log_position()
+            for shard_store in gateway.transactions.stores.values():
+                shard_store.reset_log_position()
             undo.pop_all()
         return cls(gateway, base)
 
@@ -119,8 +119,12 @@ class ArchiveReplayer:
         homes = (home for home, _ in current.pending.statements)
         if any(last_change(self.gateway.instance, home) >= current.pending.number for home in homes):
             return current
-        sequences = {one.key: one for one in current.sequences}  # Sequences may have advanced meanwhile.
-        return replace(before, sequences=tuple(sequences.get(one.key, one) for one in before.sequences))
+        sequences = {
+            sequence.key: sequence for sequence in current.sequences
+        }  # Sequences may have advanced meanwhile.
+        return replace(
+            before, sequences=tuple(sequences.get(sequence.key, sequence) for sequence in before.sequences)
+        )
 
     def checkpoint(self) -> None:
         """Write all applied changes to the files. Raises errors.Error."""
@@ -189,7 +193,7 @@ class ArchiveReplayer:
             connection = self._connections[number] = self.gateway.instance.cursor()
             settings.apply_baseline(connection)
             use_shard(connection, number)
-        logged = (one for commit in commits for one in commit.parts.operations_on(number))
+        logged = (operation for commit in commits for operation in commit.parts.operations_on(number))
         try:
             duck.begin(connection)
             for operation in operations.merge_operations(logged):

@@ -105,7 +105,9 @@ class JournalSource:
         entries = journal.driver.entries_after(after)
         if after < committed and (not after or not entries or entries[0].index > after + 1):
             after = journal.driver.snapshot().index  # No record spans the snapshot index.
-        uncommitted = (one.data for one in entries if one.index > committed and one.kind is EntryKind.COMMAND)
+        uncommitted = (
+            entry.data for entry in entries if entry.index > committed and entry.kind is EntryKind.COMMAND
+        )
         if next_us := next(filter(None, map(records.time_of, uncommitted)), 0):
             until_us = min(until_us, next_us - 1)
         entries = [entry for entry in entries if after < entry.index <= committed]

@@ -55,7 +55,7 @@ def verify(gateway: Gateway, archiver: Archiver, own: Sequence[Timeline], backup
         restored_until=datetime_of(restored.time_us),
         commits=restored.commits,
         tables=len({(part.schema, part.table) for part in found}),
-        rows=sum(one.rows for one in found.values()),
+        rows=sum(checksum.rows for checksum in found.values()),
     )
 
 
@@ -118,7 +118,9 @@ def _compare(base: BaseBackup, found: Checksums, expected: Checksums, under_ddl:
 
 def _difference(part: TablePart, found: Checksums, expected: Checksums) -> str:
     """Describe a table's checksum mismatch on one shard in one line, revealing only row counts."""
-    restored, running = (f"{one[part].rows} rows" if part in one else "no table" for one in (found, expected))
+    restored, running = (
+        f"{checksums[part].rows} rows" if part in checksums else "no table" for checksums in (found, expected)
+    )
     summary = (
         f"{restored} with different values" if restored == running else f"{restored}, expected {running}"
     )

@@ -50,12 +50,12 @@ def capture_of(catalog: Catalog, table: Table) -> Capture | None:
     if catalog.table(*table.key) is None:
         return None
     deltas = tuple(
-        one
-        for one in catalog.ready_tables()
-        if one.schema == SCHEMA
-        and is_delta_of(one.name, table.key)
+        delta
+        for delta in catalog.ready_tables()
+        if delta.schema == SCHEMA
+        and is_delta_of(delta.name, table.key)
         # After DDL on the table a delta table may no longer fit, but then no view reads it.
-        and _typed(delta_columns(one)) <= _typed(table.columns)
+        and _typed(delta_columns(delta)) <= _typed(table.columns)
     )
     is_wanted = is_streamed(catalog, table.key)
     return Capture(is_wanted, deltas) if is_wanted or deltas else None
@@ -82,9 +82,9 @@ def capture_setting(keys: Iterable[Key]) -> str:
 def rollups_of(catalog: Catalog, key: Key) -> dict[Key, TableOptions]:
     """Return the rollup tables that get the aggregates of a table's expired rows, with their options."""
     return {
-        name: one
-        for name, one in catalog.options.items()
-        if one.rollup_of and key in streamed_keys(one.rollup_of)
+        name: options
+        for name, options in catalog.options.items()
+        if options.rollup_of and key in streamed_keys(options.rollup_of)
     }
 
 
@@ -137,4 +137,4 @@ def digest(value: object) -> str:
 
 def _typed(columns: Iterable[Column]) -> set[tuple[str, str]]:
     """Return the set of the columns' (name, type) pairs."""
-    return {(one.name, one.type) for one in columns}
+    return {(column.name, column.type) for column in columns}

@@ -162,17 +162,19 @@ def _with_dependents(catalog: Catalog, before: Catalog, creator: str = "") -> Ca
         or catalog.subscriptions
     ):
         return catalog
-    columns = (one for one in access.grants if one[0].startswith(COLUMN))
-    for key in {one[1:] for one in (*columns, *access.row_security)}:
+    columns = (target for target in access.grants if target[0].startswith(COLUMN))
+    for key in {target[1:] for target in (*columns, *access.row_security)}:
         if (was := before.listed_table(*key)) and (now := catalog.listed_table(*key)):
             names = ([fold(column.name) for column in table.columns] for table in (was, now))
             access = access.with_columns((RELATION, *key), *names)
     old, new = before.objects(), catalog.objects()
     gone, added = old - new, new - old
-    options = {key: one for key, one in catalog.options.items() if (RELATION, *key) not in gone}
+    options = {key: options for key, options in catalog.options.items() if (RELATION, *key) not in gone}
     if len(gone) == len(added) == 1 and next(iter(gone))[0] == next(iter(added))[0]:
         options |= {next(iter(added))[1:]: catalog.options[key] for key in catalog.options.keys() - options}
-        mirrors = tuple(one.with_renamed(min(gone)[1:], min(added)[2]) for one in catalog.subscriptions)
+        mirrors = tuple(
+            subscription.with_renamed(min(gone)[1:], min(added)[2]) for subscription in catalog.subscriptions
+        )
         return replace(
             catalog, access=access.with_renamed(*gone, *added), options=options, subscriptions=mirrors
         )

@@ -117,7 +117,7 @@ def _stored_to_json(catalog: Catalog) -> dict[str, Any]:
         "alerts": catalog.alerts != AlertRules() and _alerts_to_json(catalog.alerts),
         "position": catalog.position,
         "prepares": catalog.prepares,
-        "grouped": [_distributed_to_json(one) for one in catalog.grouped.values()],
+        "grouped": [_distributed_to_json(distributed) for distributed in catalog.grouped.values()],
         "strays": _to_json(tuple(catalog.strays)),
         "resharding": catalog.resharding != Resharding() and _to_json(catalog.resharding),
         "uncommitted": catalog.uncommitted and _uncommitted_to_json(catalog.uncommitted),
@@ -159,7 +159,10 @@ def catalog_from_json(value: Any) -> Catalog:
         alerts=_alerts_from_json(value["alerts"]) if "alerts" in value else AlertRules(),
         position=_field(value, "position", int) if "position" in value else 0,
         prepares="prepares" in value,
-        grouped={one.table.key: one for one in map(_distributed_from_json, _optional_list(value, "grouped"))},
+        grouped={
+            distributed.table.key: distributed
+            for distributed in map(_distributed_from_json, _optional_list(value, "grouped"))
+        },
         strays=frozenset(_from_json(tuple[Stray, ...], _optional_list(value, "strays"))),
         resharding=_from_json(Resharding, value["resharding"]) if "resharding" in value else Resharding(),
         uncommitted=_uncommitted_from_json(value["uncommitted"]) if "uncommitted" in value else None,
@@ -175,7 +178,8 @@ def catalog_from_json(value: Any) -> Catalog:
 def _options_to_json(options: Mapping[tuple[str, str], TableOptions]) -> list[dict[str, Any]]:
     """Encode table options as a sorted list of JSON objects, each with its table's schema and name."""
     return [
-        {"schema": schema, "name": name, **_to_json(one)} for (schema, name), one in sorted(options.items())
+        {"schema": schema, "name": name, **_to_json(table_options)}
+        for (schema, name), table_options in sorted(options.items())
     ]
 
 
@@ -278,9 +282,9 @@ def _field_types(kind: Any) -> dict[str, Any]:
     """
     known = get_type_hints(kind, localns={"Table": Table, "Strategy": object})
     return {
-        one.name: known[one.name]
-        for one in fields(kind)
-        if one.init and (kind, one.name) != (Table, "groups")
+        field.name: known[field.name]
+        for field in fields(kind)
+        if field.init and (kind, field.name) != (Table, "groups")
     }
 
 
@@ -308,7 +312,7 @@ def _alerts_from_json(value: Any) -> AlertRules:
     return AlertRules(
         defined=_from_json(tuple[AlertRule, ...], _field(value, "defined", list)),
         dropped=frozenset(_from_json(tuple[str, ...], _field(value, "dropped", list))),
-        silenced=tuple((_field(one, "name", str), _field(one, "until", int)) for one in silenced),
+        silenced=tuple((_field(silence, "name", str), _field(silence, "until", int)) for silence in silenced),
         webhook=_field({"webhook": "", **value}, "webhook", str),
     )
 

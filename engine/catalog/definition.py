@@ -112,7 +112,9 @@ def placements_for(
     if strategy.kind == "reference":
         return (REFERENCE_SHARD,)
     first = tuple(range(strategy.shard_count))
-    known = [] if catalog is None else sorted(catalog.ready_tables(), key=lambda one: one.placements != first)
+    known = (
+        [] if catalog is None else sorted(catalog.ready_tables(), key=lambda table: table.placements != first)
+    )
     for table in chain(colocated_tables, known):
         is_free = len(table.placements) == len(first) and not any(
             shard_number in avoided for shard_number in table.placements

@@ -92,8 +92,10 @@ def executor_table(one: DistributedTable, groups: Sequence[str]) -> Table:
 
 def placed_tables(catalog: Catalog) -> dict[tuple[str, str], Table]:
     """Return all of a catalog's tables by key, each distributed one with a shard per replication group."""
-    groups = sorted({group for one in catalog.grouped.values() for group in one.groups})
-    return catalog.tables | {key: executor_table(one, groups) for key, one in catalog.grouped.items()}
+    groups = sorted({group for distributed in catalog.grouped.values() for group in distributed.groups})
+    return catalog.tables | {
+        key: executor_table(distributed, groups) for key, distributed in catalog.grouped.items()
+    }
 
 
 def is_stored_with(other: Table, table: Table) -> bool:
@@ -107,8 +109,10 @@ def groups_for(tables: Iterable[DistributedTable]) -> list[str]:
     If all are reference tables, any group that has all of them will do.
     """
     tables = list(tables)
-    spread = {group for one in tables if not one.table.is_reference for group in one.groups}
-    copies = [set(one.groups) for one in tables if one.table.is_reference]
+    spread = {
+        group for distributed in tables if not distributed.table.is_reference for group in distributed.groups
+    }
+    copies = [set(distributed.groups) for distributed in tables if distributed.table.is_reference]
     common = set.intersection(*copies) if copies else spread
     if spread <= common:
         return sorted(spread or common)
@@ -126,9 +130,13 @@ def planner_catalog(
     """
     places = {group: place for place, group in enumerate(groups)}
     tables = {
-        key: _planner_table(one, places)
-        for key, one in catalog.grouped.items()
-        if (places.keys() & set(one.groups) if one.table.is_reference else places.keys() >= set(one.groups))
+        key: _planner_table(distributed, places)
+        for key, distributed in catalog.grouped.items()
+        if (
+            places.keys() & set(distributed.groups)
+            if distributed.table.is_reference
+            else places.keys() >= set(distributed.groups)
+        )
     }
     local_tables = {
         table.key: replace(table, strategy=SpreadStrategy(1), placements=(len(groups),))

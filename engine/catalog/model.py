@@ -98,8 +98,12 @@ class Uncommitted:
 
     def sequences_at(self, number: int) -> dict[Key, Sequence]:
         """Return the earlier state of each sequence that existed at a savepoint (0: BEGIN) and has changed since."""
-        changed = {one.key: one for level in reversed(self.levels[number:]) for one in level.sequences}
-        return {key: one for key, one in changed.items() if self.levels[number].before.sequence(*key)}
+        changed = {
+            sequence.key: sequence for level in reversed(self.levels[number:]) for sequence in level.sequences
+        }
+        return {
+            key: sequence for key, sequence in changed.items() if self.levels[number].before.sequence(*key)
+        }
 
     def with_last(self, level: Level) -> Uncommitted:
         """Return a copy in which the DDL undo information of the latest savepoint, or of BEGIN, is replaced."""
@@ -120,7 +124,9 @@ class Uncommitted:
     def with_altered(self, key: Key) -> Uncommitted:
         """Return the DDL undo information with a table marked as altered since the latest savepoint."""
         last = self.levels[-1]
-        images = tuple(replace(one, is_altered=True) if one.key == key else one for one in last.images)
+        images = tuple(
+            replace(image, is_altered=True) if image.key == key else image for image in last.images
+        )
         return self.with_last(replace(last, images=images))
 
 
@@ -170,13 +176,20 @@ class Catalog:
 
         For the table of replication positions, return any subscription.
         """
-        return next((one for one in self.subscriptions if key in one.keys or key == ORIGINS), None)
+        return next(
+            (
+                subscription
+                for subscription in self.subscriptions
+                if key in subscription.keys or key == ORIGINS
+            ),
+            None,
+        )
 
     @property
     def has_incremental_views(self) -> bool:
         """Return whether there are incremental views, or tables left over from them."""
         tables = (*self.tables, *self.grouped)
-        return any(one.is_incremental for one in self.options.values()) or any(
+        return any(options.is_incremental for options in self.options.values()) or any(
             key[0] == SCHEMA for key in tables
         )
 
@@ -202,8 +215,10 @@ class Catalog:
 
     def table_with_index(self, schema: str, name: str) -> Table | None:
         """Return the visible table with an index of this name that only the catalog records, or None."""
-        indexed = (one for one in self.tables.values() if one.indexes and one.state is TableState.READY)
-        return next((one for one in indexed if one.key[0] == fold(schema) and one.index(name)), None)
+        indexed = (
+            table for table in self.tables.values() if table.indexes and table.state is TableState.READY
+        )
+        return next((table for table in indexed if table.key[0] == fold(schema) and table.index(name)), None)
 
     def ready_tables(self) -> Iterator[Table]:
         """Yield the non-distributed tables, sorted by name, except those being created or dropped."""
@@ -221,13 +236,13 @@ class Catalog:
     def listed_tables(self) -> Iterator[Table]:
         """Yield all tables, distributed or not, sorted by name, except those being created or dropped."""
         found = {key: table for key, table in self.tables.items() if table.state is TableState.READY}
-        found.update((key, one.table) for key, one in self.grouped.items())
+        found.update((key, distributed.table) for key, distributed in self.grouped.items())
         return (found[key] for key in sorted(found))
 
     def linked_with(self, table: Table) -> list[Table]:
         """Return a table and all tables connected to it, in either direction, by duckraft's foreign keys."""
-        tables = {key: one.table for key, one in self.grouped.items()} | self.tables
-        links = [{one.key, key.parent_key} for one in tables.values() for key in one.foreign_keys]
+        tables = {key: distributed.table for key, distributed in self.grouped.items()} | self.tables
+        links = [{table.key, key.parent_key} for table in tables.values() for key in table.foreign_keys]
         found = {table.key}
         while more := {name for link in links if not found.isdisjoint(link) for name in link} - found:
             found |= more
@@ -287,7 +302,7 @@ class Catalog:
 
     def has_distributed(self, tables: Iterable[DistributedTable]) -> bool:
         """Return whether the catalog has these distributed tables unchanged, so results may be cached for it."""
-        return all(self.grouped.get(one.table.key) == one for one in tables)
+        return all(self.grouped.get(distributed.table.key) == distributed for distributed in tables)
 
     def with_distributed(self, one: DistributedTable) -> Catalog:
         """Return the next catalog version with this distributed table added or replaced."""

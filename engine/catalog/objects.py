@@ -191,7 +191,7 @@ class Table:
 
     def index(self, name: str) -> TableIndex | None:
         """Return the index of this name, if the catalog has it."""
-        return next((one for one in self.indexes if fold(one.name) == fold(name)), None)
+        return next((index for index in self.indexes if fold(index.name) == fold(name)), None)
 
     def _is_local(self, key: UniqueKey) -> bool:
         """Return whether each shard can check a unique key alone: it is immediate and has the shard key.

@@ -220,7 +220,7 @@ class Resharding:
         others = [other for other in self.tasks if other.number != task.number]
         old = [other for other in others if other.stage is Stage.ENDED][:-MAX_ENDED_TASKS]
         tasks = [task, *(other for other in others if other not in old)]
-        return replace(self, tasks=tuple(sorted(tasks, key=lambda one: one.number)))
+        return replace(self, tasks=tuple(sorted(tasks, key=lambda task: task.number)))
 
     def with_shadow(self, shadow: Shadow) -> Resharding:
         """Return this state with the record of a resharding task's table copies added or replaced.

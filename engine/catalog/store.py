@@ -223,7 +223,7 @@ def for_archive(data: bytes) -> bytes:
             catalog = replace(catalog, uncommitted=replace(uncommitted, levels=levels))
         return replace(
             catalog,
-            subscriptions=tuple(one.without_password() for one in catalog.subscriptions),
+            subscriptions=tuple(subscription.without_password() for subscription in catalog.subscriptions),
             sources=tuple(source.without_passwords() for source in catalog.sources),
         )
 
@@ -243,7 +243,9 @@ def _format_of(catalog: Catalog) -> int:
         return FORMAT_WITH_BARE_SHARDS
     if need_newest_format(catalog.subscriptions) or any(map(catalog.subscription_of, catalog.options)):
         return FORMAT_WITH_BARE_SHARDS
-    if any(one.rollup_of for one in (*catalog.options.values(), *committed_options(catalog).values())):
+    if any(
+        options.rollup_of for options in (*catalog.options.values(), *committed_options(catalog).values())
+    ):
         return FORMAT_WITH_BARE_SHARDS
     if catalog.options or committed_options(catalog) or catalog.archive.capture:
         return FORMAT_WITH_OPTIONS
@@ -259,7 +261,9 @@ def _format_of(catalog: Catalog) -> int:
     if catalog.uncommitted is not None or any(sequence.identity for sequence in catalog.sequences):
         return FORMAT_WITH_KEYS
     has_pinned_local = any(table.is_pinned for table in catalog.tables.values())
-    has_unpinned_distributed = any(not one.table.is_pinned for one in catalog.grouped.values())
+    has_unpinned_distributed = any(
+        not distributed.table.is_pinned for distributed in catalog.grouped.values()
+    )
     if catalog.resharding != Resharding() or has_pinned_local or has_unpinned_distributed:
         return FORMAT_WITH_TASKS
     if catalog.grouped or catalog.strays:
@@ -282,14 +286,18 @@ def _relies_on_bare_shards(catalog: Catalog) -> bool:
 def _has_sort_keys(catalog: Catalog) -> bool:
     """Return whether any table or incremental view has a sort key."""
     options = (*catalog.options.values(), *committed_options(catalog).values())
-    return any(one.sort_key for one in options) or any(table.sort_key for table in catalog.listed_tables())
+    return any(table_options.sort_key for table_options in options) or any(
+        table.sort_key for table in catalog.listed_tables()
+    )
 
 
 def _has_distributed_rules(catalog: Catalog) -> bool:
     """Return whether a trigger, or a key that duckraft enforces, involves a distributed table."""
     used = {table.key for table in catalog.listed_tables() if table.enforced_keys}
     used.update(key.parent_key for table in catalog.ready_tables() for key in table.foreign_keys)
-    used.update(name[1:] for one in triggers_of(catalog) for name in (one.table, *one.definition.needs))
+    used.update(
+        name[1:] for trigger in triggers_of(catalog) for name in (trigger.table, *trigger.definition.needs)
+    )
     return not used.isdisjoint(catalog.grouped)
 
 

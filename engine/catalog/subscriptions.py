@@ -75,7 +75,11 @@ class SourceTable:
     @property
     def leaves(self) -> list[int]:
         """Return the OIDs of the PostgreSQL table's leaf partitions, or its own if it is not partitioned."""
-        return [int(one.partition(":")[0]) for one in self.partitions] if self.is_partitioned else [self.oid]
+        return (
+            [int(partition.partition(":")[0]) for partition in self.partitions]
+            if self.is_partitioned
+            else [self.oid]
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -266,17 +270,17 @@ class Subscription:
 
     def with_table(self, table: MirroredTable) -> Subscription:
         """Add or replace a mirrored table."""
-        others = (one for one in self.tables if one.key != table.key)
-        tables = tuple(sorted((*others, table), key=lambda one: one.key))
+        others = (other for other in self.tables if other.key != table.key)
+        tables = tuple(sorted((*others, table), key=lambda mirrored: mirrored.key))
         return replace(self, tables=tables, generation=max(self.generation, table.generation))
 
     def table(self, key: tuple[str, str]) -> MirroredTable:
         """Return the mirrored table with this key."""
-        return next(one for one in self.tables if one.key == key)
+        return next(mirrored for mirrored in self.tables if mirrored.key == key)
 
     def without_table(self, key: tuple[str, str]) -> Subscription:
         """Return a copy of the subscription that no longer lists this table as mirrored."""
-        return replace(self, tables=tuple(one for one in self.tables if one.key != key))
+        return replace(self, tables=tuple(mirrored for mirrored in self.tables if mirrored.key != key))
 
     def with_renamed(self, key: tuple[str, str], name: str) -> Subscription:
         """Return the subscription with a mirror table renamed, or unchanged if it does not have that table."""
@@ -320,8 +324,8 @@ def need_newest_format(subscriptions: tuple[Subscription, ...]) -> bool:
     """
     return any(
         table.stale or (table.keeps_rows and not table.source.omits_deletes)
-        for one in subscriptions
-        for table in one.tables
+        for subscription in subscriptions
+        for table in subscription.tables
     )
 
 
@@ -331,11 +335,11 @@ def stopped_for_copy(subscriptions: tuple[Subscription, ...]) -> tuple[Subscript
     The original database may still use their replication slots.
     """
     return tuple(
-        one.with_error(
+        subscription.with_error(
             "the database is a copy, and the original may still be using the replication slot",
-            f"If the original is gone, run ALTER SUBSCRIPTION {one.name}"
-            f" {_WITH_PASSWORD if one.lacks_password else 'REFRESH PUBLICATION'}. Otherwise keep its slot with"
-            f" ALTER SUBSCRIPTION {one.name} SET (slot_name = NONE), then drop the subscription.",
+            f"If the original is gone, run ALTER SUBSCRIPTION {subscription.name}"
+            f" {_WITH_PASSWORD if subscription.lacks_password else 'REFRESH PUBLICATION'}. Otherwise keep its slot with"
+            f" ALTER SUBSCRIPTION {subscription.name} SET (slot_name = NONE), then drop the subscription.",
         )
-        for one in subscriptions
+        for subscription in subscriptions
     )

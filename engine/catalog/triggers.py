@@ -45,17 +45,21 @@ def trigger_catalog_name(trigger: str, table: str) -> str:
 
 def triggers_of(catalog: Catalog) -> list[Trigger]:
     """Return the catalog's triggers whose table and dependencies still exist, in order of creation."""
-    stored = [_trigger(one) for one in catalog.definitions if one.kind == TRIGGER]
+    stored = [_trigger(definition) for definition in catalog.definitions if definition.kind == TRIGGER]
     objects = catalog.objects() if stored else frozenset()
-    return [one for one in stored if one.table in objects and objects.issuperset(one.definition.needs)]
+    return [
+        trigger
+        for trigger in stored
+        if trigger.table in objects and objects.issuperset(trigger.definition.needs)
+    ]
 
 
 def with_triggers(catalog: Catalog, triggers: list[Trigger]) -> Catalog:
     """Return the next catalog version with exactly these triggers, or the same catalog if nothing changes."""
-    wanted = [one.definition for one in triggers]
-    if {one for one in catalog.definitions if one.kind == TRIGGER} == set(wanted):
+    wanted = [trigger.definition for trigger in triggers]
+    if {definition for definition in catalog.definitions if definition.kind == TRIGGER} == set(wanted):
         return catalog
-    others = [one for one in catalog.definitions if one.kind != TRIGGER]
+    others = [definition for definition in catalog.definitions if definition.kind != TRIGGER]
     return replace(catalog.next_version(), definitions=(*others, *wanted))
 
 

@@ -38,7 +38,7 @@ def _is_same(one: Table, other: Table) -> bool:
 def _changed_definitions(catalog: Catalog) -> set[Definition]:
     """Return the old and new definitions of views, macros and so on that uncommitted DDL has changed."""
     first, *later = _states(catalog)
-    return {one for state in later for one in {*state.definitions} ^ {*first.definitions}}
+    return {definition for state in later for definition in {*state.definitions} ^ {*first.definitions}}
 
 
 def changed_distributed_tables(catalog: Catalog) -> set[Key]:
@@ -56,7 +56,9 @@ def closed_tables(catalog: Catalog) -> set[Key]:
     """Return the tables whose rows, columns or existence would expose uncommitted DDL to other sessions."""
     if catalog.uncommitted is None:
         return set()
-    first, *later = ({(key, one.columns) for key, one in state.tables.items()} for state in _states(catalog))
+    first, *later = (
+        {(key, table.columns) for key, table in state.tables.items()} for state in _states(catalog)
+    )
     changed = {image.key for image in catalog.uncommitted.all_images() if image.copy or image.is_altered}
     return (
         changed | changed_distributed_tables(catalog) | {key for state in later for key, _ in state ^ first}
@@ -71,11 +73,11 @@ def closed_names(catalog: Catalog) -> set[str]:
     if catalog.uncommitted is None:
         return set()
     before, states = catalog.uncommitted.levels[0].before, _states(catalog)
-    known = {one.key for one in before.sequences}
-    sequences = {key for state in states for key in known ^ {one.key for one in state.sequences}}
+    known = {sequence.key for sequence in before.sequences}
+    sequences = {key for state in states for key in known ^ {sequence.key for sequence in state.sequences}}
     definitions = _changed_definitions(catalog)
     keys = closed_tables(catalog) | sequences | catalog.uncommitted.sequences_at(0).keys()
-    return {name for _, name in keys} | {fold(one.name) for one in definitions}
+    return {name for _, name in keys} | {fold(definition.name) for definition in definitions}
 
 
 def affects_only_locked_names(catalog: Catalog) -> bool:
@@ -88,8 +90,8 @@ def affects_only_locked_names(catalog: Catalog) -> bool:
         return True
     before = {*catalog.uncommitted.levels[0].before.definitions}
     return not catalog.uncommitted.sequences_at(0) and not any(
-        one.kind == "TRIGGER" or (one in before and one.kind not in ("SCHEMA", "VIEW"))
-        for one in _changed_definitions(catalog)
+        definition.kind == "TRIGGER" or (definition in before and definition.kind not in ("SCHEMA", "VIEW"))
+        for definition in _changed_definitions(catalog)
     )
 
 
@@ -110,9 +112,11 @@ def redefined_objects(before: Catalog, after: Catalog) -> set[Key]:
             if _storage(before.listed_table(*key)) != _storage(after.listed_table(*key)):
                 changed.add(key)
     definitions = {*before.definitions} ^ {*after.definitions}
-    changed |= {one.key[1:] for one in definitions if one.kind not in ("SCHEMA", "TRIGGER")}
+    changed |= {
+        definition.key[1:] for definition in definitions if definition.kind not in ("SCHEMA", "TRIGGER")
+    }
     old_sequences, new_sequences = (
-        {(one.key, one.sql) for one in state.sequences} for state in (before, after)
+        {(sequence.key, sequence.sql) for sequence in state.sequences} for state in (before, after)
     )
     return changed | {key for key, _ in old_sequences ^ new_sequences}
 
@@ -134,8 +138,10 @@ def locked_names(catalog: Catalog) -> set[str]:
     tables = [table for state in states for table in state.ready_tables()]
     locked = closed_tables(catalog) | {image.key for image in catalog.uncommitted.all_images()}
     first = {table.key: table for table in states[0].ready_tables()}
-    locked |= {one.key for one in tables if one.key not in first or not _is_same(one, first[one.key])}
-    tables += [one.table for state in states for one in state.grouped.values()]
+    locked |= {
+        table.key for table in tables if table.key not in first or not _is_same(table, first[table.key])
+    }
+    tables += [distributed.table for state in states for distributed in state.grouped.values()]
     links = [{table.key, key.parent_key} for table in tables for key in table.foreign_keys]
     while more := {key for link in links if link & locked for key in link} - locked:
         locked |= more

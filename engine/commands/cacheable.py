@@ -195,7 +195,7 @@ class _Walk:
     def _relation(self, name: tuple[str, ...], schema: str) -> None:
         """Record the tables that a name may mean, following views and generated columns. Reject an unknown name."""
         catalog = self._catalog
-        keys = [(one, name[-1]) for one in _schemas(list(name[:-1]), schema)]
+        keys = [(candidate, name[-1]) for candidate in _schemas(list(name[:-1]), schema)]
         views = [known for known in catalog.definitions if known.kind == "VIEW" and known.key[1:] in keys]
         tables = [table for key in keys if (table := catalog.listed_table(*key)) is not None]
         if not views and not tables:

@@ -112,13 +112,16 @@ def describe(context: Context, sql: str, declared: Sequence[str | None] = ()) ->
     known = [*declared, *[None] * (count - len(declared))]
     if kind not in QUERIES | ROW_WRITES:
         return Described(
-            text, kind, tuple(one or "VARCHAR" for one in known), _utility_columns(context, statement)
+            text,
+            kind,
+            tuple(type_name or "VARCHAR" for type_name in known),
+            _utility_columns(context, statement),
         )
     _infer_from_dml_ctes(context, text, known)
     asked = _bindable(context, text, kind)
     with binding_connection(context, asked, kind) as connection:
         joined = _infer_blob_operands(connection, asked) if None in known else {}
-        joined = {number: one for number, one in joined.items() if known[number - 1] is None}
+        joined = {number: type_name for number, type_name in joined.items() if known[number - 1] is None}
         asked = _with_casts(asked, joined)
         inferred = _all_inferred(connection, asked) if count else {}
         for number, array in _infer_array_types(connection, asked).items() if count else ():
@@ -130,10 +133,10 @@ def describe(context: Context, sql: str, declared: Sequence[str | None] = ()) ->
 
 def _infer_from_dml_ctes(context: Context, sql: str, known: list[str | None]) -> None:
     """Put the types of the parameters of the DML in a WITH clause into `known`."""
-    for one in find_writable_ctes(sql):
-        if one.is_at_top:
-            change = sql[one.start : one.end]
-            types = describe(context, prepend_ctes(one.before, change), known).parameters
+    for cte in find_writable_ctes(sql):
+        if cte.is_at_top:
+            change = sql[cte.start : cte.end]
+            types = describe(context, prepend_ctes(cte.before, change), known).parameters
             for number in _parameter_numbers(change):
                 known[number - 1] = types[number - 1]
 
@@ -348,7 +351,7 @@ def _infer_blob_operands(connection: duck.Connection, sql: str) -> dict[int, str
         for index, lexeme in enumerate(lexemes)
         if lexeme.kind is Kind.PARAMETER
         and "||"
-        in (one.text for one in (*lexemes[max(index - 1, 0) : index], *lexemes[index + 1 : index + 2]))
+        in (lexeme.text for lexeme in (*lexemes[max(index - 1, 0) : index], *lexemes[index + 1 : index + 2]))
     }
     if not candidates:
         return {}
@@ -366,7 +369,9 @@ def _operands_of_bytes(part: Any, candidates: set[str]) -> Iterator[int]:
             and not _is_made_of(part, candidates)
         ):
             yield from (
-                int(one["identifier"]) for one in part["children"] if one.get("identifier") in candidates
+                int(child["identifier"])
+                for child in part["children"]
+                if child.get("identifier") in candidates
             )
         part = list(part.values())
     if isinstance(part, list):
@@ -378,7 +383,7 @@ def _is_made_of(part: dict[str, Any], parameters: set[str]) -> bool:
     """Return whether an expression consists only of these parameters."""
     inner = part.get("children") or ()
     return part.get("identifier") in parameters or (
-        bool(inner) and all(_is_made_of(one, parameters) for one in inner)
+        bool(inner) and all(_is_made_of(child, parameters) for child in inner)
     )
 
 
@@ -447,20 +452,26 @@ def _resolve_types(
     connection: duck.Connection, sql: str, declared: Sequence[str | None], inferred: dict[int, str]
 ) -> tuple[tuple[str, ...], dict[int, str]]:
     """Return the final type of each parameter, and the casts that the ambiguous ones need."""
-    types = [one or inferred.get(number) for number, one in enumerate(declared, start=1)]
-    cast = {number: one for number, one in enumerate(types, start=1) if one and number not in inferred}
+    types = [type_name or inferred.get(number) for number, type_name in enumerate(declared, start=1)]
+    cast = {
+        number: type_name
+        for number, type_name in enumerate(types, start=1)
+        if type_name and number not in inferred
+    }
     unknown = (
         [number for number in sorted(_parameter_numbers(sql)) if types[number - 1] is None]
         if None in types
         else []
     )
-    texts = [_CANDIDATES[0] if number in unknown else one for number, one in enumerate(types, start=1)]
+    texts = [
+        _CANDIDATES[0] if number in unknown else type_name for number, type_name in enumerate(types, start=1)
+    ]
     # This one check resolves most statements.
     are_texts = len(unknown) > 1 and _binds(connection, sql, texts)
     for number in unknown:
         found = _CANDIDATES[0] if are_texts else _first_fitting(connection, sql, types, number)
         types[number - 1] = cast[number] = found
-    return tuple(one or "VARCHAR" for one in types), cast
+    return tuple(type_name or "VARCHAR" for type_name in types), cast
 
 
 def _first_fitting(connection: duck.Connection, sql: str, types: Sequence[str | None], number: int) -> str:

@@ -321,10 +321,16 @@ def group_routes(gateway: Gateway, route: TableRoute, shards: Iterable[int]) -> 
     # Imported lazily: few databases have groups.
     from ..admin.system_tables.distributed import describe_group_keys, group_labels, groups_of
 
-    one, places = gateway.catalog.grouped[route.table.key], group_labels(gateway)
-    groups = ((shard, groups_of(one)[shard]) for shard in shards)
+    distributed, places = gateway.catalog.grouped[route.table.key], group_labels(gateway)
+    groups = ((shard, groups_of(distributed)[shard]) for shard in shards)
     return [
-        (one.table.name, shard, describe_group_keys(one, group), places.get(group, group), route.reason)
+        (
+            distributed.table.name,
+            shard,
+            describe_group_keys(distributed, group),
+            places.get(group, group),
+            route.reason,
+        )
         for shard, group in groups
     ]
 

@@ -144,9 +144,10 @@ class _Worker:
         """Rebuild the schedule from the committed table options. Known jobs keep their due times."""
         options = committed_options(self._gateway.catalog)
         jobs = [
-            (key, one)
-            for key, one in options.items()
-            if one.job_kind == self._kind and (one.is_populated or self._kind != "refresh")
+            (key, table_options)
+            for key, table_options in options.items()
+            if table_options.job_kind == self._kind
+            and (table_options.is_populated or self._kind != "refresh")
         ]
         catalog = self._gateway.catalog
         if (

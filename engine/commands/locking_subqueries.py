@@ -85,8 +85,8 @@ class _Rows:
     def query(self) -> str:
         """Return a query that produces these rows from constants."""
         casts = (
-            f"CAST(c{at} AS {one.type}) AS {quote_identifier(one.name)}"
-            for at, one in enumerate(self.columns)
+            f"CAST(c{at} AS {column.type}) AS {quote_identifier(column.name)}"
+            for at, column in enumerate(self.columns)
         )
         listed = (
             ", ".join(map(_literal, row, self.columns)) for row in self.rows or [(None,) * len(self.columns)]

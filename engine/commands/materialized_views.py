@@ -79,8 +79,8 @@ def _drop_incremental(context: Context, key: Key, sql: str) -> None:
 
     tables = rollup_tables(context.gateway, key)
     with atomic_block(context) if tables else nullcontext():
-        for one in (sql, *(f"DROP TABLE {name}" for name in tables)):
-            context.run(one).close()
+        for drop in (sql, *(f"DROP TABLE {name}" for name in tables)):
+            context.run(drop).close()
 
 
 def _sort_incremental(context: Context, name: tuple[str, ...], key: SortKey) -> None:
@@ -238,7 +238,9 @@ def _exists(context: Context, name: tuple[str, ...]) -> bool:
     """Return whether the catalog has any table or view of this name."""
     gateway = context.gateway
     key = ("VIEW", *(fold(part) for part in gateway.schema_and_name(name)))
-    return gateway.find_listed(name) is not None or any(one.key == key for one in gateway.catalog.definitions)
+    return gateway.find_listed(name) is not None or any(
+        definition.key == key for definition in gateway.catalog.definitions
+    )
 
 
 def _find(context: Context, name: tuple[str, ...]) -> Table:

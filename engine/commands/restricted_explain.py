@@ -36,14 +36,19 @@ def explain_secured(
     routes = [router.route(secured.parameters) for router in found.values()]
     if explain.kind is StatementKind.EXPLAIN_ROUTE:
         return routes_result(
-            [(one.table.name, shard, None, None, one.reason) for one in routes for shard in one.shards]
+            [
+                (route.table.name, shard, None, None, route.reason)
+                for route in routes
+                for shard in route.shards
+            ]
         )
     if explain.explain.format not in ("text", "json"):
         raise NotSupportedError(
             "this format of EXPLAIN is not supported with row-level security", hint="Use TEXT or JSON."
         )
     shards = [
-        f"{one.table.name}: {len(one.shards)} of {one.table.strategy.shard_count} shards" for one in routes
+        f"{route.table.name}: {len(route.shards)} of {route.table.strategy.shard_count} shards"
+        for route in routes
     ]
     values: Values = {"tier": "other", "statement": sql, "routes": shards}
     lines = [

@@ -133,9 +133,9 @@ def explain_cache_use(context: Context, cache: ResultCache, sql: str, parameters
     if query.reads.is_distributed:
         return "depends on the groups"
     entries = [
-        one for one in cache.peek_all_formats(query.query, query.definitions) if one.answer is not None
+        entry for entry in cache.peek_all_formats(query.query, query.definitions) if entry.answer is not None
     ]
-    if any(_is_valid(context.gateway, one) for one in entries):
+    if any(_is_valid(context.gateway, entry) for entry in entries):
         return "hit"
     return "miss (a shard has changed)" if entries else "miss"
 

@@ -53,10 +53,12 @@ def _hint(catalog: Catalog, sql: str, table: Table, scan: TableScan) -> str | No
     """Suggest a sort key or OPTIMIZE TABLE if a scan read far more rows than it matched, or else return None."""
     if scan.scanned <= _WASTEFUL_ROWS * scan.count or scan.matched > _WASTEFUL_SHARE * scan.scanned:
         return None
-    key = suggested_key(Counter(one for one in filters_in(sql, catalog) if one.table == table.key))
+    key = suggested_key(
+        Counter(scan_filter for scan_filter in filters_in(sql, catalog) if scan_filter.table == table.key)
+    )
     if not key:
         return None
     name = ".".join(map(quote_identifier, (table.schema, table.name)))
-    if {fold(one.name) for one in key} == {fold(one.name) for one in table.sort_key[: len(key)]}:
+    if {fold(column.name) for column in key} == {fold(column.name) for column in table.sort_key[: len(key)]}:
         return f"OPTIMIZE TABLE {name} may let this query scan fewer rows"
     return f"ALTER TABLE {name} SET SORTED BY ({sort_key_text(key)}) may let this query scan fewer rows"

@@ -90,9 +90,9 @@ def show_setting(context: Context, statement: Statement) -> Result | None:
     words = [word.lower() for word in statement.operands] if statement.verb == "SHOW" else []
     # SHOW ARCHIVE lists a system table instead.
     if len(words) == 1 and words[0] in READABLE and words[0] != "archive":
-        one = READABLE[words[0]]
-        values = context.gateway.settings.own if one.is_global else context.settings.own
-        return _row(one.name, values.get(one.name, one.default))
+        setting = READABLE[words[0]]
+        values = context.gateway.settings.own if setting.is_global else context.settings.own
+        return _row(setting.name, values.get(setting.name, setting.default))
     value = context.security.get(name) if is_security_setting(name := "".join(words)) else None
     if value is not None and context.gateway.find_listed(tuple(name.split("."))) is None:
         return _row(name, value)

@@ -58,10 +58,10 @@ def expire(
         session.execute(f"LOCK TABLE {name}")
     for key, rollup in rollups.items():
         edits = (
-            Edit(one.start, one.end, f"(SELECT * FROM {name} WHERE {condition})")
-            for one in references_in(rollup.rollup_query).names
-            if one.sort is ReferenceKind.RELATION
-            and (found := gateway.find_listed(one.name))
+            Edit(reference.start, reference.end, f"(SELECT * FROM {name} WHERE {condition})")
+            for reference in references_in(rollup.rollup_query).names
+            if reference.sort is ReferenceKind.RELATION
+            and (found := gateway.find_listed(reference.name))
             and found.key == table.key
         )
         session.execute(
@@ -80,7 +80,7 @@ def _next_batch(
 ) -> tuple[str, float] | None:
     """Return an SQL condition for the oldest expired rows, and how late they are; or None if none has expired."""
     name, column = user_table(table), quote_identifier(options.ttl_column)
-    kind = next(one.type for one in table.columns if fold(one.name) == fold(options.ttl_column))
+    kind = next(column.type for column in table.columns if fold(column.name) == fold(options.ttl_column))
     cutoff = f"now() - CAST({quote_string(options.ttl)} AS INTERVAL)"
     if "TIME ZONE" not in kind:  # A local time has expired only if it has in every zone that it may be from.
         local = ", ".join(f"timezone({quote_string(zone)}, {cutoff})" for zone in options.ttl_zones)

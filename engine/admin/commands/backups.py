@@ -129,7 +129,7 @@ def _commits(call: Call) -> Result:
         since_us = parse_timestamp_us(_SINCE, now_us=until_us)
     table = _schema_and_name(call, given.names["table"]) if "table" in given.names else None
     found = call.gateway.services.backups.commits(since_us, until_us, table, limit)
-    return rows_result(_COMMITS, [astuple(one) for one in found], "SHOW")
+    return rows_result(_COMMITS, [astuple(commit) for commit in found], "SHOW")
 
 
 def _restore(call: Call) -> Result:
@@ -192,7 +192,7 @@ def _setting_commands(setting: ArchiveSetting, example: str) -> tuple[Command, C
 _EXAMPLES = ("s3://backups/shop", "/etc/duckraft/archive.key", "30 days", "6h", "orders, shop.items")
 
 COMMANDS = (
-    *(one for pair in map(_setting_commands, ARCHIVE_SETTINGS.values(), _EXAMPLES) for one in pair),
+    *(command for pair in map(_setting_commands, ARCHIVE_SETTINGS.values(), _EXAMPLES) for command in pair),
     Command(
         "BACKUP [FULL]",
         "Take an online base backup. `FULL` shares no blocks with earlier backups.",

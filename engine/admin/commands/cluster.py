@@ -90,15 +90,15 @@ def _check(call: Call) -> Result:
     """Run CHECK REPLICAS, and return a row per replica with its differences from the primary."""
     rows = [
         (
-            one.node,
-            one.result,
-            one.position,
-            one.tables,
-            one.rows,
-            None if one.differences is None else [str(difference) for difference in one.differences],
-            one.group,
+            check.node,
+            check.result,
+            check.position,
+            check.tables,
+            check.rows,
+            None if check.differences is None else [str(difference) for difference in check.differences],
+            check.group,
         )
-        for one in Replication(call.gateway, call.execute).check()
+        for check in Replication(call.gateway, call.execute).check()
     ]
     return rows_result(_CHECKS, rows, "CHECK")
 

@@ -20,7 +20,8 @@ _GROUP = "Subscriptions"
 _IGNORED_OPTIONS = ("binary", "streaming", "synchronous_commit", "disable_on_error")
 """These options are ignored, since they only tune PostgreSQL's own subscriber."""
 _VERIFIED = tuple(
-    Column(one.name, "BIGINT" if one.name.endswith("rows") else "VARCHAR") for one in fields(VerifiedTable)
+    Column(field.name, "BIGINT" if field.name.endswith("rows") else "VARCHAR")
+    for field in fields(VerifiedTable)
 )
 _BOOLEANS = {"true": True, "on": True, "1": True, "false": False, "off": False, "0": False}
 
@@ -59,7 +60,7 @@ def _stops_on_schema_change(options: dict[str, str]) -> bool:
 
 def _verify(call: Call) -> Result:
     """Run VERIFY SUBSCRIPTION, and return a row per table that compares it with the publisher's."""
-    rows = [astuple(one) for one in _control(call).verify(name_of(call))]
+    rows = [astuple(table) for table in _control(call).verify(name_of(call))]
     return Result(_VERIFIED, "VERIFY SUBSCRIPTION", rows=rows, rowcount=len(rows))
 
 
@@ -122,7 +123,7 @@ def _drop(call: Call) -> Result:
     """Run DROP SUBSCRIPTION. With IF EXISTS, a missing subscription only causes a notice."""
     control, name = _control(call), name_of(call)
     if "EXISTS" in call.arguments.words and all(
-        one.name != name for one in call.gateway.catalog.subscriptions
+        subscription.name != name for subscription in call.gateway.catalog.subscriptions
     ):
         call.add_notices([Notice(f'subscription "{name}" does not exist, skipping')])
     else:

@@ -41,10 +41,20 @@ def _check(call: Call) -> Result:
             hint="SHOW TABLES lists the tables. Views, temporary and attached tables cannot be checked.",
         )
     rows: list[Row] = []
-    for one in verifications(call.gateway, table):
-        ((count, value),) = call.execute(one.query, None).fetchall()
-        result, example = ("violated", f"({one.parts})=({value})") if count else ("ok", None)
-        rows.append((one.table.schema, one.table.name, one.name, one.kind, result, count, example))
+    for verification in verifications(call.gateway, table):
+        ((count, value),) = call.execute(verification.query, None).fetchall()
+        result, example = ("violated", f"({verification.parts})=({value})") if count else ("ok", None)
+        rows.append(
+            (
+                verification.table.schema,
+                verification.table.name,
+                verification.name,
+                verification.kind,
+                result,
+                count,
+                example,
+            )
+        )
     for index, column in unstable_indexes(call.gateway, table).items():
         problem = f'generated column "{column}" depends on the session: drop this index'
         rows.append((table.schema, table.name, index, "INDEX", "unstable", 0, problem))

@@ -87,7 +87,7 @@ class AccessAnalyzer:
         text = shape
         if literals is not None:  # Replace each literal with its index.
             text = with_literals(
-                shape, [f"'{at}'" if one[0] == "'" else str(at) for at, one in enumerate(literals)]
+                shape, [f"'{at}'" if literal[0] == "'" else str(at) for at, literal in enumerate(literals)]
             )
         with suppress(Error, RecursionError):
             kind = classify(text).kind
@@ -139,7 +139,9 @@ def _with_slots(row: Sequence[Comparison], literals: Sequence[str] | None) -> tu
         text = str(constant.literal)
         return replace(constant, slot=int(text)) if literals and text.isdecimal() else constant
 
-    return tuple(replace(one, constants=tuple(map(placed, one.constants))) for one in row)
+    return tuple(
+        replace(comparison, constants=tuple(map(placed, comparison.constants))) for comparison in row
+    )
 
 
 def _table_accesses(
@@ -157,9 +159,9 @@ def _table_accesses(
         predicates = {
             column.name: [
                 predicate
-                for one in row
-                if fold(one.column) == fold(column.name)
-                and (predicate := one.predicate(column.type, sample.parameters, literals)) is not None
+                for comparison in row
+                if fold(comparison.column) == fold(column.name)
+                and (predicate := comparison.predicate(column.type, sample.parameters, literals)) is not None
             ]
             for column in strategy.key
         }
@@ -185,6 +187,6 @@ def _key_values(predicates: Sequence[Predicate], *, is_in_one_range: bool) -> Se
     for predicate in predicates:
         if isinstance(predicate, OneOf):
             return predicate.values
-    intervals = [one for one in predicates if isinstance(one, Interval)]
-    is_short = is_in_one_range and any(one.upper is not None for one in intervals)
-    return [one.lower for one in intervals if is_short and one.lower is not None][:1]
+    intervals = [predicate for predicate in predicates if isinstance(predicate, Interval)]
+    is_short = is_in_one_range and any(interval.upper is not None for interval in intervals)
+    return [interval.lower for interval in intervals if is_short and interval.lower is not None][:1]

@@ -47,7 +47,7 @@ def group_replicas(gateway: Gateway) -> list[GroupReplica]:
         for group, rows in query_available_groups(gateway.groups, names, _REPLICAS).items()
         for member, *rest in rows
     )
-    by_place = {one[:2]: one for one in sorted(replicas, key=lambda one: one.is_present)}
+    by_place = {replica[:2]: replica for replica in sorted(replicas, key=lambda replica: replica.is_present)}
     return [by_place[place] for place in sorted(by_place)]
 
 

@@ -95,5 +95,7 @@ def _inactive_transaction_alerts(gateway: Gateway) -> Iterator[str]:
     # A session that holds an advisory lock locally may still be waiting for its lease in the coordination store.
     if all(line.granted and line.resource[0] != "advisory" for line in gateway.transactions.locks.snapshot()):
         yield "lock_wait"
-    if all(one.state is not State.IN_DOUBT for one in list(gateway.transactions.active.values())):
+    if all(
+        transaction.state is not State.IN_DOUBT for transaction in list(gateway.transactions.active.values())
+    ):
         yield "transaction_in_doubt"

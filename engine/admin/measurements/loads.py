@@ -77,7 +77,8 @@ def _key_loads(strategy: Strategy, keyed: Sequence[tuple[int, TableAccess]]) -> 
     by_key: dict[tuple[int, tuple[Any, ...]], list[TableAccess]] = defaultdict(list)
     for part, access in keyed:
         by_key[
-            part, tuple(one.canonical(value) for one, value in zip(types, access.key or (), strict=True))
+            part,
+            tuple(key_type.canonical(value) for key_type, value in zip(types, access.key or (), strict=True)),
         ].append(access)
     return tuple(
         Key(
@@ -86,7 +87,7 @@ def _key_loads(strategy: Strategy, keyed: Sequence[tuple[int, TableAccess]]) -> 
             sum(access.rate for access in accesses if access.age_s > median_s),
             sum(access.rate for access in accesses if access.age_s <= median_s),
         )
-        for (part, _), accesses in sorted(by_key.items(), key=lambda one: one[0])
+        for (part, _), accesses in sorted(by_key.items(), key=lambda item: item[0])
     )
 
 

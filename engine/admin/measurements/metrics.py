@@ -30,7 +30,9 @@ if TYPE_CHECKING:
 def _sessions(gateway: Gateway) -> Readings:
     """Return the number of open sessions in each state, as metric readings."""
     waiting = {line.session for line in gateway.transactions.locks.snapshot() if not line.granted}
-    states = Counter(session_state(one, waits=one.name in waiting) for one in gateway.sessions.members())
+    states = Counter(
+        session_state(session, waits=session.name in waiting) for session in gateway.sessions.members()
+    )
     return [((state,), count) for state, count in states.items()]
 
 
@@ -41,7 +43,7 @@ def _open_transactions(gateway: Gateway) -> Readings:
 
 def _in_doubt(gateway: Gateway) -> Readings:
     """Return the number of prepared transactions whose outcome is unknown, as a metric reading."""
-    return unlabeled(sum(one.state is State.IN_DOUBT for one in list(gateway.transactions.active.values())))
+    return unlabeled(sum(txn.state is State.IN_DOUBT for txn in list(gateway.transactions.active.values())))
 
 
 def _transactions(gateway: Gateway) -> Readings:
@@ -135,7 +137,9 @@ def _group_replica_metric(value_of: Callable[[GroupReplica], float | None]) -> C
     """Return a metric callback that applies `value_of` to each replication group's replicas, omitting None."""
 
     def read(gateway: Gateway) -> Readings:
-        found = [((one.group, one.node), value_of(one)) for one in recent_replicas(gateway).read()]
+        found = [
+            ((replica.group, replica.node), value_of(replica)) for replica in recent_replicas(gateway).read()
+        ]
         return [(labels, value) for labels, value in found if value is not None]
 
     return read
@@ -171,7 +175,7 @@ def _subscription_metric(
     def read(gateway: Gateway) -> Readings:
         has_some = gateway.catalog.subscriptions and gateway.accepts_writes
         statuses = gateway.services.subscriptions.statuses() if has_some else ()
-        return [((one.name,), value) for one in statuses if (value := value_of(one)) is not None]
+        return [((status.name,), value) for status in statuses if (value := value_of(status)) is not None]
 
     return read
 
@@ -227,9 +231,9 @@ def _backup_age_s(status: ArchiveStatus) -> float | None:
 
 def _certificates(gateway: Gateway) -> Readings:
     """Return the seconds until the earliest certificate expiry for each purpose, as metric readings."""
-    in_use = [one for some in list(gateway.certificates.values()) for one in some]
-    in_use.sort(key=lambda one: one.valid_until, reverse=True)
-    return list({(one.purpose,): one.valid_until.timestamp() - time.time() for one in in_use}.items())
+    in_use = [cert for some in list(gateway.certificates.values()) for cert in some]
+    in_use.sort(key=lambda cert: cert.valid_until, reverse=True)
+    return list({(cert.purpose,): cert.valid_until.timestamp() - time.time() for cert in in_use}.items())
 
 
 def _firing(gateway: Gateway) -> Readings:
@@ -237,7 +241,7 @@ def _firing(gateway: Gateway) -> Readings:
     from ...monitoring.alerts.states import State as StateOfAlert  # Imported lazily: only alerts need it.
 
     alerts = gateway.alerts.board.snapshot().entries.values()
-    firing = Counter(one.level for one in alerts if one.state.state is StateOfAlert.FIRING)
+    firing = Counter(alert.level for alert in alerts if alert.state.state is StateOfAlert.FIRING)
     return [((level.value,), firing[level]) for level in Level]
 
 
@@ -300,8 +304,8 @@ DATABASE_METRICS: tuple[Metric[Gateway], ...] = (
         MetricKind.COUNTER,
         "Row cache lookups: `hit` or `miss`.",
         lambda gateway: [
-            (("hit",), sum(one.cache.hits for one in _memtables(gateway))),
-            (("miss",), sum(one.cache.misses for one in _memtables(gateway))),
+            (("hit",), sum(memtable.cache.hits for memtable in _memtables(gateway))),
+            (("miss",), sum(memtable.cache.misses for memtable in _memtables(gateway))),
         ],
         ("outcome",),
     ),
@@ -309,7 +313,7 @@ DATABASE_METRICS: tuple[Metric[Gateway], ...] = (
         "duckraft_row_cache_bytes",
         MetricKind.GAUGE,
         "Estimated memory used by the row cache.",
-        lambda gateway: unlabeled(sum(one.cache.size_bytes for one in _memtables(gateway))),
+        lambda gateway: unlabeled(sum(memtable.cache.size_bytes for memtable in _memtables(gateway))),
     ),
     Metric(
         "duckraft_extent_cache_bytes",
@@ -323,13 +327,13 @@ DATABASE_METRICS: tuple[Metric[Gateway], ...] = (
         "duckraft_memtable_flushes_total",
         MetricKind.COUNTER,
         "Flushes of committed point writes and change batches to DuckDB.",
-        lambda gateway: unlabeled(sum(one.flushes for one in _memtables(gateway))),
+        lambda gateway: unlabeled(sum(memtable.flushes for memtable in _memtables(gateway))),
     ),
     Metric(
         "duckraft_compaction_rounds_total",
         MetricKind.COUNTER,
         "Compactions of a shard: `done`, `yielded` (to a long transaction, a backup or resharding), or `failed`.",
-        lambda gateway: [((one,), count) for one, count in gateway.compactor.rounds.items()],
+        lambda gateway: [((outcome,), count) for outcome, count in gateway.compactor.rounds.items()],
         ("outcome",),
     ),
     Metric(
@@ -348,7 +352,9 @@ DATABASE_METRICS: tuple[Metric[Gateway], ...] = (
         "duckraft_result_cache_queries_total",
         MetricKind.COUNTER,
         "Result cache lookups: `hit`, `miss`, or `bypass` (not cacheable).",
-        _result_cache_metric(lambda cache: [((one,), count) for one, count in list(cache.outcomes.items())]),
+        _result_cache_metric(
+            lambda cache: [((outcome,), count) for outcome, count in list(cache.outcomes.items())]
+        ),
         ("outcome",),
     ),
     Metric(

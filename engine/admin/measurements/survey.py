@@ -78,9 +78,9 @@ def survey(gateway: Gateway) -> Survey:
         for family in _colocated_sets(gateway.catalog)
     ]
     per_table = {
-        (one.table.schema, one.table.name): table
+        (member.table.schema, member.table.name): table
         for family, tables, _ in families
-        for one, table in zip(family, tables, strict=True)
+        for member, table in zip(family, tables, strict=True)
     }
     groups = tuple(_groups(gateway, replies))
     state = State(_limits(gateway), (), groups, tuple(combined for *_, combined in families))
@@ -103,7 +103,9 @@ def _readings(gateway: Gateway) -> dict[str, Reading]:
     cluster, own = gateway.cluster, take_reading(gateway)
     if cluster is None:
         return {objects.LOCAL_NODE: own}
-    replies = {node: decode(one) for node, one in cluster.peer_measurements(_REQUEST_TIMEOUT_S).items()}
+    replies = {
+        node: decode(reading) for node, reading in cluster.peer_measurements(_REQUEST_TIMEOUT_S).items()
+    }
     return {cluster.node: own, **{node: reading for node, reading in replies.items() if reading is not None}}
 
 
@@ -120,17 +122,21 @@ def _pinned_by_constraints(gateway: Gateway) -> set[Name]:
 def _colocated_sets(catalog: model.Catalog) -> list[list[_PlacedTable]]:
     """Partition all tables into co-located sets."""
     placed = [*map(_PlacedTable, catalog.ready_tables())]
-    placed += [_PlacedTable(one.table, one.groups) for _, one in sorted(catalog.grouped.items())]
+    placed += [
+        _PlacedTable(distributed.table, distributed.groups)
+        for _, distributed in sorted(catalog.grouped.items())
+    ]
     families: dict[tuple[object, ...], list[list[_PlacedTable]]] = defaultdict(list)
-    for one in placed:
-        alike = families[one.table.strategy.kind, one.table.placements, one.groups]
+    for member in placed:
+        alike = families[member.table.strategy.kind, member.table.placements, member.groups]
         family = next(
-            (family for family in alike if one.table.shard_key and one.is_colocated_with(family[0])), None
+            (family for family in alike if member.table.shard_key and member.is_colocated_with(family[0])),
+            None,
         )
         if family is None:
-            alike.append([one])
+            alike.append([member])
         else:
-            family.append(one)
+            family.append(member)
     return [family for alike in families.values() for family in alike]
 
 
@@ -146,23 +152,25 @@ def _measure_colocated(
     Return the tables, the statistics of each, and their combined statistics.
     """
     tables: list[Table] = []
-    for one in family:
-        groups = list(dict.fromkeys(one.groups))
-        shard_bytes = [sizes.get((group, one.table.key), 0) for group in groups] or _local_shard_sizes(
-            gateway, one.table
+    for member in family:
+        groups = list(dict.fromkeys(member.groups))
+        shard_bytes = [sizes.get((group, member.table.key), 0) for group in groups] or _local_shard_sizes(
+            gateway, member.table
         )
         shards = [
             replace(shard, group=groups[shard.number] if groups else HOME, bytes=size)
-            for shard, size in zip(_table_loads(one, uses.get(one.table.key, ())), shard_bytes, strict=True)
+            for shard, size in zip(
+                _table_loads(member, uses.get(member.table.key, ())), shard_bytes, strict=True
+            )
         ]
-        is_changing = any(one.table.key in task.names for task in gateway.catalog.resharding.unfinished)
-        is_pinned = one.table.is_pinned or one.table.key in pinned
+        is_changing = any(member.table.key in task.names for task in gateway.catalog.resharding.unfinished)
+        is_pinned = member.table.is_pinned or member.table.key in pinned
         tables.append(
-            Table(_sql_name(one.table), one.table.strategy.kind, tuple(shards), is_pinned, is_changing)
+            Table(_sql_name(member.table), member.table.strategy.kind, tuple(shards), is_pinned, is_changing)
         )
     if len(tables) == 1:
         return family, tables, tables[0]
-    loaded = _table_loads(family[0], [use for one in family for use in uses.get(one.table.key, ())])
+    loaded = _table_loads(family[0], [use for member in family for use in uses.get(member.table.key, ())])
     shards = [
         replace(shard, group=first.group, bytes=sum(table.shards[shard.number].bytes for table in tables))
         for shard, first in zip(loaded, tables[0].shards, strict=True)
@@ -212,9 +220,13 @@ def _groups(gateway: Gateway, answered: Collection[str]) -> Iterator[Group]:
 
     A group that has not answered the query for its sizes counts as having no primary.
     """
-    for one in () if gateway.groups is None else gateway.groups.states():
+    for group in () if gateway.groups is None else gateway.groups.states():
         yield Group(
-            one.name, one.nodes, one.primary if one.name in answered else None, one.present, one.is_formed
+            group.name,
+            group.nodes,
+            group.primary if group.name in answered else None,
+            group.present,
+            group.is_formed,
         )
 
 
@@ -224,7 +236,9 @@ def _nodes(gateway: Gateway, state: State, readings: Mapping[str, Reading]) -> I
     A group's load counts toward its primary. Other tables are written on the primary, and read on the client's node.
     """
     members = [] if gateway.cluster is None else gateway.cluster.nodes()
-    nodes = [Node(one.name, one.zone, one.state == "draining", one.is_present) for one in members]
+    nodes = [
+        Node(member.name, member.zone, member.state == "draining", member.is_present) for member in members
+    ]
     grouped, primary = gateway.catalog.grouped, _primary(gateway)
     metadata_accesses = {
         node: [use for use in reading.uses if (use.schema, use.table) not in grouped]
@@ -232,7 +246,10 @@ def _nodes(gateway: Gateway, state: State, readings: Mapping[str, Reading]) -> I
     }
     for node in nodes or [Node(objects.LOCAL_NODE)]:
         primary_shards = [
-            shard for one in state.groups if one.primary == node.name for shard in state.shards_in(one.name)
+            shard
+            for group in state.groups
+            if group.primary == node.name
+            for shard in state.shards_in(group.name)
         ]
         reads = sum(use.rate for use in metadata_accesses.get(node.name, ()) if not use.is_write)
         writes = sum(

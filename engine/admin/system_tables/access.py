@@ -65,15 +65,15 @@ def _policies(gateway: Gateway) -> Sequence[Row]:
             *table[1:],
             security.is_enabled,
             security.is_forced,
-            one.name,
-            one.command,
-            one.is_permissive,
-            list(one.roles),
-            one.using or None,
-            one.check or None,
+            policy.name,
+            policy.command,
+            policy.is_permissive,
+            list(policy.roles),
+            policy.using or None,
+            policy.check or None,
         )
         for table, security in sorted(gateway.catalog.access.row_security.items())
-        for one in security.policies
+        for policy in security.policies
     ]
 
 

@@ -36,9 +36,12 @@ def _transaction_rows(gateway: Gateway) -> list[Row]:
     locks = gateway.transactions.locks.snapshot()
     waits = {lock_info.session: lock_info for lock_info in locks if not lock_info.granted}
     members = {member.name: member for member in gateway.sessions.members()}
-    known = sorted(gateway.transactions.active.values(), key=lambda one: one.id)
-    rows = [_transaction_row(one, members.get(one.session), waits.get(one.session)) for one in known]
-    busy = {one.session for one in known}
+    known = sorted(gateway.transactions.active.values(), key=lambda transaction: transaction.id)
+    rows = [
+        _transaction_row(transaction, members.get(transaction.session), waits.get(transaction.session))
+        for transaction in known
+    ]
+    busy = {transaction.session for transaction in known}
     reading = [member for member in members.values() if member.is_running and member.name not in busy]
     return rows + [_session_row(member, waits.get(member.name)) for member in reading]
 

@@ -41,8 +41,8 @@ def _alerts(gateway: Gateway) -> Sequence[Row]:
 def _history(gateway: Gateway) -> Sequence[Row]:
     """Return the rows of `duckraft.alert_history`: the recent alert events, oldest first."""
     return [
-        (time_of(one.at), one.name, one.level.value, one.event.value, one.value, one.message)
-        for one in gateway.alerts.board.history()
+        (time_of(entry.at), entry.name, entry.level.value, entry.event.value, entry.value, entry.message)
+        for entry in gateway.alerts.board.history()
     ]
 
 

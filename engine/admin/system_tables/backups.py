@@ -21,7 +21,7 @@ def _archive(gateway: Gateway) -> Sequence[Row]:
 def _backups(gateway: Gateway) -> Sequence[Row]:
     """Return the rows of `duckraft.backups`, one per base backup, or none without an archive."""
     return (
-        [astuple(one) for one in gateway.services.backups.backups()]
+        [astuple(backup) for backup in gateway.services.backups.backups()]
         if gateway.catalog.archive.location
         else []
     )

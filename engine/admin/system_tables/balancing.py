@@ -33,8 +33,15 @@ def _advice(gateway: Gateway) -> Sequence[Row]:
     if gateway.cluster is not None and gateway.cluster.configuration()["balancing"] == "off":
         return []
     return [
-        (one.kind.value, one.about, one.what, one.why, one.statement or None, one.is_automatic)
-        for one in advise(_survey(gateway).state)
+        (
+            advice.kind.value,
+            advice.about,
+            advice.what,
+            advice.why,
+            advice.statement or None,
+            advice.is_automatic,
+        )
+        for advice in advise(_survey(gateway).state)
     ]
 
 

@@ -84,18 +84,18 @@ def _replication(gateway: Gateway) -> Sequence[Row]:
     if gateway.cluster is None:
         return []
     replicas = gateway.cluster.replicas()
-    primary = next((one for one in replicas if one.role == "primary"), None)
+    primary = next((replica for replica in replicas if replica.role == "primary"), None)
     without_primary_s = gateway.cluster.without_primary_s
-    others = [one for one in replicas if one is not primary]
+    others = [replica for replica in replicas if replica is not primary]
     return [
         (
             gateway.cluster.configuration()["replication_mode"],
             None if primary is None else primary.node,
             None if primary is None else primary.position,
             len(others),
-            sum(one.in_sync for one in others),
-            _max_lag([one.lag_entries for one in others]),
-            rounded(_max_lag([one.lag_s for one in others])),
+            sum(replica.in_sync for replica in others),
+            _max_lag([replica.lag_entries for replica in others]),
+            rounded(_max_lag([replica.lag_s for replica in others])),
             gateway.cluster.has_quorum and without_primary_s is None,
             rounded(without_primary_s),
         )
@@ -112,14 +112,17 @@ def _groups(gateway: Gateway) -> Sequence[Row]:
     """Return the rows of `duckraft.groups`: each replication group's nodes, primary and live nodes."""
     if gateway.groups is None:
         return []
-    return [(one.name, one.nodes, one.primary, one.present) for one in gateway.groups.states()]
+    return [(group.name, group.nodes, group.primary, group.present) for group in gateway.groups.states()]
 
 
 def _events(gateway: Gateway) -> Sequence[Row]:
     """Return the rows of `duckraft.events`: recent cluster events, or none without a cluster."""
     if gateway.cluster is None:
         return []
-    return [(time_of(one.at), one.kind, one.node or None, one.message) for one in gateway.cluster.events()]
+    return [
+        (time_of(event.at), event.kind, event.node or None, event.message)
+        for event in gateway.cluster.events()
+    ]
 
 
 def _settings(gateway: Gateway) -> Sequence[Row]:
@@ -128,8 +131,14 @@ def _settings(gateway: Gateway) -> Sequence[Row]:
         return []
     values = gateway.cluster.configuration()
     return [
-        (one.name, one.shown(values[one.name]), one.default, one.values.takes, one.description)
-        for one in CLUSTER_SETTINGS.values()
+        (
+            setting.name,
+            setting.shown(values[setting.name]),
+            setting.default,
+            setting.values.takes,
+            setting.description,
+        )
+        for setting in CLUSTER_SETTINGS.values()
     ]
 
 
@@ -251,7 +260,7 @@ TABLES = (
             SystemColumn("ailments", "VARCHAR", "as in `nodes`"),
             SystemColumn("health_problems", "VARCHAR", "as in `nodes`"),
         ),
-        lambda gateway: [(*one, one.ailments) for one in group_replicas(gateway)],
+        lambda gateway: [(*replica, replica.ailments) for replica in group_replicas(gateway)],
     ),
     SystemTable(
         "events",

@@ -31,7 +31,7 @@ def _rows(gateway: Gateway) -> Sequence[Row]:
 
 def _key_position(name: str, key: Sequence[str]) -> int | None:
     """Return a column's 1-based position in a key, or None if it is not part of the key."""
-    folded = [fold(one) for one in key]
+    folded = [fold(name) for name in key]
     return folded.index(fold(name)) + 1 if fold(name) in folded else None
 
 

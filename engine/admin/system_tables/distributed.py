@@ -67,7 +67,7 @@ def distributed_shard_rows(gateway: Gateway, tables: Iterable[DistributedTable])
     if not tables:
         return []
     replies = query_available_groups(
-        gateway.groups, (group for one in tables for group in one.groups), _SIZES_SQL
+        gateway.groups, (group for distributed in tables for group in distributed.groups), _SIZES_SQL
     )
     sizes = {
         (group, schema, name): (rows, size)
@@ -76,15 +76,15 @@ def distributed_shard_rows(gateway: Gateway, tables: Iterable[DistributedTable])
     }
     labels = group_labels(gateway)
     found: list[Row] = []
-    for one in tables:
-        for number, group in enumerate(groups_of(one)):
-            rows, size = sizes.get((group, *one.table.key), (None, None))
+    for listed in tables:
+        for number, group in enumerate(groups_of(listed)):
+            rows, size = sizes.get((group, *listed.table.key), (None, None))
             found.append(
                 (
-                    one.table.schema,
-                    one.table.name,
+                    listed.table.schema,
+                    listed.table.name,
                     number,
-                    describe_group_keys(one, group),
+                    describe_group_keys(listed, group),
                     labels.get(group, group),
                     None,
                     None,
@@ -102,19 +102,19 @@ def distributed_table_rows(
     """Return the rows of `duckraft.tables` for these tables. `shards` comes from `distributed_shard_rows`."""
     return [
         (
-            one.table.schema,
-            one.table.name,
-            one.table.strategy.kind,
-            list(one.table.shard_key),
-            len(groups_of(one)),
-            sharding_clause_of(one),
-            list(one.table.primary_key),
-            colocated_with(gateway.catalog, one),
-            one.table.version,
+            distributed.table.schema,
+            distributed.table.name,
+            distributed.table.strategy.kind,
+            list(distributed.table.shard_key),
+            len(groups_of(distributed)),
+            sharding_clause_of(distributed),
+            list(distributed.table.primary_key),
+            colocated_with(gateway.catalog, distributed),
+            distributed.table.version,
             None,
-            total_row_count(one, shards),
+            total_row_count(distributed, shards),
         )
-        for one in tables
+        for distributed in tables
     ]
 
 
@@ -123,7 +123,9 @@ def refresh_row_counts(gateway: Gateway) -> None:
     tables = gateway.catalog.grouped
     shards = distributed_shard_rows(gateway, tables.values())
     counts = {
-        key: count for key, one in tables.items() if (count := total_row_count(one, shards)) is not None
+        key: count
+        for key, distributed in tables.items()
+        if (count := total_row_count(distributed, shards)) is not None
     }
     with gateway.system_lock, gateway.internal_connection(about_rows=False) as connection:
         duck.execute(connection, row_counts_sql(counts))
@@ -156,7 +158,7 @@ def rows_in_groups(gateway: Gateway, table: SystemTable) -> list[Row]:
         f"(SELECT session FROM duckraft.sessions WHERE contains(statement, {quote_string(from_clause)}))"
     )
     sql = f"SELECT {_SELECT_LISTS.get(table.name, '*')} {from_clause} {own_session}"
-    groups = {group for one in gateway.catalog.grouped.values() for group in one.groups}
+    groups = {group for distributed in gateway.catalog.grouped.values() for group in distributed.groups}
     width, session_index = len(table.columns), [column.name for column in table.columns].index("session")
     found: list[Row] = []
     for group, rows in query_available_groups(gateway.groups, sorted(groups), sql).items():

@@ -45,11 +45,16 @@ def _definitions(gateway: Gateway) -> list[Row]:
     """Return a numbered row for each DDL statement that recreates the schema, in execution order."""
     with outline(gateway, _NAME) as schema_copy:
         definitions = schema_copy.made + comments(gateway, schema_copy.connection)
-    texts = [(one, _statement(gateway, one)) for one in definitions]
-    texts += [(one, f"{one.sql};") for one in (*foreign_keys(gateway), *triggers(gateway))]
+    texts = [(definition, _statement(gateway, definition)) for definition in definitions]
+    texts += [
+        (definition, f"{definition.sql};") for definition in (*foreign_keys(gateway), *triggers(gateway))
+    ]
     texts += _options(gateway)
     texts += [(view, missing_view_comment(view)) for view in schema_copy.missing]
-    return [(position, one.kind, one.schema, one.name, text) for position, (one, text) in enumerate(texts, 1)]
+    return [
+        (position, definition.kind, definition.schema, definition.name, text)
+        for position, (definition, text) in enumerate(texts, 1)
+    ]
 
 
 def _options(gateway: Gateway) -> Iterator[tuple[Definition, str]]:
@@ -58,7 +63,7 @@ def _options(gateway: Gateway) -> Iterator[tuple[Definition, str]]:
     A view's options follow those of its rollup tables.
     """
     for key, options in sorted(
-        gateway.catalog.options.items(), key=lambda one: (one[1].keeps_expired, one[0])
+        gateway.catalog.options.items(), key=lambda item: (item[1].keeps_expired, item[0])
     ):
         if (table := gateway.catalog.listed_table(*key)) is not None:
             sql = f"ALTER TABLE {user_table(table)} {set_clause(options.settings)};"

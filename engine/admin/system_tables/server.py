@@ -19,18 +19,18 @@ def _stats(gateway: Gateway) -> Sequence[Row]:
         return []
     return [
         (
-            one.protocol,
-            one.address,
-            one.tls,
-            one.connections,
-            one.accepted,
-            one.refused,
-            one.statements,
-            one.errors,
-            one.received_bytes,
-            one.sent_bytes,
+            listener.protocol,
+            listener.address,
+            listener.tls,
+            listener.connections,
+            listener.accepted,
+            listener.refused,
+            listener.statements,
+            listener.errors,
+            listener.received_bytes,
+            listener.sent_bytes,
         )
-        for one in gateway.server.listeners()
+        for listener in gateway.server.listeners()
     ]
 
 
@@ -39,16 +39,17 @@ def _pools(gateway: Gateway) -> Sequence[Row]:
     if gateway.server is None:
         return []
     return [
-        (one.name, one.threads, one.busy, one.waiting, one.most_threads) for one in gateway.server.pools()
+        (pool.name, pool.threads, pool.busy, pool.waiting, pool.most_threads)
+        for pool in gateway.server.pools()
     ]
 
 
 def _certificates(gateway: Gateway) -> Sequence[Row]:
     """Return the rows of `duckraft.certificates`, one per TLS certificate that is loaded."""
     return [
-        (one.purpose, one.subject, one.valid_from, one.valid_until)
+        (certificate.purpose, certificate.subject, certificate.valid_from, certificate.valid_until)
         for in_use in list(gateway.certificates.values())
-        for one in in_use
+        for certificate in in_use
     ]
 
 

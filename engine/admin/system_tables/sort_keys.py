@@ -27,7 +27,11 @@ _IN_GROUP = "SELECT table_schema, table_name, rows, sorted_rows, runs FROM duckr
 def _rows(gateway: Gateway) -> Sequence[Row]:
     """Return the rows of `duckraft.sort_keys`: each table's actual and suggested key, and its sortedness."""
     catalog, suggested = gateway.catalog, _suggestions(gateway)
-    groups = {key: set(one.groups) for key, one in catalog.grouped.items() if one.table.sort_key}
+    groups = {
+        key: set(distributed.groups)
+        for key, distributed in catalog.grouped.items()
+        if distributed.table.sort_key
+    }
     answers = query_available_groups(
         gateway.groups, set[str]().union(*groups.values()), _IN_GROUP, _GROUP_TIMEOUT_S
     )
@@ -57,7 +61,7 @@ def _local_shards(gateway: Gateway) -> Iterator[Row]:
     tables = {table.key: table for table in gateway.catalog.ready_tables() if table.sort_key}
     for number in {home for table in tables.values() for home in table.shard_numbers}:
         with gateway.statistics_connection() as connection:
-            for stored in (one for one in tables_on(connection, number) if one.key in tables):
+            for stored in (table for table in tables_on(connection, number) if table.key in tables):
                 interruption.check()
                 terms = sort_terms(tables[stored.key].sort_key, tables[stored.key].columns)
                 with suppress(ProgrammingError):  # DDL has changed the table.
@@ -75,8 +79,8 @@ def _suggestions(gateway: Gateway) -> dict[_Key, SortKey]:
     for sample in gateway.monitor.samples.taken(time.time()):
         rates[sample.statement] += sample.rate
     for sql, rate in rates.items():
-        for one in filters_in(sql, catalog) if "where" in sql.lower() else ():
-            weights[one.table][one] = weights[one.table].get(one, 0) + rate
+        for scan_filter in filters_in(sql, catalog) if "where" in sql.lower() else ():
+            weights[scan_filter.table][scan_filter] = weights[scan_filter.table].get(scan_filter, 0) + rate
     return {key: suggested_key(filters) for key, filters in weights.items()}
 
 

@@ -80,8 +80,12 @@ def _windows(gateway: Gateway) -> Sequence[Row]:
 def _slow_queries(gateway: Gateway) -> Sequence[Row]:
     """Return the rows of `duckraft.slow_queries`, one per entry of the slow-query log."""
     return [
-        (*astuple(one)[:-2], [{"shard": shard, "ms": ms} for shard, ms in one.shards_ms.items()], one.error)
-        for one in gateway.monitor.slow_queries.entries()
+        (
+            *astuple(query)[:-2],
+            [{"shard": shard, "ms": ms} for shard, ms in query.shards_ms.items()],
+            query.error,
+        )
+        for query in gateway.monitor.slow_queries.entries()
     ]
 
 

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 def _rows(gateway: Gateway) -> Sequence[Row]:
     """Return the rows of `duckraft.subscriptions`: each subscription's state and lag."""
     return (
-        [astuple(one) for one in gateway.services.subscriptions.statuses()]
+        [astuple(status) for status in gateway.services.subscriptions.statuses()]
         if gateway.catalog.subscriptions
         else []
     )

@@ -159,7 +159,9 @@ class Applier:
         gateway, before = self._gateway, self._gateway.catalog
         source = replace(self._source, place=place)
         after = replace(self._as_own(catalog, source), pending=None)
-        checkpoint_before_drop(gateway, (one for one in before.definitions if one not in after.definitions))
+        checkpoint_before_drop(
+            gateway, (definition for definition in before.definitions if definition not in after.definitions)
+        )
         apply_catalog(gateway, after, lambda: self._save(after), is_shown=True)
         self._source = source
         for sequence in after.sequences:
@@ -306,12 +308,12 @@ class Applier:
                 place,
             )
             operations: Iterable[tuple[int, Operation]] = (
-                one for commit in commits for one in commit.operations()
+                operation for commit in commits for operation in commit.operations()
             )
             if len(commits) > 1:
                 # Grouping by shard lets more inserts be merged.
-                operations = sorted(operations, key=lambda one: one[0])
-            for number, some in groupby(operations, key=lambda one: one[0]):
+                operations = sorted(operations, key=lambda pair: pair[0])
+            for number, some in groupby(operations, key=lambda pair: pair[0]):
                 self._replay_operations(writers[number], (operation for _, operation in some))
         self._check_not_superseded()
 
@@ -320,7 +322,9 @@ class Applier:
         settings, size_bytes = self._connections.transactions.nondefault_settings(), 0
         # The standby logs no directives, which its own replicas may not understand yet.
         for operation in (
-            one for logged in merge_operations(operations) for one in expanded(writer.connection, logged)
+            operation
+            for logged in merge_operations(operations)
+            for operation in expanded(writer.connection, logged)
         ):
             self._check()
             writer.keyed.apply(operation, settings)
@@ -376,7 +380,7 @@ def _size_bytes(operation: Operation) -> int:
     """Estimate an operation's memory use without its rows, which the writer counts itself."""
     given = operation.parameters or ()
     values = given.values() if isinstance(given, Mapping) else given
-    return len(operation.sql) + sum(len(one) if isinstance(one, str | bytes) else 8 for one in values)
+    return len(operation.sql) + sum(len(value) if isinstance(value, str | bytes) else 8 for value in values)
 
 
 def decode_catalog(change: CatalogChange) -> Catalog:

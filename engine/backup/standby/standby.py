@@ -244,7 +244,7 @@ def _timeline_error(timeline: Timeline, own: str) -> Error | None:
 
     `own` is the timeline of the standby's own archive, which is ignored. Raises errors.Error.
     """
-    names = [one.name for one in timelines(timeline.objects) if one.name != own]
+    names = [other.name for other in timelines(timeline.objects) if other.name != own]
     where = f'the archive "{timeline.objects.location}"'
     if timeline.name not in names:
         return OperationalError(

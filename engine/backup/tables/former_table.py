@@ -82,24 +82,30 @@ class FormerTable:
         """
         catalog, stored = past.catalog, source.catalog.tables[table.key]
         drawn = sequences_used_by(past, [table])
-        owned = [one for one in catalog.sequences if one.owner == table.key and one not in drawn]
+        owned = [
+            sequence
+            for sequence in catalog.sequences
+            if sequence.owner == table.key and sequence not in drawn
+        ]
         with source.internal_connection() as connection:
             blueprint = replace(declared_blueprint(connection, stored), table=table)
             constraints = declared_constraints(connection, stored)
         with past.internal_connection() as connection:
-            sequences = [_sequence(connection, one) for one in (*drawn, *owned)]
+            sequences = [_sequence(connection, sequence) for sequence in (*drawn, *owned)]
         own: list[str] = []
         referring: list[Definition] = []
         children = {
-            (one.key, key.name)
-            for one in catalog.listed_tables()
-            for key in one.foreign_keys
+            (child.key, key.name)
+            for child in catalog.listed_tables()
+            for key in child.foreign_keys
             if key.parent_key == table.key
         }
-        for one in (one for one in foreign_keys(past) if one.kind == "foreign key"):
-            owner_key = table_key((one.schema, one.name))
-            clause = one.sql.removeprefix(
-                f"ALTER TABLE {quote_identifier(one.schema)}.{quote_identifier(one.name)} ADD "
+        for definition in (
+            definition for definition in foreign_keys(past) if definition.kind == "foreign key"
+        ):
+            owner_key = table_key((definition.schema, definition.name))
+            clause = definition.sql.removeprefix(
+                f"ALTER TABLE {quote_identifier(definition.schema)}.{quote_identifier(definition.name)} ADD "
             )
             if owner_key == table.key:
                 own.append(clause)
@@ -107,8 +113,8 @@ class FormerTable:
                 child == owner_key and clause.startswith(f"CONSTRAINT {quote_identifier(name)} ")
                 for child, name in children
             ):
-                referring.append(one)
-        triggers = [one for one in triggers_of(catalog) if one.table[1:] == table.key]
+                referring.append(definition)
+        triggers = [trigger for trigger in triggers_of(catalog) if trigger.table[1:] == table.key]
         return cls(catalog, blueprint, constraints, sequences, own, referring, triggers, stored)
 
     @property
@@ -175,9 +181,9 @@ class FormerTable:
     def constraint_names(self, made: list[Constraint]) -> list[str]:
         """Return the name that a user had given each of a recreated table's constraints, or "" for none."""
         given: dict[str, list[str]] = {}
-        for one, name in self.constraints:
-            given.setdefault(one.text, []).append(name)
-        return [given[one.text].pop(0) if given.get(one.text) else "" for one in made]
+        for constraint, name in self.constraints:
+            given.setdefault(constraint.text, []).append(name)
+        return [given[constraint.text].pop(0) if given.get(constraint.text) else "" for constraint in made]
 
     def sequence_statements(self, former: FormerSequence, name: Name, last: int | None) -> list[str]:
         """Return the SQL that recreates a sequence. `last` is the last value that it may have issued."""
@@ -187,8 +193,10 @@ class FormerTable:
             made.append(f"SELECT setval({quote_string(text)}, {last})")
         elif first is not None:
             made.append(f"ALTER SEQUENCE {text} RESTART WITH {first}")
-        comments = (one for one in self.catalog.comments if one.is_about("SEQUENCE", *former.kept.key))
-        return made + [replace(one, schema=name[0], name=name[1]).sql for one in comments]
+        comments = (
+            comment for comment in self.catalog.comments if comment.is_about("SEQUENCE", *former.kept.key)
+        )
+        return made + [replace(comment, schema=name[0], name=name[1]).sql for comment in comments]
 
 
 def _sequence(connection: duck.Connection, sequence: Sequence) -> FormerSequence:

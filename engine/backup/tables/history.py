@@ -80,8 +80,8 @@ class TableHistory:
         """This is true if another object has had the table's name since."""
         self._key = former.table.key
         self._target_catalog = self._before = former.catalog
-        self._sequences = {one.kept.key: one for one in former.sequences}
-        self._last = {key: one.kept.reserved for key, one in self._sequences.items()}
+        self._sequences = {sequence.kept.key: sequence for sequence in former.sequences}
+        self._last = {key: sequence.kept.reserved for key, sequence in self._sequences.items()}
         self._rewound: set[Name] = set()
         self._names = {key: key for key in (former.table.key, *self._sequences)}
         """This maps the original name of each surviving object to its current name."""

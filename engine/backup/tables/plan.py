@@ -58,14 +58,18 @@ class Plan:
 
         self._ensure_schema(name[0])
         own = [
-            (one, self._plan_sequence(one)) for one in former.sequences if not self._can_reuse_sequence(one)
+            (sequence, self._plan_sequence(sequence))
+            for sequence in former.sequences
+            if not self._can_reuse_sequence(sequence)
         ]
-        renamed = {one.kept.key: new for one, new in own if table_key(new) != one.kept.key}
+        renamed = {sequence.kept.key: new for sequence, new in own if table_key(new) != sequence.kept.key}
         clauses = sort_clause(former.table.sort_key) + self._sharding()
         self.statements += former.statements(name, renamed, clauses, self._index_name)
-        for one, new in own:
-            if one.kept.owner == former.table.key or table_key(new) != one.kept.key:
-                identity = f" GENERATED {one.kept.identity}" if one.kept.identity else ""
+        for former_sequence, new in own:
+            if former_sequence.kept.owner == former.table.key or table_key(new) != former_sequence.kept.key:
+                identity = (
+                    f" GENERATED {former_sequence.kept.identity}" if former_sequence.kept.identity else ""
+                )
                 self.statements.append(f"ALTER SEQUENCE {sql_name(new)} OWNED BY {sql_name(name)}{identity}")
         self._plan_privileges()
         self._add_keys()
@@ -77,19 +81,19 @@ class Plan:
         Replication groups that no longer exist are left out, with a warning.
         """
         former, known = self._former, self._gateway.groups
-        one = former.catalog.grouped.get(former.table.key)
-        if one is None:
+        distributed = former.catalog.grouped.get(former.table.key)
+        if distributed is None:
             return former.table.strategy.clause() + " ON ALL NODES" * (known is not None)
         names = () if known is None else known.names()
-        groups = [group for group in groups_of(one) if group in names]
-        if groups == groups_of(one):
-            self.layout = one
+        groups = [group for group in groups_of(distributed) if group in names]
+        if groups == groups_of(distributed):
+            self.layout = distributed
         else:
             place = ", ".join(groups) or "all nodes"
             self.notices.append(
                 _warning(f"the table is stored on {place}: some of its groups no longer exist")
             )
-        clause = sharding_clause_of(one).rpartition(" ON GROUPS (")[0]
+        clause = sharding_clause_of(distributed).rpartition(" ON GROUPS (")[0]
         if clause != former.table.strategy.clause():
             clause += f" SHARDS {len(former.stored.placements) * max(len(groups), 1)}"
         if former.stored.replication:
@@ -138,8 +142,8 @@ class Plan:
             def is_used(name: str) -> bool:
                 catalog, schema = self._gateway.catalog, self._name[0]
                 return bool(owners_of_index(connection, catalog, (schema, name))) or any(
-                    key[0] == fold(schema) and fold(name) in index_names(one.made_by)
-                    for key, one in catalog.grouped.items()
+                    key[0] == fold(schema) and fold(name) in index_names(distributed.made_by)
+                    for key, distributed in catalog.grouped.items()
                 )
 
             name = self._unused_name(index, is_used) if self._is_copy or is_used(index) else index
@@ -183,11 +187,11 @@ class Plan:
         """Plan the table's foreign keys, and warn that those of other tables to it are not restored."""
         for clause in self._former.foreign_keys:
             self._add(PostLoadStatement("a foreign key", f"ALTER TABLE {sql_name(self._name)} ADD {clause}"))
-        for one in () if self._is_copy else self._former.referring:
-            if self._gateway.catalog.listed_table(one.schema, one.name) is not None:
-                what = f'a foreign key of "{display_name((one.schema, one.name))}"'
+        for foreign_key in () if self._is_copy else self._former.referring:
+            if self._gateway.catalog.listed_table(foreign_key.schema, foreign_key.name) is not None:
+                what = f'a foreign key of "{display_name((foreign_key.schema, foreign_key.name))}"'
                 self.notices.append(
-                    PostLoadStatement(what, one.sql).skip_warning("other tables are not modified")
+                    PostLoadStatement(what, foreign_key.sql).skip_warning("other tables are not modified")
                 )
 
     def _add_triggers(self) -> None:

@@ -110,7 +110,7 @@ def restore_table(
                 rows = _try_restore(
                     session, former, plan, name, partial(_load, session, scratch, sources, former, name)
                 )
-    time_us = max([restored.time_us, *(one.time_us for one in groups.values())])
+    time_us = max([restored.time_us, *(group.time_us for group in groups.values())])
     return RestoredTable(display_name(name), rows, datetime_of(time_us), plan.notices)
 
 
@@ -122,9 +122,9 @@ def _restore_groups(
     All are needed, since any may have decided a commit that the table's groups have only prepared.
     """
     time_us = target.time_us or just_before(timeline, (target.position or 0) + 1).time_us or 0
-    for one in gateway.archive_companions:
-        if one.reached_us() < time_us:
-            one.flush()
+    for companion in gateway.archive_companions:
+        if companion.reached_us() < time_us:
+            companion.flush()
     archive = ClusterArchive(timeline, gateway.catalog.archive.key_file or None)
     outlines = outlines_from(timeline, time_us)
     return archive.restore_groups(scratch.path, time_us, outlines, scratch.threads, scratch.memory_limit)
@@ -139,17 +139,17 @@ def _read_former_table(
     """
     with scratch.opened() as past:
         table = _find(past, name)
-        one = past.catalog.grouped.get(table.key)
-        if one is None:
+        distributed = past.catalog.grouped.get(table.key)
+        if distributed is None:
             return FormerTable.of(past, table, past), [scratch.path]
-        if one.change is not None or table.key in past.catalog.resharding.closed:
+        if distributed.change is not None or table.key in past.catalog.resharding.closed:
             raise OperationalError(
                 f'table "{display_name(name)}" was being altered or resharded at that point in time',
                 sqlstate="55000",
                 hint="Choose a slightly earlier or later one.",
             )
         paths = {group.name.lower(): group_in(scratch.folder, group) for group in groups}
-        sources = [paths[group.lower()] for group in sorted(set(one.groups))]
+        sources = [paths[group.lower()] for group in sorted(set(distributed.groups))]
         with scratch.opened(sources[0]) as source:
             return FormerTable.of(past, table, source), sources[: 1 if table.is_reference else None]
 
@@ -166,11 +166,11 @@ def _check_name_available(gateway: Gateway, name: Name, *, is_own: bool) -> None
             hint=f"Use another name: RESTORE TABLE … AS {quote_identifier(f'{name[1]}_before')}",
         )
     # A view whose table was dropped would expose the restored table, with the privileges of the view's owner.
-    for one in () if is_own else gateway.catalog.definitions:
-        named = {fold(lexeme.string or lexeme.identifier) for lexeme in significant(one.sql)}
-        if one.kind not in ("SCHEMA", "TYPE") and fold(name[1]) in named:
+    for definition in () if is_own else gateway.catalog.definitions:
+        named = {fold(lexeme.string or lexeme.identifier) for lexeme in significant(definition.sql)}
+        if definition.kind not in ("SCHEMA", "TYPE") and fold(name[1]) in named:
             raise ProgrammingError(
-                f'the name "{name[1]}" is used in the {one.kind.lower()} "{one.name}"',
+                f'the name "{name[1]}" is used in the {definition.kind.lower()} "{definition.name}"',
                 sqlstate="42P07",
                 hint="Restore the table under another name, then rename it.",
             )
@@ -238,11 +238,11 @@ def _restore_group_layout(session: OwnSession, former: FormerTable, plan: Plan, 
     gateway, alter = session.context.gateway, f"ALTER TABLE {sql_name(name)}"
     with gateway.internal_connection(about_rows=False) as connection:
         created = constraints_of(connection, gateway.catalog.table_of(table_key(name)))
-    for one, given in zip(created, former.constraint_names(created), strict=True):
-        if given and given != one.name:
+    for constraint, given in zip(created, former.constraint_names(created), strict=True):
+        if given and given != constraint.name:
             _run_ddl(
                 session,
-                f"{alter} RENAME CONSTRAINT {quote_identifier(one.listed)} TO {quote_identifier(given)}",
+                f"{alter} RENAME CONSTRAINT {quote_identifier(constraint.listed)} TO {quote_identifier(given)}",
             )
     if plan.layout is not None:
         with locked_for_ddl(session.context, Statement("GRANT")):
@@ -298,12 +298,12 @@ def _restore_metadata(context: Context, former: FormerTable, plan: Plan, name: N
 
 def _with_constraint_names(connection: duck.Connection, former: FormerTable, table: Table) -> Table:
     """Return the restored table with the names that users had given its CHECK and per-shard unique constraints."""
-    created = [one for one, _ in declared_constraints(connection, table)]
+    created = [constraint for constraint, _ in declared_constraints(connection, table)]
     names = former.constraint_names(created)
     if not table.has_bare_shards:
         return replace(table, constraint_names=stored_names(names))
-    of_keys = (name for one, name in zip(created, names, strict=True) if one.kind != "CHECK")
-    of_checks = (name for one, name in zip(created, names, strict=True) if one.kind == "CHECK")
+    of_keys = (name for constraint, name in zip(created, names, strict=True) if constraint.kind != "CHECK")
+    of_checks = (name for constraint, name in zip(created, names, strict=True) if constraint.kind == "CHECK")
     keys = (
         with_name(key, name)
         if key.declaration and key.kind is not KeyKind.INDEX and (name := next(of_keys))

@@ -12,13 +12,13 @@ from contextlib import closing, contextmanager
 from dataclasses import replace
 from functools import partial
 
-from ...gateway.composed import at_position
 from ... import interruption
 from ...catalog.sources import INGEST_SCHEMA, KafkaSource
 from ...catalog.standby import standby_write_error
 from ...catalog.store import FORMAT_WITH_SOURCES
 from ...errors import ProgrammingError
 from ...executor.derived_tables import check_write
+from ...gateway.composed import at_position
 from ...gateway.gateway import Gateway
 from ...gateway.services.sources import PartitionStatus
 from ...gateway.table_format import check_upgraded
@@ -67,14 +67,20 @@ class SourceService:
         """Change some options. An empty value removes one."""
         if fixed := options.keys() & {"topic", "start"}:
             raise ProgrammingError(
-                f"cannot change the {min(fixed)} of a source", sqlstate="22023", hint="Use SEEK, or create another source."
+                f"cannot change the {min(fixed)} of a source",
+                sqlstate="22023",
+                hint="Use SEEK, or create another source.",
             )
         with self._changing(name) as (session, source):
-            source = replace(source, options=tuple(pair for pair in {**dict(source.options), **options}.items() if pair[1]))
+            source = replace(
+                source, options=tuple(pair for pair in {**dict(source.options), **options}.items() if pair[1])
+            )
             check_options(source)
             self._publish(name, source)
             offsets.fence(session, name)
-            session.execute(f"DELETE FROM {offsets.REJECTS} WHERE source = $1 AND slot >= $2", [name, max_rejects(source)])
+            session.execute(
+                f"DELETE FROM {offsets.REJECTS} WHERE source = $1 AND slot >= $2", [name, max_rejects(source)]
+            )
 
     def set_paused(self, name: str, *, is_paused: bool, error: str = "") -> None:
         """Pause or resume a source."""
@@ -108,7 +114,9 @@ class SourceService:
             catalog = self._gateway.catalog
             for name in {source.name for source in catalog.sources} - self._readers.keys():
                 if not self._is_closed and catalog.standby is None:
-                    self._readers[name] = Reader(self._gateway, self._open_session, name, partial(self._keeps, name))
+                    self._readers[name] = Reader(
+                        self._gateway, self._open_session, name, partial(self._keeps, name)
+                    )
 
     def close(self) -> None:
         """Stop all readers and wait for them, and let no new ones start."""
@@ -125,7 +133,9 @@ class SourceService:
             return name in self._readers
 
     @contextmanager
-    def _changing(self, name: str, new: KafkaSource | None = None) -> Iterator[tuple[LocalSession, KafkaSource]]:
+    def _changing(
+        self, name: str, new: KafkaSource | None = None
+    ) -> Iterator[tuple[LocalSession, KafkaSource]]:
         """Serialize the statements, and yield a session and the existing or `new` source. Raises errors.Error."""
         if self._gateway.catalog.standby is not None:
             raise standby_write_error()
@@ -134,7 +144,9 @@ class SourceService:
             if known and new:
                 raise ProgrammingError(f'source "{name}" already exists', sqlstate="42710")
             if (source := known or new) is None:
-                raise ProgrammingError(f'source "{name}" does not exist', sqlstate="42704", hint="SHOW SOURCES lists them.")
+                raise ProgrammingError(
+                    f'source "{name}" does not exist', sqlstate="42704", hint="SHOW SOURCES lists them."
+                )
             with source_session(self._open_session, source) as session:
                 yield session, source
         self.wake()
@@ -145,4 +157,6 @@ class SourceService:
             catalog = self._gateway.catalog
             sources = [other for other in catalog.sources if other.name != name]
             sources += [replace(source, revision=uuid.uuid4().hex)] if source else []
-            self._gateway.catalogs.publish(replace(catalog, sources=tuple(sorted(sources, key=lambda one: one.name))))
+            self._gateway.catalogs.publish(
+                replace(catalog, sources=tuple(sorted(sources, key=lambda other: other.name)))
+            )

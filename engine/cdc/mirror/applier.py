@@ -92,7 +92,11 @@ class Applier:
         positions = range(len(self._columns))
         values = (self._name(at) if texts is None else self._value(self._name(at), at) for at in positions)
         row = f"CAST([{', '.join(f'CAST({value} AS VARCHAR)' for value in values)}] AS VARCHAR)"
-        rows = None if texts is None else self._rows(positions, texts, [one.name for one, _ in self._columns])
+        rows = (
+            None
+            if texts is None
+            else self._rows(positions, texts, [column.name for column, _ in self._columns])
+        )
         query = f"SELECT count(*), sum(hash({row})) FROM {self._table if rows is None else _ROWS}"
         ((count, total),) = self._session.execute(query, None, rows).fetchall()
         return count, total or 0
@@ -143,7 +147,7 @@ class Applier:
         unchanged = next(at for at in range(len(self._columns)) if at not in known)
         texts, existed = _texts([row for _, row in rows], known), f"{self._name(unchanged)} IS NOT NULL"
         result = self._insert(known, texts, overwrites=True, returning=existed)
-        return sum(one for (one,) in result.fetchall())
+        return sum(value for (value,) in result.fetchall())
 
     def _update(self, known: Sequence[int], rows: Sequence[tuple[Values, Values]]) -> int:
         """Update some columns of rows, including their keys, and return how many of the rows existed."""

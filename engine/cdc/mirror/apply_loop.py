@@ -51,14 +51,14 @@ class Stream:
         self._subscription, self._name, self._progress = subscription, subscription.name, progress
         self._origin, self._next_origin = origin, origin
         tables = [
-            (one, one.stale.start_lsn if one.stale else origin.lsn)
-            for one in subscription.tables
-            if one.is_streamed
+            (table, table.stale.start_lsn if table.stale else origin.lsn)
+            for table in subscription.tables
+            if table.is_streamed
         ]
         starts = [lsn for _, lsn in tables] or [origin.lsn]
         self._first_lsn = max(origin.lsn, *starts)
         """From here on, all tables are at the same position."""
-        self._generation = max([origin.generation, *(one.generation for one, _ in tables)])
+        self._generation = max([origin.generation, *(table.generation for table, _ in tables)])
         self._batch = Batch(session, self._name, tables, min(starts), self._begin)
         self._batch.last_commit = origin.last_commit if min(starts) <= origin.lsn else None
         self._in_transaction = False
@@ -94,7 +94,7 @@ class Stream:
                 self._commit(batch.lsn)
                 self._confirm(connection, is_copying=poll_copies())
                 began_at_s, full_at_s = now_s, time.monotonic() + self._backlog_s()
-            if (is_due or not has_changes) and any(one.is_joining for one in self._current().tables):
+            if (is_due or not has_changes) and any(table.is_joining for table in self._current().tables):
                 return
 
     def advance(self, connection: Connection, lsn: int) -> None:
@@ -175,7 +175,9 @@ class Stream:
         )
         if has_joined:
             records.update(
-                self._session.context.gateway, self._name, lambda one: one.at_generation(self._generation)
+                self._session.context.gateway,
+                self._name,
+                lambda subscription: subscription.at_generation(self._generation),
             )
         progress.reach(lsn, time_us)
         progress.lsn, progress.error = lsn, None
@@ -186,7 +188,7 @@ class Stream:
         While a table copy needs the changes since its snapshot, zero is sent, which leaves the slot as it is.
         """
         is_held = is_copying or any(
-            one.stale and (one.stale.staged or one.is_joining) for one in self._current().tables
+            table.stale and (table.stale.staged or table.is_joining) for table in self._current().tables
         )
         durable_lsn = 0 if is_held else self._origin.lsn
         connection.put(pgoutput.status_update(self._batch.lsn, durable_lsn, time.time_ns() // 1000))

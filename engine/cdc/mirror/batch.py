@@ -53,7 +53,7 @@ class Batch:
         resumed: Collection[int] = (),
     ) -> None:
         self._session, self._name, self._begin, self._resumed = session, name, begin, resumed
-        self._waiting = sorted(tables, key=lambda one: -one[1])
+        self._waiting = sorted(tables, key=lambda pair: -pair[1])
         self._mirrored: dict[int, MirroredTable] = {}
         self._columns: dict[int, tuple[str, ...]] = {}
         self._tables: dict[int, _TableBuffer] = {}
@@ -139,7 +139,9 @@ class Batch:
             return None
         known, columns = mirrored.source.columns, self._columns[oid]
         if columns != tuple(
-            one.name for one in known if one.number <= mirrored.copied_number or one.name in columns
+            column.name
+            for column in known
+            if column.number <= mirrored.copied_number or column.name in columns
         ):
             raise schema_change_error(self._name, mirrored, "it had other columns for a while")
         with table_errors(self._name, mirrored):

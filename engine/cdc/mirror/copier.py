@@ -48,7 +48,9 @@ class _TableCopy:
 
 def drop_staging_tables(session: LocalSession, name: str, kept: Collection[MirroredTable] = ()) -> None:
     """Drop a subscription's staging tables, except those needed to resume the copies of the given tables."""
-    needed = {_staging(name, one.stale.staged.source).name for one in kept if one.stale and one.stale.staged}
+    needed = {
+        _staging(name, table.stale.staged.source).name for table in kept if table.stale and table.stale.staged
+    }
     for table in session.context.gateway.catalog.listed_tables():
         if table.key[0] == ORIGINS[0] and table.name.startswith(_prefix(name)) and table.name not in needed:
             session.execute(f"DROP TABLE {user_table(table)}").close()
@@ -82,12 +84,12 @@ class Copier:
         with closing(self._connect(is_replication=True)) as snapshot:
             lsn = source.begin_snapshot(snapshot)
             parts = self._prepare(snapshot, tables)
-            self._progress.estimated_rows = source.estimated_rows(snapshot, [one.now for one in parts])
+            self._progress.estimated_rows = source.estimated_rows(snapshot, [part.now for part in parts])
             self._progress.copied_rows, self._progress.copy_error = 0, None
-            if sum(sum(one.blocks) for one in parts) <= STEP_BLOCKS:
+            if sum(sum(part.blocks) for part in parts) <= STEP_BLOCKS:
                 self._install(parts, lsn, lambda part, applier: self._load(snapshot, part.now, applier, None))
             else:
-                starts = {one.now.oid: self._stage(snapshot, one, lsn) for one in parts}
+                starts = {part.now.oid: self._stage(snapshot, part, lsn) for part in parts}
                 snapshot.close()
                 self._install(parts, self._catch_up(parts, starts, lsn), self._from_staging)
         self._progress.estimated_rows = self._progress.copied_rows
@@ -115,7 +117,7 @@ class Copier:
                     ) from None
         with closing(self._connect()) as control, publications.catalog_snapshot(control):
             latest = publications.published_tables(control, self._subscription, is_for_copy=True)
-        if any(latest.get(one.now.oid) != one.now for one in parts):
+        if any(latest.get(part.now.oid) != part.now for part in parts):
             raise RestartError("a published table was rewritten after the snapshot")
         for part in parts:
             if part.now.columns != part.table.source.columns:
@@ -125,7 +127,7 @@ class Copier:
                     schema.create_table(self._session, replace(part.table, source=part.now))
             if part.table.keeps_rows and not self._count(part):
                 # After a crash, the rows of this copy must not pass for the mirror's own.
-                self._update(part, lambda one: replace(one, keeps_rows=False))
+                self._update(part, lambda mirrored: replace(mirrored, keeps_rows=False))
         return parts
 
     def _load(self, snapshot: Connection, table: SourceTable, applier: Applier, blocks: range | None) -> int:
@@ -149,9 +151,13 @@ class Copier:
         with self._table_errors(part.table):
             types = schema.wanted_types(self._session, part.table, part.now)
             table = self._gateway.catalog.listed_table(*staging.key)
-            is_usable = table and table.primary_key and {one.name: one.type for one in table.columns} == types
+            is_usable = (
+                table
+                and table.primary_key
+                and {column.name: column.type for column in table.columns} == types
+            )
             if staged is None or staged.source != part.now or not is_usable:
-                self._update(part, lambda one: one.with_staleness(staged=None))
+                self._update(part, lambda mirrored: mirrored.with_staleness(staged=None))
                 schema.create_table(self._session, staging, types, replaces=True)
                 self._gateway.access.change(lambda access: access.without_objects([(RELATION, *staging.key)]))
                 staged = Staged(part.now, lsn, 0)
@@ -171,7 +177,7 @@ class Copier:
 
         The other tables then need not wait for that.
         """
-        tables = [(_staging(self._name, one.now), starts[one.now.oid]) for one in parts]
+        tables = [(_staging(self._name, part.now), starts[part.now.oid]) for part in parts]
         resumed = {oid for oid, lsn in starts.items() if lsn < snapshot_lsn}
         batch = Batch(self._session, self._name, tables, min(starts.values()), self._begin, resumed)
         with closing(self._connect(is_replication=True)) as connection:
@@ -180,12 +186,15 @@ class Copier:
             try:
                 for messages in source.stream(connection, slot, self._subscription.publications, batch.lsn):
                     connection.put(pgoutput.status_update(batch.lsn, 0, time.time_ns() // 1000))
-                    if not all(batch.add(pgoutput.decode(bytes(one)), len(one), end_lsn) for one in messages):
+                    if not all(
+                        batch.add(pgoutput.decode(bytes(message)), len(message), end_lsn)
+                        for message in messages
+                    ):
                         break
                 batch.flush()
             except TableError as error:
-                failed = next(one for one in parts if _staging(self._name, one.now).key == error.key)
-                self._update(failed, lambda one: one.with_staleness(staged=None))
+                failed = next(part for part in parts if _staging(self._name, part.now).key == error.key)
+                self._update(failed, lambda mirrored: mirrored.with_staleness(staged=None))
                 raise RestartError("a table has changed during its copy") from None
         self._commit()
         return end_lsn
@@ -258,7 +267,9 @@ class Copier:
     def _update(self, part: _TableCopy, change: Callable[[MirroredTable], MirroredTable]) -> None:
         """Apply `change` to the catalog's record of a table that is being copied, and publish it."""
         records.update(
-            self._gateway, self._name, lambda one: one.with_table(change(one.table(part.table.key)))
+            self._gateway,
+            self._name,
+            lambda subscription: subscription.with_table(change(subscription.table(part.table.key))),
         )
 
     @contextmanager

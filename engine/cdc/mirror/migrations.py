@@ -34,12 +34,12 @@ def match_sources(
 
     They are matched by name, since a table may have been swapped in, or else by OID.
     """
-    oids = {one.key: one.source.oid for one in subscription.tables}
+    oids = {table.key: table.source.oid for table in subscription.tables}
     # Several published names may fold to one here. The table's own source then comes last, and stays.
-    ordered = sorted(published.values(), key=lambda one: oids.get(schema.local_key(one)) == one.oid)
-    found = {key: one for one in ordered if (key := schema.local_key(one)) in oids}
-    taken = {one.oid for one in found.values()}
-    for table in sorted(subscription.tables, key=lambda one: one.is_gone):
+    ordered = sorted(published.values(), key=lambda source: oids.get(schema.local_key(source)) == source.oid)
+    found = {key: source for source in ordered if (key := schema.local_key(source)) in oids}
+    taken = {source.oid for source in found.values()}
+    for table in sorted(subscription.tables, key=lambda mirrored: mirrored.is_gone):
         if table.key not in found and table.source.oid in published.keys() - taken:
             found[table.key] = published[table.source.oid]
             taken.add(table.source.oid)
@@ -106,8 +106,8 @@ class Migrations:
         for table in subscription.tables:
             if table.key not in copying and (step := self._step(subscription, table, sources.get(table.key))):
                 yield step
-        taken, keys = {one.oid for one in sources.values()}, set[tuple[str, str]]()
-        for current in (one for one in published.values() if one.oid not in taken):
+        taken, keys = {source.oid for source in sources.values()}, set[tuple[str, str]]()
+        for current in (source for source in published.values() if source.oid not in taken):
             try:
                 table = new_table(self._session, current)
             except Error as error:
@@ -206,7 +206,9 @@ class Migrations:
         ):
             with suppress(LockTimeoutError, ProgrammingError):
                 self._session.execute(f"DROP TABLE IF EXISTS {schema.sql_name(table)}").close()
-                records.update(self._gateway, self._name, lambda one: one.without_table(table.key))
+                records.update(
+                    self._gateway, self._name, lambda subscription: subscription.without_table(table.key)
+                )
 
     def _has_local_additions(self, mirrored: MirroredTable) -> bool:
         """Return whether dropping a mirror could lose local rows, dependents, grants, indexes or a sort key."""
@@ -215,9 +217,9 @@ class Migrations:
             return False
         if not mirrored.source.columns_version:  # An earlier release has not recorded whether it keeps rows.
             return True
-        access, texts = catalog.access, [one.sql for one in catalog.definitions]
+        access, texts = catalog.access, [definition.sql for definition in catalog.definitions]
         is_used = mirrored.key[1] in identifiers(
-            "\n".join([*texts, *(one.query for one in catalog.options.values())])
+            "\n".join([*texts, *(options.query for options in catalog.options.values())])
         )
         has_rules = (
             relation in access.grants or relation in access.row_security or access.columns_of(relation)
@@ -253,7 +255,8 @@ class Migrations:
     def _is_former_name(self, key: tuple[str, str]) -> bool:
         """Return whether a name is that of the view left behind when a mirrored table was renamed."""
         return any(
-            one.key == ("VIEW", *key) and _FORMER_NAME in one.sql for one in self._gateway.catalog.definitions
+            definition.key == ("VIEW", *key) and _FORMER_NAME in definition.sql
+            for definition in self._gateway.catalog.definitions
         )
 
     def _drop_former_name_view(self, key: tuple[str, str]) -> None:

@@ -54,7 +54,7 @@ class Progress:
 
     def time_at(self, lsn: int) -> int:
         """Return the source's time up to which everything is applied once an LSN is reached."""
-        return max([self.as_of_us, *(one.time_us for one in self._unreached if one.wal_lsn <= lsn)])
+        return max([self.as_of_us, *(sample.time_us for sample in self._unreached if sample.wal_lsn <= lsn)])
 
     def reach(self, lsn: int, time_us: int = 0) -> None:
         """Advance the time up to which the mirror is current, now that all commits before an LSN are visible."""
@@ -68,7 +68,9 @@ def status_of(
 ) -> SubscriptionStatus:
     """Return the row of `duckraft.subscriptions`. `progress` is None except on the primary."""
     known, tables = progress or Progress(), subscription.tables
-    error, hint = next(((one.error, one.stale.hint) for one in tables if one.stale and one.error), ("", ""))
+    error, hint = next(
+        ((table.error, table.stale.hint) for table in tables if table.stale and table.error), ("", "")
+    )
     state: str | None = None
     if not subscription.is_active:
         state, error, hint = (
@@ -79,11 +81,11 @@ def status_of(
     elif (failure := known.error or known.copy_error) is not None:
         state, error, hint = "retrying", failure.message, failure.hint or ""
     elif progress is not None:
-        is_copying = any(one.stale and not (one.error or one.is_gone) for one in tables)
+        is_copying = any(table.stale and not (table.error or table.is_gone) for table in tables)
         state = "starting" if not known.lsn else "copying" if is_copying else "streaming"
     notices = [
         *known.unmirrored,
-        *(f'table "{one.name}": {text}' for one in tables for text in _notices(one)),
+        *(f'table "{table.name}": {text}' for table in tables for text in _notices(table)),
     ]
     return SubscriptionStatus(
         subscription.name,
@@ -100,7 +102,7 @@ def status_of(
         subscription.address,
         ", ".join(subscription.publications),
         subscription.slot or None,
-        "\n".join(f'"{one.name}" is {one.stale}' for one in tables if one.stale) or None,
+        "\n".join(f'"{table.name}" is {table.stale}' for table in tables if table.stale) or None,
         "\n".join(notices) or None,
     )
 

@@ -110,7 +110,10 @@ def published_tables(
         entries[int(oid)].append(json.loads(entry))
     # A partition is published as its topmost published ancestor.
     roots = {oid: some for oid, some in entries.items() if len(entries.keys() & some[0]["ancestors"]) == 1}
-    columns, known = _columns(connection, roots), {one.source.oid: one.source for one in subscription.tables}
+    columns, known = (
+        _columns(connection, roots),
+        {table.source.oid: table.source for table in subscription.tables},
+    )
     return {
         oid: _with_row_filter(
             connection, _table(oid, some, columns[oid]), some, known.get(oid), is_for_copy=is_for_copy
@@ -158,7 +161,7 @@ def _table(oid: int, entries: list[dict[str, Any]], attributes: list[_Attribute]
         columns_version=str(sum(int(version) for _, _, version in attributes)),
         options_version=" ".join(entry["options_version"] for entry in entries),
         omits_deletes=not all(
-            any(one["publication"][name] for one in entries) for name in ("pubdelete", "pubtruncate")
+            any(entry["publication"][name] for entry in entries) for name in ("pubdelete", "pubtruncate")
         ),
     )
 
@@ -183,7 +186,7 @@ def _with_row_filter(
 
     Deparsing locks the table, so the known text is reused if it is unchanged or the table is busy.
     """
-    if not all((one["entry"] or {}).get("prqual") for one in entries):
+    if not all((entry["entry"] or {}).get("prqual") for entry in entries):
         return table
     text = known.row_filter if known is not None and known.membership == table.membership else _UNKNOWN_FILTER
     if (
@@ -196,7 +199,7 @@ def _with_row_filter(
         connection.query("SAVEPOINT printing; SET LOCAL lock_timeout = '100ms'")
         try:
             text = " OR ".join(
-                f"({connection.query(query.format(one['entry']['oid']))[0][0]})" for one in entries
+                f"({connection.query(query.format(entry['entry']['oid']))[0][0]})" for entry in entries
             )
         except SourceError as error:
             if error.sqlstate != "55P03":

@@ -51,7 +51,11 @@ def add_notice(gateway: Gateway, name: str, source: SourceTable, text: str) -> N
             else table
         )
 
-    update(gateway, name, lambda one: replace(one, tables=tuple(map(with_notice, one.tables))))
+    update(
+        gateway,
+        name,
+        lambda subscription: replace(subscription, tables=tuple(map(with_notice, subscription.tables))),
+    )
 
 
 def put(gateway: Gateway, name: str, subscription: Subscription | None) -> None:
@@ -66,9 +70,14 @@ def _publish(gateway: Gateway, name: str, subscription: Subscription | None) -> 
     The caller holds the write lock.
     """
     catalog = gateway.catalog
-    by_name = {one.name: one for one in catalog.subscriptions} | {name: subscription}
+    by_name = {subscription.name: subscription for subscription in catalog.subscriptions} | {
+        name: subscription
+    }
     changed = replace(
-        catalog, subscriptions=tuple(one for _, one in sorted(by_name.items()) if one is not None)
+        catalog,
+        subscriptions=tuple(
+            subscription for _, subscription in sorted(by_name.items()) if subscription is not None
+        ),
     )
     if changed.subscriptions != catalog.subscriptions:
         if need_newest_format(changed.subscriptions) and not need_newest_format(catalog.subscriptions):

@@ -161,7 +161,7 @@ def wanted_types(session: LocalSession, mirrored: MirroredTable, current: Source
     """Return the DuckDB type that each published column should have in the mirror, keeping users' choices."""
     present = _types(session, mirrored)
     old_names = {new: old for old, new in _renames(mirrored, current, present).items()}
-    default_types = {(fold(one.name), local_type(one)) for one in mirrored.known_columns}
+    default_types = {(fold(column.name), local_type(column)) for column in mirrored.known_columns}
     published, types = {name for name, _ in default_types}, {}
     for column in current.columns:
         name = old_names.get(column.name, fold(column.name))
@@ -188,16 +188,20 @@ def alter_to_match(
     new_key = {} if any(kind.endswith(_NOT_INDEXABLE) for kind in new_key.values()) else new_key
     has_same_key = key.keys() == new_key.keys() and all(_is_widened(key[name], new_key[name]) for name in key)
     numbers = {
-        fold(one.name): one.number for one in mirrored.source.columns if current.oid == mirrored.source.oid
+        fold(column.name): column.number
+        for column in mirrored.source.columns
+        if current.oid == mirrored.source.oid
     }
-    reuses_name = any(numbers.get(fold(one.name), one.number) != one.number for one in current.columns)
+    reuses_name = any(
+        numbers.get(fold(column.name), column.number) != column.number for column in current.columns
+    )
     if keeps_rows and (reuses_name or not (key and has_same_key)):
         obstacle = "a column has the former name of another" if reuses_name else "it has no key, or a new one"
         raise NotSupportedError(
             f"a copy cannot keep the rows that only the mirror may have, because {obstacle}",
             hint="Save those rows, and add WITH (resync = true) to the following statement.",
         )
-    obsolete = {fold(one.name) for one in mirrored.known_columns} - set(map(fold, wanted))
+    obsolete = {fold(column.name) for column in mirrored.known_columns} - set(map(fold, wanted))
     if mirrored.is_created and not has_same_key:
         kept = [sql for sql in indexes(session, mirrored) if obsolete.isdisjoint(identifiers(sql))]
         create_table(session, replace(mirrored, source=current), wanted, replaces=True)
@@ -214,8 +218,8 @@ def alter_to_match(
         elif old != kind:
             using = "" if keeps_rows or _is_widened(old, kind) else " USING NULL"
             actions += [
-                f"ALTER COLUMN {quote_identifier(name)} {one}"
-                for one in ("DROP DEFAULT", f"TYPE {kind}{using}")
+                f"ALTER COLUMN {quote_identifier(name)} {action}"
+                for action in ("DROP DEFAULT", f"TYPE {kind}{using}")
             ]
     for action in (
         *actions,
@@ -235,8 +239,10 @@ def _renames(mirrored: MirroredTable, current: SourceTable, present: Collection[
 
     A column whose new name is still in use here is left out, and gets its values from the copy.
     """
-    names = {one.number: one.name for one in current.columns if fold(one.name) not in present}
-    old = {one.number: fold(one.name) for one in mirrored.known_columns if fold(one.name) in present}
+    names = {column.number: column.name for column in current.columns if fold(column.name) not in present}
+    old = {
+        column.number: fold(column.name) for column in mirrored.known_columns if fold(column.name) in present
+    }
     return {
         old[number]: names[number]
         for number in old.keys() & names.keys()

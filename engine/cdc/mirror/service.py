@@ -114,25 +114,28 @@ class SubscriptionService:
 
     def set_stops_on_change(self, name: str, *, stops: bool) -> None:
         """Set whether a schema change on the publisher stops the subscription, instead of being followed."""
-        self._alter(name, lambda one: replace(one, stops_on_change=stops))
+        self._alter(name, lambda subscription: replace(subscription, stops_on_change=stops))
 
     def set_enabled(self, name: str, *, is_enabled: bool) -> None:
         """Pause a subscription, or resume it and clear its errors. Resuming requires a slot."""
         if is_enabled:
-            self._alter(name, lambda one: replace(_without_errors(_require_slot(one)), is_enabled=True))
+            self._alter(
+                name,
+                lambda subscription: replace(_without_errors(_require_slot(subscription)), is_enabled=True),
+            )
         else:
-            self._alter(name, lambda one: replace(one, is_enabled=False))
+            self._alter(name, lambda subscription: replace(subscription, is_enabled=False))
 
     def set_connection(self, name: str, conninfo: str) -> None:
         """Store a new connection string, and refresh the subscription if it was restored without its password."""
         address = address_of(conninfo)
-        self._alter(name, lambda one: replace(one, conninfo=conninfo, address=address))
+        self._alter(name, lambda subscription: replace(subscription, conninfo=conninfo, address=address))
         if (subscription := records.find(self._gateway, name)).lacks_password and subscription.slot:
             self.refresh(name, subscription.owner, copy_data=True)
 
     def release_slot(self, name: str) -> None:
         """Disable a subscription and forget its replication slot, which stays on the publisher."""
-        self._alter(name, lambda one: replace(one, slot="", is_enabled=False))
+        self._alter(name, lambda subscription: replace(subscription, slot="", is_enabled=False))
 
     def drop(self, name: str) -> Sequence[Notice]:
         """Stop and drop a subscription with its slot, and return notices about the slot. The tables stay."""
@@ -145,8 +148,12 @@ class SubscriptionService:
         # The lag comes first: a table is marked stale before the others move on.
         lags_s = {name: worker.progress.lag_s for name, worker in list(workers.items())}
         return [
-            status_of(one, workers[one.name].progress if one.name in lags_s else None, lags_s.get(one.name))
-            for one in self._gateway.catalog.subscriptions
+            status_of(
+                subscription,
+                workers[subscription.name].progress if subscription.name in lags_s else None,
+                lags_s.get(subscription.name),
+            )
+            for subscription in self._gateway.catalog.subscriptions
         ]
 
     def wake(self) -> None:
@@ -154,10 +161,16 @@ class SubscriptionService:
         with self._workers_lock:
             if self._is_closed or not self._gateway.accepts_writes:
                 return
-            self._workers = {name: one for name, one in self._workers.items() if one.is_alive}
-            for one in self._gateway.catalog.subscriptions:
-                if one.slot and one.name != self._paused and one.name not in self._workers:
-                    self._workers[one.name] = Worker(self._gateway, self._open_session, one.name)
+            self._workers = {name: worker for name, worker in self._workers.items() if worker.is_alive}
+            for subscription in self._gateway.catalog.subscriptions:
+                if (
+                    subscription.slot
+                    and subscription.name != self._paused
+                    and subscription.name not in self._workers
+                ):
+                    self._workers[subscription.name] = Worker(
+                        self._gateway, self._open_session, subscription.name
+                    )
 
     def close(self) -> None:
         """Stop all workers and wait for them, and let no new ones start."""
@@ -177,7 +190,7 @@ class SubscriptionService:
         with self._statement:
             if not is_new:
                 records.find(self._gateway, name)
-            elif any(one.name == name for one in self._gateway.catalog.subscriptions):
+            elif any(subscription.name == name for subscription in self._gateway.catalog.subscriptions):
                 raise ProgrammingError(f'subscription "{name}" already exists', sqlstate="42710")
             with self._workers_lock:
                 self._paused, worker = name, self._workers.get(name)
@@ -232,7 +245,7 @@ class SubscriptionService:
                 return subscription.at_generation(origin.generation)
         _plan_refresh(session, connection, subscription, copy_data=True)
         source.drop_slot(connection, slot)  # This fails while the original of a restored database uses it.
-        tables = (one.marked_stale("changes were lost", origin.as_of_us) for one in subscription.tables)
+        tables = (table.marked_stale("changes were lost", origin.as_of_us) for table in subscription.tables)
         records.put(
             self._gateway, name, subscription := replace(subscription, tables=tuple(tables), system_id="")
         )
@@ -324,7 +337,7 @@ def _plan_refresh(
 
 def _without_errors(subscription: Subscription) -> Subscription:
     """Return the subscription with its own error and its tables' copy errors cleared."""
-    tables = tuple(one.with_staleness(error="", hint="") for one in subscription.tables)
+    tables = tuple(table.with_staleness(error="", hint="") for table in subscription.tables)
     return replace(subscription.with_error(), tables=tables)
 
 

@@ -72,7 +72,9 @@ def compare(
     This uses the snapshots that `align` has begun, and ends the local one. Raises errors.Error.
     """
     appliers = {
-        one.key: Applier(session, subscription.name, one) for one in subscription.tables if not one.stale
+        table.key: Applier(session, subscription.name, table)
+        for table in subscription.tables
+        if not table.stale
     }
     local = {key: applier.checksum() for key, applier in appliers.items()}
     session.execute("COMMIT").close()

@@ -119,7 +119,7 @@ class Worker:
             if not self._should_run:
                 return None
             if error.message not in (
-                one and one.message for one in (self.progress.error, self.progress.copy_error)
+                error and error.message for error in (self.progress.error, self.progress.copy_error)
             ):
                 log.warning("subscription %s: %s", self._name, error.message)
             return error
@@ -153,7 +153,9 @@ class Worker:
                 records.update(
                     self._gateway,
                     self._name,
-                    lambda one: replace(one.at_generation(origin.generation), system_id=state.system_id),
+                    lambda subscription: replace(
+                        subscription.at_generation(origin.generation), system_id=state.system_id
+                    ),
                 )
                 migrations = Migrations(session, control, self._name, progress, lambda: self._copying)
                 migrations.follow()
@@ -161,7 +163,7 @@ class Worker:
                 if (
                     self._copying
                     and self._copier
-                    and not any(one.is_streamed or one.error for one in self._subscription.tables)
+                    and not any(table.is_streamed or table.error for table in self._subscription.tables)
                 ):
                     progress.error = None
                     self._copier.join(apply_loop.SAMPLE_S)  # No table needs the stream yet.
@@ -179,14 +181,14 @@ class Worker:
         is_running, subscription, now_s = bool(self._copying), self._subscription, time.monotonic()
         if not subscription.is_active:
             raise RestartError("a copy has stopped the subscription")
-        if is_running or any(one.is_joining for one in subscription.tables):
+        if is_running or any(table.is_joining for table in subscription.tables):
             return is_running
-        waiting = [one for one in subscription.tables if one.stale and not one.is_gone]
-        due = [one for one in waiting if self._retry_at_s.get(one.key, 0) <= now_s]
+        waiting = [table for table in subscription.tables if table.stale and not table.is_gone]
+        due = [table for table in waiting if self._retry_at_s.get(table.key, 0) <= now_s]
         if not waiting:
             self.progress.copy_error = None
-        if due := [one for one in due if not one.error] or due[:1]:
-            self._copying = frozenset(one.key for one in due)
+        if due := [table for table in due if not table.error] or due[:1]:
+            self._copying = frozenset(table.key for table in due)
             try:
                 self._copier = start_thread(
                     partial(self._copy, due), name=f"duckraft-copy-{self._name}", daemon=True
@@ -226,7 +228,11 @@ class Worker:
     def _update(self, key: tuple[str, str], change: Callable[[MirroredTable], MirroredTable]) -> None:
         """Apply `change` to a mirrored table's catalog record. A failure is only noted in the progress."""
         try:
-            records.update(self._gateway, self._name, lambda one: one.with_table(change(one.table(key))))
+            records.update(
+                self._gateway,
+                self._name,
+                lambda subscription: subscription.with_table(change(subscription.table(key))),
+            )
         except Error as error:  # The next attempt meets the cause again.
             self.progress.error = error
 

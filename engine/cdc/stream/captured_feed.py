@@ -86,7 +86,7 @@ class CapturedFeed:
         self.connection = gateway.instance.cursor()
         settings.apply_baseline(self.connection)
         self._buffers = {
-            one.key: ChangeBuffer(self.connection, at, one) for at, one in enumerate(self.tables)
+            table.key: ChangeBuffer(self.connection, at, table) for at, table in enumerate(self.tables)
         }
         self._is_checked = not self._is_time
 
@@ -111,7 +111,7 @@ class CapturedFeed:
         """Restore the tables' rows as of the feed's start into the buffers, and return a query for each."""
         buffered = list(self._buffers.values())
         read_snapshot(self._subscriber.gateway, self._timeline, self.start, buffered, self._owners)
-        return [f"SELECT * EXCLUDE (change, sign) FROM {one.name}" for one in buffered]
+        return [f"SELECT * EXCLUDE (change, sign) FROM {buffer.name}" for buffer in buffered]
 
     def decode(self, limit: int | None) -> Decoded | None:
         """Return the next batch of commits or the next catalog change up to `limit`, or None for now.
@@ -126,7 +126,7 @@ class CapturedFeed:
         if decoded := self._commits(limit):
             return decoded
         earliest = self._logs.peek(limit)
-        if entry := next((one for one in earliest if isinstance(one.change, CatalogChange)), None):
+        if entry := next((entry for entry in earliest if isinstance(entry.change, CatalogChange)), None):
             self._take_catalog(entry)
             return self._check(entry.key) or Decoded([replace(entry.change, position=entry.key)], ())
         self._check_stalled()
@@ -148,7 +148,7 @@ class CapturedFeed:
         wanted, size_bytes = set[str]().union(*self._owners.values()), 0
         while len(changes) < _BATCH and size_bytes < BATCH_BYTES:
             earliest = self._logs.peek(limit)
-            if not earliest or any(isinstance(one.change, CatalogChange) for one in earliest):
+            if not earliest or any(isinstance(entry.change, CatalogChange) for entry in earliest):
                 break
             if (parts := self._logs.take_commits(earliest, wanted)) is None:
                 break
@@ -157,9 +157,11 @@ class CapturedFeed:
                 changes.append(replace(earliest[0].change, position=earliest[0].key))
         for key, rows in values.items():
             self._buffers[key].add_values(rows)
-        if all(one.is_empty for one in self._buffers.values()):
+        if all(buffer.is_empty for buffer in self._buffers.values()):
             return Decoded(changes, ()) if changes else None
-        return Decoded(changes, [net_changes.changes(one.table, one.name) for one in self._buffers.values()])
+        return Decoded(
+            changes, [net_changes.changes(buffer.table, buffer.name) for buffer in self._buffers.values()]
+        )
 
     def _buffer_rows(self, number: int, entry: Entry, values: dict[Key, list[Row]]) -> int:
         """Buffer a commit's old and new rows of the subscribed tables, and return the size of its Arrow data.
@@ -195,7 +197,7 @@ class CapturedFeed:
     def _follow(self) -> None:
         """Update from the catalog which replication groups' logs are read, and which have each table's changes."""
         grouped = self.catalog.grouped if self._is_time else {}
-        self._logs.follow({group.lower() for one in grouped.values() for group in one.groups})
+        self._logs.follow({group.lower() for distributed in grouped.values() for group in distributed.groups})
         for key in self._subscriber.keys:
             groups = sorted({group.lower() for group in grouped[key].groups}) if key in grouped else [HOME]
             # Each copy of a reference table has all its changes.
@@ -238,7 +240,7 @@ class CapturedFeed:
 
     def _is_changing(self, key: Key) -> bool:
         """Return whether the metadata group or one of a table's groups shows unfinished DDL on it."""
-        return any(one is not None and is_changing(one, key) for one in self._catalogs(key))
+        return any(catalog is not None and is_changing(catalog, key) for catalog in self._catalogs(key))
 
     def _uncaptured(self) -> list[Key]:
         """Return the subscribed tables whose changed rows are not all in the logs that this feed reads."""
@@ -246,7 +248,8 @@ class CapturedFeed:
         return [
             key
             for key in keys
-            if key in grouped or not all(one and is_streamed(one, key) for one in self._catalogs(key))
+            if key in grouped
+            or not all(catalog and is_streamed(catalog, key) for catalog in self._catalogs(key))
         ]
 
     def _skip_past_ddl(self, *, is_starting: bool) -> None:
@@ -256,15 +259,19 @@ class CapturedFeed:
         """
 
         def is_unsettled(key: Key) -> bool:
-            one = self.catalog.grouped.get(key)
-            return self._is_changing(key) or bool(one and one.change) or key in self.catalog.resharding.closed
+            distributed = self.catalog.grouped.get(key)
+            return (
+                self._is_changing(key)
+                or bool(distributed and distributed.change)
+                or key in self.catalog.resharding.closed
+            )
 
         while any(map(is_unsettled, self._subscriber.keys)) or (is_starting and not self._all_capture()):
             earliest = self._logs.peek(None)
             for entry in earliest:
                 self._logs.logs[entry.log].take()
                 self._logs.position = entry.key
-            if any(isinstance(one.change, CatalogChange) for one in earliest):
+            if any(isinstance(entry.change, CatalogChange) for entry in earliest):
                 self._follow()
             if not earliest:
                 self._check_stalled()
@@ -276,7 +283,7 @@ class CapturedFeed:
         setting = self.catalog.archive.capture
         logs = self._logs.logs.values()
         lacks = any(self.catalog.listed_table(*key) for key in self._uncaptured())
-        return not lacks and all(one.catalog and one.catalog.archive.capture == setting for one in logs)
+        return not lacks and all(log.catalog and log.catalog.archive.capture == setting for log in logs)
 
     def _find(self, key: Key) -> Table:
         """Return a table as defined at the current position. Raises UncapturedError or 42P01 if it is missing."""
@@ -293,7 +300,9 @@ class CapturedFeed:
         if not self._is_time and (live is None or live.columns != table.columns):
             raise UncapturedError(self.position)
         generated = () if live is None else described_columns(gateway, live).generated
-        return replace(table, columns=tuple(one for one in table.columns if one.name not in generated))
+        return replace(
+            table, columns=tuple(column for column in table.columns if column.name not in generated)
+        )
 
     def _text(self, position: int) -> str:
         """Format a log position or commit time, with its timeline, as subscribers see it."""

@@ -177,14 +177,18 @@ class Decoder:
             return None
         commits = [change for change in changes if isinstance(change, Commit)]
         active_buffers = [
-            one.caught for one in self._watches if one.caught is not None and one.hold is _Suspension.NONE
+            watch.caught
+            for watch in self._watches
+            if watch.caught is not None and watch.hold is _Suspension.NONE
         ]
         self._replay.run(commits, active_buffers)
         self._unwritten_bytes += sum(commit.size_bytes for commit in commits)
         redefined = self._finish_batch(changes)
         if all(buffer.is_empty for buffer in buffers):
             return Decoded(changes, (), redefined)
-        return Decoded(changes, [net_changes.changes(one.table, one.name) for one in buffers], redefined)
+        return Decoded(
+            changes, [net_changes.changes(buffer.table, buffer.name) for buffer in buffers], redefined
+        )
 
     def close(self) -> None:
         """Close the decoder's connection."""
@@ -235,9 +239,9 @@ class Decoder:
                 self._suspend_capture(watch, next_catalog)
             self._replayer.apply([last])
         affected = (
-            one
-            for one in self._watches
-            if isinstance(last, CatalogChange) or one.hold is not _Suspension.NONE
+            watch
+            for watch in self._watches
+            if isinstance(last, CatalogChange) or watch.hold is not _Suspension.NONE
         )
         redefined = [self._resume_capture(watch, len(changes) - 1) for watch in affected]
         return next(filter(None, redefined), None)

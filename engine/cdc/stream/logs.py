@@ -81,7 +81,7 @@ class Log:
         """This holds the undelivered entries that end distributed transactions, by transaction name."""
         self._after = after
         self._is_time = is_time
-        start = base.start if base else min((one.after for one in timeline.segments()), default=0)
+        start = base.start if base else min((segment.after for segment in timeline.segments()), default=0)
         self._changes = Changes(timeline, start, scratch)
         self._catalog: Catalog | bytes | None = base.catalog if base else None
         self._catalog_position = base.catalog_position if base else 0
@@ -193,13 +193,15 @@ class MergedLogs:
         The list is empty if they are past `limit`, or while a log might still receive an earlier one.
         """
         while True:
-            log = min(self.logs.values(), key=lambda one: (one.horizon, bool(one.entries)))
+            log = min(self.logs.values(), key=lambda other: (other.horizon, bool(other.entries)))
             key = log.horizon
             self.position = max(self.position, key - 1 if limit is None else min(key - 1, limit))
             if limit is not None and key > limit:
                 return []
             if log.entries:
-                return [one.entries[0] for one in self.logs.values() if one.entries and one.horizon == key]
+                return [
+                    other.entries[0] for other in self.logs.values() if other.entries and other.horizon == key
+                ]
             if not log.read(limit) and log.horizon == key:
                 return []
 
@@ -230,7 +232,7 @@ class MergedLogs:
                     decider_of(entry.ends), "was not capturing when it decided a transaction"
                 )
             self.position = max(self.position, entry.key)
-        return [one for one in parts if one.log in wanted]
+        return [part for part in parts if part.log in wanted]
 
     def check_exists(self, name: str) -> None:
         """Raise OperationalError if a replication group was dropped, or its archive has begun a new timeline."""
@@ -244,7 +246,7 @@ class MergedLogs:
         """Open a group's log and wait until it reaches the position. Return None if it has no archive yet."""
         home = self.logs[HOME].timeline
         groups = (group for outline in outlines_from(home, self.position) for group in outline.groups)
-        if (id_ := next((one.id for one in groups if one.name.lower() == name), None)) is None:
+        if (id_ := next((group.id for group in groups if group.name.lower() == name), None)) is None:
             return None
         location = group_location(home.objects.location, home.name, id_)
         found = timelines(Objects.open(location, self._key_file or None).with_retries(interruption.check))
@@ -261,7 +263,7 @@ class MergedLogs:
 def base_before(timeline: Timeline, key: int, *, is_time: bool) -> BaseBackup | None:
     """Return the last base backup that had ended by a time or position, or None."""
     bases = map(timeline.base, reversed(timeline.base_ids()))
-    return next((one for one in bases if (one.end_us if is_time else one.end) <= key), None)
+    return next((base for base in bases if (base.end_us if is_time else base.end) <= key), None)
 
 
 def table_of(captured: Operation) -> tuple[str, str]:

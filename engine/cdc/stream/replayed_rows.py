@@ -48,9 +48,11 @@ class Replay:
             if shard != self._shard:
                 use_shard(self.connection, shard)
                 self._shard = shard
-            shard_buffers = {one.table.key: one for one in buffers if shard in one.table.placements}
+            shard_buffers = {
+                buffer.table.key: buffer for buffer in buffers if shard in buffer.table.placements
+            }
             target_of = self._targets(shard_buffers)
-            for key, some in groupby(operations, key=lambda one: target_of(one[1])):
+            for key, some in groupby(operations, key=lambda pair: target_of(pair[1])):
                 if key is None:
                     for operation in merge_operations(operation for _, operation in some):
                         interruption.check()
@@ -70,7 +72,11 @@ class Replay:
         self, shard_buffers: dict[tuple[str, str], ChangeBuffer]
     ) -> Callable[[Operation], tuple[str, str] | None]:
         """Return a function that finds which of these tables an operation writes, if any."""
-        schemas = {fold(one.name) for one in self._gateway.catalog.definitions if one.kind == "SCHEMA"}
+        schemas = {
+            fold(definition.name)
+            for definition in self._gateway.catalog.definitions
+            if definition.kind == "SCHEMA"
+        }
 
         def target_of(operation: Operation) -> tuple[str, str] | None:
             sql = operation.sql[: operation.head or None]
@@ -87,7 +93,7 @@ class Replay:
     def _capture(self, buffer: ChangeBuffer, shard: int, operations: Iterable[_Numbered]) -> None:
         """Replay operations on one shard of a subscribed table, and buffer the rows that they change."""
         has_rowids = all(fold(column.name) != "rowid" for column in self._defined(buffer).columns)
-        for is_listed, some in groupby(operations, key=lambda one: has_rowids and _lists_rows(one[1])):
+        for is_listed, some in groupby(operations, key=lambda pair: has_rowids and _lists_rows(pair[1])):
             waiting = list(some)
             step = MAX_MERGED_INSERTS if is_listed else 1
             for start in range(0, len(waiting), step):

@@ -23,7 +23,7 @@ class ChangeBuffer:
         self.table = table
         self.is_empty = True
         self._connection = connection
-        types = [one.type for one in table.columns]
+        types = [column.type for column in table.columns]
         self._fields = [
             ("change", "INTEGER"),
             ("sign", "BIGINT"),

@@ -41,11 +41,13 @@ def read_snapshot(
         groups = archive.restore_groups(
             scratch.path, time_us, outlines, scratch.threads, scratch.memory_limit
         )
-        paths = {HOME: scratch.path} | {one.name.lower(): group_in(scratch.folder, one) for one in groups}
+        paths = {HOME: scratch.path} | {
+            group.name.lower(): group_in(scratch.folder, group) for group in groups
+        }
         for name in set[str]().union(*owners.values()):
             with scratch.opened(paths[name]) as past, past.internal_connection() as connection:
-                for buffer in (one for one in tables if name in owners[one.table.key]):
+                for buffer in (buffer for buffer in tables if name in owners[buffer.table.key]):
                     table = replace(buffer.table, placements=past.catalog.tables[buffer.table.key].placements)
-                    types = [one.type for one in table.columns]
+                    types = [column.type for column in table.columns]
                     for chunk in rows.rows_of(connection, f"SELECT 1, * FROM ({rows_of(table)})", types):
                         buffer.add_chunk(0, chunk)

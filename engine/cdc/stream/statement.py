@@ -120,7 +120,7 @@ def _positions_of(context: Context, names: Sequence[tuple[str, ...]]) -> Result:
     gateway = context.gateway
     archiver = archiver_of(gateway)
     name = archiver.timeline().name
-    keys = [_key(context, one, is_past=False) for one in names]
+    keys = [_key(context, name, is_past=False) for name in names]
     Subscriber(gateway, context.client, keys).check()
     is_distributed = any(key in gateway.catalog.grouped for key in keys)
     _enable_capture(gateway, keys, is_needed=is_distributed)

@@ -48,11 +48,11 @@ def footprint_of(context: Context, statement: Statement) -> Footprint | None:
     gateway, catalog = context.gateway, context.gateway.catalog
     is_plain = not context.temporaries.names and not context.temporaries.has_macros
     if is_plain and (known := write_shape(gateway, statement.written)) is not None:
-        one = catalog.grouped.get(known[0].table.key)
-        links = () if one is None or known[0].keys is None else known[0].keys.parents
+        distributed = catalog.grouped.get(known[0].table.key)
+        links = () if distributed is None or known[0].keys is None else known[0].keys.parents
         used = {table.key for table in (known[0].table, *(link.parent.table for link, _ in links))}
         tables = [catalog.grouped[key] for key in sorted(used & catalog.grouped.keys())]
-        return Footprint(tables, one is None, one is not None, is_known=True)
+        return Footprint(tables, distributed is None, distributed is not None, is_known=True)
     if statement.kind in EXPLAINS:
         inner = statement.explained
         return footprint_of(context, inner) if inner.kind in DML else None
@@ -60,7 +60,7 @@ def footprint_of(context: Context, statement: Statement) -> Footprint | None:
     within = nested_writes(statement)
     if not within and kind not in (*DML, StatementKind.LOCK, StatementKind.ROW_LOCKS):
         return None
-    found = {one.table.key: one for one in distributed_tables_of(context, statement)}
+    found = {distributed.table.key: distributed for distributed in distributed_tables_of(context, statement)}
     locked, steps = set[Key](), bool(within)
     for table in _tables(context, targets_of(statement)):
         locked.add(table.key)

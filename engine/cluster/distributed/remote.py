@@ -112,7 +112,7 @@ class RemoteParticipant:
         """Lock the rows that the statement may write in their groups, once. Batch loads lock later."""
         if not self._are_locked:
             self._are_locked = True
-            for rows in sorted(self._targets, key=lambda one: one.table.key):
+            for rows in sorted(self._targets, key=lambda target: target.table.key):
                 for group, keys in () if rows.is_batch else _keys_by_group(rows):
                     self._call(group, "lock", rows.table, keys, False, "wait")
 
@@ -179,10 +179,10 @@ class RemoteParticipant:
         All groups use one value for `now()`. An autocommit statement for a single group may commit there at once.
         """
         connections, text = self._context.connections, ComposedSql(((sql, 0),))
-        is_narrowed = any(one.is_narrowed for one in self._targets)
+        is_narrowed = any(target.is_narrowed for target in self._targets)
         if is_narrowed:
             self._lock_targets()
-            places = {place for one in self._targets for place, _ in one.places}
+            places = {place for target in self._targets for place, _ in target.places}
             shards = [shard for shard in shards if table.placements[shard] in places] or shards[:1]
         is_single_group = len(shards) == 1 and len(_groups_of_shard(table, 0)) == 1
         if not is_single_group:
@@ -285,7 +285,7 @@ class RemoteParticipant:
     def loader(self, write: Write, chunk_bytes: int) -> Iterator[Loader]:
         """Yield a function that streams Arrow batches into a shard's groups and returns the row count."""
         del chunk_bytes  # Rows are sent as they come.
-        if not write.is_serial and any(one.is_batch for one in self._targets):
+        if not write.is_serial and any(target.is_batch for target in self._targets):
             self._lock_for_streams(write.table)
         elif self._context.connections.is_subscriber:  # It calls `load` from several threads.
             for group in write.table.groups:
@@ -323,7 +323,7 @@ class RemoteParticipant:
         rows = f"(SELECT {decoding_list(write.columns, {})} FROM {quote_identifier(INPUT_ROWS)})"
         sql = f"{write.sql(shard, rows if has_rows else write.no_rows)}\n{write.returning}"
         # From this text the group could only lock the whole table.
-        is_locked = bool(write.table.shard_key) and any(one.keys is not None for one in self._targets)
+        is_locked = bool(write.table.shard_key) and any(target.keys is not None for target in self._targets)
         return self._request(sql, parameters_in(sql, write.parameters), is_locked=is_locked)
 
     def _request(self, sql: str, parameters: Parameters, *, is_locked: bool) -> Execute:
@@ -347,10 +347,11 @@ class RemoteParticipant:
                     has_mark=result.columns[-1].type == "UBIGINT"
                 )
             else:
-                columns = [Column(f"c{at}", one.type) for at, one in enumerate(result.columns)]
-                table = result.fetch_arrow_table().rename_columns([one.name for one in columns])
+                columns = [Column(f"c{at}", column.type) for at, column in enumerate(result.columns)]
+                table = result.fetch_arrow_table().rename_columns([column.name for column in columns])
                 casts = ", ".join(
-                    one.name if has_states([one]) else f"CAST({one.name} AS {one.type})" for one in columns
+                    column.name if has_states([column]) else f"CAST({column.name} AS {column.type})"
+                    for column in columns
                 )
                 with registered_stream(connections.gateway, ROWS_NAME, table.schema, table.to_batches()):
                     _, rows = run_returning(
@@ -372,7 +373,7 @@ class RemoteParticipant:
         """Return a query of all rows of a table, led by their shard, their number in it and `rowid`."""
         del shards  # The planner prunes the others by the same conditions.
         group, row = group_and_rowid(len(table.placements))
-        columns = ", ".join(quote_identifier(one.name) for one in table.columns)
+        columns = ", ".join(quote_identifier(column.name) for column in table.columns)
         numbers = f"CAST({group} AS INTEGER) AS {SHARD}, {row} AS {ROW}, rowid"
         return f"SELECT {numbers}, {columns} FROM {rowid_view(table)}"
 
@@ -419,7 +420,10 @@ class RemoteParticipant:
     def marks(self, table: Table, shards: Collection[int]) -> Mapping[int, Mark]:
         """Return a marker per shard of how far the transaction's inserts have come, or () if it is unwritten."""
         written = self.written(table)
-        return {one: self._call(table.groups[one], "mark", table) if one in written else () for one in shards}
+        return {
+            shard: self._call(table.groups[shard], "mark", table) if shard in written else ()
+            for shard in shards
+        }
 
     def scan(
         self, table: Table, scans: Scans, parameters: Parameters = None, *, flushes: bool = True

@@ -67,7 +67,7 @@ def routed_write(context: Context, catalog: Catalog, statement: Statement) -> Ro
     ):
         return None
     parents = [catalog.grouped[link.parent.table.key] for link, _ in shape.keys.parents] if shape.keys else []
-    if any(one.change is not None for one in parents):
+    if any(parent.change is not None for parent in parents):
         return None
     return partial(_write, catalog, [*tables, *parents], shape)
 
@@ -125,7 +125,7 @@ class RoutedRead:
             distributed_tables_of(context, statement),
             classify_scan(context, statement),
         )
-        if context.client.node or not tables or any(one.change is not None for one in tables):
+        if context.client.node or not tables or any(distributed.change is not None for distributed in tables):
             return None
         keys = cached_shard_keys(context, context.gateway.placed.tables[tables[0].table.key], statement.text)
         if not (keys or multiplier):

@@ -73,7 +73,9 @@ def _usable_sequence(context: Context, call: str) -> str:
     """Return the DDL of the sequence of a plain `nextval` if the client may use it, and otherwise ""."""
     gateway, client, name = context.gateway, context.client, only_sequence(call)
     key = name and tuple(map(fold, gateway.schema_and_name(name)))
-    if (sequence := next((one for one in gateway.catalog.sequences if one.key == key), None)) is None:
+    if (
+        sequence := next((sequence for sequence in gateway.catalog.sequences if sequence.key == key), None)
+    ) is None:
         return ""
     may_use = (
         gateway.access.is_unrestricted(client)

@@ -24,7 +24,7 @@ def addresses(context: Context) -> dict[str, str]:
         for node, rows in cluster.peer_system_rows("stats", _REQUEST_TIMEOUT_S).items()
         if not isinstance(rows, Error)
     }
-    listeners[cluster.node] = [(one.protocol, one.address) for one in server.listeners()]
+    listeners[cluster.node] = [(listener.protocol, listener.address) for listener in server.listeners()]
     hosts = {node.name: _host(node.address) for node in cluster.nodes()}
     is_local = is_local_client(context)
     found = {}

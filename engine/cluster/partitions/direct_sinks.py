@@ -186,7 +186,7 @@ def insert_in_groups(
         if not _is_valid(context, stagings, schema):
             raise MovedError
         by_shard: dict[int, list[str]] = {}
-        for file in sorted(files, key=lambda one: stagings.table.groups[one.shard]):
+        for file in sorted(files, key=lambda staged: stagings.table.groups[staged.shard]):
             by_shard.setdefault(file.shard, []).append(file.name)
         return Result((), "INSERT", rowcount=_load(context, stagings, insert, by_shard))
 
@@ -197,7 +197,7 @@ def insert_in_groups(
     if result is not None and (parts := statement.insert) is not None and parts.is_multirow_upsert:
         key = conflict_columns(context.gateway, stagings.table, parts)
         report_duplicates(
-            context.connections, stagings.table, key, sum(one.rows for one in files) - result.rowcount
+            context.connections, stagings.table, key, sum(file.rows for file in files) - result.rowcount
         )
     return None if result is None else result.rowcount
 
@@ -222,7 +222,7 @@ def _load(context: Context, stagings: Stagings, insert: str, by_shard: Mapping[i
     table, sessions, count = stagings.table, context.nodes.in_groups(), 0
     attach(context).lock_table(table, Mode.INTENTION_EXCLUSIVE, "wait")
     shard_sql = table.strategy.shard_sql(
-        [f"CAST({quote_identifier(one.name)} AS {one.type})" for one in table.strategy.key]
+        [f"CAST({quote_identifier(column.name)} AS {column.type})" for column in table.strategy.key]
     )
     misplaced = "system.main.error('a row was staged in a replication group that does not own its key')"
     receivers = [sessions.open_group(table.groups[shard]) for shard in by_shard]

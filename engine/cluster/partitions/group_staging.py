@@ -82,7 +82,7 @@ def read_file(context: Context, name: str, file: str) -> Result:
     """Stream a staged file as Arrow, whose schema alone has the types. Raises errors.Error."""
     files = registry.find(context, name, _Staged).files
     schema = files.schema(file)
-    columns = [Column(one, "VARCHAR") for one in schema.names]
+    columns = [Column(name, "VARCHAR") for name in schema.names]
     return Result(columns, "SELECT", arrow=ArrowRows(schema, files.batches(file)))
 
 

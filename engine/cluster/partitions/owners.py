@@ -110,7 +110,9 @@ def _pinned_keys(gateway: Gateway, sql: str) -> PinnedRows | None:
     query = GROUP_ROUTE.find(gateway, sql)
     for router in () if query is None else query[0].routers:
         table = gateway.placed.tables.get(router.table.key)
-        if table and (pinned := PinnedRows.of_conditions(table, [one for one, _, _ in router.comparisons])):
+        if table and (
+            pinned := PinnedRows.of_conditions(table, [comparison for comparison, _, _ in router.comparisons])
+        ):
             return pinned
     return None
 

@@ -117,11 +117,11 @@ def divide(context: Context, sql: str, parameters: Parameters) -> Result:
     common = (name, schema.serialize().to_pybytes(), directory)
     rows = [
         (
-            *(*common, one.shard, one.group, list(one.tickets)),
-            [known.get(node) for node in one.tickets],
-            [ticket.encode() for ticket in one.tickets.values()],
+            *(*common, partition.shard, partition.group, list(partition.tickets)),
+            [known.get(node) for node in partition.tickets],
+            [ticket.encode() for ticket in partition.tickets.values()],
         )
-        for one in partitions
+        for partition in partitions
     ]
     return Result(COLUMNS, "SELECT", rows=rows, rowcount=len(rows))
 
@@ -213,7 +213,8 @@ def _snapshot_partitions(
         if context.gateway.catalog.version != catalog.version:
             raise DefinitionsChangedError
         return [
-            _Partition(None, group, _tickets(one, WHOLE, 0, group)) for group, one in holders_by_group.items()
+            _Partition(None, group, _tickets(holders, WHOLE, 0, group))
+            for group, holders in holders_by_group.items()
         ]
     holders = snapshot_local_shards(context, stack, list(places.values()), query, catalog.version)
     return [
@@ -254,13 +255,13 @@ def _inline_all_views(context: Context, query: Statement) -> Statement:
     """Return a query with all permanent views inlined."""
     catalog = context.gateway.catalog
     views = {
-        one.key[1:]: one
-        for one in catalog.definitions
-        if one.kind == "VIEW" and one.key[2] not in context.temporaries.names
+        definition.key[1:]: definition
+        for definition in catalog.definitions
+        if definition.kind == "VIEW" and definition.key[2] not in context.temporaries.names
     }
     tables = {
-        key: Table(one.schema, one.name, (), (), SpreadStrategy(1), (0,), TableState.READY, 0)
-        for key, one in views.items()
+        key: Table(view.schema, view.name, (), (), SpreadStrategy(1), (0,), TableState.READY, 0)
+        for key, view in views.items()
     }
     for _ in range(_MAX_VIEW_DEPTH if views else 0):
         text = number_parameters(query.text)

@@ -77,7 +77,7 @@ def open_sink(context: Context, named: str, on_conflict: str, *, is_direct: bool
         registry.publish(context, stack, name, _Sink(insert, files, on_conflict != "error", stagings))
         address = None if cluster is None else addresses(context).get(cluster.node)
     directory = str(files.directory) if context.client.protocol == EMBEDDED else None
-    names, types = [one.name for one in table.columns], [one.type for one in table.columns]
+    names, types = [column.name for column in table.columns], [column.type for column in table.columns]
     row = name, directory, address, names, types
     if is_direct:
         return Result((*_OPENED, Column("routing", "VARCHAR")), "SELECT", rows=[(*row, routing)], rowcount=1)
@@ -99,7 +99,7 @@ def commit(context: Context, name: str, receipts: Sequence[str]) -> Result:
         raise spool_closed_error()
     sink = registry.find(context, name, _Sink)
     files = list(dict.fromkeys(file for receipt in receipts for file in receipt.split(",")))
-    remote = {} if sink.stagings is None else sink.stagings.files([one for one in files if ":" in one])
+    remote = {} if sink.stagings is None else sink.stagings.files([file for file in files if ":" in file])
     # Writers that infer types from their values may arrive at different schemas.
     by_schema: dict[bytes, list[str | StagedFile]] = {}
     for file in files:
@@ -114,8 +114,8 @@ def commit(context: Context, name: str, receipts: Sequence[str]) -> Result:
 
 def _insert(context: Context, sink: _Sink, files: Sequence[str | StagedFile]) -> int:
     """Insert files of one schema, in their groups where that is possible, and return the row count."""
-    local = [(sink.files, one) for one in files if isinstance(one, str)]
-    remote = [one for one in files if isinstance(one, StagedFile)]
+    local = [(sink.files, file) for file in files if isinstance(file, str)]
+    remote = [file for file in files if isinstance(file, StagedFile)]
     if sink.stagings is None or not remote:
         return _insert_here(context, sink.insert, local)
     # Two statements would change which of two rows with the same key wins.
@@ -126,8 +126,8 @@ def _insert(context: Context, sink: _Sink, files: Sequence[str | StagedFile]) ->
     with ExitStack() as stack:
         copies = registry.new_files(context, stack)
         fetched = [
-            (sink.files, one) if isinstance(one, str) else (copies, sink.stagings.fetch(one, copies))
-            for one in files
+            (sink.files, file) if isinstance(file, str) else (copies, sink.stagings.fetch(file, copies))
+            for file in files
         ]
         return _insert_here(context, sink.insert, fetched)
 

@@ -139,12 +139,12 @@ def snapshot_groups(
 
 def _snapshot_together(context: Context, holders: dict[str, SnapshotHolders]) -> None:
     """Let the nodes of all groups catch up, and then take their snapshots at one consistent point."""
-    for one in holders.values():
-        one.take_snapshots(
+    for holder in holders.values():
+        holder.take_snapshots(
             _CATCH_UP_TIMEOUT_S
         )  # Before commits are paused, let nodes catch up and drop those that cannot.
     snapshot_consistently(
-        context.nodes.in_groups(), {group: one.take_snapshots for group, one in holders.items()}
+        context.nodes.in_groups(), {group: holder.take_snapshots for group, holder in holders.items()}
     )
 
 

@@ -162,7 +162,9 @@ class Barriers:
         if not status.leads:
             self._lease_term = 0
         long_ago_s = since_boot_s() - 2 * _BUSY_S
-        for context in [one for one, request in self._in_flight.items() if request.asked_s < long_ago_s]:
+        for context in [
+            request_id for request_id, request in self._in_flight.items() if request.asked_s < long_ago_s
+        ]:
             self._in_flight.pop(context).over.set()
 
     def ended(self) -> None:

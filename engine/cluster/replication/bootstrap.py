@@ -45,7 +45,9 @@ def check_source(source: Path) -> None:
     with _open(home_in(source)) as home:
         used = groups_used(CatalogStore(home.path).load())
     there = {
-        one.name.lower() for one in Outline.in_directory(source).groups if group_in(source, one).exists()
+        group.name.lower()
+        for group in Outline.in_directory(source).groups
+        if group_in(source, group).exists()
     }
     if missing := sorted(used - there):
         raise OperationalError(
@@ -110,7 +112,7 @@ def _copy(source: Path, new: Path) -> None:
         shutil.copy(source / CATALOG_NAME, new)
         for name in (SHARDS_NAME, LOGS_NAME):
             shutil.copytree(source / name, new / name, dirs_exist_ok=True, copy_function=_copy_file)
-    if others := sorted(one.parent.name for one in (source / _DATABASES_NAME).glob(f"*/{CATALOG_NAME}")):
+    if others := sorted(path.parent.name for path in (source / _DATABASES_NAME).glob(f"*/{CATALOG_NAME}")):
         log.warning(
             'a cluster has a single database; skipping these databases in "%s": %s', source, ", ".join(others)
         )

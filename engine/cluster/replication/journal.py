@@ -274,7 +274,7 @@ class Journal:
         """
         with self._progress:
             if not self._progress.wait_for(
-                lambda: not any(at <= index and one.is_early for at, one in self._tickets.items()),
+                lambda: not any(at <= index and ticket.is_early for at, ticket in self._tickets.items()),
                 COMMIT_TIMEOUT_S,
             ):
                 raise OperationalError(
@@ -290,7 +290,7 @@ class Journal:
     def _hand_to_replay(self, change: Change) -> None:
         """Have the replay thread apply a committed record and all later ones instead of their sessions."""
         del self._applying[change.index]
-        self._backlog.insert(bisect([one.index for one in self._backlog], change.index), change)
+        self._backlog.insert(bisect([change.index for change in self._backlog], change.index), change)
         self._abandon_from(change.index)
         for index, ticket in self._tickets.items():
             ticket.is_overtaken = ticket.is_overtaken or index > change.index

@@ -40,8 +40,8 @@ class ReplayPacer:
         if not 0 < len(replayed) < MAX_BATCH_RECORDS:
             return False
         self._is_wanted.clear()
-        is_large = any(one.parts or one.earlier for one in replayed) or (
-            sum(len(one.data) for one in replayed) > _SMALL_BYTES
+        is_large = any(commit.parts or commit.earlier for commit in replayed) or (
+            sum(len(commit.data) for commit in replayed) > _SMALL_BYTES
         )
         if is_large or self._clock() < self._wanted_until_s:
             return False

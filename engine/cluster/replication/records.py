@@ -104,7 +104,7 @@ def decode(data: bytes, parts: Sequence[bytes] = ()) -> Record:
     kind, transaction = head_of(data)
     start = _HEAD.size + len(transaction)
     time_us = time_of(data)
-    body = b"".join([*(one[start:] for one in parts), data[start + _TIME.size if time_us else start :]])
+    body = b"".join([*(part[start:] for part in parts), data[start + _TIME.size if time_us else start :]])
     try:
         if kind in (Kind.COMMIT, Kind.OPERATIONS):
             return Record(kind, transaction, dict(_operations(body)), time_us=time_us)

@@ -32,7 +32,7 @@ def recover_shards(gateway: Gateway, directory: DataDirectory, journal: Journal)
     for store in transactions.stores.values():
         store.read_applied()
     missing = {
-        number: range(one.applied + 1, one.committed + 1) for number, one in transactions.stores.items()
+        number: range(store.applied + 1, store.committed + 1) for number, store in transactions.stores.items()
     }
     try:
         dropped = replay(

@@ -203,7 +203,7 @@ class Replay:
 
         Return whether there were such tables and all were rewritten.
         """
-        texts = (one.sql for part in self._by_shard([change]).values() for one in _decoded(part))
+        texts = (operation.sql for part in self._by_shard([change]).values() for operation in _decoded(part))
         names = {
             name[-2:] for sql in texts if first_word(sql) in _DDL_VERBS and (name := name_of_target(sql))
         }
@@ -244,7 +244,7 @@ class Replay:
                 if any(ran):
                     self._gateway.expression_indexes.forget()
                     indexes = []
-                refusing = [one for one in indexes if one.refuses(self._connections[one.number])]
+                refusing = [index for index in indexes if index.refuses(self._connections[index.number])]
             except Error:
                 self._roll_back(by_shard)
                 raise
@@ -308,7 +308,7 @@ class Replay:
 
 def _decoded(operations: Sequence[tuple[int, bytes]]) -> Iterator[Operation]:
     """Yield the decoded operations for one shard. The records of one commit share an index."""
-    for _, records in groupby(operations, key=lambda one: one[0]):
+    for _, records in groupby(operations, key=lambda pair: pair[0]):
         *earlier, last = (encoded for _, encoded in records)
         yield from of_commit(earlier, last)
 

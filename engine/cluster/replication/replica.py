@@ -245,7 +245,7 @@ class Replica:
         The shards' checkpoints have different positions. A Raft leader finishes pending DDL itself.
         """
         stores = list(self.gateway.transactions.stores.values())
-        newest = max([self._store.position, *(one.applied for one in stores)])
+        newest = max([self._store.position, *(store.applied for store in stores)])
         if self.journal.position < newest:
             return
         if self.gateway.catalog.pending is None:
@@ -312,7 +312,7 @@ class Replica:
         if not self.journal.is_caught_up_for(term):
             return False
         self._abort_writes()  # They may have locked and read rows before the replay caught up.
-        if any(one.may_still_log for one in list(self.gateway.transactions.active.values())):
+        if any(transaction.may_still_log for transaction in list(self.gateway.transactions.active.values())):
             return False  # It must find the log closed: its locks and its earlier records are void.
         if self.gateway.catalog.prepares and self.gateway.catalog.standby is None:
             try:

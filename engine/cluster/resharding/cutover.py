@@ -62,7 +62,9 @@ def decide(sites: Sites, task: Task, plan: Plan) -> Task:
         raise tasks.SteeredError
     switch = before.resharding.layout + 1
     has_more = (
-        bool(task.groups) or any(one.is_trimmed for one in task.kept) or plan.target.tables[0].is_reference
+        bool(task.groups)
+        or any(retained.is_trimmed for retained in task.kept)
+        or plan.target.tables[0].is_reference
     )
     catalog = _with_distribution(
         shadows.swapped(before, shadow, switch, is_closed=has_more), before, plan, switch
@@ -117,9 +119,9 @@ def _refresh_table_ddl(sites: Sites, task: Task) -> None:
     """Copy the groups' own DDL text into the catalog, to detect later whether a group has applied a change."""
     gateway = sites.context.gateway
     for name in task.names:
-        one = gateway.catalog.grouped.get(name)
-        if one is not None and one.change is None:
-            refresh(gateway, sites.context.nodes.in_groups(), one)
+        distributed = gateway.catalog.grouped.get(name)
+        if distributed is not None and distributed.change is None:
+            refresh(gateway, sites.context.nodes.in_groups(), distributed)
 
 
 def _trims(task: Task, layout: Layout, site: str) -> list[tuple[int | None, list[str]]]:
@@ -130,11 +132,11 @@ def _trims(task: Task, layout: Layout, site: str) -> list[tuple[int | None, list
     groups = layouts.groups_in(layout)
     return [
         (
-            None if groups else one.new,
-            [f"{layouts.place_sql(layout, table)} <> {one.new}" for table in layout.tables],
+            None if groups else retained.new,
+            [f"{layouts.place_sql(layout, table)} <> {retained.new}" for table in layout.tables],
         )
-        for one in task.kept
-        if one.is_trimmed and site == (groups[one.new] if groups else HOME)
+        for retained in task.kept
+        if retained.is_trimmed and site == (groups[retained.new] if groups else HOME)
     ]
 
 
@@ -142,13 +144,13 @@ def _with_distribution(catalog: Catalog, before: Catalog, plan: Plan, switch: in
     """Return a catalog in which the tables are distributed over the plan's target groups, if it has any."""
     for wanted, blueprint in zip(plan.target.tables, plan.shadows, strict=True):
         table = before.table_of(wanted.key)  # Its keys may have changed since the plan was made.
-        one = catalog.grouped.get(table.key)
-        if one is not None:
-            catalog = catalog.without_distributed(one)
+        distributed = catalog.grouped.get(table.key)
+        if distributed is not None:
+            catalog = catalog.without_distributed(distributed)
         if plan.target.groups:
             moved = replace(
                 without_local_keys(table),
-                constraint_names=(blueprint.table if one is None else table).constraint_names,
+                constraint_names=(blueprint.table if distributed is None else table).constraint_names,
                 strategy=wanted.strategy,
                 is_pinned=wanted.is_pinned,
                 primary_key=() if plan.target.is_bare else table.primary_key,
@@ -158,8 +160,8 @@ def _with_distribution(catalog: Catalog, before: Catalog, plan: Plan, switch: in
             )
             made = (
                 blueprint.statements(quote_identifier(table.schema))
-                if one is None or plan.target.is_bare
-                else one.made_by
+                if distributed is None or plan.target.is_bare
+                else distributed.made_by
             )
             catalog = catalog.with_distributed(DistributedTable(moved, plan.target.groups, tuple(made)))
     return catalog

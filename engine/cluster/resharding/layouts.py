@@ -33,12 +33,12 @@ def layout_of(catalog: Catalog, names: Sequence[TableKey]) -> Layout:
     tables: list[Table] = []
     groups: tuple[str, ...] = ()
     for name in names:
-        one = catalog.grouped.get(name)
-        table = catalog.table(*name) if one is None else one.table
+        distributed = catalog.grouped.get(name)
+        table = catalog.table(*name) if distributed is None else distributed.table
         if table is None:
             raise ProgrammingError(f'table "{name[1]}" was dropped or renamed', sqlstate="42P01")
         tables.append(table)
-        groups = () if one is None else one.groups
+        groups = () if distributed is None else distributed.groups
     return Layout(tuple(tables), groups)
 
 
@@ -64,8 +64,8 @@ def check_unlinked(gateway: Gateway, layout: Layout) -> None:
 
 def check_keys_preserved(gateway: Gateway, wanted: Layout) -> None:
     """Raise NotSupportedError if a layout that drops constraints would lose foreign or cross-shard unique keys."""
-    for one in wanted.tables:
-        table = gateway.catalog.listed_table(*one.key)
+    for wanted_table in wanted.tables:
+        table = gateway.catalog.listed_table(*wanted_table.key)
         if table is None or not wanted.is_bare:
             continue
         if table.foreign_keys or foreign_keys_to(gateway.catalog, table):
@@ -155,7 +155,9 @@ def colocated_with(catalog: Catalog, name: TableKey) -> list[TableKey]:
     table = layout.tables[0]
     if not layout.groups:
         return [name, *(other.key for other in catalog.ready_tables() if colocated(table, other))]
-    others = (one.table for one in catalog.grouped.values() if one.groups == layout.groups)
+    others = (
+        distributed.table for distributed in catalog.grouped.values() if distributed.groups == layout.groups
+    )
     alike = (other for other in others if table.shard_key and are_equivalent(table.strategy, other.strategy))
     return [name, *(other.key for other in alike if other.key != name)]
 

@@ -41,13 +41,17 @@ def legacy_layouts(sites: Sites, name: TableKey | None) -> list[Layout]:
     for key in [table.key for table in catalog.listed_tables()] if name is None else [name]:
         if key in seen or key[0] == objects.SCHEMA or not _is_legacy(sites, key):
             continue
-        family = [one for one in layouts.colocated_with(catalog, key) if one[0] != objects.SCHEMA]
+        family = [member for member in layouts.colocated_with(catalog, key) if member[0] != objects.SCHEMA]
         seen.update(family)
-        movable = [one for one in family if _can_rewrite(sites, one, linked, is_required=one == name)]
-        if any(_is_legacy(sites, one) for one in movable):
+        movable = [
+            member for member in family if _can_rewrite(sites, member, linked, is_required=member == name)
+        ]
+        if any(_is_legacy(sites, member) for member in movable):
             layout = layouts.layout_of(catalog, movable)
             if movable == family:  # Otherwise they must return to the files of the others.
-                layout = replace(layout, tables=tuple(replace(one, placements=()) for one in layout.tables))
+                layout = replace(
+                    layout, tables=tuple(replace(table, placements=()) for table in layout.tables)
+                )
             found.append(replace(layout, is_rewrite=True))
     if not seen:
         sites.context.notices.append(Notice("there is nothing to rewrite"))

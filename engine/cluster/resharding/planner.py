@@ -61,20 +61,20 @@ class Plan:
     @property
     def shadows(self) -> tuple[Blueprint, ...]:
         """Return the definitions of the new tables that resharding fills, without constraints if the target is bare."""
-        return tuple(one.bare() if self.target.is_bare else one for one in self.blueprints)
+        return tuple(blueprint.bare() if self.target.is_bare else blueprint for blueprint in self.blueprints)
 
     @property
     def definitions(self) -> str:
         """Return a hash of the resharded tables' DDL and macros, by which later schema changes are detected."""
         schemas = [
             (
-                one.statements(one.table.schema),
+                blueprint.statements(blueprint.table.schema),
                 table.columns,
-                one.table.replication,
-                one.table.constraint_names,
+                blueprint.table.replication,
+                blueprint.table.constraint_names,
                 *table.sort_key,
             )
-            for one, table in zip(self.blueprints, self.source.tables, strict=True)
+            for blueprint, table in zip(self.blueprints, self.source.tables, strict=True)
         ]
         return hashlib.sha256(repr((schemas, self.macros)).encode()).hexdigest()[:32]
 
@@ -86,7 +86,7 @@ class Plan:
     @property
     def targets(self) -> tuple[str, ...]:
         """Return the groups that receive rows; for a non-distributed layout, the metadata group if any rows move."""
-        kept = {one.new for one in self.kept}
+        kept = {retained.new for retained in self.kept}
         places = [place for place in range(layouts.place_count(self.target)) if place not in kept]
         groups = layouts.groups_in(self.target)
         return tuple(groups[place] for place in places) if groups else (HOME,) * bool(places)
@@ -109,11 +109,11 @@ class Plan:
     @property
     def families(self) -> tuple[tuple[int, ...], ...]:
         """Return the tables' numbers, grouped into families that are linked by foreign keys."""
-        numbers = {one.table.key: number for number, one in enumerate(self.blueprints)}
+        numbers = {blueprint.table.key: number for number, blueprint in enumerate(self.blueprints)}
         families = [{number} for number in numbers.values()]
-        for number, one in enumerate(self.blueprints):
-            for parent in one.parents:
-                linked = {number, numbers[one.table.key[0], parent]}
+        for number, child in enumerate(self.blueprints):
+            for parent in child.parents:
+                linked = {number, numbers[child.table.key[0], parent]}
                 apart = [family for family in families if not family & linked]
                 families = [*apart, {member for family in families if family & linked for member in family}]
         return tuple(sorted(tuple(sorted(family)) for family in families))
@@ -135,7 +135,7 @@ class Plan:
         )
         if self.target.tables[0].is_reference:
             kept = ()  # Every site without a copy receives all rows.
-        stays = {one.old: one.new for one in kept}
+        stays = {retained.old: retained.new for retained in kept}
         count = self.shards[site] if site in self.move.sources else 0
         olds = (
             range(count)
@@ -148,7 +148,7 @@ class Plan:
             self.strategy_in_groups(0).shard_count if self.target.groups else 1,
             tuple(stays.values()),
             tuple(stays.get(old) for old in olds),
-            tuple(one.new for one in kept if one.is_trimmed),
+            tuple(retained.new for retained in kept if retained.is_trimmed),
         )
 
     def _leg(self, number: int, *, is_linked: bool) -> MovedTable:
@@ -173,17 +173,19 @@ def plan_from_schema(sites: Sites, source: Layout, target: Layout) -> Plan:
     """
     names = [table.key for table in source.tables]
     schemas = {
-        site: [Blueprint.unpacked(one) for one in sites.ask(site, "describe", names)]
+        site: [Blueprint.unpacked(packed) for packed in sites.ask(site, "describe", names)]
         for site in layouts.sites_of(source)
     }
     shards = {site: len(blueprints[0].table.placements) for site, blueprints in schemas.items()}
     blueprints = tuple(next(iter(schemas.values())))
-    called = fold(" ".join(keys for one in blueprints for _, _, keys, _ in one.indexes))
+    called = fold(" ".join(keys for blueprint in blueprints for _, _, keys, _ in blueprint.indexes))
     if target.groups:  # Groups get copies of the macros.
-        called += fold(" ".join(one.columns_sql for one in blueprints))
-    macros = [one for one in sites.context.gateway.catalog.definitions if one.kind == "MACRO"]
-    is_called = any(fold(one.name) in called for one in macros)  # One macro may call another.
-    return Plan(source, target, blueprints, shards, tuple(one.sql for one in macros if is_called))
+        called += fold(" ".join(blueprint.columns_sql for blueprint in blueprints))
+    macros = [
+        definition for definition in sites.context.gateway.catalog.definitions if definition.kind == "MACRO"
+    ]
+    is_called = any(fold(macro.name) in called for macro in macros)  # One macro may call another.
+    return Plan(source, target, blueprints, shards, tuple(macro.sql for macro in macros if is_called))
 
 
 def with_row_counts(sites: Sites, plan: Plan, *, may_keep: bool) -> Plan:
@@ -205,7 +207,7 @@ def with_row_counts(sites: Sites, plan: Plan, *, may_keep: bool) -> Plan:
     successors = _successors(source, target, counts)
     kept = _retained_shards(plan, counts, successors) if may_keep else ()
     total = sum(counts.values())
-    rows = total - sum(counts[one.old, one.new] for one in kept)
+    rows = total - sum(counts[retained.old, retained.new] for retained in kept)
     moved = total - sum(counts[pair] for pair in successors.items())
     if target.tables[0].is_reference:
         rows = moved = total * bool(replace(plan, kept=kept).targets)
@@ -219,10 +221,10 @@ def estimated_s(progress: Progress) -> float:
 
 def dependency_order(blueprints: Sequence[Blueprint]) -> list[int]:
     """Return the tables' numbers in topological order, with referenced tables first."""
-    numbers = {one.table.key: number for number, one in enumerate(blueprints)}
+    numbers = {blueprint.table.key: number for number, blueprint in enumerate(blueprints)}
     parents = {
-        number: [numbers[one.table.key[0], parent] for parent in one.parents]
-        for number, one in enumerate(blueprints)
+        number: [numbers[blueprint.table.key[0], parent] for parent in blueprint.parents]
+        for number, blueprint in enumerate(blueprints)
     }
     return list(TopologicalSorter(parents).static_order())
 
@@ -279,4 +281,4 @@ def _retained_shards(plan: Plan, counts: Counts, successors: Mapping[int, int]) 
         if not arriving[new] and (not leaving[old] or trim_s <= left_s):
             kept.append(RetainedShard(old, new, is_trimmed=leaving[old] > 0))
             left_s -= trim_s * (leaving[old] > 0)
-    return tuple(sorted(kept, key=lambda one: one.new))
+    return tuple(sorted(kept, key=lambda retained: retained.new))

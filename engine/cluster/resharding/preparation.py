@@ -46,7 +46,9 @@ def plan_for_layout(sites: Sites, wanted: Layout, reversible_s: float) -> tuple[
     may_keep = not (reversible_s or wanted.is_bare or wanted.is_rewrite)
     plan = planner.with_row_counts(sites, planner.plan_from_schema(sites, source, target), may_keep=may_keep)
     first, files = source.tables[0], target.tables[0].placements
-    needed = {file for shard, file in enumerate(files) if all(one.new != shard for one in plan.kept)}
+    needed = {
+        file for shard, file in enumerate(files) if all(retained.new != shard for retained in plan.kept)
+    }
     if not files or source.groups or not (first.is_reference or needed & set(first.placements)):
         return plan, False
     if first.is_reference:
@@ -108,28 +110,32 @@ def _create_shadows(sites: Sites, site: str, plan: Plan) -> None:
     """Register a task at one site, and create its shadow tables there unless the site receives no rows."""
     gateway, target = sites.context.gateway, plan.target
     tables: list[Table] = []
-    blueprints, kept = plan.shadows, {one.new: one.old for one in plan.kept}
+    blueprints, kept = plan.shadows, {retained.new: retained.old for retained in plan.kept}
     if site == HOME and not target.groups:
         tables = [_local_shadow(plan, number) for number in range(len(blueprints))]
     elif site in plan.targets:
         kept = {}
         tables = [_group_shadow(plan, number) for number in range(len(blueprints))]
         blueprints = tuple(
-            replace(one, columns_sql=inline_user_types(gateway, one.columns_sql, is_columns=True))
-            for one in blueprints
+            replace(blueprint, columns_sql=inline_user_types(gateway, blueprint.columns_sql, is_columns=True))
+            for blueprint in blueprints
         )
         schemas = (f"CREATE SCHEMA IF NOT EXISTS {quote_identifier(table.schema)}" for table in tables)
         for sql in (DECISIONS, *dict.fromkeys(schemas)):
             sites.execute(site, sql).close()
         share_macros(
-            sites.context, [site], ";".join(sql for one in blueprints for sql in one.statements("main"))
+            sites.context,
+            [site],
+            ";".join(sql for blueprint in blueprints for sql in blueprint.statements("main")),
         )
     names = tuple(table.key for table in plan.source.tables)
     if site in target.groups and not tables:
         sites.ask(site, "keep", names)
     else:
         made = [table_to_json(table) for table in tables]
-        sites.ask(site, "make", names, made, kept, [one.packed() for one in blueprints], site != HOME)
+        sites.ask(
+            site, "make", names, made, kept, [blueprint.packed() for blueprint in blueprints], site != HOME
+        )
 
 
 def _group_shadow(plan: Plan, number: int) -> Table:

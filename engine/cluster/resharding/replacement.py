@@ -86,7 +86,10 @@ def _concerns_triggers(context: Context, create: CreateTable) -> bool:
     """Return whether a trigger is defined on the table or depends on it."""
     schema, name = context.gateway.schema_and_name(create.name)
     table = (RELATION, fold(schema), fold(name))
-    return any(table in (one.table, *one.definition.needs) for one in triggers_of(context.gateway.catalog))
+    return any(
+        table in (trigger.table, *trigger.definition.needs)
+        for trigger in triggers_of(context.gateway.catalog)
+    )
 
 
 def _wait_for_cutover(context: Context, task: int) -> int:

@@ -87,7 +87,7 @@ def rebalanced(sites: Sites, name: TableKey | None) -> Iterator[Layout]:
             if key == name or not layouts.layout_of(catalog, [key]).tables[0].is_pinned
         ]
         current = _unpinned(layouts.linked_layout(gateway, free))
-        seen.update(one.key for one in current.tables)
+        seen.update(table.key for table in current.tables)
         if current.groups:
             yield _balanced(sites, current, groups)
         elif has_share:

@@ -54,7 +54,7 @@ class Runners:
         with self._lock:
             if self._closing.is_set() or not self._gateway.accepts_writes:
                 return
-            self._threads = {number: one for number, one in self._threads.items() if one[0].is_alive()}
+            self._threads = {number: entry for number, entry in self._threads.items() if entry[0].is_alive()}
             for task in self._gateway.catalog.resharding.unfinished:
                 if task.number not in self._threads:
                     runner = _Runner(self._gateway, task.number, self._closing)

@@ -155,8 +155,10 @@ def _pin(gateway: Gateway, wanted: Layout) -> None:
     with changing_catalog(gateway):
         catalog = gateway.catalog
         for name in (table.key for table in wanted.tables if table.is_pinned):
-            if (one := catalog.grouped.get(name)) is not None and not one.table.is_pinned:
-                catalog = catalog.with_distributed(replace(one, table=replace(one.table, is_pinned=True)))
+            if (distributed := catalog.grouped.get(name)) is not None and not distributed.table.is_pinned:
+                catalog = catalog.with_distributed(
+                    replace(distributed, table=replace(distributed.table, is_pinned=True))
+                )
             elif (table := catalog.table(*name)) is not None and not table.is_pinned:
                 catalog = catalog.with_table(replace(table, is_pinned=True))
         if catalog is not gateway.catalog:

@@ -239,8 +239,11 @@ def _alter_shards(
 
 def _retyped_column(before: Table, after: Table) -> str | None:
     """Return the folded name of a column whose type has changed, as a struct's does when it loses a field."""
-    types = {one.name: one.type for one in before.columns}
-    return next((fold(one.name) for one in after.columns if types.get(one.name, one.type) != one.type), None)
+    types = {column.name: column.type for column in before.columns}
+    return next(
+        (fold(column.name) for column in after.columns if types.get(column.name, column.type) != column.type),
+        None,
+    )
 
 
 def _on_shard(gateway: Gateway, sql: str, table: Table, number: int) -> ComposedSql:
@@ -302,7 +305,9 @@ def with_columns(
     types = {fold(column.name): column.type for column in columns}
     for key in strategy.key:
         kind = types.get(fold(key.name), "")
-        are_enums = all(one.startswith("ENUM(") and one.endswith(")") for one in (kind, key.type))
+        are_enums = all(
+            type_name.startswith("ENUM(") and type_name.endswith(")") for type_name in (kind, key.type)
+        )
         if kind != key.type and not (are_enums or {kind, key.type} <= INTEGER_TYPES):
             raise _cannot_change_key(table, key.name)
         if kind != key.type:  # The shard depends only on an integer's value or an enum's label.

@@ -77,7 +77,7 @@ class AlteredKeys:
                 is_index = key.kind is KeyKind.INDEX
                 table = without_catalog_index(table, key.name) if is_index else without_key(table, key)
         table = replace(
-            table, indexes=tuple(one for one in table.indexes if not uses_column(one.definition, name))
+            table, indexes=tuple(index for index in table.indexes if not uses_column(index.definition, name))
         )
         return without_keys_on(
             catalog.with_table(table),
@@ -109,7 +109,7 @@ class AlteredKeys:
         finder = Finder(gateway, connections, writers)
         with gateway.internal_connection(about_rows=False) as reader:
             connection = reader if writers is None else writers[table.placements[0]].connection
-            taken = [one.name for one in constraints_of(connection, table)]
+            taken = [constraint.name for constraint in constraints_of(connection, table)]
             if self.unique:
                 _check_stored(self.unique, defaults_and_generated(connection, defining_table(table))[1])
             changed = table
@@ -292,7 +292,7 @@ def _drop(context: Context, table: Table, alteration: Alteration) -> bool:
 def _rename(gateway: Gateway, table: Table, before: str, new_name: str) -> bool:
     """Rename a constraint in the catalog. Return False if the table's groups have it and must rename it."""
     with gateway.internal_connection(about_rows=False) as connection:
-        names = [one.name for one in constraints_of(connection, table)]
+        names = [constraint.name for constraint in constraints_of(connection, table)]
     after = free_name(table, new_name, "", names)
 
     def named(name: str) -> str:

@@ -73,7 +73,7 @@ class Blueprint:
         table, generated = self.table, {fold(name) for name in self.generated}
         live, staging = (table_on(home, table.schema, name) for name in (table.name, _STAGING_NAME))
         names = ", ".join(
-            quote_identifier(one.name) for one in table.columns if fold(one.name) not in generated
+            quote_identifier(column.name) for column in table.columns if fold(column.name) not in generated
         )
         create, *rest = (
             full_type_names(gateway, sql) for sql in self.statements(schema_on(home, table.schema))
@@ -122,7 +122,10 @@ def blueprint_of(connection: duck.Connection, table: Table) -> Blueprint:
     return Blueprint(
         table,
         columns_sql,
-        tuple((one.name, one.is_unique, text_after_name(one.sql, "ON"), one.comment) for one in indexes),
+        tuple(
+            (index.name, index.is_unique, text_after_name(index.sql, "ON"), index.comment)
+            for index in indexes
+        ),
         tuple(sorted(comments_of(connection, table).items())),
         shape.keys,
         shape.generated,
@@ -139,7 +142,9 @@ def declared_blueprint(connection: duck.Connection, table: Table) -> Blueprint:
     stored = blueprint_of(connection, table)
     columns_sql = unmask_group_nextval(unmask_nextval(declared_ddl(connection, table, stored.columns_sql)))
     unique = {key.name for key in table.declared_local_keys if key.kind is KeyKind.INDEX}
-    indexes = sorted((one.name, one.name in unique, one.definition, one.comment) for one in table.indexes)
+    indexes = sorted(
+        (index.name, index.name in unique, index.definition, index.comment) for index in table.indexes
+    )
     keys = local_constraints(table)
     has_names = table.constraint_names or any(declared.is_named for _, declared in keys)
     names = _names_in_order(connection, table, columns_sql) if has_names else ()
@@ -158,6 +163,10 @@ def _names_in_order(connection: duck.Connection, table: Table, columns_sql: str)
     for item in items_of(significant(columns_sql)[:-1]):
         for clause in () if is_table_constraint(item) else unique_keys_in(item):
             wanted = KeyKind.PRIMARY if clause.is_primary else KeyKind.UNIQUE, clause.columns
-            at = next(at for at, (one, _) in enumerate(left) if (one.kind, one.columns) == wanted)
+            at = next(
+                at
+                for at, (constraint, _) in enumerate(left)
+                if (constraint.kind, constraint.columns) == wanted
+            )
             names.append(left.pop(at)[1])
     return stored_names([*names, *(name for _, name in left)])

@@ -75,7 +75,7 @@ def with_index_for(gateway: Gateway, table: Table, clause: UniqueClause) -> Tabl
 def without_catalog_index(table: Table, name: str) -> Table:
     """Return a table without an index and without its unique key."""
     keys = (key for key in table.unique_keys if key.kind is not KeyKind.INDEX or fold(key.name) != fold(name))
-    indexes = (one for one in table.indexes if fold(one.name) != fold(name))
+    indexes = (index for index in table.indexes if fold(index.name) != fold(name))
     return replace(table, unique_keys=tuple(keys), indexes=tuple(indexes))
 
 

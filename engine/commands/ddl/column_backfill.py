@@ -68,13 +68,13 @@ def _added_column(context: Context, table: Table, alteration: Alteration) -> Cal
     if not (may_use_sequence(default) or clock_calls(default) or _differs_by_copy(context, table, default)):
         return None
     not_null = [(at, at + 2) for at in _not_null(lexemes) if not first <= at < end]
-    spans = [(lexemes[one].start, lexemes[stop - 1].end) for one, stop in [(first, end), *not_null]]
+    spans = [(lexemes[start].start, lexemes[stop - 1].end) for start, stop in [(first, end), *not_null]]
     sql, target = blanked(alteration.text, spans), ".".join(map(quote_identifier, alteration.table))
 
     def add() -> Result:
         with one_transaction(context, lambda: Uses(written={table.key})):
             now = context.gateway.find_listed(alteration.table) or table
-            exists = any(fold(one.name) == fold(column.identifier) for one in now.columns)
+            exists = any(fold(existing.name) == fold(column.identifier) for existing in now.columns)
             context.run(sql)
             with at_position(lexemes[first].start + 1):
                 if not exists:
@@ -99,7 +99,9 @@ def _differs_by_copy(context: Context, table: Table, expression: str) -> bool:
 
 def _calls_error(expression: str) -> bool:
     """Return whether an expression calls error(). TRY rejects that, so `conversions.py` cannot handle it."""
-    return any(one.upper == "ERROR" and then.text == "(" for one, then in pairwise(significant(expression)))
+    return any(
+        lexeme.upper == "ERROR" and then.text == "(" for lexeme, then in pairwise(significant(expression))
+    )
 
 
 def _retype(context: Context, table: Table, alteration: Alteration, using: Lexeme) -> Result:

@@ -71,7 +71,9 @@ def _comment_on_index(gateway: Gateway, table: Table, name: str, clause: tuple[s
         ((text,),) = duck.rows(
             connection, "SELECT comment FROM system.main.duckdb_tables() WHERE database_name = 'temp'"
         )
-    indexes = (replace(one, comment=text) if one is table.index(name) else one for one in table.indexes)
+    indexes = (
+        replace(index, comment=text) if index is table.index(name) else index for index in table.indexes
+    )
     gateway.views.publish(gateway.catalog.with_table(replace(table, indexes=tuple(indexes))))
 
 

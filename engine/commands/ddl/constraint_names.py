@@ -29,8 +29,8 @@ def names_after(
     if not table.constraint_names and not any(added):
         return ()
     with gateway.internal_connection() as before:
-        texts = [one.text for one in constraints_of(before, table)]
-    now = [one.text for one in constraints_of(connection, table)]
+        texts = [constraint.text for constraint in constraints_of(before, table)]
+    now = [constraint.text for constraint in constraints_of(connection, table)]
     known = [*table.constraint_names, *repeat("", len(texts) - len(table.constraint_names))]
     if len(now) == len(texts) and not alteration.item:
         return stored_names(known)  # Renaming a column may have changed the constraints' SQL.
@@ -45,9 +45,9 @@ def with_key_positions_updated(gateway: Gateway, connection: duck.Connection, ta
     """
     if not any(declared.checks_before for _, declared in local_constraints(table)):
         return table
-    left = {one.text for one in constraints_of(connection, table)}
+    left = {constraint.text for constraint in constraints_of(connection, table)}
     with gateway.internal_connection(about_rows=False) as before:
-        stays = [one.text in left for one in constraints_of(before, table)]
+        stays = [constraint.text in left for constraint in constraints_of(before, table)]
     keys = (
         replace(key, declaration=replace(declared, checks_before=sum(stays[: declared.checks_before])))
         if (declared := key.declaration)

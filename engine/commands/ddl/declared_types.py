@@ -45,14 +45,20 @@ def with_enum_names(gateway: Gateway, columns: Sequence[Column], sql: str) -> tu
     """Return the columns with the names of the enums that a CREATE TABLE or ALTER TABLE has given them."""
     enums = declared_enums(gateway, sql)
     return tuple(
-        replace(one, enum=found[0]) if (found := enums.get(fold(one.name))) and found[1] == one.type else one
-        for one in columns
+        replace(column, enum=found[0])
+        if (found := enums.get(fold(column.name))) and found[1] == column.type
+        else column
+        for column in columns
     )
 
 
 def declared_enums(gateway: Gateway, sql: str) -> dict[str, tuple[tuple[str, str], str]]:
     """Return the enum's key and DuckDB's type for each column that DDL declares as an enum or an array of one."""
-    types = {one.key[1:]: one.sql for one in gateway.catalog.definitions if one.kind == "TYPE"}
+    types = {
+        definition.key[1:]: definition.sql
+        for definition in gateway.catalog.definitions
+        if definition.kind == "TYPE"
+    }
     lexemes = significant(sql) if types else []
     found = {}
     for column, start in typed_columns(lexemes):
@@ -60,7 +66,7 @@ def declared_enums(gateway: Gateway, sql: str) -> dict[str, tuple[tuple[str, str
         schema, last = gateway.schema_and_name(name)
         key = fold(schema), fold(last)
         if key in types and (labels := labels_in(types[key])) is not None:
-            brackets = "".join(takewhile(("[", "]").__contains__, (one.text for one in lexemes[end:])))
+            brackets = "".join(takewhile(("[", "]").__contains__, (lexeme.text for lexeme in lexemes[end:])))
             found[fold(column)] = key, enum_sql(labels) + brackets
     return found
 

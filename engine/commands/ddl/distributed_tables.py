@@ -38,7 +38,7 @@ def drops_shadowing_macro(gateway: Gateway, statement: Statement) -> bool:
 def check_leaves_no_copy(gateway: Gateway, statement: Statement) -> None:
     """Refuse to drop a macro that shadows a built-in while a table moves to an empty group, which would keep a copy."""
     moving = {group for task in gateway.catalog.resharding.unfinished for group in task.groups}
-    empty = moving.difference(*(one.groups for one in gateway.catalog.grouped.values()))
+    empty = moving.difference(*(distributed.groups for distributed in gateway.catalog.grouped.values()))
     if empty and drops_shadowing_macro(gateway, statement):
         raise OperationalError(
             "cannot drop a macro with the name of a built-in function while a table moves between replication groups",
@@ -52,7 +52,12 @@ def distributed_table_of_index(gateway: Gateway, name: tuple[str, ...]) -> Distr
     schema, index = map(fold, gateway.schema_and_name(name))
     tables = () if gateway.is_elsewhere(name) else gateway.catalog.grouped.values()
     return next(
-        (one for one in tables if one.table.key[0] == schema and index in index_names(one.made_by)), None
+        (
+            distributed
+            for distributed in tables
+            if distributed.table.key[0] == schema and index in index_names(distributed.made_by)
+        ),
+        None,
     )
 
 

@@ -28,7 +28,7 @@ def drop_everywhere(gateway: Gateway, indexes: Iterable[ExpressionIndex]) -> Non
     """
     connections = SessionConnections(gateway.instance, gateway.transactions)
     try:
-        for index in {(one.schema, one.name): one for one in indexes}.values():
+        for index in {(index.schema, index.name): index for index in indexes}.values():
             table = gateway.catalog.table(index.schema, index.table)
             if table is not None:
                 # Include the shard that has lost it: unless its WAL records the drop, a later replay might keep the

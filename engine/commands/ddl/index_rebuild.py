@@ -40,7 +40,9 @@ def rebuilding_indexes(
     An index that cannot be rebuilt is dropped, and errors.Error is raised. The caller holds the write lock.
     """
     tables = tables_with_indexes_using(gateway, definition)
-    bare, legacy = ([one for one in tables if one.has_bare_shards == is_bare] for is_bare in (True, False))
+    bare, legacy = (
+        [table for table in tables if table.has_bare_shards == is_bare] for is_bare in (True, False)
+    )
     with _verified(gateway, bare, definition), _rebuilt(gateway, connections, legacy, definition):
         yield
 
@@ -131,6 +133,6 @@ def tables_with_indexes_using(gateway: Gateway, definition: Definition) -> list[
         keyed = [table for table in gateway.catalog.ready_tables() if _local_indexes(table)]
         for key, text in ddl_by_table(connection, keyed).items():
             indexes = _local_indexes(gateway.catalog.tables[key])
-            texts.append((*key, " ".join([text or "", *(part for one in indexes for part in one.parts)])))
+            texts.append((*key, " ".join([text or "", *(part for index in indexes for part in index.parts)])))
     found = {(fold(schema), fold(table)) for schema, table, text in texts if identifiers(text) & names}
     return [table for table in gateway.catalog.ready_tables() if table.key in found]

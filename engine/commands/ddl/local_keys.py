@@ -40,7 +40,7 @@ def with_bare_shards(table: Table, columns_sql: str) -> tuple[Table, str]:
     }
     of_table = {item[0].start for item in items if is_table_constraint(item)}
     names = dict(
-        zip(sorted([*checks, *(one.start for one in clauses)]), table.constraint_names, strict=False)
+        zip(sorted([*checks, *(clause.start for clause in clauses)]), table.constraint_names, strict=False)
     )
     keys = [
         local_key(

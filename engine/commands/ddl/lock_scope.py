@@ -88,9 +88,9 @@ def _relation_scope(context: Context, statement: Statement, name: Name) -> DdlSc
             return DdlScope()  # The statement fails or does nothing.
     elif (new_name := statement.alteration.renamed_table) is not None:
         changed |= {(schema, fold(new_name)) for schema, _ in changed}
-    parents = [one.name for one in statement.references.names if one.is_parent]
+    parents = [reference.name for reference in statement.references.names if reference.is_parent]
     frozen = _keys(gateway, parents)
-    frozen |= {(schema, fold(one[0])) for schema, _ in changed for one in parents if not one[1:]}
+    frozen |= {(schema, fold(parent[0])) for schema, _ in changed for parent in parents if not parent[1:]}
     transaction = context.connections.transactions.explicit
     if (
         statement.kind is StatementKind.CREATE_TABLE
@@ -110,10 +110,16 @@ def _relation_scope(context: Context, statement: Statement, name: Name) -> DdlSc
 def _schema_scope(gateway: Gateway, schema: str) -> DdlScope:
     """Return what DROP SCHEMA locks: its tables, views, sequences and their users, or everything."""
     catalog = gateway.catalog
-    definitions = [one for one in catalog.definitions if one.key[1] == schema and one.kind != "SCHEMA"]
+    definitions = [
+        definition
+        for definition in catalog.definitions
+        if definition.key[1] == schema and definition.kind != "SCHEMA"
+    ]
     changed = {table.key for table in catalog.listed_tables() if table.key[0] == schema}
-    changed |= {one.key[1:] for one in definitions if one.kind == "VIEW"}
-    changed |= _sequences_and_users(gateway, [one for one in catalog.sequences if one.key[0] == schema])
+    changed |= {definition.key[1:] for definition in definitions if definition.kind == "VIEW"}
+    changed |= _sequences_and_users(
+        gateway, [sequence for sequence in catalog.sequences if sequence.key[0] == schema]
+    )
     return DdlScope(changed, is_global=schema == objects.SCHEMA or any(map(may_appear_in_wal, definitions)))
 
 
@@ -125,7 +131,9 @@ def _macro_or_type_scope(gateway: Gateway, statement: Statement, name: Name) -> 
     if key[1] == TABLE_FENCE:
         return DdlScope()
     kinds = ("TYPE",) if is_type else ("MACRO", "MACRO TABLE")
-    if any(one.kind in kinds and one.key[1:] == key for one in gateway.catalog.definitions):
+    if any(
+        definition.kind in kinds and definition.key[1:] == key for definition in gateway.catalog.definitions
+    ):
         return _GLOBAL if statement.kind is StatementKind.DROP or statement.or_replace else DdlScope()
     if statement.kind is StatementKind.DROP:
         return DdlScope()
@@ -162,9 +170,11 @@ def _sequences_and_users(gateway: Gateway, sequences: Iterable[Sequence]) -> Set
         with gateway.write_lock:
             keys |= {sequence.key, *(table.key for table in dependents_of(gateway, sequence))}
         calling = (
-            one for one in triggers_of(catalog) if name_matcher(one.definition.sql, catalog)(sequence.name)
+            trigger
+            for trigger in triggers_of(catalog)
+            if name_matcher(trigger.definition.sql, catalog)(sequence.name)
         )
-        keys |= {(one.table[1], one.table[2]) for one in calling}
+        keys |= {(trigger.table[1], trigger.table[2]) for trigger in calling}
     return keys
 
 

@@ -53,7 +53,11 @@ def translated(context: Context, statement: Statement) -> Statement:
     """
     parsed = statement.policy
     context.nodes.catch_up()
-    pieces = [(one.offset or 0, one.text) for one in (parsed.using, parsed.check) if one is not None]
+    pieces = [
+        (condition.offset or 0, condition.text)
+        for condition in (parsed.using, parsed.check)
+        if condition is not None
+    ]
     with at_position(None):
         edits = [
             Edit(at, at + len(sql), _in_duckdb(context, _find(context, parsed.table), sql))
@@ -196,7 +200,11 @@ def _validated_condition(context: Context, table: Object, condition: str) -> str
         raise NotSupportedError(f"a policy cannot use {_UNSUPPORTED[min(found)]}")
     query = f"SELECT ({bindable}) FROM {table_sql(table)} WHERE ({bindable})"
     permission.check(context, Statement(query))
-    for call in (one.name for one in Statement(query).references.names if one.sort is ReferenceKind.FUNCTION):
+    for call in (
+        reference.name
+        for reference in Statement(query).references.names
+        if reference.sort is ReferenceKind.FUNCTION
+    ):
         # A macro in a new schema `a` would take the place of the function in `a.f()`.
         is_method = (
             call[1:]
@@ -219,6 +227,6 @@ def _validated_condition(context: Context, table: Object, condition: str) -> str
 def _without_qualifier(condition: str, table: str) -> str:
     """Remove the table's name before its columns, so that the condition survives an alias or a rename."""
     lexemes = Statement(condition).lexemes
-    names = ["", *(fold(one.identifier) for one in lexemes)]
+    names = ["", *(fold(lexeme.identifier) for lexeme in lexemes)]
     starts = (at for at in range(len(lexemes)) if names[at] != "." and names[at + 1 : at + 3] == [table, "."])
     return edited(condition, (Edit(lexemes[at].start, lexemes[at + 1].end, "") for at in starts))

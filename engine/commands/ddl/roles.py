@@ -358,8 +358,8 @@ class _Change:
             for name in statement.roles:
                 step = Access.with_grant if statement.gives else Access.without_grant
                 # As in PostgreSQL, revoking a privilege on a table also revokes it on each column.
-                for one in [target] if statement.gives else [target, *changed.columns_of(target)]:
-                    changed = step(changed, one, name, statement.rights)
+                for affected in [target] if statement.gives else [target, *changed.columns_of(target)]:
+                    changed = step(changed, affected, name, statement.rights)
                 for privilege, column in statement.columns:
                     changed = step(changed, self._column(context, target, column), name, [privilege])
         return changed
@@ -409,7 +409,11 @@ class _Change:
         if statement.tables is None:
             schema = fold(statement.schema)
             if statement.only_sequences:
-                return sorted((RELATION, *one.key) for one in self.catalog.sequences if one.key[0] == schema)
+                return sorted(
+                    (RELATION, *sequence.key)
+                    for sequence in self.catalog.sequences
+                    if sequence.key[0] == schema
+                )
             return sorted(target for target in known if target[0] == RELATION and target[1] == schema)
         return [_resolve_object(context, known, RELATION, name) for name in statement.tables]
 
@@ -438,11 +442,11 @@ class _Change:
         if self.who is None or role.name == self.who.lower():
             return
         groups = [self.access.role(name) for name in self.access.memberships(role.name) - {PUBLIC}]
-        of_super = any(one.superuser or one.bypasses_policies for one in groups)
+        of_super = any(group.superuser or group.bypasses_policies for group in groups)
         more = [
             privilege
-            for one in groups
-            for privilege in one.system
+            for group in groups
+            for privilege in group.system
             if not self.access.may(self.who, privilege)
         ]
         if of_super or more:

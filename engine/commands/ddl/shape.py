@@ -98,7 +98,9 @@ def _check_binds_anywhere(connections: SessionConnections, columns: tuple[str, i
 def column_list(columns: Sequence[Column], collations: Sequence[tuple[str, str]]) -> str:
     """Return the parenthesized CREATE TABLE column list for these columns."""
     collated = {name: f" COLLATE {collation}" for name, collation in collations}
-    listed = (f"{quote_identifier(one.name)} {one.type}{collated.get(one.name, '')}" for one in columns)
+    listed = (
+        f"{quote_identifier(column.name)} {column.type}{collated.get(column.name, '')}" for column in columns
+    )
     return f"({', '.join(listed)})"
 
 
@@ -142,7 +144,7 @@ def can_shard_by_primary_key(create: CreateTable, shape: Shape) -> bool:
     items = (
         item for item in items_of(significant(create.columns_sql)) if item and fold(item[0].identifier) in key
     )
-    has_types = all(find_key_type(one.type) for one in shape.columns if fold(one.name) in key)
+    has_types = all(find_key_type(column.type) for column in shape.columns if fold(column.name) in key)
     return has_types and not any(lexeme.upper == "COLLATE" for item in items for lexeme in item)
 
 

@@ -36,10 +36,10 @@ def check_view_sort_key(gateway: Gateway, view: ViewDefinition, key: SortKey) ->
     if not key:
         return
     _check_columns(view.columns, key)
-    for one in key:
-        if fold(one.name) not in view.key_names:
+    for sort_column in key:
+        if fold(sort_column.name) not in view.key_names:
             raise NotSupportedError(
-                f'cannot sort an incremental materialized view by "{one.name}", which is not a grouping column',
+                f'cannot sort an incremental materialized view by "{sort_column.name}", which is not a grouping column',
                 hint="Sort it by columns that are in its GROUP BY.",
             )
     check_upgraded(gateway, "sort")
@@ -48,11 +48,15 @@ def check_view_sort_key(gateway: Gateway, view: ViewDefinition, key: SortKey) ->
 def _check_columns(available: Sequence[Column], key: SortKey) -> None:
     """Reject a SORTED BY key with a column that is missing, repeated or of a type that cannot be sorted."""
     columns, seen = {fold(column.name): column for column in available}, set[Column]()
-    for one in key:
-        if (column := columns.get(fold(one.name))) is None:
-            raise ProgrammingError(f'column "{one.name}" named in SORTED BY does not exist', sqlstate="42703")
+    for sort_column in key:
+        if (column := columns.get(fold(sort_column.name))) is None:
+            raise ProgrammingError(
+                f'column "{sort_column.name}" named in SORTED BY does not exist', sqlstate="42703"
+            )
         if column in seen:
-            raise ProgrammingError(f'column "{one.name}" appears twice in SORTED BY', sqlstate="42701")
+            raise ProgrammingError(
+                f'column "{sort_column.name}" appears twice in SORTED BY', sqlstate="42701"
+            )
         if not is_sortable(column):
             raise NotSupportedError(
                 f'cannot sort a table by column "{column.name}" of type {column.type}',
@@ -67,5 +71,9 @@ def altered_sort_key(key: SortKey, columns: Sequence[Column], renamed: tuple[str
         return ()
     old, new = renamed or ("", "")
     return usable_prefix(
-        tuple(replace(one, name=new) if fold(one.name) == fold(old) else one for one in key), columns
+        tuple(
+            replace(sort_column, name=new) if fold(sort_column.name) == fold(old) else sort_column
+            for sort_column in key
+        ),
+        columns,
     )

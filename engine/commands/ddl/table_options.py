@@ -67,9 +67,9 @@ def set_options(context: Context, table: Table, alteration: Alteration) -> None:
         _check_rollup(context, table, options)
     if changes.get("ttl") or changes.get("rollup_of"):
         catalog = replace(gateway.catalog, options={**gateway.catalog.options, table.key: options})
-        for one in catalog.listed_tables():
-            if catalog.options.get(one.key, TableOptions()).ttl:
-                check_expiry_is_counted(catalog, one)
+        for listed in catalog.listed_tables():
+            if catalog.options.get(listed.key, TableOptions()).ttl:
+                check_expiry_is_counted(catalog, listed)
     _publish(gateway, table.key, options)
 
 
@@ -113,7 +113,8 @@ def set_view_options(context: Context, view: Definition, alteration: Alteration)
         check_view_sort_key(gateway, definition, sort_key)
         keeps_expired = _boolean("keep_expired", settings.get("keep_expired") or "false")
         if keeps_expired and not any(
-            one.rollup_of and key[1] in identifiers(view.sql) for key, one in gateway.catalog.options.items()
+            options.rollup_of and key[1] in identifiers(view.sql)
+            for key, options in gateway.catalog.options.items()
         ):
             raise ProgrammingError("keep_expired can be set only when a view is created", sqlstate="22023")
         options = TableOptions(
@@ -142,7 +143,9 @@ def _boolean(name: str, text: str) -> bool:
 
 def _publish(gateway: Gateway, key: tuple[str, str], options: TableOptions) -> None:
     """Save a table's or view's options in a new catalog version, or remove its entry if none is set."""
-    others = {other: one for other, one in gateway.catalog.options.items() if other != key}
+    others = {
+        other: table_options for other, table_options in gateway.catalog.options.items() if other != key
+    }
     kept = others | ({key: options} if options.settings else {})
     gateway.catalogs.publish(replace(gateway.catalog.next_version(), options=kept))
 
@@ -222,7 +225,7 @@ def _check_combination(catalog: Catalog, table: Table, options: TableOptions) ->
 
 def _check_ttl_column(table: Table, name: str) -> None:
     """Raise ProgrammingError unless the TTL column exists and is a date or a timestamp."""
-    column = next((one for one in table.columns if fold(one.name) == fold(name)), None)
+    column = next((column for column in table.columns if fold(column.name) == fold(name)), None)
     if column is None:
         raise ProgrammingError(f'column "{name}" of table "{table.name}" does not exist', sqlstate="42703")
     if not column.type.startswith(("DATE", "TIMESTAMP")) or column.type.endswith("]"):

@@ -97,7 +97,8 @@ def plan_rebuild(gateway: Gateway, table: Table, alteration: Alteration) -> Rebu
     text = text[column_list_offset(text) : text.rindex(")")]
     items = [text[item[0].start : item[-1].end] for item in items_of(significant(text))]
     values = {
-        one.column.name: quote_identifier(one.column.name) for one in insertable_columns(gateway, table)
+        insertable.column.name: quote_identifier(insertable.column.name)
+        for insertable in insertable_columns(gateway, table)
     }
     current = RebuildPlan(tuple(items), values, comments)
     match alteration.action:
@@ -132,7 +133,7 @@ def _without_column(current: RebuildPlan, name: str) -> RebuildPlan:
 def _covers(sql: str, column: str) -> bool:
     """Return whether a table constraint or CREATE INDEX uses a column in its key or its CHECK expression."""
     lexemes = significant(sql)
-    opening = next(at for at, one in enumerate(lexemes) if one.text == "(")
+    opening = next(at for at, lexeme in enumerate(lexemes) if lexeme.text == "(")
     return uses_column(sql[lexemes[opening].start : lexemes[closing(lexemes, opening)].end], fold(column))
 
 
@@ -154,7 +155,7 @@ def _with_type(gateway: Gateway, current: RebuildPlan, alteration: Alteration) -
         lexemes = significant(item)
         if is_table_constraint(lexemes) or fold(lexemes[0].identifier) != name:
             return item
-        type_end = next((one.start for one in lexemes[2:] if one.upper in _AFTER_TYPE), len(item))
+        type_end = next((lexeme.start for lexeme in lexemes[2:] if lexeme.upper in _AFTER_TYPE), len(item))
         return f"{lexemes[0].text} {kind} {item[type_end:]}"
 
     values = {column: value if fold(column) == name else old for column, old in current.values.items()}
@@ -183,7 +184,7 @@ def _without_key(item: str, constraint: Constraint) -> str:
         (
             at
             for at in range(1, len(lexemes))
-            if [one.upper for one in lexemes[at : at + len(words)]] == words
+            if [lexeme.upper for lexeme in lexemes[at : at + len(words)]] == words
         ),
         None,
     )

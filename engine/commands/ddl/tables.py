@@ -142,7 +142,7 @@ def plan_table(
     sharded = replace(create, clause=placed(clause, shape))
     strategy = strategy_of(gateway, connections.gateway, sharded, replace(shape, keys=()))
     replication = checked_mode(gateway, clause.replication, clause.position)
-    table = _new_table(gateway, create, shape, strategy, replication, [one.parent for one in clauses])
+    table = _new_table(gateway, create, shape, strategy, replication, [clause.parent for clause in clauses])
     table, columns_sql = with_declared_keys(gateway, table, written, shape.keys, clauses)
     check_sort_key(gateway, table, clause.sort_key)
     table = replace(
@@ -192,7 +192,10 @@ def _new_table(
     """Return a new table's catalog entry, placed with its COLOCATE WITH table or its foreign key parents."""
     schema, name = gateway.schema_and_name(create.name)
     check_may_create_in(schema)
-    partners = [create.clause.colocate_with, *(one if one[1:] else (schema, *one) for one in parents)]
+    partners = [
+        create.clause.colocate_with,
+        *(parent if parent[1:] else (schema, *parent) for parent in parents),
+    ]
     colocated_tables = [table for partner in partners if partner and (table := gateway.find_table(partner))]
     # A table of this name that was dropped may have left its shadow.
     shadows = (table for shadow in gateway.catalog.resharding.shadows for table in shadow.tables)

@@ -63,7 +63,7 @@ def define_trigger(gateway: Gateway, connections: SessionConnections, statement:
         duck.execute(connections.gateway, sql)
         return done
     key = (TRIGGER, fold(table.schema), fold(trigger_catalog_name(name, table.name)))
-    same = [one for one in triggers_of(gateway.catalog) if one.definition.key == key]
+    same = [trigger for trigger in triggers_of(gateway.catalog) if trigger.definition.key == key]
     if statement.kind is StatementKind.DROP:
         if same:
             gateway.catalogs.publish(gateway.catalog.without_definition(*key))
@@ -139,22 +139,24 @@ def maintaining_triggers(gateway: Gateway, statement: Statement) -> Iterator[Non
     Raises ProgrammingError (2BP01) if a trigger prevents the DDL. Afterwards, the triggers of dropped objects are
     removed.
     """
-    if not any(one.kind == TRIGGER for one in gateway.catalog.definitions):
+    if not any(definition.kind == TRIGGER for definition in gateway.catalog.definitions):
         yield
         return
     triggers = triggers_of(gateway.catalog)
     _publish_triggers(gateway, triggers)  # A trigger orphaned by a crash must not attach to a new table.
     targets = _targets(gateway, statement)
     if statement.kind is StatementKind.ALTER:
-        left = [_altered(one, statement.alteration, targets) for one in triggers]
+        left = [_altered(trigger, statement.alteration, targets) for trigger in triggers]
     else:
-        others = [one for one in triggers if one.table not in targets]
+        others = [trigger for trigger in triggers if trigger.table not in targets]
         left = others if statement.kind is StatementKind.CREATE_TABLE else triggers
         if not statement.cascades:
             owned = [
-                one for one in gateway.catalog.sequences if one.owner and (RELATION, *one.owner) in targets
+                sequence
+                for sequence in gateway.catalog.sequences
+                if sequence.owner and (RELATION, *sequence.owner) in targets
             ]
-            _check_no_dependent_triggers(others, targets | {(RELATION, *one.key) for one in owned})
+            _check_no_dependent_triggers(others, targets | {(RELATION, *sequence.key) for sequence in owned})
     yield
     _publish_triggers(gateway, triggers_of(with_triggers(gateway.catalog, left)))
 
@@ -183,7 +185,7 @@ def _targets(gateway: Gateway, statement: Statement) -> set[Object]:
 def _check_no_dependent_triggers(triggers: list[Trigger], targets: set[Object]) -> None:
     """Refuse to drop or replace objects on which any of these triggers depends (2BP01)."""
     for target in sorted(targets):
-        needing = [one for one in triggers if target in one.definition.needs]
+        needing = [trigger for trigger in triggers if target in trigger.definition.needs]
         if needing:
             raise _dependency_error("drop", target, needing, "Drop the trigger first, or use DROP … CASCADE.")
 
@@ -216,6 +218,6 @@ def _dependency_error(verb: str, target: Object, triggers: list[Trigger], hint: 
     return ProgrammingError(
         f'Cannot {verb} entry "{target[2]}" because there are entries that depend on it.',
         sqlstate="2BP01",
-        detail="\n".join(f"{one} depends on {quote_identifier(target[2])}." for one in triggers),
+        detail="\n".join(f"{trigger} depends on {quote_identifier(target[2])}." for trigger in triggers),
         hint=hint,
     )

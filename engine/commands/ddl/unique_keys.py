@@ -57,7 +57,9 @@ def with_constraints(
             name = free_name(table, clause.name, default_name(table.name, kind, columns), taken)
             key = UniqueKey(name, kind, columns, deferrable=clause.deferrable, deferred=clause.deferred)
         else:
-            required = {fold(one.name) for one in table.columns} - nullable_columns(gateway.instance, table)
+            required = {fold(column.name) for column in table.columns} - nullable_columns(
+                gateway.instance, table
+            )
             last = LocalDeclaration(checks_before=len(taken), not_nulls_before=len(required))
             key = local_key(table, clause, last, required)
         table = replace(table, unique_keys=(*table.unique_keys, key))
@@ -157,7 +159,9 @@ def _check_deterministic(gateway: Gateway, table: Table, text: str) -> None:
         why = "call a macro, because macros can be replaced"
     else:
         for at, lexeme in enumerate(lexemes[:-1]):
-            asks_null = [one.upper for one in lexemes[at + 1 : at + 4] if one.upper != "NOT"][:2] == [
+            asks_null = [lexeme.upper for lexeme in lexemes[at + 1 : at + 4] if lexeme.upper != "NOT"][
+                :2
+            ] == [
                 "IS",
                 "NULL",
             ]

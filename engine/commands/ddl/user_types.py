@@ -28,7 +28,11 @@ _Types = Mapping[tuple[str, str], str]
 @per_catalog_version
 def _user_types(gateway: Gateway) -> _Types:
     """Return the SQL of each user-defined type, by case-folded schema and name."""
-    return {one.key[1:]: type_body(one.sql) for one in gateway.catalog.definitions if one.kind == "TYPE"}
+    return {
+        definition.key[1:]: type_body(definition.sql)
+        for definition in gateway.catalog.definitions
+        if definition.kind == "TYPE"
+    }
 
 
 def inline_user_types(gateway: Gateway, text: str, *, is_columns: bool = False) -> str:

@@ -66,8 +66,10 @@ def filled_column(gateway: Gateway, table: Table, alteration: Alteration) -> Fil
             hint="Add the field without a DEFAULT, then UPDATE the column.",
             position=call.start + 1,
         )
-    others = replace(table, columns=tuple(one for one in table.columns if fold(one.name) != fold(name)))
-    known = [one.column for one in insertable_columns(gateway, others)]
+    others = replace(
+        table, columns=tuple(column for column in table.columns if fold(column.name) != fold(name))
+    )
+    known = [insertable.column for insertable in insertable_columns(gateway, others)]
     return FilledColumn(table, name, identity_of(gateway, others, known))
 
 

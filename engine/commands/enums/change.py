@@ -51,18 +51,20 @@ class EnumChange:
         if self.before not in column.type:
             return False
         same = [
-            one
-            for one in self.gateway.catalog.definitions
-            if one.kind == "TYPE" and (labels := labels_in(one.sql)) and enum_sql(labels) == self.before
+            definition
+            for definition in self.gateway.catalog.definitions
+            if definition.kind == "TYPE"
+            and (labels := labels_in(definition.sql))
+            and enum_sql(labels) == self.before
         ]
-        if any(one.key[1:] == column.enum for one in same):
+        if any(definition.key[1:] == column.enum for definition in same):
             return column.enum == self.definition.key[1:]
         if isinstance(self.action, RenameType):
             return False
         if len(same) > 1:
             raise ProgrammingError(
                 f'the type of column "{column.name}" of table "{table.name}" is ambiguous: '
-                f"{' and '.join(one.name for one in same)} have the same labels",
+                f"{' and '.join(definition.name for definition in same)} have the same labels",
                 sqlstate="42P18",
                 hint=f"Name its type first with ALTER TABLE {quote_identifier(table.name)} ALTER COLUMN "
                 f"{quote_identifier(column.name)} TYPE.",
@@ -85,14 +87,14 @@ class EnumChange:
         columns = [(column, self._affects(table, column)) for table in tables for column in table.columns]
         ours = {fold(column.name) for column, is_affected in columns if is_affected}
         others = [column for column, is_affected in columns if not is_affected]
-        has_twin = any(self.before in one.type and fold(one.name) in named for one in others)
+        has_twin = any(self.before in column.type and fold(column.name) in named for column in others)
         if not (is_value or self.is_named_in(sql) or (ours and (ours & named or not has_twin))):
             return sql
         if has_twin and self.before in sql:
             raise self.dependency_error(what)
         sql = sql.replace(self.before, self.name)
         if isinstance(self.action, RenameValue):
-            owners = {name: name in ours for name in ours ^ {fold(one.name) for one in others}}
+            owners = {name: name in ours for name in ours ^ {fold(column.name) for column in others}}
             spans = list(self._uses_of_label(sql, self.action.old, owners, what, is_value=is_value))
             for start, end in reversed(spans):
                 sql = sql[:start] + quote_string(self.action.new) + sql[end:]
@@ -124,12 +126,16 @@ class EnumChange:
 
     def _cast_to(self, lexemes: list[Lexeme], at: int) -> tuple[str, str] | None:
         """Return the key of the user-defined type that a string is cast to, or None."""
-        is_cast = any(one.text == "::" or one.upper == "AS" for one in lexemes[at + 1 : at + 2])
+        is_cast = any(lexeme.text == "::" or lexeme.upper == "AS" for lexeme in lexemes[at + 1 : at + 2])
         if not is_cast or (lexemes[at + 1].upper == "AS" and lexemes[at - 2].upper != "CAST"):
             return None
         schema, name = self.gateway.schema_and_name((name_at(lexemes, at + 2) or (("",), 0))[0])
         key = fold(schema), fold(name)
-        return key if any(one.key == ("TYPE", *key) for one in self.gateway.catalog.definitions) else None
+        return (
+            key
+            if any(definition.key == ("TYPE", *key) for definition in self.gateway.catalog.definitions)
+            else None
+        )
 
     def dependency_error(self, what: str) -> Error:
         """Return the error for a dependent object that cannot be rewritten for the ALTER TYPE."""

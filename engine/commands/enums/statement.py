@@ -75,7 +75,7 @@ def alter_type(context: Context, name: tuple[str, ...], action: Action) -> Resul
 def _find(gateway: Gateway, name: tuple[str, ...]) -> Definition:
     """Return the catalog's definition of a user-defined type. Raises ProgrammingError if there is none."""
     key = ("TYPE", *(fold(part) for part in gateway.schema_and_name(name)))
-    found = next((one for one in gateway.catalog.definitions if one.key == key), None)
+    found = next((definition for definition in gateway.catalog.definitions if definition.key == key), None)
     if found is None or gateway.is_elsewhere(name):
         raise ProgrammingError(f'type "{name[-1]}" does not exist', sqlstate="42704")
     return found
@@ -107,20 +107,22 @@ def _add_table(change: EnumChange, table: Table, steps: _Steps) -> None:
     """Append to an ALTER TYPE's steps the DDL that converts one table's columns, defaults and constraints."""
     gateway, alter, affected = change.gateway, f"ALTER TABLE {user_table(table)}", change.columns_of(table)
     steps.columns += (f"{alter} {_conversion(change, table, column)}" for column in affected)
-    for one in described_columns(gateway, table).insertable:
-        what = f'the default of column "{one.column.name}" of table "{table.name}"'
-        default = change.rewritten(one.default or "", (), what, is_value=one.column in affected)
-        if default != (one.default or ""):
-            column = f"{alter} ALTER {quote_identifier(one.column.name)}"
+    for insertable in described_columns(gateway, table).insertable:
+        what = f'the default of column "{insertable.column.name}" of table "{table.name}"'
+        default = change.rewritten(insertable.default or "", (), what, is_value=insertable.column in affected)
+        if default != (insertable.default or ""):
+            column = f"{alter} ALTER {quote_identifier(insertable.column.name)}"
             steps.before.append(f"{column} DROP DEFAULT")
             steps.after.append(f"{column} SET DEFAULT {default}")
-    converted = {fold(one.name) for one in affected if change.before != change.after}
+    converted = {fold(column.name) for column in affected if change.before != change.after}
     for key in table.foreign_keys:
         if converted.intersection(map(fold, key.columns)):  # Its two sides are converted one at a time.
             steps.before.append(f"{alter} DROP CONSTRAINT {quote_identifier(key.name)}")
             steps.after.append(f"{alter} ADD {foreign_key_clause(None, key)}")
     with gateway.internal_connection(about_rows=False) as connection:
-        checks = [one for one in constraints_of(connection, table) if one.kind == "CHECK"]
+        checks = [
+            constraint for constraint in constraints_of(connection, table) if constraint.kind == "CHECK"
+        ]
     for check in checks:
         text = change.rewritten(check.text, [table], f'constraint "{check.name}" of table "{table.name}"')
         if text != check.text:
@@ -149,7 +151,7 @@ def _conversion(change: EnumChange, table: Table, column: Column) -> str:
 def _check_table(change: EnumChange, table: Table) -> None:
     """Refuse an ALTER TYPE for which a table's index or generated column would have to be rewritten."""
     with change.gateway.internal_connection(about_rows=False) as connection:
-        texts = {f'index "{one.name}"': one.sql for one in indexes_of(connection, table)}
+        texts = {f'index "{index.name}"': index.sql for index in indexes_of(connection, table)}
     texts |= {f'index "{key.name}"': " ".join((*key.expressions, key.condition)) for key in table.unique_keys}
     for index in table.indexes:
         texts.setdefault(f'index "{index.name}"', index.definition)
@@ -173,18 +175,20 @@ def _recreate_views_and_macros(change: EnumChange) -> Iterator[str]:
     for (_, name), options in catalog.options.items():
         if rewritten(options.query, what := f'materialized view "{name}"') != options.query:
             raise change.dependency_error(what)
-    for one in (one for one in catalog.definitions if one.kind not in ("SCHEMA", "TYPE")):
+    for definition in (
+        definition for definition in catalog.definitions if definition.kind not in ("SCHEMA", "TYPE")
+    ):
         # A type name is resolved in the object's own schema first.
-        types = (other for other in catalog.definitions if other.key[:2] == ("TYPE", one.key[1]))
+        types = (other for other in catalog.definitions if other.key[:2] == ("TYPE", definition.key[1]))
         names = {other.key[1:]: _name(other) for other in types}
-        sql = with_types_replaced(change.gateway, one.sql, names, default_schema=one.schema)
-        text = rewritten(sql, what := f'{one.kind.lower()} "{one.name}"')
-        if text != sql and (one.kind == "TRIGGER" or one.key[1:] in catalog.options):
+        sql = with_types_replaced(change.gateway, definition.sql, names, default_schema=definition.schema)
+        text = rewritten(sql, what := f'{definition.kind.lower()} "{definition.name}"')
+        if text != sql and (definition.kind == "TRIGGER" or definition.key[1:] in catalog.options):
             raise change.dependency_error(what)
         # Replication groups have copies of macros, with the labels in place of the type's name.
-        if text != sql or (one.kind == "MACRO" and change.is_named_in(text)):
+        if text != sql or (definition.kind == "MACRO" and change.is_named_in(text)):
             yield _or_replace(text)
-            yield from (comment.sql for comment in catalog.comments if comment.is_about(*one.key))
+            yield from (comment.sql for comment in catalog.comments if comment.is_about(*definition.key))
 
 
 def _or_replace(sql: str) -> str:
@@ -192,14 +196,18 @@ def _or_replace(sql: str) -> str:
     lexemes = significant(sql)
     kind = 3 if lexemes[1].upper == "OR" else 1
     kind += lexemes[kind].upper == "RECURSIVE"
-    name = kind + (4 if [one.upper for one in lexemes[kind + 1 : kind + 3]] == ["IF", "NOT"] else 1)
-    words = [one.text for one in lexemes[1 : kind + 1] if one.upper not in ("OR", "REPLACE")]
+    name = kind + (4 if [lexeme.upper for lexeme in lexemes[kind + 1 : kind + 3]] == ["IF", "NOT"] else 1)
+    words = [lexeme.text for lexeme in lexemes[1 : kind + 1] if lexeme.upper not in ("OR", "REPLACE")]
     return f"CREATE OR REPLACE {' '.join(words)} {sql[lexemes[name].start :]}"
 
 
 def _comment_on(gateway: Gateway, definition: Definition, name: str) -> str:
     """Return the statement that gives the type `name` the comment that `definition` has now."""
-    texts = [quote_string(one.text) for one in gateway.catalog.comments if one.is_about(*definition.key)]
+    texts = [
+        quote_string(comment.text)
+        for comment in gateway.catalog.comments
+        if comment.is_about(*definition.key)
+    ]
     return f"COMMENT ON TYPE {name} IS {texts[0] if texts else 'NULL'}"
 
 

@@ -119,7 +119,9 @@ def _export_in_transaction(context: Context, transaction: Transaction, statement
             sqlstate="25001",
             hint="COMMIT or ROLLBACK first.",
         )
-    if names := ", ".join(user_table(one.table) for one in context.gateway.catalog.grouped.values()):
+    if names := ", ".join(
+        user_table(distributed.table) for distributed in context.gateway.catalog.grouped.values()
+    ):
         # Each table is read by a separate statement.
         context.run(f"LOCK TABLE {names} IN SHARE MODE").close()
     if transaction.has_written or transaction.defines:

@@ -91,7 +91,7 @@ def import_database(context: Context, command: Statement) -> Result:
         for statement, parts in loads:
             if _table_key(parts.name) in tables:
                 _load(context, directory, statement, parts)
-        others = [one for one in loads if _table_key(one[1].name) not in tables]
+        others = [load for load in loads if _table_key(load[1].name) not in tables]
         with atomic_block(context) if others else nullcontext():
             for statement, parts in others:
                 _load(context, directory, statement, parts)
@@ -216,7 +216,7 @@ def _clause(context: Context, text: str, *, stays: bool) -> str:
     known = () if context.gateway.groups is None else context.gateway.groups.names()
     if groups is None:
         return f"{text} ON ALL NODES" if stays and known else text
-    named = [fold(one.identifier) for one in significant(groups[1]) if one.text != ","]
+    named = [fold(lexeme.identifier) for lexeme in significant(groups[1]) if lexeme.text != ","]
     if set(named) <= {fold(name) for name in known}:
         return text
     if text.startswith(_LISTING_SHARDS):

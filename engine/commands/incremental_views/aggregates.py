@@ -153,10 +153,10 @@ class AggregateRewriter:
         if (layout := self._state_layout(call)) is None:
             return None
         given = [
-            self._builder.argument(self._parser.case_when(call["filter"], one)).name
-            if has_columns(one)
-            else parser.sql(one)
-            for one in arguments(call)
+            self._builder.argument(self._parser.case_when(call["filter"], argument)).name
+            if has_columns(argument)
+            else parser.sql(argument)
+            for argument in arguments(call)
         ]
         is_counted = self._builder.argument(self._parser.case_when(call["filter"], parser.expression("1")))
         self.parts.add(0)
@@ -173,9 +173,9 @@ class AggregateRewriter:
             kind = value_type(duck.relation(connection, query, None).types[0])
             lexemes = significant(text := empty_query_like(connection, query))
             # It has the form `SELECT to_aggregate_state(CAST(NULL AS type), …)`.
-            at = [one.text for one in lexemes].index("(")
+            at = [lexeme.text for lexeme in lexemes].index("(")
             value_end, call_end = (
-                lexemes[matching_parenthesis(lexemes, one) or 0].end for one in (at + 2, at)
+                lexemes[matching_parenthesis(lexemes, opening) or 0].end for opening in (at + 2, at)
             )
             return kind, ("to_aggregate_state(", text[value_end:call_end])
         return None
@@ -191,17 +191,17 @@ class AggregateRewriter:
                 f"{function_name(call)}() without ORDER BY or DISTINCT", "Add ORDER BY to the call."
             )
         operands = {
-            signature(one): one
-            for one in (*arguments(call), *(one["expression"] for one in orders))
-            if has_columns(one)
+            signature(operand): operand
+            for operand in (*arguments(call), *(order["expression"] for order in orders))
+            if has_columns(operand)
         }
-        values = [self._parser.case_when(condition, one) for one in operands.values()]
+        values = [self._parser.case_when(condition, operand) for operand in operands.values()]
         part, inputs = self._builder.value_set(
             [*values, *([self._parser.case_when(condition, parser.expression("1"))] if condition else [])]
         )
         self.parts.add(part)
         columns = dict(
-            zip(operands, (parser.expression(f"{GROUPS}.{one.name}") for one in inputs), strict=False)
+            zip(operands, (parser.expression(f"{GROUPS}.{column.name}") for column in inputs), strict=False)
         )
         filters = [*filters, f"{GROUPS}.{inputs[-1].name} = 1" if condition else f"{GROUPS}.part = {part}"]
         if (
@@ -219,8 +219,8 @@ class AggregateRewriter:
 
         def stored(items: Sequence[Node]) -> list[Node]:
             return [
-                one | {"expression": columns.get(signature(one["expression"]), one["expression"])}
-                for one in items
+                item | {"expression": columns.get(signature(item["expression"]), item["expression"])}
+                for item in items
             ]
 
         order_bys = call["order_bys"] | {"orders": stored(orders)}
@@ -273,7 +273,7 @@ class AggregateRewriter:
         if (
             not name.startswith("quantile")
             or len(given) + len(orders) != 2
-            or any(one["type"] == "DESCENDING" for one in orders)
+            or any(order["type"] == "DESCENDING" for order in orders)
         ):
             return ""
         if orders and self._parser.rows("SELECT current_setting('default_order') ILIKE 'desc%'")[0][0]:

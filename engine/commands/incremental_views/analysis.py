@@ -75,10 +75,10 @@ def analyze(
             rewritten = with_selects(tree, finder.store_rows)
         if not finder.cores:
             raise finder.refusals[0]
-        names = ", ".join(quote_identifier(one.name) for one in columns)
+        names = ", ".join(quote_identifier(column.name) for column in columns)
         sql = f"SELECT * FROM ({parser.query_sql(rewritten)}) AS stored({names})"
         keys = finder.shown_keys.get(id(tree), ())
-        key_names = {fold(one.name): key for one, key in zip(columns, keys, strict=False) if key}
+        key_names = {fold(column.name): key for column, key in zip(columns, keys, strict=False) if key}
         cores = {core.slot: core for core in finder.cores}
         check_columns(parser, sql, {slot: core.columns for slot, core in cores.items()}, columns)
         return ViewDefinition(sql, tuple(cores.values()), columns, frozenset(inliner.names), key_names)
@@ -158,13 +158,13 @@ def with_selects(part: Any, rewrite: Callable[[Node, bool], Node | None], is_nes
     `rewrite` is also told whether the SELECT may see outer columns, and returns None to keep it.
     """
     if isinstance(part, list):
-        return [with_selects(one, rewrite, is_nested) for one in part]
+        return [with_selects(child, rewrite, is_nested) for child in part]
     if not isinstance(part, dict):
         return part
     if part.get("type") == "SELECT_NODE":
         part = rewrite(part, is_nested) or part
     is_nested |= "class" in part
-    return {name: with_selects(one, rewrite, is_nested or name == "right") for name, one in part.items()}
+    return {name: with_selects(child, rewrite, is_nested or name == "right") for name, child in part.items()}
 
 
 def _selects_below(select: Node) -> Iterator[Node]:
@@ -178,9 +178,11 @@ def _selects_below(select: Node) -> Iterator[Node]:
 
 def reduces(select: Node) -> bool:
     """Return whether a SELECT groups, aggregates or has a plain DISTINCT."""
-    return is_grouped(select) or any(one.get("distinct_on_targets") == [] for one in select["modifiers"])
+    return is_grouped(select) or any(
+        modifier.get("distinct_on_targets") == [] for modifier in select["modifiers"]
+    )
 
 
 def _reads_table(select: Node) -> bool:
     """Return whether a SELECT's FROM clause names a table."""
-    return any(one.get("type") == "BASE_TABLE" for one in nodes(select["from_table"]))
+    return any(node.get("type") == "BASE_TABLE" for node in nodes(select["from_table"]))

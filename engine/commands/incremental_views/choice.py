@@ -54,7 +54,9 @@ class Chooser:
         for storage in usable if len(usable) > self._is_forced else ():
             if found := estimate(self._context.gateway, storage, self._query, self._parameters):
                 self._estimates[storage] = found
-        if not (self._is_forced or is_explained or any(one.saving() > 0 for one in self._estimates.values())):
+        if not (
+            self._is_forced or is_explained or any(cost.saving() > 0 for cost in self._estimates.values())
+        ):
             return None
         template = _template(self._query, frozenset[str]().union(*(storage.literals for storage in usable)))
         choices = []

@@ -71,13 +71,15 @@ class CoreBuilder:
         self._core = core
         self._is_utc = is_utc
         self._expressions: dict[str, Node] = {}
-        self._conditions = [one for one in select.conditions if self._is_stored(one)]
-        self.other_conditions = [one for one in select.conditions if not self._is_stored(one)]
+        self._conditions = [condition for condition in select.conditions if self._is_stored(condition)]
+        self.other_conditions = [
+            condition for condition in select.conditions if not self._is_stored(condition)
+        ]
         """These are left to the reader."""
 
     def find_key(self, expression: Node) -> str | None:
         """Return the name of the view's stored grouping column that holds an expression, or None."""
-        return next((one.name for one in self.keys if self._holds(one, expression)), None)
+        return next((key.name for key in self.keys if self._holds(key, expression)), None)
 
     def _holds(self, stored: Input, expression: Node) -> bool:
         """Return whether an input is an expression. In a definition, whose digest must last, their order matters."""
@@ -96,9 +98,9 @@ class CoreBuilder:
     def over_keys(self, expression: Node) -> Node | None:
         """Rewrite an expression over a view's stored grouping columns; return None if it may vary within a group."""
         inexact = {
-            one.signature
-            for one in self.keys
-            if self._core and not equal_is_same(one.type, is_collated=False)
+            key.signature
+            for key in self.keys
+            if self._core and not equal_is_same(key.type, is_collated=False)
         }
 
         def stored(node: Node) -> Node | None:
@@ -113,12 +115,12 @@ class CoreBuilder:
                 )
             if (prover := self._prover) is not None and prover.is_constant(node):
                 instant = self.select.parser.expression(f"{GROUPS}.{TimeKey.INSTANT}")
-                return dict(replace_expressions(node, lambda one: instant if prover.is_time(one) else None))
+                return dict(replace_expressions(node, lambda part: instant if prover.is_time(part) else None))
             if (
                 node["class"] in ("FUNCTION", "CAST")
                 and inexact
                 and not inexact.isdisjoint(
-                    self.select.signature_of(one) for one in nodes(node) if "class" in one
+                    self.select.signature_of(part) for part in nodes(node) if "class" in part
                 )
             ):
                 return (
@@ -131,7 +133,11 @@ class CoreBuilder:
 
     def argument(self, expression: Node) -> Input:
         """Return the stored input for an aggregate's argument, adding it if the expression is new."""
-        if (found := next((one for one in self._arguments if self._holds(one, expression)), None)) is None:
+        if (
+            found := next(
+                (argument for argument in self._arguments if self._holds(argument, expression)), None
+            )
+        ) is None:
             self._arguments.append(found := self._input(f"a{len(self._arguments)}", expression))
         return found
 
@@ -144,12 +150,12 @@ class CoreBuilder:
 
     def stored_partial(self, function: str, value: Node) -> str | None:
         """Return the qualified column that has the count, sum, min or max of a value, or None if none has."""
-        names = {one.name for one in self._arguments if self._holds(one, value)}
+        names = {argument.name for argument in self._arguments if self._holds(argument, value)}
         stored = enumerate(self._aggregates)
         found = (
             at
-            for at, one in stored
-            if one.function == function and one.argument in names and not one.is_bound
+            for at, aggregate in stored
+            if aggregate.function == function and aggregate.argument in names and not aggregate.is_bound
         )
         return next((f"{GROUPS}.s{at}" for at in found), None)
 
@@ -161,7 +167,7 @@ class CoreBuilder:
         self._check_may_add()
         first = sum(map(len, self._value_sets))
         self._value_sets.append(
-            tuple(self._input(f"v{at}", one) for at, one in enumerate(expressions, first))
+            tuple(self._input(f"v{at}", expression) for at, expression in enumerate(expressions, first))
         )
         return len(self._value_sets), self._value_sets[-1]
 
@@ -175,9 +181,9 @@ class CoreBuilder:
         select, joins = self.select, [*self.select.left_joins.values()]
         if found := non_row_wise_part(joins):
             raise unsupported_error(f"{found} in a LEFT JOIN")
-        if not all(one.is_invertible for one in self._aggregates):
+        if not all(aggregate.is_invertible for aggregate in self._aggregates):
             self._add_bounds()
-        computed = [one for one in self._expressions.values() if not is_column(one)]
+        computed = [expression for expression in self._expressions.values() if not is_column(expression)]
         times = [
             found
             for key in self.keys
@@ -185,7 +191,7 @@ class CoreBuilder:
         ]
         return Core(
             tuple(self._sources(gateway)),
-            self._all_of([one for one in self._conditions if self._join_of(one) is None]),
+            self._all_of([condition for condition in self._conditions if self._join_of(condition) is None]),
             tuple(self.keys),
             tuple(self._arguments),
             tuple(self._aggregates),
@@ -204,7 +210,9 @@ class CoreBuilder:
             key.key.name: key.in_any_zone for key, time in times if is_column(time) and key.time.type == ZONED
         }
         others = [
-            one for name, one in self._expressions.items() if name not in buckets and not is_column(one)
+            expression
+            for name, expression in self._expressions.items()
+            if name not in buckets and not is_column(expression)
         ]
         if self._uses_time_zone([others, self._conditions, [*self.select.left_joins.values()]]):
             return None
@@ -250,11 +258,11 @@ class CoreBuilder:
 
         With them, zone maps find the rows of a group that must be recomputed.
         """
-        for node in filter(is_column, nodes([self._expressions[one.name] for one in self.keys])):
+        for node in filter(is_column, nodes([self._expressions[key.name] for key in self.keys])):
             if _TIME.fullmatch(self.select.type_of(node)):
                 time = self.argument(node)
                 self._aggregates += [
-                    Aggregate(one, time.name, time.type, is_bound=True) for one in ("min", "max")
+                    Aggregate(function, time.name, time.type, is_bound=True) for function in ("min", "max")
                 ]
                 return
 
@@ -264,7 +272,7 @@ class CoreBuilder:
 
     def _join_of(self, condition: Node) -> str | None:
         """Return the alias of the table in whose inner join's ON clause a condition belongs, or None for WHERE."""
-        used = {one["column_names"][0] for one in nodes(condition) if is_column(one)}
+        used = {node["column_names"][0] for node in nodes(condition) if is_column(node)}
         aliases = [alias for alias in self.select.tables if alias in used]
         return aliases[-1] if aliases[1:] and aliases[-1] not in self.select.left_joins else None
 
@@ -277,15 +285,17 @@ class CoreBuilder:
         every = nodes([*self._expressions.values(), self._conditions, *select.left_joins.values()])
         used = {
             (select.tables[alias].key, name)
-            for alias, name in (one["column_names"] for one in every if is_column(one))
+            for alias, name in (node["column_names"] for node in every if is_column(node))
         }
         for alias, table in select.tables.items():
             columns = tuple(
-                Column(one.name, one.type) for one in table.columns if (table.key, one.name) in used
+                Column(column.name, column.type)
+                for column in table.columns
+                if (table.key, column.name) in used
             )
             _check_can_capture(gateway, table, columns)
             on = select.left_joins.get(
-                alias, [one for one in self._conditions if self._join_of(one) == alias]
+                alias, [condition for condition in self._conditions if self._join_of(condition) == alias]
             )
             yield Source(
                 table,
@@ -341,5 +351,5 @@ def _check_can_capture(gateway: Gateway, table: Table, columns: Sequence[Column]
     if described.like:
         raise unsupported_error(f'table "{table.name}", which has aggregate states')
     collations = Collations(gateway.internal_connection, lambda: gateway.catalog.grouped)
-    if any("VARCHAR" in one.type for one in columns) and collations.has(table):
+    if any("VARCHAR" in column.type for column in columns) and collations.has(table):
         raise unsupported_error(f'text columns of table "{table.name}", which has a collation')

@@ -104,7 +104,10 @@ def estimate(
     table, size, scanned = core.sources[0].table, statistics.whole, statistics.table_rows
     if _tenant_key(core) and (tenants := _tenants_in(sql, _tenant_column(core), parameters)):
         size = Size(
-            *map(sum, zip(*(statistics.tenants.get(one, statistics.others) for one in tenants), strict=True))
+            *map(
+                sum,
+                zip(*(statistics.tenants.get(tenant, statistics.others) for tenant in tenants), strict=True),
+            )
         )
         scanned *= (
             size.rows / max(statistics.whole.rows, 1) if table.sort_key else 1 / table.strategy.shard_count
@@ -135,7 +138,7 @@ def _tenants_in(sql: str, column: str, parameters: Parameters) -> set[str]:
     """Return the values, as text, with which a query seems to compare a column."""
     named = named_parameters(parameters) if parameters else {}
     values = (named.get(name) if name else text or number for name, text, number in _compared(sql, column))
-    listed = (one for value in values for one in (value if isinstance(value, list) else [value]))
+    listed = (item for value in values for item in (value if isinstance(value, list) else [value]))
     return {str(getattr(value, "object", value)) for value in listed}
 
 

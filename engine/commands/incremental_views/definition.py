@@ -140,29 +140,31 @@ class Core:
     @property
     def values(self) -> list[Input]:
         """Return the expressions for whose distinct values a view stores counts, as for median or DISTINCT."""
-        return [one for value_set in self.value_sets for one in value_set]
+        return [value for value_set in self.value_sets for value in value_set]
 
     @property
     def identity(self) -> list[Column]:
         """Return the columns that identify a view's stored row: grouping keys, row kind and counted values."""
-        keys, values = ([Column(one.name, one.type) for one in inputs] for inputs in (self.keys, self.values))
+        keys, values = (
+            [Column(value.name, value.type) for value in inputs] for inputs in (self.keys, self.values)
+        )
         return [*keys, Column("part", "INTEGER"), *values]
 
     @property
     def columns(self) -> list[Column]:
         """Return all columns of a view's stored rows: keys, row kind, counted values, row count and aggregates."""
-        aggregates = (Column(f"s{at}", one.type) for at, one in enumerate(self.aggregates))
+        aggregates = (Column(f"s{at}", aggregate.type) for at, aggregate in enumerate(self.aggregates))
         return [*self.identity, Column("n", "BIGINT"), *aggregates]
 
     @property
     def may_be_dirty(self) -> bool:
         """Return whether removing a row may force a group to be computed from the tables again, as for min."""
-        return not all(one.is_invertible for one in self.aggregates)
+        return not all(aggregate.is_invertible for aggregate in self.aggregates)
 
     @property
     def is_by_shard_key(self) -> bool:
         """Return whether the core reads one table, and each of its groups has only one value of the shard key."""
-        source, keys = self.sources[0], {one.column for one in self.keys}
+        source, keys = self.sources[0], {key.column for key in self.keys}
         return (
             len(self.sources) == 1
             and bool(source.table.shard_key)
@@ -172,7 +174,7 @@ class Core:
     @property
     def has_states(self) -> bool:
         """Return whether a view stores DuckDB's aggregate states, whose layout depends on DuckDB's version."""
-        return any(one.function == "state" for one in self.aggregates)
+        return any(aggregate.function == "state" for aggregate in self.aggregates)
 
 
 @dataclass(frozen=True, slots=True)
@@ -189,9 +191,9 @@ class ViewDefinition:
     def state_sort_key(self, key: SortKey) -> SortKey:
         """Translate an incremental view's sort key to the columns of its stored rows, keeping the usable prefix."""
         stored: dict[str, SortColumn] = {}
-        for one in key:
-            name = self.key_names.get(fold(one.name), "")
-            stored.setdefault(name, replace(one, name=name))  # Two columns may show the same key.
+        for sort_column in key:
+            name = self.key_names.get(fold(sort_column.name), "")
+            stored.setdefault(name, replace(sort_column, name=name))  # Two columns may show the same key.
         return usable_prefix(tuple(stored.values()), self.cores[0].identity)
 
 
@@ -204,4 +206,4 @@ def fill_slots(sql: str, queries: Mapping[str, str]) -> str:
 
 def null_row(columns: Sequence[Column]) -> str:
     """Return a SELECT of one row of typed NULLs with these columns, for binding."""
-    return f"SELECT {', '.join(f'CAST(NULL AS {one.type}) AS {one.name}' for one in columns)}"
+    return f"SELECT {', '.join(f'CAST(NULL AS {column.type}) AS {column.name}' for column in columns)}"

@@ -22,21 +22,22 @@ from ...types import Column, quote_identifier
 from .definition import Aggregate, Core, Input, Source
 from .syntax import all_of
 
-DELTA_ID, _WEIGHT = (quote_identifier(one.name) for one in DELTA_COLUMNS)
+DELTA_ID, _WEIGHT = (quote_identifier(column.name) for column in DELTA_COLUMNS)
 _ROWS, _CHANGES, _MERGED = '"changed rows"', '"changed groups"', '"merged groups"'
 _NO_ID = "CAST(NULL AS BIGINT) AS id"
 
 
 def full_compute_sql(core: Core) -> str:
     """Return SQL that computes the stored rows of an incremental view from scratch, from its base tables."""
-    rows = f"({_join_sql(core, [one.name for one in core.sources])})"
+    rows = f"({_join_sql(core, [source.name for source in core.sources])})"
     return " UNION ALL ".join(_group_sql(core, rows, part) for part in range(len(core.value_sets) + 1))
 
 
 def merge_select_list(core: Core) -> str:
     """Return the select list that merges a view's partial rows of one group: keys, row count and aggregates."""
     aggregates = (
-        f"CAST({one.merged(f's{at}')} AS {one.type}) AS s{at}" for at, one in enumerate(core.aggregates)
+        f"CAST({aggregate.merged(f's{at}')} AS {aggregate.type}) AS s{at}"
+        for at, aggregate in enumerate(core.aggregates)
     )
     return ", ".join([_names(core.identity), "CAST(sum(n) AS BIGINT) AS n", *aggregates])
 
@@ -78,7 +79,7 @@ class DeltaMerge:
         """
         core, columns = self.core, _names(self.core.columns)
         unused = ", ".join(
-            f"CAST(NULL AS {one.type}) AS {one.name}" for one in core.keys if one.name not in keys
+            f"CAST(NULL AS {key.type}) AS {key.name}" for key in core.keys if key.name not in keys
         )
         if core.may_be_dirty or core.value_sets:
             rows = self.read(is_guarded=is_guarded)
@@ -137,9 +138,9 @@ class DeltaMerge:
     def _delta_join_terms(self, changed: int) -> Iterator[str]:
         """Yield SQL for the rows that one table's deltas add to the view's join (weight > 0) or remove (< 0)."""
         core, source = self.core, self.core.sources[changed]
-        earlier = [self._before_deltas(one) for one in core.sources[:changed]]
-        later, delta = [one.name for one in core.sources[changed + 1 :]], self._delta(source)
-        weights = [f"coalesce({one.alias}.{_WEIGHT}, 1)" for one in core.sources[: changed + 1]]
+        earlier = [self._before_deltas(source) for source in core.sources[:changed]]
+        later, delta = [source.name for source in core.sources[changed + 1 :]], self._delta(source)
+        weights = [f"coalesce({source.alias}.{_WEIGHT}, 1)" for source in core.sources[: changed + 1]]
         if not source.is_left_joined:
             yield _join_sql(core, [*earlier, delta, *later], weights)
             return
@@ -158,7 +159,7 @@ class DeltaMerge:
 
         On the right of a LEFT JOIN, rows that cancel out are dropped, so that they cannot match.
         """
-        columns = "".join(f"{quote_identifier(one.name)}, " for one in source.columns)
+        columns = "".join(f"{quote_identifier(column.name)}, " for column in source.columns)
         rows = (
             f"(SELECT {columns}CAST(1 AS BIGINT) AS {_WEIGHT} FROM {source.name}"
             f" UNION ALL SELECT {columns}-{_WEIGHT} FROM {self._delta(source)})"
@@ -178,11 +179,16 @@ class DeltaMerge:
             guard = "CASE WHEN is_dirty THEN error('a group is dirty') ELSE"
             guarded = ", ".join(f"{guard} s{at} END AS s{at}" for at, _ in _non_invertible(core))
             return f"SELECT * REPLACE ({guarded}) FROM ({merged})"
-        dirty, rows = f"(FROM {_MERGED} WHERE is_dirty)", _join_sql(core, [one.name for one in core.sources])
+        dirty, rows = (
+            f"(FROM {_MERGED} WHERE is_dirty)",
+            _join_sql(core, [source.name for source in core.sources]),
+        )
         rows = (
             f"SELECT new.* FROM ({rows}) AS new SEMI JOIN {dirty} AS old ON {_equality_condition(core.keys)}"
         )
-        if bounds := [(at, one.argument) for at, one in enumerate(core.aggregates) if one.is_bound]:
+        if bounds := [
+            (at, aggregate.argument) for at, aggregate in enumerate(core.aggregates) if aggregate.is_bound
+        ]:
             (low, time), (high, _) = bounds
             within = f"new.{time} >= old.s{low} AND new.{time} <= old.s{high}"
             rows = f"{rows} AND {within} UNION ALL {rows} WHERE new.{time} IS NULL"
@@ -198,7 +204,7 @@ class DeltaMerge:
         rows = f"SELECT {_NO_ID}, * FROM ({changes}) UNION ALL SELECT *{', NULL' * len(non_invertible)} FROM {state}"
         tests = {"min": "min(lost{0}) <= min(parts.s{0})", "max": "max(lost{0}) >= max(parts.s{0})"}
         losses = " OR ".join(
-            tests.get(one.function, "sum(lost{0}) > 0").format(at) for at, one in non_invertible
+            tests.get(aggregate.function, "sum(lost{0}) > 0").format(at) for at, aggregate in non_invertible
         )
         dirty = f", coalesce(sum(parts.n) > 0 AND ({losses}), false) AS is_dirty" if non_invertible else ""
         select_list = f"min(id) AS id, {merge_select_list(core)}{dirty}"
@@ -219,7 +225,9 @@ def _join_sql(
         if probe is not None and probe[0] is source:
             joins += f" SEMI JOIN {probe[1]} {on}"
         joins += f" {'LEFT' if source.is_left_joined else 'INNER'} JOIN {relation} {on}"
-    inputs = "".join(f"{one.sql} AS {one.name}, " for one in (*core.keys, *core.values, *core.arguments))
+    inputs = "".join(
+        f"{column.sql} AS {column.name}, " for column in (*core.keys, *core.values, *core.arguments)
+    )
     return f"SELECT {inputs}{' * '.join(weights) or 1} AS w FROM {joins} WHERE {core.condition}"
 
 
@@ -230,18 +238,21 @@ def _group_sql(core: Core, rows: str, part: int, *, is_weighted: bool = False) -
     `is_weighted`, `lost` columns summarize the deleted values.
     """
     grouping = [*core.keys, *(core.value_sets[part - 1] if part else ())]
-    values = {one.name: one.name for one in grouping} | {
+    values = {column.name: column.name for column in grouping} | {
         "part": str(part),
         "n": "sum(w)" if is_weighted else "count(*)",
     }
-    for at, one in enumerate(() if part else core.aggregates):
-        values[f"s{at}"] = _partial_aggregate_sql(one, is_weighted=is_weighted)
+    for at, aggregate in enumerate(() if part else core.aggregates):
+        values[f"s{at}"] = _partial_aggregate_sql(aggregate, is_weighted=is_weighted)
     select_list = [
-        f"CAST({values.get(one.name, 'NULL')} AS {one.type}) AS {one.name}" for one in core.columns
+        f"CAST({values.get(column.name, 'NULL')} AS {column.type}) AS {column.name}"
+        for column in core.columns
     ]
-    for at, one in _non_invertible(core) if is_weighted else ():
-        function = one.function if one.function in ("min", "max") else "count"
-        select_list.append(f"{'NULL' if part else f'{function}({one.argument}) FILTER (w < 0)'} AS lost{at}")
+    for at, aggregate in _non_invertible(core) if is_weighted else ():
+        function = aggregate.function if aggregate.function in ("min", "max") else "count"
+        select_list.append(
+            f"{'NULL' if part else f'{function}({aggregate.argument}) FILTER (w < 0)'} AS lost{at}"
+        )
     clause = f"GROUP BY {_names(grouping)}" if grouping else "HAVING count(*) > 0"
     return f"SELECT {', '.join(select_list)} FROM {rows} {clause}"
 
@@ -262,7 +273,7 @@ def _partial_aggregate_sql(aggregate: Aggregate, *, is_weighted: bool) -> str:
 
 def _net_deltas_sql(source: Source, rows: str) -> str:
     """Return SQL that sums the signed weights of equal delta rows, and drops the rows that cancel out."""
-    keys = [(quote_identifier(one.name), one.type) for one in source.columns]
+    keys = [(quote_identifier(column.name), column.type) for column in source.columns]
     total = f"CAST(sum({_WEIGHT}) AS BIGINT)"
     # The CASE keeps DuckDB from evaluating the view's filters below the grouping.
     values = "".join(f"CASE WHEN {total} <> 0 THEN deltas.{key} END AS {key}, " for key, _ in keys)
@@ -274,14 +285,14 @@ def _net_deltas_sql(source: Source, rows: str) -> str:
 
 def _non_invertible(core: Core) -> list[tuple[int, Aggregate]]:
     """Return (position, aggregate) for the aggregates, such as min, that cannot subtract a deleted row."""
-    return [(at, one) for at, one in enumerate(core.aggregates) if not one.is_invertible]
+    return [(at, aggregate) for at, aggregate in enumerate(core.aggregates) if not aggregate.is_invertible]
 
 
 def _names(columns: Iterable[Column | Input]) -> str:
     """Return the columns' names, unquoted and separated by commas."""
-    return ", ".join(one.name for one in columns)
+    return ", ".join(column.name for column in columns)
 
 
 def _equality_condition(columns: Iterable[Column | Input]) -> str:
     """Return a join condition that these columns are equal in `old` and `new`, with NULL equal to NULL."""
-    return all_of([f"old.{one.name} IS NOT DISTINCT FROM new.{one.name}" for one in columns])
+    return all_of([f"old.{column.name} IS NOT DISTINCT FROM new.{column.name}" for column in columns])

@@ -75,7 +75,7 @@ def is_grouped(select: Node) -> bool:
         return True
     items = list(nodes(select["select_list"]))
     return select["aggregate_handling"] == "FORCE_AGGREGATES" and any(
-        one.get("class") in ("COLUMN_REF", "STAR") for one in items
+        item.get("class") in ("COLUMN_REF", "STAR") for item in items
     )
 
 
@@ -111,7 +111,7 @@ class FlatSelect:
     def column(self, node: Node) -> Column:
         """Return the catalog's definition of the column that a resolved column reference names."""
         alias, name = node["column_names"]
-        return next(one for one in self.tables[alias].columns if one.name == name)
+        return next(column for column in self.tables[alias].columns if column.name == name)
 
     def type_of(self, expression: Node) -> str:
         """Return the type of a resolved expression."""
@@ -123,7 +123,7 @@ class FlatSelect:
         """Return a signature of a resolved expression that ignores the order of commutative operands."""
         if id(expression) not in self._signatures:
             flat = replace_expressions(
-                expression, lambda one: None if one is expression else {"is": self.signature_of(one)}
+                expression, lambda node: None if node is expression else {"is": self.signature_of(node)}
             )
             self._signatures[id(expression)] = (
                 expression,
@@ -159,7 +159,7 @@ class FlatSelect:
     def shown(self, expression: Node) -> str:
         """Return a resolved expression as a user would write it."""
         bare = replace_expressions(
-            expression, lambda one: self.parser.column(one["column_names"][1]) if is_column(one) else None
+            expression, lambda node: self.parser.column(node["column_names"][1]) if is_column(node) else None
         )
         return self.parser.fill(self.parser.sql(bare))
 
@@ -173,7 +173,7 @@ class FlatSelect:
             if node["class"] in ("STAR", "POSITIONAL_REFERENCE"):
                 raise unsupported_error("COLUMNS, a positional reference, or * inside an expression")
             if node["class"] == "LAMBDA" and node["syntax_type"] == "LAMBDA_KEYWORD":
-                names = (name for one in nodes(node["lhs"]) for name in column_names(one))
+                names = (name for part in nodes(node["lhs"]) for name in column_names(part))
                 return node | {"expr": self.resolve(node["expr"], scope, bound.union(names))}
             if function_name(node) and name_in(node)[1:] and _find(scope.columns, name_in(node)[0]):
                 raise unsupported_error(f"the call {'.'.join(name_in(node))}()")
@@ -237,19 +237,21 @@ class FlatSelect:
         if columns is None:
             value = self._column(self.parser.column(relation), scope)
             fields = self.parser.describe(self.select_sql(f"unnest({self.parser.sql(value)})"))
-            columns = [(one.name, self._field(value, [one.name])) for one in fields]
+            columns = [(field.name, self._field(value, [field.name])) for field in fields]
 
         def means(listed: Node, name: str, value: Node) -> bool:
             own = scope.relations.get(fold(listed["table"]))
             return fold(listed["column"]) == fold(name) and (own is None or _find(own, name) is value)
 
-        replacements = [(one["key"], self.resolve(one["value"], scope)) for one in star["replace_list"]]
+        replacements = [(entry["key"], self.resolve(entry["value"], scope)) for entry in star["replace_list"]]
         excluded = [{"table": "", "column": name} for name in star["exclude_list"]] + star[
             "qualified_exclude_list"
         ]
         for name, value in columns:
-            if not any(means(one, name, value) for one in excluded):
-                renamed = (one["value"] for one in star["rename_list"] if means(one["key"], name, value))
+            if not any(means(entry, name, value) for entry in excluded):
+                renamed = (
+                    entry["value"] for entry in star["rename_list"] if means(entry["key"], name, value)
+                )
                 yield next(renamed, name), _find(replacements, name) or value
 
     def _from(self, node: Node) -> Scope:
@@ -259,9 +261,9 @@ class FlatSelect:
         if node["type"] == "SUBQUERY":
             columns = self._subquery(node["subquery"]["node"])
         elif node["type"] == "BASE_TABLE" and (table := self._gateway.find_listed(name_in(node))):
-            earlier = sum(one.key[1] == table.key[1] for one in self.tables.values())
+            earlier = sum(other.key[1] == table.key[1] for other in self.tables.values())
             self.tables[alias := f"{table.key[1]} #{earlier}"] = table
-            columns = [(one.name, self.parser.column(alias, one.name)) for one in table.columns]
+            columns = [(column.name, self.parser.column(alias, column.name)) for column in table.columns]
         else:
             raise unsupported_error(
                 "a query without a table"
@@ -308,7 +310,7 @@ class FlatSelect:
             [name for name, _ in right.columns] if join["ref_type"] == "NATURAL" else join["using_columns"]
         )
         shared = [fold(name) for name in names if _find(left.columns, name)]
-        columns = left.columns + [one for one in right.columns if fold(one[0]) not in shared]
+        columns = left.columns + [column for column in right.columns if fold(column[0]) not in shared]
         scope = Scope(columns, {**left.relations, **right.relations})
         self.conditions += conjuncts(self.resolve(join["condition"], scope))
         for name in shared:
@@ -324,14 +326,14 @@ class FlatSelect:
 
 def _find(columns: Named, name: str) -> Node | None:
     """Return the expression of the first column with this name, ignoring case, or None."""
-    return next((value for one, value in columns if fold(one) == fold(name)), None)
+    return next((value for column_name, value in columns if fold(column_name) == fold(name)), None)
 
 
 def _with_field_names(call: Node) -> list[Node]:
     """Return the arguments of a call that names fields after columns, with these names written out."""
     given, first = call["arguments"], function_name(call) in ("struct_insert", "struct_update")
     named = (
-        one | {"name": one["name"] or one["expression"].get("column_names", [""])[-1]}
-        for one in given[first:]
+        argument | {"name": argument["name"] or argument["expression"].get("column_names", [""])[-1]}
+        for argument in given[first:]
     )
     return [*given[:first], *named]

@@ -69,7 +69,7 @@ _MAX_RELATIONS = 64
 
 def view_of(catalog: Catalog, key: Key) -> Definition | None:
     """Return the definition of the view with this lowercase schema and name, or None."""
-    return next((one for one in catalog.definitions if one.key == ("VIEW", *key)), None)
+    return next((definition for definition in catalog.definitions if definition.key == ("VIEW", *key)), None)
 
 
 class Inliner:
@@ -97,7 +97,7 @@ class Inliner:
         `ctes` maps each visible CTE to its subquery and its number of relations.
         """
         if isinstance(part, list):
-            return [self._expand(one, schema, ctes) for one in part]
+            return [self._expand(child, schema, ctes) for child in part]
         if not isinstance(part, dict):
             return part
         self._check(part)
@@ -114,7 +114,7 @@ class Inliner:
             part = self._without_subquery(part)
         if "select_list" in part:
             part = part | {"select_list": [*map(self._with_alias, part["select_list"])]}
-        return {name: self._expand(one, schema, ctes) for name, one in part.items()}
+        return {name: self._expand(child, schema, ctes) for name, child in part.items()}
 
     def _without_subquery(self, node: Node) -> Node:
         """Write `x = ANY(list of a row)`, which DuckDB parses as a subquery, by functions. Keep other nodes."""
@@ -129,7 +129,7 @@ class Inliner:
         operands: dict[tuple[str, ...], Node] = {("items",): items, ("item",): node["child"]}
 
         def filled(tree: Node) -> Node:
-            return dict(replace_expressions(tree, lambda one: operands.get(column_names(one))))
+            return dict(replace_expressions(tree, lambda part: operands.get(column_names(part))))
 
         if signature(filled(plain)) != signature(query):
             return node
@@ -140,7 +140,7 @@ class Inliner:
         if (
             item["alias"]
             or item["class"] == "STAR"
-            or all(one.get("class") != "SUBQUERY" for one in nodes(item))
+            or all(part.get("class") != "SUBQUERY" for part in nodes(item))
         ):
             return item
         return item | {"alias": self._parser.sql(item)}

@@ -46,11 +46,11 @@ def maintain(gateway: Gateway, session: PrimarySession, key: Key, *, may_defer: 
     """
     views = incremental_views(gateway)
     count = sum(
-        _at_each_site(gateway, session, one, partial(_compact, gateway, one, may_defer))
-        for one in views.get(key).cores
-        if one.version is not None
+        _at_each_site(gateway, session, storage, partial(_compact, gateway, storage, may_defer))
+        for storage in views.get(key).cores
+        if storage.version is not None
     )
-    for slot in [one.slot for one in views.get(key).cores]:
+    for slot in [storage.slot for storage in views.get(key).cores]:
         try:
             count += _build(gateway, session, key, slot)
         except ProgrammingError:
@@ -151,7 +151,7 @@ def _apply_settings(gateway: Gateway, session: PrimarySession, storage: CoreStor
 def _unbuilt_storage(gateway: Gateway, key: Key, slot: str) -> CoreStorage | None:
     """Return the storage of one of a view's stored subqueries if it still has to be built, else None."""
     cores = incremental_views(gateway).get(key).cores
-    return next((one for one in cores if one.slot == slot and one.version is None), None)
+    return next((storage for storage in cores if storage.slot == slot and storage.version is None), None)
 
 
 def _build(gateway: Gateway, session: PrimarySession, key: Key, slot: str) -> int:
@@ -174,7 +174,7 @@ def _build(gateway: Gateway, session: PrimarySession, key: Key, slot: str) -> in
     storage = _unbuilt_storage(gateway, key, slot)
     if storage is None or storage.deltas != before.deltas:
         return _build(gateway, session, key, slot)  # Concurrent DDL has intervened.
-    tables = [one.table for one in storage.core.sources]
+    tables = [source.table for source in storage.core.sources]
     largest = max(tables, key=lambda table: (table.is_distributed, not table.is_reference))
     columns = _column_definitions([Column("id", "BIGINT"), *storage.core.columns])
     _create(gateway, session, storage.unfinished, columns, largest, storage.sort_key)
@@ -194,8 +194,8 @@ def _column_definitions(columns: Sequence[Column], compression: str = "") -> lis
     """Return column definitions for CREATE TABLE, with any given compression on those that are not nested."""
     clause = compression and f" USING COMPRESSION {compression}"
     return [
-        f"{quote_identifier(one.name)} {one.type}{clause if _SCALAR_TYPE.fullmatch(one.type) else ''}"
-        for one in columns
+        f"{quote_identifier(column.name)} {column.type}{clause if _SCALAR_TYPE.fullmatch(column.type) else ''}"
+        for column in columns
     ]
 
 

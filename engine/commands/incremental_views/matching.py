@@ -76,7 +76,7 @@ class Read:
         if not split.edges:
             return stored
         within = range_condition(f"({time.sql})", time.type, split.edges)
-        keys = (one if one.name in self.keys else replace(one, sql="NULL") for one in core.keys)
+        keys = (key if key.name in self.keys else replace(key, sql="NULL") for key in core.keys)
         edges = replace(core, keys=(*keys, time), condition=f"{core.condition} AND {within}")
         names = ", ".join(column.name for column in self.columns)
         return f"{stored} UNION ALL SELECT {names} FROM ({full_compute_sql(edges)})"

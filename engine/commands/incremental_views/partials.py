@@ -56,11 +56,11 @@ class Partials:
         if others:
             raise unsupported_error("several conditions that it does not store")
         filtered, marked = (
-            self._parser.case_when(condition, one) for one in (value, self._parser.expression("1"))
+            self._parser.case_when(condition, operand) for operand in (value, self._parser.expression("1"))
         )
         stored = (
-            self._builder.stored_partial("count", one)
-            for one in (marked, filtered)[: 1 + self._is_never_null(value)]
+            self._builder.stored_partial("count", operand)
+            for operand in (marked, filtered)[: 1 + self._is_never_null(value)]
         )
         if (passing := next(filter(None, stored), None)) is None:
             raise unsupported_error("a condition that it does not store")

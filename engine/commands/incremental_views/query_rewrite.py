@@ -51,7 +51,9 @@ def run_on_stored_rows(
         return None
     if begins_as_write(written) and not ("insert" in written and ("from" in written or "table" in written)):
         return None  # Most writes need not be parsed for this.
-    names_view = any(one.kind == "VIEW" and one.key[2] in written for one in catalog.definitions)
+    names_view = any(
+        definition.kind == "VIEW" and definition.key[2] in written for definition in catalog.definitions
+    )
     if (
         not (names_view or may_aggregate(written) or statement.verb == "EXPLAIN")
         or (parts := _split(statement.numbered)) is None
@@ -68,7 +70,7 @@ def run_on_stored_rows(
         obstacle = "" if can_retry else "the transaction has written, or has a snapshot"
         query = substitution.with_matches(query, parameters, obstacle, is_explained=is_explained)
     if names_view and used_names(
-        context, statement, {key[1] for key, one in catalog.options.items() if one.is_incremental}
+        context, statement, {key[1] for key, options in catalog.options.items() if options.is_incremental}
     ):
         query = substitution.with_views(query)
     if not substitution.cores:
@@ -115,7 +117,7 @@ def _filters(
     if (
         context.gateway.catalog.grouped
         or context.temporaries.names
-        or any(one.core.sources[1:] for one in storages)
+        or any(storage.core.sources[1:] for storage in storages)
     ):
         return None
     _PLANNED_TIER.cached(
@@ -125,7 +127,11 @@ def _filters(
     if len(filters or ()) < 2 and (edges := substitution.edge_filters(rewritten)):
         tenant = {read.table: read.values for read in filters or ()}
         filters = [replace(read, values=tenant.get(read.table, {})) for read in edges]
-    own = (RowFilter((SCHEMA, name), {}) for one in storages for name in (one.state, *one.deltas.values()))
+    own = (
+        RowFilter((SCHEMA, name), {})
+        for storage in storages
+        for name in (storage.state, *storage.deltas.values())
+    )
     return [*filters, *own] if filters else None
 
 
@@ -156,7 +162,7 @@ def _is_captured(context: Context, substitution: Substitution) -> bool:
 
     After concurrent DDL they may not, and the statement's snapshot may have had writes that they lack.
     """
-    return all(one.is_captured(context.gateway.catalog) for one in substitution.cores.values())
+    return all(storage.is_captured(context.gateway.catalog) for storage in substitution.cores.values())
 
 
 def _run_query(
@@ -194,7 +200,9 @@ def _run_write(
     replaced = (
         context.gateway.find_listed(statement.name) if statement.kind is StatementKind.CREATE_TABLE else None
     )
-    if replaced is not None and any(replaced.key in one.deltas for one in substitution.cores.values()):
+    if replaced is not None and any(
+        replaced.key in storage.deltas for storage in substitution.cores.values()
+    ):
         return None
     try:
         with nullcontext() if statement.kind is StatementKind.COPY_TO else atomic_block(context):

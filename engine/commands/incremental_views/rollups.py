@@ -51,7 +51,7 @@ def statements_to_keep_expired(gateway: Gateway, view: Definition, settings: Set
             raise _refusal(
                 f'"{source.table.name}" outside of an aggregation', "Move that into the queries of the view."
             )
-        columns = ", ".join(f"{one.name} {one.type}" for one in core.columns)
+        columns = ", ".join(f"{column.name} {column.type}" for column in core.columns)
         options = TableOptions(
             rollup_of=source.name, rollup_query=full_compute_sql(core), rollup_merge=merge_select_list(core)
         )
@@ -74,13 +74,15 @@ def rollup_tables(gateway: Gateway, key: Key) -> list[str]:
 
 def _rollup_tables_in(gateway: Gateway, sql: str) -> list[str]:
     """Return the sorted, qualified names of the rollup tables that the SQL refers to."""
-    rollups = {key for key, one in gateway.catalog.options.items() if one.rollup_of}
-    return sorted({user_table(one) for one in _tables_in(gateway, sql) if one.key in rollups})
+    rollups = {key for key, options in gateway.catalog.options.items() if options.rollup_of}
+    return sorted({user_table(table) for table in _tables_in(gateway, sql) if table.key in rollups})
 
 
 def _tables_in(gateway: Gateway, sql: str) -> list[Table]:
     """Return the catalog's tables that the SQL names directly, without following views."""
-    relations = (one.name for one in references_in(sql).names if one.sort is ReferenceKind.RELATION)
+    relations = (
+        reference.name for reference in references_in(sql).names if reference.sort is ReferenceKind.RELATION
+    )
     return [table for table in map(gateway.find_listed, relations) if table is not None]
 
 
@@ -94,9 +96,9 @@ def _expiring_source(catalog: Catalog, core: Core) -> Source:
             "Name a zone, as in date_trunc('day', created AT TIME ZONE 'UTC').",
         )
     source, *others = [
-        one for one in core.sources if catalog.options.get(one.table.key, TableOptions()).ttl
+        source for source in core.sources if catalog.options.get(source.table.key, TableOptions()).ttl
     ] or core.sources[:1]
-    if others or source.is_left_joined or [one.name for one in core.sources].count(source.name) > 1:
+    if others or source.is_left_joined or [source.name for source in core.sources].count(source.name) > 1:
         raise _refusal(
             "this join",
             "Only one of its tables may have a TTL. Join that table once, and not to the right of LEFT JOIN.",

@@ -44,18 +44,20 @@ class SelectRewriter:
         self._items = [value for _, value in self._flat.items]
         self._is_grouped = is_grouped(select) or self._is_distinct()
         self._groups = self._grouping()
-        for one in (
-            self._groups if self._is_grouped else [one for one in self._items if not non_row_wise_part(one)]
+        for expression in (
+            self._groups
+            if self._is_grouped
+            else [item for item in self._items if not non_row_wise_part(item)]
         ):
-            builder.add_key(one)
-        self._group_sql = [self._parser.sql(self._over_keys(one)) for one in self._groups]
+            builder.add_key(expression)
+        self._group_sql = [self._parser.sql(self._over_keys(group)) for group in self._groups]
         is_single = not select["group_sets"][1:]
         inside = [] if is_single else [*map(signature, nodes(self._groups))]
         if any(
-            inside.count(signature(one)) > 1 for one in self._groups
+            inside.count(signature(group)) > 1 for group in self._groups
         ):  # Their spelling decides which is NULL.
             raise unsupported_error("grouping sets in which one expression contains another")
-        has_all_keys = {one.name for one in builder.keys} <= {*map(builder.find_key, self._groups)}
+        has_all_keys = {key.name for key in builder.keys} <= {*map(builder.find_key, self._groups)}
         self._aggregates = AggregateRewriter(
             builder,
             self._group_sql if is_single else None,
@@ -68,8 +70,8 @@ class SelectRewriter:
         It names them `slot`, or else by the slot of the core.
         """
         select, parser = self._select, self._parser
-        conditions = [parser.sql(self._over_keys(one)) for one in self._builder.other_conditions]
-        items = [self._group_column(one) or self._stored(one) for one in self._items]
+        conditions = [parser.sql(self._over_keys(condition)) for condition in self._builder.other_conditions]
+        items = [self._group_column(item) or self._stored(item) for item in self._items]
         clauses = {
             "having": replace_expressions(select["having"], self._rewrite_having),
             "qualify": self._stored(self._resolve(select["qualify"])),
@@ -82,7 +84,9 @@ class SelectRewriter:
                 parser.describe(parser.query_sql(node["subquery"]["node"]))
         core = self._builder.finish(gateway, is_grouped=self._is_grouped)
         return select | clauses | {
-            "select_list": [one | {"alias": column.name} for one, column in zip(items, columns, strict=True)],
+            "select_list": [
+                item | {"alias": column.name} for item, column in zip(items, columns, strict=True)
+            ],
             "from_table": parser.relation(self._source(core, self._joined(slot or core.slot), conditions)),
             "where_clause": None,
             "group_expressions": [*map(self._group_column, self._groups)],
@@ -94,14 +98,16 @@ class SelectRewriter:
         """Return whether the SELECT is a DISTINCT that is equal to grouping by all its columns."""
         modifiers = self._select["modifiers"]
         if (
-            all(one.get("distinct_on_targets") != [] for one in modifiers)
+            all(modifier.get("distinct_on_targets") != [] for modifier in modifiers)
             or self._select["qualify"]
             or non_row_wise_part(self._items)
         ):
             return False
-        orders = [order["expression"] for one in modifiers for order in one.get("orders", ())]
+        orders = [order["expression"] for modifier in modifiers for order in modifier.get("orders", ())]
         listed = {*map(signature, self._items)}
-        return all(self._output_position(one) or signature(self._resolve(one)) in listed for one in orders)
+        return all(
+            self._output_position(order) or signature(self._resolve(order)) in listed for order in orders
+        )
 
     def _grouping(self) -> list[Node]:
         """Return the resolved expressions that the SELECT groups by, also through DISTINCT, ALL or positions."""
@@ -110,15 +116,15 @@ class SelectRewriter:
             return self._items if self._is_grouped else []
         if select["aggregate_handling"] == "FORCE_AGGREGATES":
             listed = [
-                one for one in self._items if has_columns(one) and not any(map(is_aggregate, nodes(one)))
+                item for item in self._items if has_columns(item) and not any(map(is_aggregate, nodes(item)))
             ]
             if not listed and not any(map(is_aggregate, nodes(self._items))):
                 raise unsupported_error("GROUP BY ALL without columns or aggregates")
             return listed
-        positions = {str(at): one for at, one in enumerate(self._items, 1)}
+        positions = {str(at): item for at, item in enumerate(self._items, 1)}
         return [
-            positions.get(literal(one, "INTEGER")) or self._resolve(one)
-            for one in select["group_expressions"]
+            positions.get(literal(expression, "INTEGER")) or self._resolve(expression)
+            for expression in select["group_expressions"]
         ]
 
     def _resolve(self, part: Any) -> Any:
@@ -147,7 +153,7 @@ class SelectRewriter:
     def _group_column(self, expression: Node) -> Node | None:
         """Return a reference to the grouping column `g<n>` that equals an expression, or None if none does."""
         wanted = signature(expression)
-        found = (at for at, one in enumerate(self._groups) if signature(one) == wanted)
+        found = (at for at, group in enumerate(self._groups) if signature(group) == wanted)
         return next((self._parser.expression(f"{GROUPS}.g{at}") for at in found), None)
 
     def _stored(self, part: Any) -> Any:
@@ -211,7 +217,7 @@ class SelectRewriter:
         """Return a FROM clause that joins the tables which the view lacks to its stored rows."""
         lookups, left_joins, joins = self._builder.lookups, self._flat.left_joins, f"{slot} AS {GROUPS}"
         on = {
-            alias: [self._parser.sql(self._over_keys(one)) for one in left_joins.get(alias, ())]
+            alias: [self._parser.sql(self._over_keys(condition)) for condition in left_joins.get(alias, ())]
             for alias in lookups
         }
         for alias in sorted(lookups, key=left_joins.__contains__):

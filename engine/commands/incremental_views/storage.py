@@ -50,17 +50,27 @@ class CoreStorage:
         self.in_any_zone = core.keys_in_any_zone and replace(core, keys=core.keys_in_any_zone)
         lexemes = significant(
             " ".join(
-                [core.condition, *(one.condition for one in core.sources), *(key.sql for key in core.keys)]
+                [
+                    core.condition,
+                    *(source.condition for source in core.sources),
+                    *(key.sql for key in core.keys),
+                ]
             )
         )
-        self.literals = frozenset(one.text for one in lexemes if one.kind in (Kind.STRING, Kind.NUMBER))
+        self.literals = frozenset(
+            lexeme.text for lexeme in lexemes if lexeme.kind in (Kind.STRING, Kind.NUMBER)
+        )
         """A query's match may depend on whether its conditions have these literals."""
         self.pending: dict[str, int] = {}
         """The last compaction has left so many deltas in each group, or in the database "" itself."""
         self._texts: dict[bool, str] = {}
-        self._versions = {one.table.key: one.table.rows_version for one in core.sources}
+        self._versions = {source.table.key: source.table.rows_version for source in core.sources}
         names = identifiers(full_compute_sql(core))
-        types = [one.sql for one in catalog.definitions if one.kind == "TYPE" and one.key[2] in names]
+        types = [
+            definition.sql
+            for definition in catalog.definitions
+            if definition.kind == "TYPE" and definition.key[2] in names
+        ]
         meaning = core, self._versions, types, self.settings, duck.VERSION * core.has_states
         owner = digest((catalog.database_id, meaning, *map(astuple, sort_key)))
         self.deltas = {key: delta_name(owner, key) for key in self._versions}
@@ -68,9 +78,9 @@ class CoreStorage:
         grouped = catalog.grouped.get(core.sources[0].table.key) if core.is_by_shard_key else None
         self.groups = () if grouped is None else tuple(sorted(set(grouped.groups)))
         """If the state is co-located with a distributed table, each of these groups has that of its own rows."""
-        self.state = f"state_{digest((owner, [one and one.version for one in deltas], *self.groups))}"
+        self.state = f"state_{digest((owner, [delta and delta.version for delta in deltas], *self.groups))}"
         self.unfinished = f"{self.state}_new"
-        self._versions |= {one.key: one.version for one in deltas if one is not None}
+        self._versions |= {delta.key: delta.version for delta in deltas if delta is not None}
         state = catalog.listed_table(SCHEMA, self.state)
         self.version = None if state is None else state.version
         """This is the version of the catalog that first had the state, or None until it is built."""
@@ -123,7 +133,7 @@ class StoredView:
     @property
     def is_built(self) -> bool:
         """Return whether all state and delta tables of the incremental view exist and can be read."""
-        return all(one.version is not None for one in self.cores)
+        return all(storage.version is not None for storage in self.cores)
 
 
 class IncrementalViews:
@@ -160,7 +170,7 @@ class IncrementalViews:
         catalog, (version, views) = self._gateway.catalog, self._all
         if version != catalog.version:
             views, turns = {}, self._gateway.write_lock.turns.count
-            keys = sorted(key for key, one in catalog.options.items() if one.is_incremental)
+            keys = sorted(key for key, options in catalog.options.items() if options.is_incremental)
             for key in keys:
                 with suppress(NotSupportedError, ProgrammingError):
                     views[key] = self.get(key)
@@ -188,8 +198,8 @@ class IncrementalViews:
             )
         sort_key = definition.state_sort_key(options.sort_key)
         cores = (
-            CoreStorage(catalog, one, settings, () if at else sort_key)
-            for at, one in enumerate(definition.cores)
+            CoreStorage(catalog, core, settings, () if at else sort_key)
+            for at, core in enumerate(definition.cores)
         )
         return StoredView(definition, tuple(cores))
 
@@ -213,4 +223,4 @@ def stored_tables(catalog: Catalog) -> list[Table]:
 def _dependency_versions(catalog: Catalog, names: Collection[str]) -> object:
     """Return the table versions and definitions of the objects with these names, to detect DDL on them."""
     tables = [(table.key, table.version) for table in catalog.listed_tables() if table.key[1] in names]
-    return tables, [one for one in catalog.definitions if one.key[2] in names]
+    return tables, [definition for definition in catalog.definitions if definition.key[2] in names]

@@ -59,10 +59,13 @@ def may_match(context: Context, query: str, parameters: Parameters) -> bool:
     if mode == "always" or (views := incremental_views(gateway).known()) is None:
         return True
     return any(
-        (found := estimate(gateway, one, query, parameters, may_block=False)) is None or found.saving() > 0
+        (found := estimate(gateway, storage, query, parameters, may_block=False)) is None
+        or found.saving() > 0
         for view in views.values()
-        for one in view.cores
-        if one.core.is_grouped and one.version is not None and all(name in text for _, name in one.deltas)
+        for storage in view.cores
+        if storage.core.is_grouped
+        and storage.version is not None
+        and all(name in text for _, name in storage.deltas)
     )
 
 
@@ -106,7 +109,9 @@ class Substitution:
             sql = fill_slots(
                 sql, {read.slot: read.sql(storage.merge(storage.state), split, may_fail=may_fail)}
             )
-        return fill_slots(sql, {slot: one.read_sql(may_fail=may_fail) for slot, one in self.cores.items()})
+        return fill_slots(
+            sql, {slot: storage.read_sql(may_fail=may_fail) for slot, storage in self.cores.items()}
+        )
 
     def with_matches(
         self, query: str, parameters: Parameters, obstacle: str = "", *, is_explained: bool = False
@@ -123,7 +128,7 @@ class Substitution:
         if obstacle and not is_explained:
             return query
         owners = {storage: key for key, view in self._shared.all().items() for storage in view.cores}
-        captured = {name for one in owners for _, name in one.deltas}
+        captured = {name for storage in owners for _, name in storage.deltas}
         read = _READ.cached(
             context.gateway, query, lambda: {*used_names(context, cached_statement(query), captured)}
         )
@@ -165,9 +170,14 @@ class Substitution:
         }
         if not bodies:
             return query
-        for one in sorted((one for key in bodies for one in relations[key]), key=lambda one: -one.start):
-            if one.name[1:]:
-                query = query[: one.start] + quote_identifier(one.name[-1]) + query[one.end :]
+        for reference in sorted(
+            (reference for key in bodies for reference in relations[key]),
+            key=lambda reference: -reference.start,
+        ):
+            if reference.name[1:]:
+                query = (
+                    query[: reference.start] + quote_identifier(reference.name[-1]) + query[reference.end :]
+                )
         ctes = ", ".join(f"{quote_identifier(key[1])} AS ({body}\n)" for key, body in bodies.items())
         if lexemes[0].upper != "WITH":
             return f"WITH {ctes} {query}"
@@ -187,15 +197,15 @@ class Substitution:
         self._expansions += 1
         query, objects = view_query(view.sql), self._catalog.objects()
         references = cached_statement(query).references
-        for one in references.names:  # Each name must mean the same outside of the view.
-            name = fold(one.name[-1])
+        for reference in references.names:  # Each name must mean the same outside of the view.
+            name = fold(reference.name[-1])
             schemas = {schema for _, schema, other in objects if other == name and schema in ("main", key[0])}
-            is_known = one.name[1:] or (
-                len(schemas) == 1 if one.sort is ReferenceKind.RELATION else schemas <= {"main"}
+            is_known = reference.name[1:] or (
+                len(schemas) == 1 if reference.sort is ReferenceKind.RELATION else schemas <= {"main"}
             )
             if (
                 not is_known
-                or one.in_string
+                or reference.in_string
                 or gateway.has_macro(name)
                 or name in self._context.temporaries.names
             ):
@@ -208,20 +218,20 @@ class Substitution:
     def _use(self, view: Key, cores: Collection[CoreStorage]) -> None:
         """Record that the rewritten query reads this incremental view, through these stored subqueries."""
         self.views.add(view)
-        self.cores |= {one.slot: one for one in cores}
+        self.cores |= {storage.slot: storage for storage in cores}
 
     def _relations(self, query: str) -> dict[Key, list[Reference]]:
         """Return where a query names each relation. One that is not in the database gets an empty schema."""
         context, found = self._context, dict[Key, list[Reference]]()
-        for one in cached_statement(query).references.names:
-            if one.sort is ReferenceKind.RELATION:
-                schema, name = (fold(part) for part in context.gateway.schema_and_name(one.name))
+        for reference in cached_statement(query).references.names:
+            if reference.sort is ReferenceKind.RELATION:
+                schema, name = (fold(part) for part in context.gateway.schema_and_name(reference.name))
                 is_other = (
-                    one.in_string
+                    reference.in_string
                     or name in context.temporaries.names
-                    or context.gateway.is_elsewhere(one.name)
+                    or context.gateway.is_elsewhere(reference.name)
                 )
-                found.setdefault(("" if is_other else schema, name), []).append(one)
+                found.setdefault(("" if is_other else schema, name), []).append(reference)
         return found
 
     def _is_hidden(self, definition: ViewDefinition) -> bool:
@@ -258,7 +268,7 @@ class Substitution:
 
 def _is_unambiguous(key: Key, relations: Mapping[Key, object], lexemes: Sequence[Lexeme]) -> bool:
     """Return whether a CTE of the view's bare name would stand for it, and for nothing else."""
-    words = [one.upper or one.text for one in lexemes]
+    words = [lexeme.upper or lexeme.text for lexeme in lexemes]
     for at, lexeme in enumerate(lexemes):
         if fold(lexeme.identifier) == key[1]:
             before, after = words[at - 1], words[at + 1 : at + 3]

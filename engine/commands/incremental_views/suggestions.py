@@ -65,12 +65,12 @@ class _View:
 def suggest_views(gateway: Gateway) -> list[Row]:
     """Return the rows of `duckraft.view_suggestions`. Raises errors.Error."""
     repeated = (
-        one
-        for one in gateway.monitor.statements()
-        if one.calls >= _MIN_CALLS and may_aggregate(one.example[0])
+        entry
+        for entry in gateway.monitor.statements()
+        if entry.calls >= _MIN_CALLS and may_aggregate(entry.example[0])
     )
     found: dict[_View, list[tuple[_View, StatementStats, Size]]] = {}
-    for statistics in sorted(repeated, key=lambda one: -one.total_s)[:_MAX_QUERIES]:
+    for statistics in sorted(repeated, key=lambda entry: -entry.total_s)[:_MAX_QUERIES]:
         sql, parameters = statistics.example
         with suppress(DataError, NotSupportedError, ProgrammingError, RecursionError):
             for view, size in _views_for(gateway, number_parameters(without_terminator(sql)), parameters):
@@ -133,13 +133,19 @@ def _views_for(gateway: Gateway, sql: str, parameters: Parameters) -> Iterator[t
 def _candidate(gateway: Gateway, select: Node, flat: FlatSelect, width: str) -> _View:
     """Return the view that has a SELECT's aggregates, and all else that it reads of their table as keys."""
     clauses = [select[name] for name in ("group_expressions", "having", "qualify")]
-    clauses += [order["expression"] for one in select["modifiers"] for order in one.get("orders", ())]
+    clauses += [
+        order["expression"] for modifier in select["modifiers"] for order in modifier.get("orders", ())
+    ]
     parts = [value for _, value in flat.items] + flat.resolve(
-        [one for one in clauses if not _is_star(one)], flat.scope
+        [clause for clause in clauses if not _is_star(clause)], flat.scope
     )
     filters = [flat.conditions, *flat.left_joins.values()]
-    calls = [one for call in filter(is_aggregate, nodes(parts)) for one in _unconditional(call, filters)]
-    alias = min(_aliases(calls) or flat.tables, key=lambda one: flat.tables[one].is_reference)
+    calls = [
+        aggregate
+        for call in filter(is_aggregate, nodes(parts))
+        for aggregate in _unconditional(call, filters)
+    ]
+    alias = min(_aliases(calls) or flat.tables, key=lambda name: flat.tables[name].is_reference)
     others = replace_expressions(
         parts, lambda node: flat.parser.expression("0") if is_aggregate(node) else None
     )
@@ -147,11 +153,11 @@ def _candidate(gateway: Gateway, select: Node, flat: FlatSelect, width: str) -> 
     security = gateway.catalog.access.row_security.get((RELATION, *table.key))
     guarded = identifiers(" ".join(policy.using for policy in (security.policies if security else ())))
     filters.append(
-        [flat.parser.column(alias, one.name) for one in table.columns if fold(one.name) in guarded]
+        [flat.parser.column(alias, column.name) for column in table.columns if fold(column.name) in guarded]
     )
 
     def add_key(node: Node) -> Node | None:
-        is_time = any(is_column(one) and flat.type_of(one) in ("TIMESTAMP", ZONED) for one in nodes(node))
+        is_time = any(is_column(part) and flat.type_of(part) in ("TIMESTAMP", ZONED) for part in nodes(node))
         if _aliases(node) != [alias] or non_row_wise_part(node) or (is_time and not is_column(node)):
             return None
         key = flat.shown(node)
@@ -199,12 +205,13 @@ def _sizes(gateway: Gateway, core: Core, flat: FlatSelect, parameters: Parameter
     """Scan a core's table, and estimate the size of its state, and of the part that a SELECT would read."""
     source = core.sources[0]
     own = [
-        flat.parser.sql(one)
-        for one in flat.conditions
-        if [*map(quote_identifier, _aliases(one))] == [source.alias]
+        flat.parser.sql(condition)
+        for condition in flat.conditions
+        if [*map(quote_identifier, _aliases(condition))] == [source.alias]
     ]
     parts = [
-        ", ".join(["0", *(one.sql for one in (*core.keys, *values))]) for values in ((), *core.value_sets)
+        ", ".join(["0", *(column.sql for column in (*core.keys, *values))])
+        for values in ((), *core.value_sets)
     ]
     listed = ", ".join(
         f"count(*) {rows}, {' + '.join(f'approx_count_distinct(hash({part})) {rows}' for part in parts)}"

@@ -149,8 +149,8 @@ def _depth(part: Any) -> int:
     """Return how many levels of dicts and lists a syntax tree has."""
     depth, level = 0, [part]
     while level:
-        inner = (one for outer in level for one in (outer.values() if isinstance(outer, dict) else outer))
-        depth, level = depth + 1, [one for one in inner if isinstance(one, (dict, list))]
+        inner = (child for outer in level for child in (outer.values() if isinstance(outer, dict) else outer))
+        depth, level = depth + 1, [child for child in inner if isinstance(child, (dict, list))]
     return depth
 
 
@@ -158,7 +158,7 @@ def nodes(part: Any) -> Iterator[Node]:
     """Yield all nodes of a tree, except those inside its subqueries."""
     if isinstance(part, dict):
         yield part
-        part = [one for name, one in part.items() if name != "subquery"]
+        part = [child for name, child in part.items() if name != "subquery"]
     for inner in part if isinstance(part, list) else ():
         yield from nodes(inner)
 
@@ -166,14 +166,14 @@ def nodes(part: Any) -> Iterator[Node]:
 def replace_expressions(part: Any, replacement: Callable[[Node], Node | None]) -> Any:
     """Copy a tree, replacing the outermost expressions that have a replacement. Subqueries are not entered."""
     if isinstance(part, list):
-        return [replace_expressions(one, replacement) for one in part]
+        return [replace_expressions(child, replacement) for child in part]
     if not isinstance(part, dict):
         return part
     if "class" in part and (new := replacement(part)) is not None:
         return new | {"alias": part["alias"]}
     return {
-        name: one if name == "subquery" else replace_expressions(one, replacement)
-        for name, one in part.items()
+        name: child if name == "subquery" else replace_expressions(child, replacement)
+        for name, child in part.items()
     }
 
 
@@ -184,9 +184,11 @@ def signature(part: Any) -> str:
     if not isinstance(part, dict):
         return repr(part)
     # The children of a type have the names of its fields as their aliases.
-    named = [one["alias"] for one in part["children"]] if part.get("class") == "TYPE" else []
+    named = [child["alias"] for child in part["children"]] if part.get("class") == "TYPE" else []
     values = (
-        fold(one) if name in _CASELESS else one for name, one in part.items() if name not in _INSIGNIFICANT
+        fold(value) if name in _CASELESS else value
+        for name, value in part.items()
+        if name not in _INSIGNIFICANT
     )
     return signature([*values, *named])
 
@@ -194,13 +196,13 @@ def signature(part: Any) -> str:
 def conjuncts(condition: Node | None) -> list[Node]:
     """Split a condition at its ANDs."""
     if condition is not None and condition["type"] == "CONJUNCTION_AND":
-        return [one for child in condition["children"] for one in conjuncts(child)]
+        return [conjunct for child in condition["children"] for conjunct in conjuncts(child)]
     return [] if condition is None else [condition]
 
 
 def all_of(conditions: Sequence[str]) -> str:
     """Join conditions with AND."""
-    return " AND ".join(f"({one})" for one in conditions) or "true"
+    return " AND ".join(f"({condition})" for condition in conditions) or "true"
 
 
 def column_names(node: Node) -> tuple[str, ...]:
@@ -215,7 +217,7 @@ def function_name(node: Node) -> str:
 
 def arguments(node: Node) -> list[Node]:
     """Return the arguments of a call, and nothing for other nodes."""
-    return [one["expression"] for one in node.get("arguments", ())]
+    return [argument["expression"] for argument in node.get("arguments", ())]
 
 
 def literal(node: Node, *kinds: str) -> str:

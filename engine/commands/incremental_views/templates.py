@@ -42,7 +42,7 @@ class Template:
         if not self.literals:
             return sql
         return _MARKER.sub(
-            lambda one: f"({self.literals[int(one[1]) - _FIRST_NUMBER]})" if one[1] else one[0], sql
+            lambda match: f"({self.literals[int(match[1]) - _FIRST_NUMBER]})" if match[1] else match[0], sql
         )
 
     def key_of(self, parameters: Parameters) -> Hashable:
@@ -56,8 +56,10 @@ class Template:
 
 def template_of(query: str, lexemes: Sequence[Lexeme], kept: frozenset[str]) -> Template:
     """Return the template of a query with numbered parameters. It keeps the literals `kept`, which views have too."""
-    words, filters = [one.upper or one.text for one in lexemes], set(_in_filters(lexemes))
-    names = {at: one.text[1:].lower() for at, one in enumerate(lexemes) if one.kind is Kind.PARAMETER}
+    words, filters = [lexeme.upper or lexeme.text for lexeme in lexemes], set(_in_filters(lexemes))
+    names = {
+        at: lexeme.text[1:].lower() for at, lexeme in enumerate(lexemes) if lexeme.kind is Kind.PARAMETER
+    }
     prefix = "$" if all(map(str.isdigit, names.values())) else "$literal_"
     edits, types, literals = list[Edit](), list[str](), []
     for at in () if _UNMARKABLE.search(query) else sorted(filters):

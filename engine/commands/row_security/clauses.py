@@ -47,7 +47,7 @@ class Clauses:
 def clauses_of(reader: Reader, start: int, end: int) -> Clauses:
     """Return the alias and the WHERE clause of the table whose name is between these offsets."""
     lexemes = reader.lexemes
-    first = next(at for at, one in enumerate(lexemes) if one.start == start)
+    first = next(at for at, lexeme in enumerate(lexemes) if lexeme.start == start)
     at = next((at for at in range(first, reader.end) if lexemes[at].start >= end), reader.end)
     previous = reader.word(first - 1) or reader.symbol(first - 1)
     alias = lexemes[first - 2].value if previous == ":" else None
@@ -55,7 +55,7 @@ def clauses_of(reader: Reader, start: int, end: int) -> Clauses:
     is_name = at < reader.end and lexemes[at].kind in (Kind.WORD, Kind.QUOTED, Kind.STRING)
     if is_name and (has_as or reader.word(at) not in _NO_ALIASES):
         alias, at = lexemes[at].value, at + 1
-    if reader.symbol(at) == "(" or any(one.upper in _SPECIAL_JOINS for one in lexemes):
+    if reader.symbol(at) == "(" or any(lexeme.upper in _SPECIAL_JOINS for lexeme in lexemes):
         return Clauses(previous, alias)
     depth, where = reader.depths[first], None
     while at < reader.end and reader.depths[at] >= depth:
@@ -89,12 +89,12 @@ def is_simple(connection: duck.Connection, sql: str, verb: str) -> bool:
             node = uses_of_query(connection, without_row_locks(sql)).trees[0]["node"]
     except ProgrammingError:
         return False
-    tables = [one for one in (node.get("table"), node.get("from_table")) if one]
+    tables = [table for table in (node.get("table"), node.get("from_table")) if table]
     where = node.get("where_clause") or (node.get("set_info") or node).get("condition") or {}
-    aliases = [fold(one.get("alias") or "") for one in (*tables, *node.get("select_list", ()))]
+    aliases = [fold(item.get("alias") or "") for item in (*tables, *node.get("select_list", ()))]
     return (
         not any(alias.startswith(_VALUE_FUNCTIONS) or alias == "user" for alias in aliases)
-        and [one["type"] for one in tables] == ["BASE_TABLE"]
+        and [table["type"] for table in tables] == ["BASE_TABLE"]
         and (where.get("literal") or {}).get("text") == MARKER[1:-1]
         and not any(map(node.get, ("having", "qualify", "sample", "using_clauses")))
         and not any(map(tables[0].get, ("column_name_alias", "sample")))

@@ -75,7 +75,7 @@ def applicable_conditions(
 
 def all_of(conditions: Iterable[Condition]) -> str:
     """Return the conjunction of conditions as SQL."""
-    parts = (one.sql if one.equality else f"({one.sql})" for one in conditions)
+    parts = (condition.sql if condition.equality else f"({condition.sql})" for condition in conditions)
     return " AND ".join(dict.fromkeys(parts)) or "true"
 
 
@@ -111,7 +111,10 @@ class SessionParameters:
         Raises errors.Error.
         """
         sql = with_session_values(stored.sql, lambda value, _: f"CAST(${self._name(value)} AS VARCHAR)")
-        return [self._equality(one, stored.policy) or Condition(one, stored.policy) for one in conjuncts(sql)]
+        return [
+            self._equality(conjunct, stored.policy) or Condition(conjunct, stored.policy)
+            for conjunct in conjuncts(sql)
+        ]
 
     def value(self, name: str, setting: Callable[[str], str | None]) -> Value:
         """Compute a policy's parameter, such as a tenant id, from the session's settings. Raises errors.Error."""
@@ -120,7 +123,7 @@ class SessionParameters:
             raise ProgrammingError(f"there is no parameter ${name}", sqlstate="42P02")
         if isinstance(source, SessionValue):
             return _read(source, setting(source.name))
-        inputs = {one: self.value(one, setting) for one in source.inputs}
+        inputs = {input_name: self.value(input_name, setting) for input_name in source.inputs}
         if source.is_integer_cast and _SHORT_INTEGER.fullmatch(text := str(inputs[source.inputs[0]])):
             return int(text)  # A query for each new tenant would cost as much as its dashboard.
         if (known := self._values.get(key := (name, *inputs.values()))) is None:
@@ -137,9 +140,9 @@ class SessionParameters:
         """Rewrite `column = f(session values)` to compare with one parameter, or return None for any other form."""
         reader = Reader(sql)
         signs = [
-            one
-            for one, depth in zip(reader.lexemes, reader.depths, strict=True)
-            if (one.text, depth) == ("=", 0)
+            lexeme
+            for lexeme, depth in zip(reader.lexemes, reader.depths, strict=True)
+            if (lexeme.text, depth) == ("=", 0)
         ]
         if len(signs) != 1:
             return None
@@ -157,17 +160,17 @@ class SessionParameters:
         It may use only the session's settings and pure functions, and Python must be able to represent its result.
         """
         reader = Reader(sql)
-        for at, one in enumerate(reader.lexemes):
-            is_type = one.upper in _TYPE_WORDS and (
+        for at, lexeme in enumerate(reader.lexemes):
+            is_type = lexeme.upper in _TYPE_WORDS and (
                 reader.word(at - 1) == "AS" or reader.symbol(at - 1) == "::"
             )
-            is_pure = one.upper in _PURE_WORDS and (
-                one.upper in ("AS", "NULL") or reader.symbol(at + 1) == "("
+            is_pure = lexeme.upper in _PURE_WORDS and (
+                lexeme.upper in ("AS", "NULL") or reader.symbol(at + 1) == "("
             )
-            is_value = one.kind in (Kind.STRING, Kind.NUMBER, Kind.PARAMETER)
-            if not (is_type or is_pure or is_value or one.text in _PURE_SYMBOLS):
+            is_value = lexeme.kind in (Kind.STRING, Kind.NUMBER, Kind.PARAMETER)
+            if not (is_type or is_pure or is_value or lexeme.text in _PURE_SYMBOLS):
                 return None
-        inputs = tuple(one.text[1:] for one in reader.lexemes if one.kind is Kind.PARAMETER)
+        inputs = tuple(lexeme.text[1:] for lexeme in reader.lexemes if lexeme.kind is Kind.PARAMETER)
         is_plain = (
             inputs and self._evaluate(f"system.main.typeof({sql})", dict.fromkeys(inputs)) in _PLAIN_TYPES
         )

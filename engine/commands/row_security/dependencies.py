@@ -57,7 +57,8 @@ def _breaks(
     """Return whether DDL on the `changed` objects would break a policy's condition or change its meaning."""
     is_own, words = table[1:] in changed, identifiers(condition)
     is_used = any(
-        _key(context, one.name[-2:]) in changed for one in references_in(f"SELECT {condition}").names
+        _key(context, reference.name[-2:]) in changed
+        for reference in references_in(f"SELECT {condition}").names
     )
     if statement.kind is not StatementKind.ALTER:
         return is_used and not is_own if statement.kind is StatementKind.DROP else is_used or is_own
@@ -67,6 +68,10 @@ def _breaks(
     if alteration.renamed_column and words.isdisjoint(("select", "from", fold(alteration.new_name))):
         return False  # The rename is applied to the policy as well.
     # A new name in the table of a subquery could capture a reference to the outer table.
-    columns = {*alteration.path[:1], alteration.new_name, *(one.identifier for one in alteration.item[:1])}
+    columns = {
+        *alteration.path[:1],
+        alteration.new_name,
+        *(lexeme.identifier for lexeme in alteration.item[:1]),
+    }
     is_named = alteration.action in _COLUMN_ACTIONS and not words.isdisjoint(map(fold, columns))
     return is_named and (is_used or (is_own and alteration.action is not Action.ADD_COLUMN))

@@ -121,13 +121,13 @@ def restore_column_names(
     context: Context, result: Result, statement: Statement, parameters: Parameters
 ) -> Result:
     """Restore the names of the columns that DuckDB has named after a rewritten subquery."""
-    if statement.kind is StatementKind.QUERY and any(BARRIER in one.name for one in result.columns):
+    if statement.kind is StatementKind.QUERY and any(BARRIER in column.name for column in result.columns):
         context.execution.has_renamed_columns = True
         result.complete(context.gateway.scratch.path)
         with context.binder.given(parameters) as binder:
             named = binder.describe(statement.numbered.text) or result.columns
         result.columns = tuple(
-            replace(one, name=own.name) for one, own in zip(result.columns, named, strict=True)
+            replace(column, name=own.name) for column, own in zip(result.columns, named, strict=True)
         )
     return result
 
@@ -188,10 +188,10 @@ def _bind(context: Context, rewrite: Rewrite, original: Statement, parameters: P
         )
 
     passes = rewrite.listed is not None and all(
-        one.match(session.value(one.parameter, setting), named_parameters(parameters).get)
-        for one in rewrite.listed
+        listed.match(session.value(listed.parameter, setting), named_parameters(parameters).get)
+        for listed in rewrite.listed
     )
-    guards = {} if passes else {key[1:]: one.mapped(with_literals) for key, one in rewrite.guards.items()}
+    guards = {} if passes else {key[1:]: guard.mapped(with_literals) for key, guard in rewrite.guards.items()}
     if rewrite.numbered is None or isinstance(parameters, Mapping) or len(parameters or ()) != rewrite.count:
         check_parameters(original.numbered.text, parameters)
         return Secured(Statement(with_literals(rewrite.sql)), parameters, rewrite.tables, guards)

@@ -68,7 +68,7 @@ def qualified_in(gateway: Gateway, sql: str, schema: str = "main") -> str:
     """Qualify the relations of a definition in a schema, so that the CTEs of a statement cannot hide them."""
     objects, path = gateway.catalog.objects(), (fold(schema), "main")
     return qualified(
-        sql, lambda name: next((one for one in path if (RELATION, one, fold(name)) in objects), "")
+        sql, lambda name: next((schema for schema in path if (RELATION, schema, fold(name)) in objects), "")
     )
 
 
@@ -149,7 +149,7 @@ class Inspector:
         sql = without_session_values(condition)
         # A column that the table lacks would bind to one of the user's query.
         self._describe(f"SELECT 1 FROM {table_sql(table)} WHERE {sql}")
-        names = {table[2], *(fold(one.name[-1]) for one in references_in(f"SELECT {sql}").names)}
+        names = {table[2], *(fold(reference.name[-1]) for reference in references_in(f"SELECT {sql}").names)}
         return self._body_trace(role, f"SELECT {sql}"), names
 
     def _check_not_shadowed(self, trace: Trace, names: set[str]) -> None:
@@ -207,7 +207,9 @@ class Inspector:
         """Return the query of the session's temporary view that a name means, unless it uses other temporaries."""
         texts = temporary_view_texts(self._context, name[-1]) if self._is_temporary(name) else []
         query = view_query(texts[0]) if len(texts) == 1 else None
-        if query is None or any(self._is_temporary(one.name) for one in references_in(query).names):
+        if query is None or any(
+            self._is_temporary(reference.name) for reference in references_in(query).names
+        ):
             return None
         return self.qualified(query, "main")
 
@@ -224,7 +226,7 @@ class Inspector:
 
     def _definition(self, *key: str) -> Definition | None:
         """Return the catalog's definition with this kind, schema and name, or None if there is none."""
-        return next((one for one in self._catalog.definitions if one.key == key), None)
+        return next((definition for definition in self._catalog.definitions if definition.key == key), None)
 
     def qualified(self, query: str, schema: str) -> str:
         """Return a query with its relations schema-qualified, so that no CTE can hide them. This is cached."""

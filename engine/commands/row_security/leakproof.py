@@ -64,12 +64,15 @@ def leakproof(condition: str, alias: str, types: Mapping[str, str]) -> Leakproof
     names to types.
     """
     lexemes = significant(condition)
-    if [fold(one.identifier) for one in lexemes[:2]] == [fold(alias), "."]:
+    if [fold(lexeme.identifier) for lexeme in lexemes[:2]] == [fold(alias), "."]:
         lexemes = lexemes[2:]
     if len(lexemes) < 3 or lexemes[0].kind not in (Kind.WORD, Kind.QUOTED):
         return None
     column_type = types.get(fold(lexemes[0].identifier))
-    words = [f"v{at}" if one.kind in _VALUES else one.upper or one.text for at, one in enumerate(lexemes)]
+    words = [
+        f"v{at}" if lexeme.kind in _VALUES else lexeme.upper or lexeme.text
+        for at, lexeme in enumerate(lexemes)
+    ]
     found = _COMPARISON.fullmatch(" ".join(words[1:]))
     if column_type is None or found is None or words.count("INTERVAL") > _MAX_INTERVALS:
         return None

@@ -96,11 +96,11 @@ class Rewriter:
             access.row_security[table], access.effective_roles(role), command, is_new=is_new
         ):
             trace = self._inspector.policy_trace(role, table, stored.sql)
-            for one in self._inspector.cached(stored, self._parameters.parameterized, stored):
+            for condition in self._inspector.cached(stored, self._parameters.parameterized, stored):
                 if trace.protected:
                     with self._recursion_guard((role, table, stored), table[2]):
-                        sql = self._query(f"SELECT {one.sql}", role).removeprefix("SELECT ")
-                found.append(replace(one, sql=sql) if trace.protected else one)
+                        sql = self._query(f"SELECT {condition.sql}", role).removeprefix("SELECT ")
+                found.append(replace(condition, sql=sql) if trace.protected else condition)
         return found
 
     def visible(self, table: Object, trace: Trace, command: str) -> list[Condition]:
@@ -115,7 +115,9 @@ class Rewriter:
     def _rewrite_in_place(self, statement: Statement, trace: Trace) -> str | None:
         """Add the policies to the WHERE clause of a single-table statement, or return None if it needs subqueries."""
         inspector, reader, text = self._inspector, statement.reader, statement.text
-        names = [one for one in statement.references.names if one.sort is ReferenceKind.RELATION]
+        names = [
+            reference for reference in statement.references.names if reference.sort is ReferenceKind.RELATION
+        ]
         if len(names) != 1 or not may_be_simple(reader) or inspector.calls_macro(trace):
             return None
         (name,), table = names, inspector.relation(names[0].name)
@@ -130,7 +132,9 @@ class Rewriter:
             policy = all_of(self.visible(table, trace, statement.verb))
         else:
             commands = ("SELECT", "UPDATE") if trace.locks_rows else ("SELECT",)
-            policy = all_of(one for each in commands for one in self.conditions(inspector.role, table, each))
+            policy = all_of(
+                condition for each in commands for condition in self.conditions(inspector.role, table, each)
+            )
         if not (policy := _with_alias(policy, table[2], fold(clauses.alias or table[2]))):
             return None
         self._verify(edited(text, [Edit(name.start, name.end, _BLANK_TARGET)]), None, table)
@@ -211,10 +215,14 @@ class Rewriter:
         if not clauses.condition:
             return [], True
         types, parts = self._inspector.column_types(table), conjuncts(clauses.condition)
-        found = [leakproof(one, clauses.alias or table[2], types) for one in parts]
-        safe = [one for one in found if one is not None and (self._trusts_parameters or not one.parameters)]
-        self.assumptions.update(*(one.parameters for one in safe))
-        return [one.sql for one in safe], len(safe) == len(parts)
+        found = [leakproof(part, clauses.alias or table[2], types) for part in parts]
+        safe = [
+            condition
+            for condition in found
+            if condition is not None and (self._trusts_parameters or not condition.parameters)
+        ]
+        self.assumptions.update(*(condition.parameters for condition in safe))
+        return [condition.sql for condition in safe], len(safe) == len(parts)
 
     def _verify(self, probe: str, role: str | None, table: Object) -> None:
         """Raise NotSupportedError if DuckDB's parser finds a table with policies that the rewrite has missed.
@@ -248,27 +256,27 @@ def _with_alias(condition: str, table: str, alias: str) -> str:
     if alias == table:
         return condition
     reader = Reader(condition)
-    named = [at for at, one in enumerate(reader.lexemes) if fold(one.identifier) == table]
+    named = [at for at, lexeme in enumerate(reader.lexemes) if fold(lexeme.identifier) == table]
     if alias in identifiers(condition) or any(
         reader.symbol(at + 1) != "." or reader.symbol(at - 1) == "." for at in named
     ):
         return ""
     lexemes = (reader.lexemes[at] for at in named)
-    return edited(condition, (Edit(one.start, one.end, quote_identifier(alias)) for one in lexemes))
+    return edited(condition, (Edit(lexeme.start, lexeme.end, quote_identifier(alias)) for lexeme in lexemes))
 
 
 def _targets(statement: Statement) -> list[tuple[int, int]]:
     """Return the spans of the names of the tables that a statement writes."""
     writes = [(0, statement)] if statement.kind in ROW_WRITES else []
     writes += zip(
-        (one.start for one in find_writable_ctes(statement.text)), statement.nested_writes, strict=True
+        (cte.start for cte in find_writable_ctes(statement.text)), statement.nested_writes, strict=True
     )
-    return [(at + span[1], at + span[2]) for at, one in writes if (span := one.target_span) is not None]
+    return [(at + span[1], at + span[2]) for at, write in writes if (span := write.target_span) is not None]
 
 
 def _end_of_call(reader: Reader, call: Reference) -> int:
     """Return the text offset just after the closing parenthesis of a function call."""
-    opening = next(at for at, one in enumerate(reader.lexemes) if one.start >= call.end)
+    opening = next(at for at, lexeme in enumerate(reader.lexemes) if lexeme.start >= call.end)
     return reader.lexemes[reader.closing(opening) or opening].end
 
 
@@ -280,13 +288,13 @@ def _as_subquery(reader: Reader, name: Reference, end: int, clauses: Clauses, qu
         text = f"SELECT * FROM {text}"
     if clauses.previous not in ("TABLE", "ONLY"):
         return [Edit(name.start, end, text)]
-    return [Edit(max(one.start for one in reader.lexemes if one.start < name.start), end, text)]
+    return [Edit(max(lexeme.start for lexeme in reader.lexemes if lexeme.start < name.start), end, text)]
 
 
 def _without_schema(reader: Reader, table: Reference) -> Iterator[Edit]:
     """Yield the edits that shorten `schema.table.column` to `table.column`, because a subquery has no schema."""
     wanted = [fold(("main", *table.name)[-2]), ".", fold(table.name[-1]), "."]
-    names = [fold(one.identifier) for one in reader.lexemes]
+    names = [fold(lexeme.identifier) for lexeme in reader.lexemes]
     for at, name in enumerate(names):
         if name == wanted[0] and names[at : at + 4] == wanted and names[at - 1] != ".":
             yield Edit(reader.lexemes[at].start, reader.lexemes[at + 2].start, "")

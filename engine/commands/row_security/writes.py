@@ -40,7 +40,7 @@ class ListedValues:
         """
         values = [*self.literals, *map(given, self.user_parameters)]
         return expected is not None and all(
-            type(one) in (str, type(expected)) and str(one) == str(expected) for one in values
+            type(value) in (str, type(expected)) and str(value) == str(expected) for value in values
         )
 
 
@@ -51,10 +51,14 @@ def guards_of(
 
     Raises errors.Error.
     """
-    verbs = {one.kind.name for one in (statement, *statement.nested_writes) if one.kind in ROW_WRITES}
+    verbs = {write.kind.name for write in (statement, *statement.nested_writes) if write.kind in ROW_WRITES}
     guards = {}
     for key in trace.protected if verbs else ():
-        commands = {privilege for role, one, privilege in trace.relations if (role, one) == (trace.role, key)}
+        commands = {
+            privilege
+            for role, relation, privilege in trace.relations
+            if (role, relation) == (trace.role, key)
+        }
         table = gateway.placed.tables.get(key[1:])
         is_written = bool(commands - {TablePrivilege.SELECT}) or key in trace.inspected
         if table is None or not is_written or not gateway.catalog.access.policies_apply(trace.role, key):
@@ -84,12 +88,16 @@ def _guard(
         return _checks(rewriter.conditions(trace.role, table, command, is_new=is_new))
 
     readable = checks("SELECT") if table in trace.inspected else ()
-    changes = [one for one in (TablePrivilege.UPDATE, TablePrivilege.DELETE) if one in commands]
-    filters = {str(one): all_of(rewriter.visible(table, trace, one)) for one in changes if one in verbs}
+    changes = [command for command in (TablePrivilege.UPDATE, TablePrivilege.DELETE) if command in commands]
+    filters = {
+        str(command): all_of(rewriter.visible(table, trace, command))
+        for command in changes
+        if command in verbs
+    }
     old, new = dict[str, tuple[Check, ...]](), dict[str, tuple[Check, ...]]()
     if "MERGE" in verbs or ("INSERT" in verbs and TablePrivilege.UPDATE in commands):
         filters["MERGE"] = all_of(rewriter.conditions(trace.role, table, "SELECT"))
-        old = {str(one): checks(one) for one in changes}
+        old = {str(command): checks(command) for command in changes}
     if TablePrivilege.UPDATE in commands:
         new["UPDATE"] = checks("UPDATE", is_new=True) + readable
     if TablePrivilege.INSERT in commands:
@@ -100,7 +108,7 @@ def _guard(
 
 def _checks(conditions: Iterable[Condition]) -> tuple[Check, ...]:
     """Convert policy conditions to the (SQL, policy name) checks that written rows must pass."""
-    return tuple(Check(one.sql, one.policy) for one in conditions)
+    return tuple(Check(condition.sql, condition.policy) for condition in conditions)
 
 
 def _preserves_conditions(
@@ -108,8 +116,8 @@ def _preserves_conditions(
 ) -> bool:
     """Return whether an UPDATE needs no WITH CHECK, because USING implies it and no policy column is assigned."""
     (key,), parts = trace.protected, update.change
-    old = {one.sql for one in rewriter.visible(key, trace, "UPDATE")}
-    new = {one.sql for one in rewriter.conditions(trace.role, key, "UPDATE", is_new=True)}
+    old = {condition.sql for condition in rewriter.visible(key, trace, "UPDATE")}
+    new = {condition.sql for condition in rewriter.conditions(trace.role, key, "UPDATE", is_new=True)}
     if parts is None or not new <= old:
         return False
     changed = {*(parts.clauses[0].columns or ()), *described_columns(gateway, table).generated, table.name}
@@ -126,29 +134,35 @@ def listed_values(
     is_short = statement.verb == "INSERT" and len(statement.text) < _MAX_INSPECTED_CHARACTERS
     rows = parse_value_rows(statement.head_and_returning[0]) if is_short else None
     table = None if rows is None else gateway.find_placed(rows.parts.name)
-    if rows is None or table is None or {one[1:] for one in trace.protected} != {table.key}:
+    if rows is None or table is None or {relation[1:] for relation in trace.protected} != {table.key}:
         return None
     (key,), insertable = trace.protected, described_columns(gateway, table).insertable
-    names = [fold(name) for name in rows.parts.columns or (one.column.name for one in insertable)]
-    exact = {fold(one.name) for one in table.columns if one.type in ("INTEGER", "BIGINT", "VARCHAR", "UUID")}
+    names = [fold(name) for name in rows.parts.columns or (entry.column.name for entry in insertable)]
+    exact = {
+        fold(column.name)
+        for column in table.columns
+        if column.type in ("INTEGER", "BIGINT", "VARCHAR", "UUID")
+    }
     conditions = rewriter.conditions(trace.role, key, "INSERT", is_new=True)
     found = []
-    for one in conditions + (
+    for condition in conditions + (
         rewriter.conditions(trace.role, key, "SELECT") if key in trace.inspected else []
     ):
         if (
-            one.equality is None
-            or one.equality[0] not in exact.intersection(names)
+            condition.equality is None
+            or condition.equality[0] not in exact.intersection(names)
             or len(names) != len(rows.values)
         ):
             return None
-        cells = set(rows.values[at := names.index(one.equality[0])])
+        cells = set(rows.values[at := names.index(condition.equality[0])])
         if rows.casts[at] or not all(
             cell[0] in "$'" or (cell.isdecimal() and cell[0] != "0") for cell in cells
         ):
             return None
         literals = frozenset(significant(cell)[0].value for cell in cells if cell[0] != "$")
         found.append(
-            ListedValues(one.equality[1], literals, frozenset(one[1:] for one in cells if one[0] == "$"))
+            ListedValues(
+                condition.equality[1], literals, frozenset(cell[1:] for cell in cells if cell[0] == "$")
+            )
         )
     return found

@@ -52,7 +52,9 @@ def balanced_layout(
         nodes: tuple[str, ...] = ()
         while len(nodes) < min(count, len(zones)):
             nodes += (
-                min((one for one in zones if one not in nodes), key=partial(rank, nodes=nodes, group=group)),
+                min(
+                    (node for node in zones if node not in nodes), key=partial(rank, nodes=nodes, group=group)
+                ),
             )
         layout[group] = nodes
         uses.update(nodes)

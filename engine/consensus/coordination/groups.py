@@ -165,7 +165,7 @@ class GroupRecords:
         """Record that a node has deleted its files of a group that it has left."""
         key = _LEFT + id.encode()
         while (entry := self._store.get(key, timeout_s=timeout_s)) is not None:
-            left = [one for one in json.loads(entry.value) if one != node]
+            left = [member for member in json.loads(entry.value) if member != node]
             after: Operation = Put(key, json.dumps(left).encode()) if left else Delete(key)
             if self._store.commit(Transaction((unchanged(entry),), (after,)), timeout_s=timeout_s).succeeded:
                 return

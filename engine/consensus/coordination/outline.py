@@ -54,7 +54,7 @@ class Outline:
             fields = json.loads(data)
             if fields["format"] != FORMAT:
                 raise ValueError(f"it has format {fields['format']}, and this version reads {FORMAT}")
-            groups = tuple(GroupOutline(**one) for one in fields["groups"])
+            groups = tuple(GroupOutline(**group) for group in fields["groups"])
             if not all(group.id.isalnum() for group in groups):
                 raise ValueError("group ID is not a valid directory name")
             return cls({str(name): str(value) for name, value in fields["settings"].items()}, groups)

@@ -69,7 +69,7 @@ class Follower:
         state = self._state
         if state.may_campaign and not state.hesitates:
             before = sum(
-                one < state.id and one != state.leader for one in state.log.memberships.latest.voters
+                voter < state.id and voter != state.leader for voter in state.log.memberships.latest.voters
             )
             ticks = state.settings.election_ticks
             self._early_timeout = min(ticks + 1 + _STAGGER_TICKS * before, 2 * ticks)

@@ -115,6 +115,6 @@ def _name_constraints(gateway: Gateway, table: Table, named: Sequence[tuple[str,
     """
     by_text = {text: iter([name for name, same in named if same == text]) for _, text in named}
     constraints = constraints_of(gateway.instance, table)
-    names = stored_names(next(by_text.get(one.text, iter(())), "") for one in constraints)
+    names = stored_names(next(by_text.get(constraint.text, iter(())), "") for constraint in constraints)
     if names != table.constraint_names:
         gateway.views.publish(gateway.catalog.with_table(replace(table, constraint_names=names)))

@@ -40,20 +40,26 @@ def fenced_tables(context: Context, statement: Statement) -> list[DistributedTab
     if statement.object_kind == "TRIGGER":
         # A dropped trigger in a stale catalog only sends a write to the primary, whose catalog is current.
         parts = None if kind is StatementKind.DROP else statement.trigger_head
-        return [one] if parts is not None and (one := find(context, parts[1])) is not None else []
+        return (
+            [distributed]
+            if parts is not None and (distributed := find(context, parts[1])) is not None
+            else []
+        )
     words = statement.keywords
     if kind in (StatementKind.CREATE_TABLE, StatementKind.ALTER) and "REFERENCES" in words:
-        mentioned = reachable_tables(text, catalog, (one.table for one in catalog.grouped.values()))
+        mentioned = reachable_tables(
+            text, catalog, (distributed.table for distributed in catalog.grouped.values())
+        )
         return [] if statement.is_temporary else [catalog.grouped[table.key] for table in mentioned]
     drops_index = kind is StatementKind.DROP and statement.object_kind == "INDEX"
     if not drops_index and kind not in (StatementKind.ALTER, StatementKind.CREATE_INDEX):
         return []
     may_change = not words.isdisjoint({"DROP", "RENAME", "TYPE", "PRIMARY"})
     return [
-        one
-        for one in distributed_tables_of(context, statement)
-        if _adds_unique(one.table, statement)
-        or (may_change and (one.table.enforced_keys or foreign_keys_to(catalog, one.table)))
+        distributed
+        for distributed in distributed_tables_of(context, statement)
+        if _adds_unique(distributed.table, statement)
+        or (may_change and (distributed.table.enforced_keys or foreign_keys_to(catalog, distributed.table)))
     ]
 
 
@@ -80,17 +86,17 @@ def fenced(context: Context, statement: Statement, tables: Sequence[DistributedT
     if not tables:
         yield
         return
-    keys = {one.table.key for one in tables}
+    keys = {distributed.table.key for distributed in tables}
 
     def current() -> list[DistributedTable]:
-        return [one for key, one in gateway.catalog.grouped.items() if key in keys]
+        return [distributed for key, distributed in gateway.catalog.grouped.items() if key in keys]
 
     def find_scope() -> DdlScope:
         scope = scope_of(context, statement)
         return replace(scope, changed=keys.union(scope.changed))
 
     def lock_in_groups(_scope: DdlScope) -> list[str]:
-        names = sorted({group for one in current() for group in one.groups})
+        names = sorted({group for distributed in current() for group in distributed.groups})
         enlist_groups(context, names)
         wait_in_groups(context, names, DdlScope(keys))
         return names
@@ -102,8 +108,8 @@ def fenced(context: Context, statement: Statement, tables: Sequence[DistributedT
         sessions.execute(group, _CLOSE).close()
     with locked_for_ddl(context, Statement(_CLOSE)):
         catalog = gateway.catalog
-        for one in tables:
-            catalog = catalog.with_table(one.table)
+        for member in tables:
+            catalog = catalog.with_table(member.table)
         gateway.views.publish(catalog)
     yield
     for group in groups:

@@ -44,7 +44,9 @@ def affected_tables(context: Context, statement: Statement) -> list[DistributedT
     found = distributed_tables_of(context, statement) if kind in ("TABLE", "INDEX", "SCHEMA") else []
     for sequence in catalog.sequences:
         if (kind, fold(name[-1])) in zip(("SCHEMA", "SEQUENCE"), sequence.key, strict=True):
-            others = [one.table for one in catalog.grouped.values() if one not in found]
+            others = [
+                distributed.table for distributed in catalog.grouped.values() if distributed not in found
+            ]
             found += [catalog.grouped[table.key] for table in dependents_of(gateway, sequence, others)]
     return found
 
@@ -69,7 +71,7 @@ class DistributedDdl:
         self._gateway = context.gateway
         self._sessions = context.nodes.in_groups()
         self._statement = statement
-        self._groups = {group for one in tables for group in one.groups}
+        self._groups = {group for distributed in tables for group in distributed.groups}
         self._is_fenced = is_fenced
 
     @contextmanager
@@ -91,9 +93,9 @@ class DistributedDdl:
                 with self._changing_macro(self._current_tables()):
                     yield
             else:
-                for one in self._current_tables():
-                    share_macros(context, one.groups, statement.text)
-                    refresh(self._gateway, self._sessions, one)
+                for distributed in self._current_tables():
+                    share_macros(context, distributed.groups, statement.text)
+                    refresh(self._gateway, self._sessions, distributed)
                 yield
 
     def alter(self, table: Table, sql: str) -> None:
@@ -112,7 +114,7 @@ class DistributedDdl:
         schema_changes.finish_all(self._gateway, self._sessions)
         tables = affected_tables(self._context, self._statement)
         lacks_fence = not self._is_fenced and fenced_tables(self._context, self._statement)
-        if lacks_fence or not all(self._groups.issuperset(one.groups) for one in tables):
+        if lacks_fence or not all(self._groups.issuperset(distributed.groups) for distributed in tables):
             raise MovedError
         return tables
 
@@ -125,7 +127,7 @@ class DistributedDdl:
             check_macro(name, sql)
             share_macros(self._context, self._groups, sql)
         change, before = macro_change(schema, name), gateway.catalog.definitions
-        pending = [replace(one, change=change) for one in tables]
+        pending = [replace(distributed, change=change) for distributed in tables]
         schema_changes.record(gateway, pending)
         try:
             yield
@@ -133,6 +135,6 @@ class DistributedDdl:
             if gateway.catalog.definitions == before:
                 schema_changes.record(gateway, tables)
                 pending = []
-            failures = [update_macro(gateway, self._sessions, one, change) for one in pending]
+            failures = [update_macro(gateway, self._sessions, distributed, change) for distributed in pending]
         for failure in filter(None, failures):
             raise failure

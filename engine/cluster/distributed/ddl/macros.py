@@ -42,7 +42,9 @@ def share_macros(context: Context, groups: Iterable[str], sql: str) -> None:
     for group in sorted(set(groups).difference(groups_of(context.session))):
         _drop_stale(gateway, context.nodes.in_groups(), group)
     for macro in macros:
-        current = {group for one in tables_calling(catalog, macro.name) for group in one.groups}
+        current = {
+            group for distributed in tables_calling(catalog, macro.name) for group in distributed.groups
+        }
         for group in sorted(set(groups) - current):
             _create(gateway, context.nodes.in_groups(), group, macro)
 
@@ -51,7 +53,10 @@ def _drop_stale(gateway: Gateway, sessions: GroupSessions, group: str) -> None:
     """Drop a group's copies of macros that the catalog no longer has and that shadow built-in functions."""
     request = Macros() if sessions.open_group(group).has_batch_requests else Execute(Macros.sql)
     for schema, name in complete(sessions.submit(group, request, is_harmless=True)).fetchall():
-        is_gone = all(one.key != ("MACRO", fold(schema), fold(name)) for one in gateway.catalog.definitions)
+        is_gone = all(
+            definition.key != ("MACRO", fold(schema), fold(name))
+            for definition in gateway.catalog.definitions
+        )
         if is_gone and fold(name) in native_names().scalars:
             sessions.execute(group, macro_change(schema, name).sql).close()
 
@@ -68,7 +73,10 @@ def tables_calling(catalog: Catalog, name: str) -> list[DistributedTable]:
 
 def check_macro(name: str, sql: str) -> None:
     """Raise NotSupportedError if a macro uses a sequence or a table, so that groups cannot evaluate it."""
-    if any(one.sort in (ReferenceKind.SEQUENCE, ReferenceKind.RELATION) for one in references_in(sql).names):
+    if any(
+        reference.sort in (ReferenceKind.SEQUENCE, ReferenceKind.RELATION)
+        for reference in references_in(sql).names
+    ):
         raise NotSupportedError(
             f'a distributed table cannot call macro "{name}", which uses a sequence or a table',
             hint="Call nextval directly in the column's DEFAULT.",
@@ -131,16 +139,16 @@ def _macros(catalog: Catalog, names: set[str]) -> list[Definition]:
     seen: set[Definition] = set()
 
     def visit(called: set[str]) -> Iterator[Definition]:
-        for one in catalog.definitions:
-            if one.kind == "MACRO" and fold(one.name) in called and one not in seen:
-                seen.add(one)
-                yield from visit(_called_functions(one.sql))
-                yield one
+        for definition in catalog.definitions:
+            if definition.kind == "MACRO" and fold(definition.name) in called and definition not in seen:
+                seen.add(definition)
+                yield from visit(_called_functions(definition.sql))
+                yield definition
 
     return list(visit(names))
 
 
 def _called_functions(*texts: str) -> set[str]:
     """Return the case-folded names of the functions that these statements call."""
-    used = (one for text in texts for one in references_in(text).names)
-    return {fold(one.name[-1]) for one in used if one.sort is ReferenceKind.FUNCTION}
+    used = (reference for text in texts for reference in references_in(text).names)
+    return {fold(reference.name[-1]) for reference in used if reference.sort is ReferenceKind.FUNCTION}

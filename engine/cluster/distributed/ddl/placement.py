@@ -87,9 +87,13 @@ def assign_partitions(
     `others` holds the tables to match. It is empty if an ON clause has named the groups, because their order then
     determines the assignment.
     """
-    for one in others:
-        if set(one.groups) == set(groups) and strategy.key and are_equivalent(one.table.strategy, strategy):
-            return one.groups
+    for other in others:
+        if (
+            set(other.groups) == set(groups)
+            and strategy.key
+            and are_equivalent(other.table.strategy, strategy)
+        ):
+            return other.groups
     return tuple(groups[part % len(groups)] for part in range(strategy.shard_count))
 
 

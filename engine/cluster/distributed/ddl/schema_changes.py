@@ -70,7 +70,7 @@ def alter(gateway: Gateway, sessions: GroupSessions, one: DistributedTable, sql:
 
 def record(gateway: Gateway, tables: Iterable[DistributedTable]) -> None:
     """Save the pending changes of these tables. No plan depends on them, so the catalog keeps its version."""
-    grouped = {**gateway.catalog.grouped, **{one.table.key: one for one in tables}}
+    grouped = {**gateway.catalog.grouped, **{distributed.table.key: distributed for distributed in tables}}
     gateway.catalogs.publish(replace(gateway.catalog, grouped=grouped))
 
 
@@ -79,7 +79,9 @@ def needs_transaction(table: Table, sql: str) -> bool:
     alteration = parse_alter(as_duckdb(sql)[0])
     if alteration.action is Action.SET_TYPE:
         return not keeps_type(table, alteration)
-    return alteration.action in CONSTRAINT_ACTIONS or any(one.upper == "CHECK" for one in alteration.item)
+    return alteration.action in CONSTRAINT_ACTIONS or any(
+        lexeme.upper == "CHECK" for lexeme in alteration.item
+    )
 
 
 def _inverse(table: Table, sql: str) -> str:
@@ -127,7 +129,14 @@ def _first_pending(
     def is_changing(one: DistributedTable) -> bool:
         return one.change is not None and not (has_locks and _is_compatible(one.change))
 
-    return next((one for one in tables if is_changing(one) or gateway.views.is_behind(one.table.key)), None)
+    return next(
+        (
+            distributed
+            for distributed in tables
+            if is_changing(distributed) or gateway.views.is_behind(distributed.table.key)
+        ),
+        None,
+    )
 
 
 def _is_compatible(change: DistributedDdl) -> bool:
@@ -149,7 +158,9 @@ def finish(context: Context) -> None:
         return
     if gateway.catalog.uncommitted is not None:
         return  # The transaction with that DDL may be waiting for the caller to end it.
-    if gateway.catalog.strays or any(one.change is not None for one in gateway.catalog.grouped.values()):
+    if gateway.catalog.strays or any(
+        distributed.change is not None for distributed in gateway.catalog.grouped.values()
+    ):
         # No table is locked here: the groups wait for their users, and new statements wait in `wait_until_applied`.
         with context.connections.transactions.ddl_locks(DdlScope), gateway.write_lock:
             finish_all(gateway, context.nodes.in_groups())
@@ -243,7 +254,7 @@ def _comparable(sql: str) -> tuple[str, ...]:
     if sql.startswith("CREATE TABLE"):
         start = column_list_offset(sql)
         sql = sql[:start] + without_unique_keys(sql[start:].rstrip("; "), lambda _: True)[0]
-    return tuple(one.text for one in significant(sql))
+    return tuple(lexeme.text for lexeme in significant(sql))
 
 
 def _is_unanswered(error: Error) -> bool:

@@ -252,7 +252,7 @@ def drop_leftovers(gateway: Gateway, sessions: GroupSessions) -> None:
     """
     sessions.planned.forget()  # The statement may have read what it drops.
     left = set(gateway.catalog.strays)
-    for stray in sorted(left, key=lambda one: (one.group, one.schema, one.name)):
+    for stray in sorted(left, key=lambda table: (table.group, table.schema, table.name)):
         if gateway.catalog.uncommitted is not None and stray.group not in sessions.changed:
             continue  # ROLLBACK could not bring it back there.
         target = ".".join(map(quote_identifier, (stray.schema, stray.name)))

@@ -42,7 +42,9 @@ def wait_in_groups(context: Context, groups: Iterable[str], scope: DdlScope) -> 
     for group, (tables, hints) in product(
         groups, [(changed, Hint.FOR_DDL), (frozen, Hint.FOR_DDL | Hint.FROZEN)]
     ):
-        if names := ", ".join(user_table(one.table) for one in tables if group in one.groups):
+        if names := ", ".join(
+            user_table(distributed.table) for distributed in tables if group in distributed.groups
+        ):
             try:
                 sessions.execute(
                     group, f"LOCK TABLE {names} IN ACCESS SHARE MODE", is_harmless=True, hints=hints
@@ -61,7 +63,7 @@ def enlist_groups(context: Context, groups: Iterable[str]) -> None:
         return
     transaction.check_may_write("DDL")
     for group in sorted(set(groups)):
-        if not any(group in one.groups for one in context.gateway.catalog.grouped.values()):
+        if not any(group in distributed.groups for distributed in context.gateway.catalog.grouped.values()):
             # Other sessions need this table even after a rollback.
             sessions.execute(group, DECISIONS).close()
         enlist(context, sessions, transaction, group)

@@ -38,18 +38,18 @@ def distributed_tables_of(context: Context, statement: Statement) -> list[Distri
     grouped = context.gateway.catalog.grouped
     if statement.kind is StatementKind.DROP and statement.object_kind == "SCHEMA":
         schema = fold(statement.name[-1])
-        return [one for key, one in grouped.items() if key[0] == schema]
+        return [distributed for key, distributed in grouped.items() if key[0] == schema]
     if statement.targets_index:
         table = distributed_table_of_index(context.gateway, statement.name)
         return [] if table is None else [table]
     match statement.kind:
         case StatementKind.TRUNCATE | StatementKind.DROP:
             names = statement.listed_names or ()
-            return [one for name in names if (one := find(context, name)) is not None]
+            return [distributed for name in names if (distributed := find(context, name)) is not None]
         case StatementKind.LOCK:
             asked = statement.lock
             locked = asked.tables if isinstance(asked, LockTable) else ()
-            return [one for name in locked if (one := find(context, name)) is not None]
+            return [distributed for name in locked if (distributed := find(context, name)) is not None]
         case StatementKind.CHECKPOINT if statement.maintenance and statement.maintenance.table:
             table = find(context, statement.maintenance.table)
             return [] if table is None else [table]
@@ -61,7 +61,7 @@ def distributed_tables_of(context: Context, statement: Statement) -> list[Distri
     query = _query_in(context, statement)
     if query:
         found += read_by_query(context, query)
-    return list({one.table.key: one for one in found}.values())
+    return list({distributed.table.key: distributed for distributed in found}.values())
 
 
 def target_of(context: Context, statement: Statement) -> DistributedTable | None:
@@ -73,10 +73,16 @@ def target_of(context: Context, statement: Statement) -> DistributedTable | None
 def read_by_query(context: Context, query: str) -> list[DistributedTable]:
     """Return the distributed tables that a query reads, also through views, macros and `query()`."""
     catalog, has_own = context.gateway.catalog, context.connections.transactions.definitions.temporary_texts
-    if not has_own and not reachable_tables(query, catalog, (one.table for one in catalog.grouped.values())):
+    if not has_own and not reachable_tables(
+        query, catalog, (distributed.table for distributed in catalog.grouped.values())
+    ):
         return []
     texts = reachable_sql(context, query)
-    return list({one.table.key: one for text in texts for one, _ in scans_in(context, text)}.values())
+    return list(
+        {
+            distributed.table.key: distributed for text in texts for distributed, _ in scans_in(context, text)
+        }.values()
+    )
 
 
 def scans_in(context: Context, text: str) -> list[tuple[DistributedTable, bool]]:
@@ -85,9 +91,17 @@ def scans_in(context: Context, text: str) -> list[tuple[DistributedTable, bool]]
     A computed table name matches every distributed table.
     """
     used = references_in(text)
-    names = [one.name for one in used.names if one.sort is ReferenceKind.RELATION]
-    scans = [(one, name[-1].startswith(ROWS_PREFIX)) for name in names if (one := find(context, name))]
-    return scans + [(one, False) for one in context.gateway.catalog.grouped.values() if used.computes_names]
+    names = [reference.name for reference in used.names if reference.sort is ReferenceKind.RELATION]
+    scans = [
+        (distributed, name[-1].startswith(ROWS_PREFIX))
+        for name in names
+        if (distributed := find(context, name))
+    ]
+    return scans + [
+        (distributed, False)
+        for distributed in context.gateway.catalog.grouped.values()
+        if used.computes_names
+    ]
 
 
 def reachable_sql(context: Context, query: str, *, expands: bool = False) -> Iterator[str]:
@@ -101,12 +115,12 @@ def reachable_sql(context: Context, query: str, *, expands: bool = False) -> Ite
         yield text
         used = references_in(text)
         more = [lexeme.string or "" for lexeme in used.queries]
-        for one in used.names:
-            if one.sort is ReferenceKind.RELATION and find(context, one.name) is None:
-                more += _view_queries(context, one.name)
-            elif one.sort is ReferenceKind.FUNCTION:
-                found = _macros(context, fold(one.name[-1]))
-                more += [expanded_call(sql, text, one) or sql for sql in found] if expands else found
+        for reference in used.names:
+            if reference.sort is ReferenceKind.RELATION and find(context, reference.name) is None:
+                more += _view_queries(context, reference.name)
+            elif reference.sort is ReferenceKind.FUNCTION:
+                found = _macros(context, fold(reference.name[-1]))
+                more += [expanded_call(sql, text, reference) or sql for sql in found] if expands else found
         texts += [text for text in dict.fromkeys(more) if text not in texts]
 
 
@@ -114,8 +128,12 @@ def _view_queries(context: Context, name: tuple[str, ...]) -> list[str]:
     """Return the queries of the views that a name may refer to."""
     catalog, last = context.gateway.catalog, fold(name[-1])
     own = context.connections.transactions.definitions.temporary_texts.get(last)
-    views = (one for one in catalog.definitions if one.kind == "VIEW" and fold(one.name) == last)
-    queries = [query_of_view(catalog, one) for one in views]
+    views = (
+        definition
+        for definition in catalog.definitions
+        if definition.kind == "VIEW" and fold(definition.name) == last
+    )
+    queries = [query_of_view(catalog, view) for view in views]
     return [*queries, view_query(own)] if own is not None and last in context.temporaries.names else queries
 
 
@@ -123,9 +141,9 @@ def _macros(context: Context, name: str) -> list[str]:
     """Return the SQL of the macros that a name may refer to. Temporary tables shadow nothing in a permanent macro."""
     own = context.connections.transactions.definitions.temporary_texts.get(name)
     found = [
-        qualified(one.sql, lambda table: "main" if fold(table) in context.temporaries.names else "")
-        for one in context.gateway.catalog.definitions
-        if one.kind.startswith("MACRO") and fold(one.name) == name
+        qualified(definition.sql, lambda table: "main" if fold(table) in context.temporaries.names else "")
+        for definition in context.gateway.catalog.definitions
+        if definition.kind.startswith("MACRO") and fold(definition.name) == name
     ]
     return found if own is None or Statement(own).object_kind == "VIEW" else [*found, own]
 
@@ -135,14 +153,17 @@ def find(context: Context, name: tuple[str, ...]) -> DistributedTable | None:
     if len(name) == 1 and fold(name[0]) in context.temporaries.names:
         return None
     if name[-1].startswith(ROWS_PREFIX):  # `rowid_view`
-        name = tuple(one.identifier for one in significant(name[-1].removeprefix(ROWS_PREFIX))[:3:2]) or name
+        name = (
+            tuple(lexeme.identifier for lexeme in significant(name[-1].removeprefix(ROWS_PREFIX))[:3:2])
+            or name
+        )
     return context.gateway.find_distributed(name)
 
 
 def calls_sequence(sql: str) -> bool:
     """Return whether `sql` calls a sequence function such as `nextval`. Groups have no sequences."""
     return may_advance_sequence(sql) and any(
-        one.sort is ReferenceKind.SEQUENCE for one in references_in(sql).names
+        reference.sort is ReferenceKind.SEQUENCE for reference in references_in(sql).names
     )
 
 
@@ -154,7 +175,11 @@ def called_macro(context: Context, sql: str) -> str | None:
     if not context.temporaries.has_macros and not context.gateway.has_macros:
         return None
     temporary = context.connections.transactions.definitions.temporary_texts
-    calls = (fold(one.name[-1]) for one in references_in(sql).names if one.sort is ReferenceKind.FUNCTION)
+    calls = (
+        fold(reference.name[-1])
+        for reference in references_in(sql).names
+        if reference.sort is ReferenceKind.FUNCTION
+    )
     return next((name for name in calls if name in temporary or context.gateway.has_macro(name)), None)
 
 

@@ -18,9 +18,9 @@ def add_missing_shards(context: Context, statement: Statement, error: Error) -> 
     """If an error names a group, add the statement's shards in that group to its detail."""
     with suppress(Error):  # The original error is more useful.
         shards = [
-            f"shard {number} of {one.table.name} ({describe_group_keys(one, group)})"
-            for one in distributed_tables_of(context, statement)
-            for number, group in enumerate(groups_of(one))
+            f"shard {number} of {distributed.table.name} ({describe_group_keys(distributed, group)})"
+            for distributed in distributed_tables_of(context, statement)
+            for number, group in enumerate(groups_of(distributed))
             if f'the group "{group}"' in error.message
         ]
         detail = f"The group stores {', '.join(dict.fromkeys(shards))}."

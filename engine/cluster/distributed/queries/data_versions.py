@@ -26,7 +26,7 @@ def data_versions(context: Context, statement: Statement, parameters: Parameters
     groups, sessions = groups_for(tables) if routed is None else [routed], context.nodes.in_groups()
     try:
         versions = complete_all(
-            [sessions.value(one, DataVersion(), is_harmless=True) for one in sorted(set(groups))]
+            [sessions.value(group, DataVersion(), is_harmless=True) for group in sorted(set(groups))]
         )
     except QueryCanceledError:
         raise

@@ -105,7 +105,9 @@ def plan_distributed(
 def _exports_states(planned: GroupPlan) -> bool:
     """Return whether a bound plan sends DuckDB's aggregate states (EXPORT_STATE) between nodes."""
     pieces = (piece for fragment in planned.plan.all_fragments() for piece in fragment.pieces)
-    return planned.plan.is_bound and any(isinstance(one, str) and "EXPORT_STATE" in one for one in pieces)
+    return planned.plan.is_bound and any(
+        isinstance(piece, str) and "EXPORT_STATE" in piece for piece in pieces
+    )
 
 
 def _has_several_duckdb_versions(gateway: Gateway) -> bool:
@@ -133,7 +135,9 @@ def _plan(
         return _group_plan(context, sessions, plan, groups)
     current = context.gateway.catalog
     catalog = planner_catalog(current, groups, with_others=True)
-    samples = GroupStatistics(context, sessions, groups, [catalog.tables[one.table.key] for one in tables])
+    samples = GroupStatistics(
+        context, sessions, groups, [catalog.tables[distributed.table.key] for distributed in tables]
+    )
     environment = SessionEnvironment(context, catalog, len(groups), reachable_sql(context, sql))
     may_route = called_macro(context, sql) is None and not calls_sequence(sql) and not _NOT_ROUTED.search(sql)
 
@@ -191,9 +195,9 @@ def _sources(context: Context, groups: Sequence[str], sql: str, parameters: Para
     )
     for text in texts:
         scans = []
-        for one, is_numbered in scans_in(context, text):
-            if one.table.key in likely:
-                table = catalog.tables[one.table.key]
+        for distributed, is_numbered in scans_in(context, text):
+            if distributed.table.key in likely:
+                table = catalog.tables[distributed.table.key]
                 scans.append(("main", fold(rowid_view_name(table))) if is_numbered else table.key)
                 catalog.tables[scans[-1]] = with_rowid(table) if is_numbered else table
         sources.append(Source(inline_user_types(context.gateway, text), scans))

@@ -317,7 +317,9 @@ def _start(
     `substitutes` are text replacements for the merge SQL.
     """
     for old, new in substitutes.items():
-        merge = tuple(one.replace(old, new) if isinstance(one, str) else one for one in planned.plan.merge)
+        merge = tuple(
+            piece.replace(old, new) if isinstance(piece, str) else piece for piece in planned.plan.merge
+        )
         planned = replace(planned, plan=replace(planned.plan, merge=merge))
     reads = GroupReads(context, read_by, planned, parameters, None if read_by is sessions else sessions)
     try:

@@ -71,7 +71,9 @@ def buffer_query(
         if not are_distinct:
             columns = binder.describe(f"SELECT * FROM ({query}\n)") or ()
     listed = ""
-    if columns and (not are_distinct or has_states(columns) or any(has_union(one.type) for one in columns)):
+    if columns and (
+        not are_distinct or has_states(columns) or any(has_union(column.type) for column in columns)
+    ):
         with context.connections.probe_connection() as connection:
             out, listed = select_lists(connection, query, columns, parameters)
         query = f"SELECT {out} FROM ({query}\n)"

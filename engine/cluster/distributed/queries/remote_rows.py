@@ -165,7 +165,7 @@ def localized(
         rewrite = _Rewrite(context, stack, parameters, target)
         tables = () if _is_one_query(statement.kind, text) else read_by_query(context, text)
         with (
-            one_snapshot(context, sorted({group for one in tables for group in one.groups}))
+            one_snapshot(context, sorted({group for distributed in tables for group in distributed.groups}))
             if tables
             else nullcontext()
         ):
@@ -281,14 +281,18 @@ class _Rewrite:
             ref.start: f"SELECT {needed_columns(ref.table, names)} FROM {user_table(ref.table)} WHERE {condition}"
             for ref, condition in rows.items()
         }
-        for one in reversed(references_in(text).names):
-            query = f"SELECT * FROM {text[one.start : one.end]}"
-            if one.sort is ReferenceKind.RELATION and one.start in nodes and is_remote(context, query):
-                query = needed.get(one.start, query)
+        for reference in reversed(references_in(text).names):
+            query = f"SELECT * FROM {text[reference.start : reference.end]}"
+            if (
+                reference.sort is ReferenceKind.RELATION
+                and reference.start in nodes
+                and is_remote(context, query)
+            ):
+                query = needed.get(reference.start, query)
                 if query not in stored:
                     stored[query] = self._stored(query)
-                alias = "" if nodes[one.start].alias else f" AS {quote_identifier(one.name[-1])}"
-                text = f"{text[: one.start]}{stored[query]}{alias}{text[one.end :]}"
+                alias = "" if nodes[reference.start].alias else f" AS {quote_identifier(reference.name[-1])}"
+                text = f"{text[: reference.start]}{stored[query]}{alias}{text[reference.end :]}"
         return text
 
     def joined(self, text: str) -> str:
@@ -300,7 +304,7 @@ class _Rewrite:
         if parts is None or parts.source is None or parts.source.offset is None or parts.condition is None:
             return text
         source, condition, alias = parts.source.text, parts.condition.text, _alias_of(parts.source.text)
-        if alias is None or any(one.match is Match.BY_TARGET for one in parts.clauses):
+        if alias is None or any(clause.match is Match.BY_TARGET for clause in parts.clauses):
             return text
         if (
             "rowid" in text.lower()
@@ -358,7 +362,9 @@ def _subqueries(text: str) -> list[tuple[int, int]]:
 
 def _relation_starts(text: str) -> set[int]:
     """Return the offsets at which `text` names tables and views, other than its own CTEs."""
-    return {one.start for one in references_in(text).names if one.sort is ReferenceKind.RELATION}
+    return {
+        reference.start for reference in references_in(text).names if reference.sort is ReferenceKind.RELATION
+    }
 
 
 def _new_name() -> str:

@@ -61,7 +61,7 @@ def read_sessions(
             and not sessions.holds_snapshot
         ):
             _take_snapshots(
-                sessions, snapshotters | {one: partial(_hold_snapshot, sessions, one) for one in groups}
+                sessions, snapshotters | {group: partial(_hold_snapshot, sessions, group) for group in groups}
             )
         return sessions
     lent = sessions.lend(is_over_views=is_over_views)
@@ -287,7 +287,7 @@ def _begin_together(
 ) -> Collection[str]:
     """Begin the transaction on one snapshot in the reachable groups among `wanted`, and return those."""
     seen = _SnapshotDriver(sessions, snapshotters).run(
-        lambda: [one for one in wanted if _is_reachable(sessions, one)]
+        lambda: [group for group in wanted if _is_reachable(sessions, group)]
     )
     for group in sessions.begun:
         _repeat_savepoints(context, sessions, group)
@@ -354,7 +354,7 @@ def _forward_privileges(context: Context, sessions: GroupSessions, transaction: 
     """Inform the groups, which know no users, whether the statement read-locks data that its user may not write."""
     locked = sessions.planned.tables if transaction.isolation is Isolation.SERIALIZABLE else []
     may_write = partial(context.gateway.access.may_write, context.client)
-    is_reader = not may_write() or not all(may_write(one.table.key) for one in locked)
+    is_reader = not may_write() or not all(may_write(distributed.table.key) for distributed in locked)
     if is_reader or REVOCABLE_READS in sessions.own_settings:
         sessions.own_settings[REVOCABLE_READS] = (f"SET {REVOCABLE_READS} = {is_reader}", None)
 

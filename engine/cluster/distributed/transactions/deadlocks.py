@@ -187,7 +187,7 @@ def _wait_for_graph(context: Context, waiters: Sequence[_Waiter]) -> dict[str, S
 def _primary(gateway: Gateway) -> str | None:
     """Return the name of the metadata group's primary node, or None if there is none or no cluster."""
     nodes = () if gateway.cluster is None else gateway.cluster.nodes()
-    return next((one.name for one in nodes if one.is_primary), None)
+    return next((node.name for node in nodes if node.is_primary), None)
 
 
 def _session_label(gateway: Gateway, node: str | None, session: str, application: str) -> str:

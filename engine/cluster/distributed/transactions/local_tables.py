@@ -139,7 +139,7 @@ def _rowid_scans(tables: Sequence[Table], sql: str) -> dict[str, Table]:
     """Map the subqueries in `sql` that read `rowid` from this node's committed shards to their tables."""
     if "rowid" not in sql:
         return {}
-    scans = {rowid_subquery(one, lambda *shard: (shard_table(*shard), "rowid")): one for one in tables}
+    scans = {rowid_subquery(table, lambda *shard: (shard_table(*shard), "rowid")): table for table in tables}
     return {scan: table for scan, table in scans.items() if scan in sql}
 
 
@@ -190,13 +190,13 @@ def _read_with_own_writes(
             if primary is None:
                 copies.enter_context(own_writes_overlay(context))
                 transactions.overlay_own_writes(sql)
-                substitutes = {scan: rowid_subquery(one, transactions.numbered) for scan, one in scans}
+                substitutes = {scan: rowid_subquery(table, transactions.numbered) for scan, table in scans}
             else:
                 fetch = partial(_fetch, context.connections.gateway, primary, copies)
                 for table in tables:
                     fetch(table, row_view_name(table), view_name(table))
                 substitutes = {
-                    scan: fetch(with_rowid(one), rowid_view_name(one), scan) for scan, one in scans
+                    scan: fetch(with_rowid(table), rowid_view_name(table), scan) for scan, table in scans
                 }
         except BaseException:
             if read_by is not sessions:

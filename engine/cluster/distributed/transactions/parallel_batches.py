@@ -126,7 +126,7 @@ def _autocommit(
             outcome = run([parts])
         else:
             client, planned = context.client, context.nodes.in_groups().planned.tables
-            versions = [(one.table.version, one.table.layout) for one in planned]
+            versions = [(distributed.table.version, distributed.table.layout) for distributed in planned]
             kind = (
                 request.sql,
                 client.identity,

@@ -60,7 +60,9 @@ def _prepared_name(context: Context, statement: Statement) -> str | None:
 
     Only the primary knows the name.
     """
-    names = {public_name(one): one for one in context.gateway.transactions.prepared.names if others_of(one)}
+    names = {
+        public_name(name): name for name in context.gateway.transactions.prepared.names if others_of(name)
+    }
     command = statement.control if names else None
     return names.get(command.name) if isinstance(command, EndPrepared) else None
 

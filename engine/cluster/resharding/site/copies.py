@@ -124,7 +124,7 @@ class RowCopier:
                         leg, sources, leg.within(scope) if routed is None else "true"
                     )
                     pieces += self._pieces(connection, number, rows + limit)
-        return None if max_rows is not None and sum(one.rows for one in pieces) > max_rows else pieces
+        return None if max_rows is not None and sum(piece.rows for piece in pieces) > max_rows else pieces
 
     def digests(self, scope: Scope, bits: int, *, of_shadows: bool) -> list[bytes]:
         """Return Arrow streams of (hash bucket, row count, checksum) for the rows to move, or for their copies."""
@@ -143,7 +143,7 @@ class RowCopier:
         total = f"(system.main.sum(digest) & {(1 << 64) - 1})::UBIGINT"
         query = f"SELECT bucket, count(*) AS rows, {total} AS digest FROM ({' UNION ALL '.join(selects)}) GROUP BY 1"
         with self._reading() as connection:
-            return [one.data for one in rows_of(connection, query, ())]
+            return [file.data for file in rows_of(connection, query, ())]
 
     def write(self, scope: Scope | None, pieces: Sequence[Piece]) -> None:
         """Insert batches of moved rows into the shadow tables, first deleting the rows that `scope` selects, if any.
@@ -196,7 +196,7 @@ class RowCopier:
                 _check_cell(leg, cell)
                 some = f"SELECT {_column_list(leg)} FROM ({query}) WHERE {SHARD} = {cell}"
                 files = rows_of(connection, some, types, whole=True)
-                pieces += [Piece(number, cell, count, one.format, one.data) for one in files]
+                pieces += [Piece(number, cell, count, file.format, file.data) for file in files]
             return pieces
         by_cell = _by_cell(connection, query)
         _check_cell(leg, min(by_cell, default=0))

@@ -183,11 +183,11 @@ class Site:
             self._check_may_create()
             files = (made[0].placements or shadows.choose_files(gateway.catalog, made, kept)) if made else ()
             wanted = [
-                replace(Blueprint.unpacked(one), table=replace(table, placements=files))
-                for one, table in zip(blueprints, made, strict=False)
+                replace(Blueprint.unpacked(packed), table=replace(table, placements=files))
+                for packed, table in zip(blueprints, made, strict=False)
             ]
             stored = shadows.as_stored(gateway, wanted, keeps_shards=bool(kept))
-            shadow = Shadow(self._task, names, tuple(one.table for one in stored), self._epoch)
+            shadow = Shadow(self._task, names, tuple(blueprint.table for blueprint in stored), self._epoch)
             shadows.make(self._context, shadow, stored, is_group=is_group)
 
     def keep(self, names: tuple[TableKey, ...]) -> None:

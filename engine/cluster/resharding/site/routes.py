@@ -141,8 +141,8 @@ class Route:
     def packed(self) -> tuple[Any, ...]:
         """Return the route as a tuple of serializable values."""
         legs = [
-            (table_to_json(one.table), one.stored, one.identity, one.place_sql, one.shard_sql)
-            for one in self.legs
+            (table_to_json(leg.table), leg.stored, leg.identity, leg.place_sql, leg.shard_sql)
+            for leg in self.legs
         ]
         return (legs, self.families, self.shards, self.kept, self.stays, self.trimmed)
 

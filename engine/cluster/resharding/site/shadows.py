@@ -76,7 +76,10 @@ def choose_files(catalog: Catalog, tables: Sequence[Table], kept: Mapping[int, i
     if any(table.is_reference for table in live):
         taken |= {0, *(file for table in catalog.tables.values() for file in table.placements)}
         taken |= {
-            file for one in catalog.resharding.shadows for table in one.tables for file in table.placements
+            file
+            for shadow in catalog.resharding.shadows
+            for table in shadow.tables
+            for file in table.placements
         }
     free = iter(placements_for(strategy, None if kept else catalog, avoided=taken))
     return tuple(
@@ -87,7 +90,7 @@ def choose_files(catalog: Catalog, tables: Sequence[Table], kept: Mapping[int, i
 
 def as_stored(gateway: Gateway, declared: Sequence[Blueprint], *, keeps_shards: bool) -> list[Blueprint]:
     """Return new shadow tables' definitions, with keys and indexes moved from DuckDB to the catalog if possible."""
-    parents = {(one.table.key[0], name) for one in declared for name in one.parents}
+    parents = {(blueprint.table.key[0], name) for blueprint in declared for name in blueprint.parents}
 
     def is_bare(one: Blueprint) -> bool:
         if keeps_shards:
@@ -95,7 +98,7 @@ def as_stored(gateway: Gateway, declared: Sequence[Blueprint], *, keeps_shards: 
         # DuckDB's foreign keys need DuckDB's indexes.
         return not (one.parents or one.table.key in parents) and table_format.allows_bare_shards(gateway)
 
-    return [one.for_bare_shards() if is_bare(one) else one for one in declared]
+    return [blueprint.for_bare_shards() if is_bare(blueprint) else blueprint for blueprint in declared]
 
 
 def make(context: Context, shadow: Shadow, blueprints: Sequence[Blueprint], *, is_group: bool) -> None:

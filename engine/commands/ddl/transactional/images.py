@@ -100,7 +100,7 @@ def restore_statements(gateway: Gateway, images: Collection[Image]) -> Iterator[
         blueprint = _without_failing_checks(gateway, blueprint, copy)
         table, generated = blueprint.table, {fold(name) for name in blueprint.generated}
         names = ", ".join(
-            quote_identifier(one.name) for one in table.columns if fold(one.name) not in generated
+            quote_identifier(column.name) for column in table.columns if fold(column.name) not in generated
         )
         for home in table.shard_numbers:
             schema, create, *rest = _create_statements(gateway, blueprint, schema_on(home, table.schema))
@@ -154,7 +154,7 @@ def _capture_definition(gateway: Gateway, table: Table) -> tuple[Blueprint, list
         ):
             raise _not_restorable_error(table, f"Some of its rows could not be reinserted because of {what}.")
         names = [*blueprint.parents, *referencing_tables(connection, table)]
-    return blueprint, [one for name in names if (one := gateway.catalog.table(table.schema, name))]
+    return blueprint, [found for name in names if (found := gateway.catalog.table(table.schema, name))]
 
 
 def _check_can_recreate(gateway: Gateway, connection: duck.Connection, blueprint: Blueprint) -> None:

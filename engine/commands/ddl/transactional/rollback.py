@@ -200,19 +200,25 @@ def _restore_definitions(gateway: Gateway, before: Catalog, changed: Mapping[Key
     `changed` holds the altered or dropped sequences.
     """
     now = gateway.catalog
-    drawn = {one.key: one for one in now.sequences}
-    counted = [(one, changed.get(one.key) or drawn.get(one.key, one)) for one in before.sequences]
-    sequences = tuple(replace(one, reserved=far.reserved, first=far.first) for one, far in counted)
+    drawn = {sequence.key: sequence for sequence in now.sequences}
+    counted = [
+        (sequence, changed.get(sequence.key) or drawn.get(sequence.key, sequence))
+        for sequence in before.sequences
+    ]
+    sequences = tuple(replace(sequence, reserved=far.reserved, first=far.first) for sequence, far in counted)
     after = replace(now, definitions=before.definitions, comments=before.comments, sequences=sequences)
     after = replace(after, grouped=_restored_distributed_tables(before, now), strays=before.strays)
     if after == now and not changed:
         return
-    checkpoint_before_drop(gateway, (one for one in now.definitions if one not in before.definitions))
+    checkpoint_before_drop(
+        gateway, (definition for definition in now.definitions if definition not in before.definitions)
+    )
     gateway.catalogs.publish(after.next_version())
     for sequence in changed.values():
         gateway.sequences.drop(sequence)
     sync_with_catalog(
-        gateway, replace(now, sequences=tuple(one for one in now.sequences if one.key not in changed))
+        gateway,
+        replace(now, sequences=tuple(sequence for sequence in now.sequences if sequence.key not in changed)),
     )
     for sequence in changed.values():
         gateway.sequences.skip_block(sequence)
@@ -224,10 +230,10 @@ def _restored_distributed_tables(before: Catalog, now: Catalog) -> dict[Key, Dis
     Their groups undo their own parts.
     """
     return {
-        key: one
-        if now.grouped.get(key) == one
-        else replace(one, table=replace(one.table, version=now.version + 1))
-        for key, one in before.grouped.items()
+        key: distributed
+        if now.grouped.get(key) == distributed
+        else replace(distributed, table=replace(distributed.table, version=now.version + 1))
+        for key, distributed in before.grouped.items()
     }
 
 

@@ -94,10 +94,12 @@ def _with_undo_for_dropped(
         raise InternalError("transaction ran DDL that is not recorded in the catalog")
     gone = [table for table in before.ready_tables() if after.table(*table.key) is None]
     uncommitted = with_images(gateway, before.uncommitted, gone, with_rows=True)
-    level, now = uncommitted.levels[-1], {one.key: one for one in after.sequences}
-    changed = {one.key for one in before.sequences if not _is_unchanged(one, now.get(one.key))}
-    changed -= {one.key for one in level.sequences}
-    kept = (*level.sequences, *(one for one in sequences if one.key in changed))
+    level, now = uncommitted.levels[-1], {sequence.key: sequence for sequence in after.sequences}
+    changed = {
+        sequence.key for sequence in before.sequences if not _is_unchanged(sequence, now.get(sequence.key))
+    }
+    changed -= {sequence.key for sequence in level.sequences}
+    kept = (*level.sequences, *(sequence for sequence in sequences if sequence.key in changed))
     return replace(after, uncommitted=uncommitted.with_last(replace(level, sequences=kept)))
 
 

@@ -170,7 +170,10 @@ class TimeProver:
             return None
         unit, weekday = sorted(arguments(given[1]), key=has_columns)
         weekday = weekday["child"] if cast_type(weekday) in ("DECIMAL", "DOUBLE", "INTEGER") else weekday
-        names = {function_name(weekday), *(fold(literal(one, "STRING")) for one in arguments(weekday))}
+        names = {
+            function_name(weekday),
+            *(fold(literal(argument, "STRING")) for argument in arguments(weekday)),
+        }
         if (
             names.isdisjoint(_WEEKDAYS)
             or interval_of(self._select, unit) != (0, 1, 0)

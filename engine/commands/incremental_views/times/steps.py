@@ -159,7 +159,7 @@ def _text(select: FlatSelect, node: Node) -> str:
 def _constant(select: FlatSelect, node: Node, wanted: str) -> Any:
     """Evaluate SQL of the constant `c`, or return None if the node is not the same in each execution."""
     varying = replace_expressions(
-        node, lambda one: {} if one.get("identifier") in select.parser.fixed else None
+        node, lambda part: {} if part.get("identifier") in select.parser.fixed else None
     )
     if has_columns(node) or non_row_wise_part(varying):
         return None
@@ -176,7 +176,9 @@ def time_keys(select: FlatSelect, key: Input, node: Node, *, is_utc: bool) -> It
         return
     if cast_type(node):
         yield from (
-            one for one in time_keys(select, key, step.time, is_utc=is_utc) if DAY.divides(one[0].grid)
+            candidate
+            for candidate in time_keys(select, key, step.time, is_utc=is_utc)
+            if DAY.divides(candidate[0].grid)
         )
     times, given = [step.time], arguments(step.time)
     if (

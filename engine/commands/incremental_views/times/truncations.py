@@ -62,7 +62,7 @@ def from_bucket(
 
 def _with_operand(node: Node, old: Node, new: Node) -> Node:
     """Return a copy of an expression with the node `old`, found by identity, replaced by `new`."""
-    changed: Node = replace_expressions(node, lambda one: new if one is old else None)
+    changed: Node = replace_expressions(node, lambda part: new if part is old else None)
     return changed
 
 
