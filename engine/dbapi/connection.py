@@ -315,7 +315,7 @@ class Connection(FetchMethods):
 
     def values(self, *args: Any) -> Relation:
         """Return a relation of one row (a list or expressions) or several (tuples), with columns `col0`, `col1`, …"""
-        rows = [args] if args and all(isinstance(one, Expression) for one in args) else args
+        rows = [args] if args and all(isinstance(argument, Expression) for argument in args) else args
         if not rows or not all(isinstance(row, (list, tuple)) and row for row in rows):
             raise InvalidInputException("values() takes a list of values, or a tuple for each row")
         listed = ", ".join(f"({', '.join(map(operand, row))})" for row in rows)
@@ -427,7 +427,11 @@ class Connection(FetchMethods):
 
     def get_table_names(self, query: str, *, qualified: bool = False) -> set[str]:
         """Return the names of the tables and views that a query references, whether or not they exist."""
-        tables = (one.name for one in references_in(query).names if one.sort is ReferenceKind.RELATION)
+        tables = (
+            reference.name
+            for reference in references_in(query).names
+            if reference.sort is ReferenceKind.RELATION
+        )
         return {".".join(name) if qualified else name[-1] for name in tables}
 
     def close(self) -> None:

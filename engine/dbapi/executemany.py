@@ -79,20 +79,24 @@ def _run_all(session: Any, statements: Sequence[_Statement]) -> int:
         isinstance(session, Session)
         and session.dialect is Dialect.DUCKDB
         and all(
-            one.sql is statements[0].sql and isinstance(one.parameters, (list, tuple)) for one in statements
+            statement.sql is statements[0].sql and isinstance(statement.parameters, (list, tuple))
+            for statement in statements
         )
     )
     while done < len(statements):
         counts: list[int | None] = []
         if may_batch and not singles:
-            sets = [cast("Sequence[Any]", one.parameters) for one in statements[done : done + MAX_SETS]]
+            sets = [
+                cast("Sequence[Any]", statement.parameters)
+                for statement in statements[done : done + MAX_SETS]
+            ]
             session.set_aside()
             counts = run_repeated(
                 session.context, statements[0].sql, sets, partial(session.execute, written=statements[0].sql)
             )
             singles = len(sets) if not counts else _SMALL_BATCH_ROWS if len(counts) < MIN_SETS else 0
-        for one in counts or [None]:
-            count += _affected_rows(_run(session, statements[done])) if one is None else one
+        for affected in counts or [None]:
+            count += _affected_rows(_run(session, statements[done])) if affected is None else affected
             done, singles = done + 1, max(singles - 1, 0)
     return count
 
@@ -125,7 +129,7 @@ def _statements(session: Any, sql: str, sets: Sequence[Parameters]) -> list[_Sta
         reader = _normalized(session, sql, reader.read_all())
     if reader is not None:
         return [_Statement(from_arrow(insert.into), None, reader)]
-    return [_Statement(*one) for one in multirow_inserts(insert.into, rows, _ROWS_PER_VALUES_LIST)]
+    return [_Statement(*batch) for batch in multirow_inserts(insert.into, rows, _ROWS_PER_VALUES_LIST)]
 
 
 def _affected_rows(result: Result) -> int:

@@ -249,8 +249,8 @@ def _copy(session: AnySession, name: str, frame: Any, *, has_rows: bool) -> None
         duck.register(connection, "frame", frame)
         columns = columns_of(duck.relation(connection, "FROM frame", None))
         sent = [
-            Column(one.name, _TYPES_SENT_AS_TEXT.sub(lambda part: part[1] or "VARCHAR", one.type))
-            for one in columns
+            Column(column.name, _TYPES_SENT_AS_TEXT.sub(lambda part: part[1] or "VARCHAR", column.type))
+            for column in columns
         ]
         query = f"SELECT {encoding_list(sent)} FROM (SELECT {_cast(columns, sent)} FROM frame)"
         query += "" if has_rows else " LIMIT 0"
@@ -282,7 +282,7 @@ def _open_stream(stream: Any, *, has_rows: bool) -> Any:
 def _cast(columns: Sequence[Column], wanted: Sequence[Column]) -> str:
     """Return a select list that casts `columns` to the types of `wanted`."""
     return ", ".join(
-        name if one.type == other.type else f"CAST({name} AS {other.type}) AS {name}"
-        for one, other in zip(columns, wanted, strict=True)
-        for name in [quote_identifier(one.name)]
+        name if column.type == other.type else f"CAST({name} AS {other.type}) AS {name}"
+        for column, other in zip(columns, wanted, strict=True)
+        for name in [quote_identifier(column.name)]
     )

@@ -130,7 +130,9 @@ def _argument_count(function: Callable[..., Any], parameters: Sequence[Any] | No
         found = inspect.signature(function).parameters.values()
     except (TypeError, ValueError):
         found = None
-    if found is None or any(one.kind in (one.VAR_POSITIONAL, one.VAR_KEYWORD) for one in found):
+    if found is None or any(
+        parameter.kind in (parameter.VAR_POSITIONAL, parameter.VAR_KEYWORD) for parameter in found
+    ):
         raise InvalidInputException(
             f"could not determine the number of arguments of {function!r}",
             hint="Specify the argument types in parameters.",

@@ -197,7 +197,11 @@ def _remote_sources(
 
     That URL may be the only address that the client can reach.
     """
-    direct = [_AtServer(reach, *one) for one in zip(addresses, tickets, strict=True) if one[0] is not None]
+    direct = [
+        _AtServer(reach, *replica)
+        for replica in zip(addresses, tickets, strict=True)
+        if replica[0] is not None
+    ]
     return [*direct, *(_AtServer(reach, None, ticket) for ticket in dict.fromkeys(tickets))]
 
 

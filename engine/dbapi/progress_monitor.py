@@ -87,8 +87,8 @@ class ProgressMonitor:
         """Start the monitoring thread with a socket pair for signal wakeups, ignoring a failure to do so."""
         with suppress(Error, OSError):  # The statement can run even if no thread or socket is available.
             sockets = socket.socketpair()
-            for one in sockets:
-                one.setblocking(False)
+            for sock in sockets:
+                sock.setblocking(False)
             start_thread(self._watch, sockets, name="duckraft-watch", daemon=True)
             self._sockets = sockets
 

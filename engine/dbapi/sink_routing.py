@@ -103,14 +103,16 @@ def _chunks(rows: pa.RecordBatchReader) -> Iterator[pa.Table]:
 def _shards_of(strategy: ByGroup, rows: pa.Table) -> pa.ChunkedArray | None:
     """Return each row's group number, or None if a key's cast may depend on settings. Raises errors.Error."""
     names, aliases = list(map(fold, rows.schema.names)), [f"k{at}" for at in range(len(strategy.key))]
-    keys = rows.select([names.index(fold(one.name)) for one in strategy.key]).rename_columns(aliases)
+    keys = rows.select([names.index(fold(column.name)) for column in strategy.key]).rename_columns(aliases)
     with closing(duck.open_instance(threads=1)) as connection:
         # The names of the types come from the server, which must not gain access to this machine's files.
         duck.execute(connection, "SET enable_external_access = false")
         duck.register(connection, "keys", keys)
         given = [row[1] for row in duck.rows(connection, "DESCRIBE keys")]
-        wanted = [one.type for one in strategy.key]
-        if any(one != other and "TIME ZONE" in one + other for one, other in zip(given, wanted, strict=True)):
+        wanted = [column.type for column in strategy.key]
+        if any(
+            kind != other and "TIME ZONE" in kind + other for kind, other in zip(given, wanted, strict=True)
+        ):
             return None
         shard = strategy.shard_sql(
             [f"CAST({name} AS {kind})" for name, kind in zip(aliases, wanted, strict=True)]

@@ -212,7 +212,9 @@ class Subscription:
         if self._path:
             session.execute(f"SET search_path = {quote_string(self._path)}").close()
         self._result = result = session.execute(self._request.sql)
-        self._columns = _columns_by_table([one.name for one in result.columns], len(self._request.names))
+        self._columns = _columns_by_table(
+            [column.name for column in result.columns], len(self._request.names)
+        )
 
     def _disconnect(self) -> None:
         """Close the subscription's own connection, if it has one."""

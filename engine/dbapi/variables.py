@@ -73,16 +73,16 @@ def _sources(sql: str) -> tuple[str, ...]:
         return ()
     lexemes = significant(sql)
     names = [
-        one
-        for one in references(lexemes).names
-        if one.sort is ReferenceKind.RELATION and len(one.name) == 1 and not one.is_parent
+        reference
+        for reference in references(lexemes).names
+        if reference.sort is ReferenceKind.RELATION and len(reference.name) == 1 and not reference.is_parent
     ]
     target = name_of_target(sql) or ("",)
     if kind in DML:
-        names = [one for one in names if (fold(one.name[0]),) != tuple(map(fold, target))]
+        names = [reference for reference in names if (fold(reference.name[0]),) != tuple(map(fold, target))]
     elif kind is StatementKind.CREATE_TABLE and names and names[0].name == target:
         names = names[1:]
-    return tuple(dict.fromkeys(one.name[0] for one in names))
+    return tuple(dict.fromkeys(reference.name[0] for reference in names))
 
 
 def is_relation(value: object) -> bool:

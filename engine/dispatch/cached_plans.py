@@ -135,9 +135,9 @@ class CachedPlans:
                 plan.run = lambda *_: answer_lock_referenced(context, data, may_block=False)
             case node_requests.Macros():
                 rows = [
-                    (one.schema, one.name)
-                    for one in stamp.catalog.definitions
-                    if one.key[:2] == ("MACRO", "main")
+                    (definition.schema, definition.name)
+                    for definition in stamp.catalog.definitions
+                    if definition.key[:2] == ("MACRO", "main")
                 ]
                 columns = [Column(name, "VARCHAR") for name in ("schema_name", "function_name")]
                 plan.run, plan.is_query = (
@@ -177,7 +177,7 @@ def _allows_caching(catalog: Catalog) -> bool:
         or catalog.pending
         or catalog.standby
         or catalog.resharding.closed
-        or any(one.outdated for one in catalog.subscriptions)
+        or any(subscription.outdated for subscription in catalog.subscriptions)
     )
 
 

@@ -60,33 +60,37 @@ def run_checking_dependents(context: Context, statement: Statement, run: Callabl
         raise ProgrammingError(
             f'Cannot {verb} entry "{names[0][-1]}" because there are entries that depend on it.',
             sqlstate="2BP01",
-            detail="\n".join(f'{one.kind.lower()} "{one.name}" depends on it.' for one in dependents),
+            detail="\n".join(
+                f'{dependent.kind.lower()} "{dependent.name}" depends on it.' for dependent in dependents
+            ),
             hint="Drop them first, or use DROP … CASCADE.",
         )
     with atomic_block(context):
-        for one in reversed(dependents):
-            context.run(f"DROP {one.kind} {quote_identifier(one.schema)}.{quote_identifier(one.name)}")
+        for dependent in reversed(dependents):
+            context.run(
+                f"DROP {dependent.kind} {quote_identifier(dependent.schema)}.{quote_identifier(dependent.name)}"
+            )
         return run()
 
 
 def _dependents(context: Context, dropped: set[_Key]) -> list[Definition]:
     """Return the views and macros that reference any object in `dropped`, directly or transitively."""
     definitions = [
-        one
-        for one in context.gateway.catalog.definitions
-        if one.kind in _SETTINGS and emulated_settings.is_on(context, _SETTINGS[one.kind])
+        definition
+        for definition in context.gateway.catalog.definitions
+        if definition.kind in _SETTINGS and emulated_settings.is_on(context, _SETTINGS[definition.kind])
     ]
     with context.gateway.internal_connection(about_rows=False) as connection:
         others = [
-            one
-            for one in parse_definitions(connection, definitions)
-            if _key_of(one.definition) not in dropped
+            parsed
+            for parsed in parse_definitions(connection, definitions)
+            if _key_of(parsed.definition) not in dropped
         ]
     found: list[Definition] = []
-    while more := [one.definition for one in others if dropped & _referenced_keys(context, one)]:
+    while more := [parsed.definition for parsed in others if dropped & _referenced_keys(context, parsed)]:
         found += more
         dropped = set(map(_key_of, more))
-        others = [one for one in others if one.definition not in more]
+        others = [parsed for parsed in others if parsed.definition not in more]
     return found
 
 
@@ -100,7 +104,7 @@ def _resolve(context: Context, mention: Mention, schema: str) -> _Key:
     catalog = context.gateway.catalog
     in_schema = _key(context, mention.kind, mention.name, schema)
     exists = (mention.kind == "relation" and in_schema[1:] in {*catalog.tables, *catalog.grouped}) or any(
-        _key_of(one) == in_schema for one in catalog.definitions
+        _key_of(definition) == in_schema for definition in catalog.definitions
     )
     return in_schema if exists else _key(context, mention.kind, mention.name, "main")
 

@@ -210,7 +210,7 @@ def _general_path(
     call = _call_with_files if statement.may_read_text_files else _call_handler
     if statement.is_temporary and statement.kind is StatementKind.CREATE_TABLE:
         result = on_commit.create(
-            context, statement, lambda one: call(context, one, parameters, is_hidden=is_hidden)
+            context, statement, lambda step: call(context, step, parameters, is_hidden=is_hidden)
         )
     else:
         result = call(context, statement, parameters, is_hidden=is_hidden)

@@ -40,7 +40,9 @@ def may_retry(context: Context, statement: Statement, error: Error) -> bool:
         return False
     if has_more_memory:
         return True
-    has_concurrent = any(one is not running and one.is_executing for one in gateway.sessions.statements())
+    has_concurrent = any(
+        other is not running and other.is_executing for other in gateway.sessions.statements()
+    )
     if not has_concurrent or running.cpu_s > RETRY_CPU_S or time.monotonic() - running.began_s > RETRY_S:
         return False
     time.sleep(_PAUSE_S)

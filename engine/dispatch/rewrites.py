@@ -89,11 +89,11 @@ def rewrite(proceed: Handler, context: Context, statement: Statement, parameters
         check_keeps_sources(context, statement)
     if catalog.subscriptions or catalog.options:
         derived_tables.check_statement(context, statement)
-        if any(one.is_incremental for one in catalog.options.values()):
+        if any(options.is_incremental for options in catalog.options.values()):
             from ..commands.incremental_views.query_rewrite import run_on_stored_rows
 
             merged = run_on_stored_rows(
-                context, statement, parameters, lambda inner, one: proceed(inner, one, parameters)
+                context, statement, parameters, lambda inner, step: proceed(inner, step, parameters)
             )
             if merged is not None:
                 derived_tables.warn_of_stale_tables(context, statement, catalog)

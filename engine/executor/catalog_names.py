@@ -37,14 +37,18 @@ class CatalogNames:
         definitions = catalog.definitions
         relations = frozenset(
             [name for _, name in (*catalog.tables, *catalog.grouped)]
-            + [fold(one.name) for one in definitions if one.kind not in ("SCHEMA", "TYPE")]
+            + [
+                fold(definition.name)
+                for definition in definitions
+                if definition.kind not in ("SCHEMA", "TYPE")
+            ]
         )
         sequence_users: set[str] = set()
         while found := {
-            fold(one.name)
-            for one in definitions
-            if fold(one.name) not in sequence_users
-            and (may_advance_sequence(one.sql) or sequence_users & words_of(one.sql))
+            fold(definition.name)
+            for definition in definitions
+            if fold(definition.name) not in sequence_users
+            and (may_advance_sequence(definition.sql) or sequence_users & words_of(definition.sql))
         }:
             sequence_users |= found
         are_plain = all(_WORD.fullmatch(name) for name in relations)

@@ -114,7 +114,7 @@ def check_statement(context: Context, statement: Statement) -> None:
             for key in () if context.connections.is_subscriber else ddl_target_keys(context, statement):
                 _check_replaceable(catalog, key)
     options = catalog.options if owns_uncommitted_ddl(context, catalog) else committed_options(catalog)
-    if empty := {key for key, one in options.items() if not one.is_populated}:
+    if empty := {key for key, option in options.items() if not option.is_populated}:
         _check_populated(context, statement, empty)
 
 
@@ -123,10 +123,10 @@ def warn_of_stale_tables(context: Context, statement: Statement, before: Catalog
     if context.connections.is_subscriber or not before.subscriptions:
         return
     stale = {
-        table.key[1]: str(table.stale or f"stale: {one.error}")
+        table.key[1]: str(table.stale or f"stale: {subscription.error}")
         for catalog in (before, context.gateway.catalog)
-        for one in catalog.subscriptions
-        for table in one.outdated
+        for subscription in catalog.subscriptions
+        for table in subscription.outdated
     }
     for name in used_names(context, statement, stale) if stale and statement.kind in _MAY_READ else ():
         notice = Notice(f'mirrored table "{name}" is {stale[name]}', "01000", severity="WARNING")
@@ -140,13 +140,16 @@ def rollups_using(catalog: Catalog, key: tuple[str, str]) -> dict[tuple[str, str
     A rollup table keeps the aggregates of rows that a TTL has deleted.
     """
     return {
-        name: one
-        for name, one in catalog.options.items()
-        if one.rollup_of
+        name: options
+        for name, options in catalog.options.items()
+        if options.rollup_of
         and key
         in {
             name,
-            *(tuple(map(fold, ("main", *read.name)[-2:])) for read in references_in(one.rollup_query).names),
+            *(
+                tuple(map(fold, ("main", *read.name)[-2:]))
+                for read in references_in(options.rollup_query).names
+            ),
         }
     }
 
@@ -156,14 +159,14 @@ def check_expiry_is_counted(catalog: Catalog, table: Table) -> None:
     reached = [table.key]
     for key in reached:
         children = [
-            one.key
-            for one in catalog.listed_tables()
-            if any(each.parent_key == key and each.on_delete == "CASCADE" for each in one.foreign_keys)
+            table.key
+            for table in catalog.listed_tables()
+            if any(each.parent_key == key and each.on_delete == "CASCADE" for each in table.foreign_keys)
         ]
         counted = rollups_of(catalog, key) if key == table.key and key not in children else {}
         if others := rollups_using(catalog, key).keys() - {*counted, key}:
             raise rollup_dependency(f'let rows of "{key[1]}" expire uncounted', min(others))
-        reached += [one for one in children if one not in reached]
+        reached += [child for child in children if child not in reached]
 
 
 def rollup_dependency(action: str, rollup: tuple[str, str]) -> ProgrammingError:
@@ -268,5 +271,5 @@ def ddl_target_keys(context: Context, statement: Statement) -> list[tuple[str, s
         names = [name or ("",)]
     else:
         names = [name] if name and kind is StatementKind.CREATE_TABLE and statement.or_replace else []
-    visible = (one for one in names if one[1:] or fold(one[0]) not in context.temporaries.names)
-    return [table.key for one in visible if (table := context.gateway.find_listed(one)) is not None]
+    visible = (name for name in names if name[1:] or fold(name[0]) not in context.temporaries.names)
+    return [table.key for name in visible if (table := context.gateway.find_listed(name)) is not None]

@@ -87,7 +87,7 @@ def check(context: Context) -> None:
     )
     changed = [
         *_tables_in_cutover(context, catalog),
-        *(one for one in catalog.listed_tables() if one.layout > layout),
+        *(table for table in catalog.listed_tables() if table.layout > layout),
     ]
     # A trigger may write a table that is distributed by now, which takes another kind of transaction.
     may_fire = statement.kind in DML and bool(triggers_of(catalog))

@@ -29,11 +29,17 @@ def is_outdated(translated: Translated | None, now: Catalog, statement: Statemen
     before = translated.catalog
     owners = {owner for owner, *_ in _identities(before) ^ _identities(now)}
     changed = [
-        one for one in now.listed_tables() if one.key in owners or one != before.listed_table(*one.key)
+        table
+        for table in now.listed_tables()
+        if table.key in owners or table != before.listed_table(*table.key)
     ]
     return statement.written == translated.text and bool(reachable_tables(translated.text, now, changed))
 
 
 def _identities(catalog: Catalog) -> set[tuple[object, ...]]:
     """Return the owning table, sequence key and identity kind of each identity column."""
-    return {(one.owner, one.key, one.identity) for one in catalog.sequences if one.identity}
+    return {
+        (sequence.owner, sequence.key, sequence.identity)
+        for sequence in catalog.sequences
+        if sequence.identity
+    }

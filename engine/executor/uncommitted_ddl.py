@@ -147,7 +147,7 @@ def _with_cascade_sources(catalog: Catalog, tables: Set[Key]) -> set[Key]:
         for key in table.foreign_keys
         if {key.on_delete, key.on_update} - {"NO ACTION", "RESTRICT"}
     ]
-    for trigger in (one for one in catalog.definitions if one.kind == "TRIGGER"):
+    for trigger in (definition for definition in catalog.definitions if definition.kind == "TRIGGER"):
         named = [table.key for table in reachable_tables(trigger.sql, catalog, catalog.listed_tables())]
         reaching += product(named, named)
     found = set(tables)
@@ -269,11 +269,13 @@ def used_names(context: Context, statement: Statement, names: Iterable[str]) -> 
     In a query, column names and strings do not count.
     """
     text, found = statement.text, _mentioned(context, statement)
-    if found and not any(one.kind == "function" and _TAKES_NAMES.match(one.name[-1]) for one in found):
-        text = " ".join(part for one in found for part in one.name)
+    if found and not any(
+        mention.kind == "function" and _TAKES_NAMES.match(mention.name[-1]) for mention in found
+    ):
+        text = " ".join(part for mention in found for part in mention.name)
     elif context.connections.is_subscriber and statement.kind in ROW_WRITES:
         # A column name must not block the whole subscription.
-        text = " ".join(part for one in statement.references.names for part in one.name)
+        text = " ".join(part for reference in statement.references.names for part in reference.name)
     text = with_external_definitions(context, text)
     if "histogram" in text.lower() and "getvariable" in text.lower():
         return sorted(names)
@@ -293,7 +295,7 @@ def _check_exists(context: Context, statement: Statement, catalog: Catalog) -> N
     """Raise ProgrammingError if a statement uses a table or view whose creation is not yet committed."""
     gateway, before = context.gateway, catalog.uncommitted and catalog.uncommitted.levels[0].before
     new = _relations(catalog) - _relations(before or catalog)
-    names = [one.name for one in _mentioned(context, statement) if one.kind == "relation"]
+    names = [mention.name for mention in _mentioned(context, statement) if mention.kind == "relation"]
     if statement.kind in ROW_WRITES and (target := statement.target):
         names.append(target)
     for name in names:
@@ -308,5 +310,5 @@ def _check_exists(context: Context, statement: Statement, catalog: Catalog) -> N
 
 def _relations(catalog: Catalog) -> set[tuple[str, ...]]:
     """Return the lowercase (schema, name) of all tables and views in a catalog."""
-    views = {one.key[1:] for one in catalog.definitions if one.kind == "VIEW"}
+    views = {definition.key[1:] for definition in catalog.definitions if definition.kind == "VIEW"}
     return {*views, *(table.key for table in catalog.listed_tables())}

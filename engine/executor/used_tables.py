@@ -68,11 +68,13 @@ class _Objects:
     def __init__(self, catalog: Catalog) -> None:
         self.catalog = catalog
         self.tables = {table.key: table for table in catalog.listed_tables()}
-        self.sequences = {one.key for one in catalog.sequences}
+        self.sequences = {sequence.key for sequence in catalog.sequences}
         self.definitions: dict[str, list[Definition]] = {}
-        for one in catalog.definitions:
-            self.definitions.setdefault(fold(one.name), []).append(one)
-        self.macros = {fold(one.name) for one in catalog.definitions if one.kind.startswith("MACRO")}
+        for definition in catalog.definitions:
+            self.definitions.setdefault(fold(definition.name), []).append(definition)
+        self.macros = {
+            fold(definition.name) for definition in catalog.definitions if definition.kind.startswith("MACRO")
+        }
         self.reaches: dict[Key, Reach] = {}
 
     def is_valid_for(self, catalog: Catalog) -> bool:
@@ -152,7 +154,7 @@ def targets_of(statement: Statement) -> list[Name]:
     if statement.kind is StatementKind.TRUNCATE:
         return list(statement.listed_names or ())
     writes = [*([statement] if statement.kind in DML else []), *nested_writes(statement)]
-    return [one.target for one in writes if one.target]
+    return [write.target for write in writes if write.target]
 
 
 def nested_writes(statement: Statement) -> list[Statement]:
@@ -182,7 +184,10 @@ def _reach(objects: _Objects, first: Key) -> Reach:
     written, checked, fired, has_steps = [first], set[Key](), [], False
     for key in written:  # The list grows.
         children = [
-            (one.key, link) for one in tables.values() for link in one.foreign_keys if link.parent_key == key
+            (table.key, link)
+            for table in tables.values()
+            for link in table.foreign_keys
+            if link.parent_key == key
         ]
         checked.update(
             (link.parent_key for link in tables[key].foreign_keys), (child for child, _ in children)
@@ -196,7 +201,7 @@ def _reach(objects: _Objects, first: Key) -> Reach:
         written += [other for other in dict.fromkeys(more) if other not in written]
         # A default may draw from a sequence.
         has_steps |= bool(bodies) or any(
-            "SET DEFAULT" in (one.on_delete, one.on_update) for _, one in children
+            "SET DEFAULT" in (link.on_delete, link.on_update) for _, link in children
         )
     # A snapshot from before one of these was created could not append to it.
     deltas = {
@@ -215,23 +220,28 @@ def _uses_in_sql(
         found = references_in(text)
         read.update(objects.tables if found.computes_names else ())
         more = [(lexeme.string or "", home) for lexeme in found.queries]
-        for one in found.names:
-            *qualifiers, name = (fold(part) for part in one.name)
+        for reference in found.names:
+            *qualifiers, name = (fold(part) for part in reference.name)
             more += [(own[name], "main")] if name in own else []
-            if text is sql and one.sort is ReferenceKind.RELATION and not qualifiers and name in temporaries:
+            if (
+                text is sql
+                and reference.sort is ReferenceKind.RELATION
+                and not qualifiers
+                and name in temporaries
+            ):
                 continue
             # Inside a view or macro, a bare name may mean an object of its own schema.
             schemas = {home, "main"} if qualifiers in ([], [HOME]) else {qualifiers[-1]}
             keys = {(schema, name) for schema in schemas}
-            if one.sort is ReferenceKind.RELATION:
+            if reference.sort is ReferenceKind.RELATION:
                 read |= keys & objects.tables.keys()
-            elif one.sort is ReferenceKind.SEQUENCE:
+            elif reference.sort is ReferenceKind.SEQUENCE:
                 called |= keys & objects.sequences
             for definition in objects.definitions.get(name, ()):
-                if _matches_definition(definition, one.sort, schemas):
+                if _matches_definition(definition, reference.sort, schemas):
                     (read if definition.kind == "VIEW" else called).add(definition.key[1:])
                     more.append((definition.sql, definition.key[1]))
-        texts += [one for one in dict.fromkeys(more) if one not in texts]
+        texts += [body for body in dict.fromkeys(more) if body not in texts]
     return Uses(read, called=called)
 
 
@@ -265,19 +275,21 @@ def with_external_definitions(context: Context, text: str) -> str:
                 f"SELECT view_name, sql FROM system.main.duckdb_views() WHERE {_IS_FOREIGN} UNION ALL SELECT"
                 f" function_name, macro_definition FROM system.main.duckdb_functions() WHERE {_IS_FOREIGN}",
             )
-    while used := [one for one in waiting if name_matcher(text, context.gateway.catalog)(one[0])]:
+    while used := [
+        definition for definition in waiting if name_matcher(text, context.gateway.catalog)(definition[0])
+    ]:
         text = "\n".join([text, *(sql for _, sql in used)])
-        waiting = [one for one in waiting if one not in used]
+        waiting = [definition for definition in waiting if definition not in used]
     return text
 
 
 def _union(several: Iterable[Uses]) -> Uses:
     """Merge several `Uses` into one with all the objects that they read, write and call."""
     read, written, called = set[Key](), set[Key](), set[Key]()
-    for one in several:
-        read |= one.read
-        written |= one.written
-        called |= one.called
+    for used in several:
+        read |= used.read
+        written |= used.written
+        called |= used.called
     return Uses(read, written, called)
 
 

@@ -27,7 +27,9 @@ def sync_with_catalog(gateway: Gateway, before: Catalog) -> None:
     drop_removed_objects(gateway, before, gateway.catalog)
     _create_new_objects(gateway, before, gateway.catalog)
     after = gateway.catalog.grouped
-    gateway.views.create_stubs(one for key, one in after.items() if before.grouped.get(key) != one)
+    gateway.views.create_stubs(
+        grouped for key, grouped in after.items() if before.grouped.get(key) != grouped
+    )
 
 
 def drop_removed_objects(gateway: Gateway, before: Catalog, after: Catalog) -> None:
@@ -46,9 +48,9 @@ def drop_removed_objects(gateway: Gateway, before: Catalog, after: Catalog) -> N
         other = after.table(table.schema, table.name + REPLACEMENT)
         if table.key not in ready and (other is None or other.shard_numbers != table.shard_numbers):
             gateway.views.drop_views(table)
-    for key, one in before.grouped.items():
+    for key, grouped in before.grouped.items():
         if key not in after.grouped:
-            gateway.views.drop_stub(one)
+            gateway.views.drop_stub(grouped)
     sequences = {each.key: each.sql for each in after.sequences}
     for sequence in before.sequences:
         if sequences.get(sequence.key) != sequence.sql:

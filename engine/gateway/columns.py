@@ -56,7 +56,7 @@ def equal_is_same(kind: str, *, is_collated: bool) -> bool:
 
 def without_generated_columns(gateway: Gateway, table: Table) -> Table:
     """Return a table without its generated columns, whose values settings and macros can change without a commit."""
-    return replace(table, columns=tuple(one.column for one in insertable_columns(gateway, table)))
+    return replace(table, columns=tuple(entry.column for entry in insertable_columns(gateway, table)))
 
 
 def insertable_columns(gateway: Gateway, table: Table) -> list[Insertable]:
@@ -122,9 +122,11 @@ def sequence_defaults(gateway: Gateway, table: Table, given: Sequence[str]) -> l
     """Return the columns not in `given` whose defaults use a sequence, which a shard cannot evaluate."""
     folded = {fold(name) for name in given}
     return [
-        one
-        for one in insertable_columns(gateway, table)
-        if one.default is not None and may_use_sequence(one.default) and fold(one.column.name) not in folded
+        entry
+        for entry in insertable_columns(gateway, table)
+        if entry.default is not None
+        and may_use_sequence(entry.default)
+        and fold(entry.column.name) not in folded
     ]
 
 

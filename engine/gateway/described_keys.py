@@ -47,7 +47,7 @@ def with_key_marks(
     for name, at in _TRACED.items():
         listed = ", ".join("NULL" if row[at] is None else quote_string(row[at]) for row in described)
         replaced.append(f'CAST([{listed}][row_number() OVER ()] AS VARCHAR) AS "{name}"')
-    end = next(one.end for one in reversed(significant(sql)) if one.text != ";")
+    end = next(lexeme.end for lexeme in reversed(significant(sql)) if lexeme.text != ";")
     return f"SELECT * REPLACE ({', '.join(replaced)}) FROM ({sql[:end]})"
 
 

@@ -148,7 +148,7 @@ def query_of_view(catalog: Catalog, view: Definition) -> str:
     """Return the query of a view, with the tables and views that it reads qualified."""
 
     def schema_of(name: str) -> str:
-        views = {one.key for one in catalog.definitions if one.kind == "VIEW"}
+        views = {definition.key for definition in catalog.definitions if definition.kind == "VIEW"}
         for schema in (fold(view.schema), "main"):
             if catalog.listed_table(schema, name) or ("VIEW", schema, fold(name)) in views:
                 return schema
@@ -169,7 +169,7 @@ def _with_full_names(
     pieces: list[bytes] = []
     end = len(written)
     is_named = True
-    for mention in sorted(found, key=lambda one: one.place, reverse=True):
+    for mention in sorted(found, key=lambda mention: mention.place, reverse=True):
         added = qualifier(mention, schema).encode()
         is_method = written[mention.place - 1 : mention.place] == b"."
         if added and not is_method:

@@ -73,16 +73,18 @@ def keys_json(connection: duck.Connection, table: Table, text: str | None) -> st
         for key in table.unique_keys
         if key.kind is KeyKind.INDEX
     }
-    indexes = [_index(table, one, conditions.get(fold(one.name)), quote) for one in table.indexes]
+    indexes = [_index(table, index, conditions.get(fold(index.name)), quote) for index in table.indexes]
     return json.dumps(
         {
             "text": text and declared_ddl(connection, table, text),
-            "appended": "".join(f", {one}" for one in appended),
+            "appended": "".join(f", {clause}" for clause in appended),
             "has_primary_key": bool(table.primary_key),
             "index_count": len(constraints) + len(indexes),
             "implied_not_null": [name for key in table.unique_keys for name in key.implied_not_null],
-            "constraints": [one | {"number": number} for number, one in enumerate(constraints, 1)],
-            "indexes": [one | {"number": number} for number, one in enumerate(indexes)],
+            "constraints": [
+                constraint | {"number": number} for number, constraint in enumerate(constraints, 1)
+            ],
+            "indexes": [index | {"number": number} for number, index in enumerate(indexes)],
             "conditions": conditions,
         }
     )

@@ -162,9 +162,9 @@ def _given(listed: ValueList, parameters: Sequence[Any]) -> list[Sequence[Any] |
 def parameter_texts(values: Sequence[Any], kind: str) -> tuple[Sequence[str | None], str]:
     """Return parameters as texts, and the type to cast them to: `kind`, or their own for ""."""
     classes = set(map(type, values)) - {type(None)}
-    if classes and all(issubclass(one, duck.Value) for one in classes):  # A server binds JSON so.
+    if classes and all(issubclass(cls, duck.Value) for cls in classes):  # A server binds JSON so.
         types = {id(value.type): value.type for value in values if value is not None}.values()
-        if kind not in ("", "JSON") or any(str(one) != "JSON" for one in types):
+        if kind not in ("", "JSON") or any(str(kind) != "JSON" for kind in types):
             raise DoubtfulError
         return [None if value is None else value.object for value in values], "JSON"
     if classes <= {str}:
@@ -176,7 +176,7 @@ def parameter_texts(values: Sequence[Any], kind: str) -> tuple[Sequence[str | No
         else set()
     )
     if kind:
-        fits = all(kind.partition("(")[0] in _PARAMETER_TYPES.get(one, ()) for one in classes)
+        fits = all(kind.partition("(")[0] in _PARAMETER_TYPES.get(cls, ()) for cls in classes)
         if not fits or kind.endswith("]") or (True in zones and kind == "TIMESTAMP"):
             raise DoubtfulError
         return texts, kind
@@ -185,10 +185,10 @@ def parameter_texts(values: Sequence[Any], kind: str) -> tuple[Sequence[str | No
         if Decimal in classes and not own.startswith("DECIMAL"):
             raise DoubtfulError
         return texts, own
-    one, *others = classes
-    if others or one not in _PARAMETER_TYPES or len(zones) > 1:
+    first, *others = classes
+    if others or first not in _PARAMETER_TYPES or len(zones) > 1:
         raise DoubtfulError
-    return texts, _PARAMETER_TYPES[one][True in zones]
+    return texts, _PARAMETER_TYPES[first][True in zones]
 
 
 def _literal_texts(

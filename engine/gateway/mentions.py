@@ -48,8 +48,8 @@ def _mentions_in(
     `ctes` has the folded names of the CTEs in scope. `place` is the offset of the enclosing table function.
     """
     if isinstance(node, list):
-        for one in node:
-            yield from _mentions_in(one, ctes, is_shown=is_shown)
+        for child in node:
+            yield from _mentions_in(child, ctes, is_shown=is_shown)
     if not isinstance(node, dict):
         return
     kind = _KINDS.get(node.get("class") or str(node.get("type")))

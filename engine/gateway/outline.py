@@ -176,9 +176,9 @@ def outline(gateway: Gateway, name: str = NAME) -> Iterator[Outline]:
         duck.execute(connection, f"SET search_path = '{SEARCH_PATH}'")
         # The state of incremental views and of ingestion is valid only in this database.
         definitions = [
-            _exportable(gateway, one)
-            for one in _definitions(gateway, connection)
-            if one.schema not in (SCHEMA, INGEST_SCHEMA)
+            _exportable(gateway, definition)
+            for definition in _definitions(gateway, connection)
+            if definition.schema not in (SCHEMA, INGEST_SCHEMA)
         ]
         duck.execute(connection, f"USE {name}")
         created, missing = _create_all(connection, definitions)
@@ -207,7 +207,10 @@ def _definitions(gateway: Gateway, connection: duck.Connection) -> list[Definiti
     return [
         *schemas,
         *stored["type"],
-        *(replace(one, sql=_named_sequence(one.schema, one.name, one.sql)) for one in listed["sequence"]),
+        *(
+            replace(sequence, sql=_named_sequence(sequence.schema, sequence.name, sequence.sql))
+            for sequence in listed["sequence"]
+        ),
         *listed["table"],
         *stored["macro"],
         *listed["view"],
@@ -255,9 +258,9 @@ def foreign_keys(gateway: Gateway) -> list[Definition]:
     """
     tables = list(gateway.catalog.listed_tables())
     found = [
-        Definition("unique key", one.schema, one.name, sql)
-        for one in tables
-        for sql in extra_key_statements(one)
+        Definition("unique key", table.schema, table.name, sql)
+        for table in tables
+        for sql in extra_key_statements(table)
     ]
     with gateway.internal_connection() as connection:
         linked = linked_tables(connection)
@@ -265,10 +268,14 @@ def foreign_keys(gateway: Gateway) -> list[Definition]:
         texts = [foreign_key_clause(table, key) for key in table.foreign_keys]
         taken = {fold(key.name) for key in table.foreign_keys}
         with gateway.internal_connection() as connection:
-            for one in constraints_of(connection, table) if table.key in linked and table.placements else ():
-                if one.kind == "FOREIGN KEY":
-                    named = f"CONSTRAINT {quote_identifier(one.name)} " * (fold(one.name) not in taken)
-                    texts.append(f"{named}{one.text}")
+            for constraint in (
+                constraints_of(connection, table) if table.key in linked and table.placements else ()
+            ):
+                if constraint.kind == "FOREIGN KEY":
+                    named = f"CONSTRAINT {quote_identifier(constraint.name)} " * (
+                        fold(constraint.name) not in taken
+                    )
+                    texts.append(f"{named}{constraint.text}")
         name = f"{quote_identifier(table.schema)}.{quote_identifier(table.name)}"
         found += [
             Definition("foreign key", table.schema, table.name, f"ALTER TABLE {name} ADD {text}")
@@ -280,8 +287,8 @@ def foreign_keys(gateway: Gateway) -> list[Definition]:
 def triggers(gateway: Gateway) -> list[Definition]:
     """Return the statements that create the triggers. They run after the rows are loaded, which must not fire them."""
     return [
-        Definition("trigger", one.definition.schema, one.parts.table[-1], one.definition.sql)
-        for one in triggers_of(gateway.catalog)
+        Definition("trigger", trigger.definition.schema, trigger.parts.table[-1], trigger.definition.sql)
+        for trigger in triggers_of(gateway.catalog)
     ]
 
 
@@ -305,7 +312,7 @@ def _create_all(
             # Tables may reference each other, or a key that DuckDB does not know.
             definitions = [definition for definition, _ in failed]
             bare = [bare_table(definition) for definition in definitions]
-            at = next((at for at, one in enumerate(bare) if one != definitions[at]), None)
+            at = next((at for at, definition in enumerate(bare) if definition != definitions[at]), None)
             if at is not None:
                 definitions[at] = bare[at]
                 continue

@@ -146,7 +146,7 @@ class SequenceBlocks:
 
     def has_reserved(self, name: str, values: Iterable[int]) -> bool:
         """Return whether these values are all in the durably reserved block of the sequence with this bare name."""
-        keys = [one.key for one in self._gateway.catalog.sequences if one.key[1] == fold(name)]
+        keys = [sequence.key for sequence in self._gateway.catalog.sequences if sequence.key[1] == fold(name)]
         block = self._blocks.get(keys[0]) if len(keys) == 1 else None
         return block is not None and all(min(block) <= value <= max(block) for value in values)
 
@@ -154,7 +154,7 @@ class SequenceBlocks:
         """Return a catalog updated with the sequence values that other sessions have reserved since it was built."""
         known = self._gateway.catalog.sequences
         return _with_reservations(
-            catalog, {one.key: one.reserved for one in known if one.reserved is not None}
+            catalog, {sequence.key: sequence.reserved for sequence in known if sequence.reserved is not None}
         )
 
     def give_back(self) -> None:

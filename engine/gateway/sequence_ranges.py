@@ -54,7 +54,7 @@ class SequenceRanges:
 
     def take(self, name: Hashable, count: int, now_s: float, sequence: Source) -> list[str | None]:
         """Return so many values of a sequence, as text. Raises errors.Error."""
-        ranges = {key: one for key, one in self._ranges.items() if now_s - one.drawn_s < 2 * LIFETIME_S}
+        ranges = {key: drawn for key, drawn in self._ranges.items() if now_s - drawn.drawn_s < 2 * LIFETIME_S}
         own = ranges.setdefault(name, _Range())
         if now_s - own.drawn_s >= LIFETIME_S:
             own.size -= len(own.values)

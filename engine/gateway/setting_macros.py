@@ -21,14 +21,14 @@ READER = "duckraft_option"
 
 
 READABLE = SESSION_SETTINGS | {
-    one.name: Setting(
-        one.name,
-        one.text(ArchiveSettings()),
-        SettingType(one.takes, lambda value, _: value),
-        one.meaning,
+    setting.name: Setting(
+        setting.name,
+        setting.text(ArchiveSettings()),
+        SettingType(setting.takes, lambda value, _: value),
+        setting.meaning,
         is_global=True,
     )
-    for one in ARCHIVE_SETTINGS.values()
+    for setting in ARCHIVE_SETTINGS.values()
 }
 """These include the archive settings, which the catalog stores and admin commands change."""
 
@@ -60,11 +60,11 @@ def rewrite_current_setting(sql: str) -> str:
         return sql
     lexemes = significant(sql)
     calls = (
-        one
-        for one, opening, name in zip(lexemes, lexemes[1:], lexemes[2:], strict=False)
-        if one.upper == "CURRENT_SETTING" and opening.text == "(" and _names_own_setting(name)
+        lexeme
+        for lexeme, opening, name in zip(lexemes, lexemes[1:], lexemes[2:], strict=False)
+        if lexeme.upper == "CURRENT_SETTING" and opening.text == "(" and _names_own_setting(name)
     )
-    return edited(sql, (Edit(one.start, one.end, READER) for one in calls))
+    return edited(sql, (Edit(call.start, call.end, READER) for call in calls))
 
 
 def as_written(name: str) -> str:

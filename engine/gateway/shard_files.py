@@ -56,8 +56,8 @@ class ShardFiles:
 
     def follow(self, catalog: Catalog) -> None:
         """Create the shards that are new in a catalog from another node. Raises errors.Error."""
-        known = {*(one.number for one in self._catalogs.active_rules.shards), *self._transactions.stores}
-        missing = sorted(one.number for one in catalog.shards if one.number not in known)
+        known = {*(shard.number for shard in self._catalogs.active_rules.shards), *self._transactions.stores}
+        missing = sorted(shard.number for shard in catalog.shards if shard.number not in known)
         if missing:
             with self._creating(missing):
                 pass

@@ -33,17 +33,19 @@ def view_sql(triggers: Sequence[Trigger]) -> str:
     """
     rows = [
         {
-            "schema_name": one.definition.schema,
-            "trigger_name": one.parts.name,
+            "schema_name": trigger.definition.schema,
+            "trigger_name": trigger.parts.name,
             "trigger_oid": _FIRST_OID + number,
-            "table_name": one.parts.table[-1],
-            "action_timing": one.parts.timing,
-            "event_manipulation": one.parts.event,
-            "columns": one.parts.columns,
-            "for_each": "ROW" if one.parts.for_each_row else "STATEMENT",
-            "sql": one.definition.shown,
+            "table_name": trigger.parts.table[-1],
+            "action_timing": trigger.parts.timing,
+            "event_manipulation": trigger.parts.event,
+            "columns": trigger.parts.columns,
+            "for_each": "ROW" if trigger.parts.for_each_row else "STATEMENT",
+            "sql": trigger.definition.shown,
         }
-        for number, one in enumerate(sorted(triggers, key=lambda one: (one.table, fold(one.parts.name))))
+        for number, trigger in enumerate(
+            sorted(triggers, key=lambda trigger: (trigger.table, fold(trigger.parts.name)))
+        )
     ]
     listed = f"system.main.from_json({quote_string(json.dumps(rows))}, {quote_string(json.dumps(_SHAPE))})"
     return f"CREATE OR REPLACE VIEW {VIEW} AS SELECT unnest(one) FROM (SELECT unnest({listed}) AS one)"

@@ -110,18 +110,21 @@ class GatewayViews:
 
     def create_stubs(self, tables: Iterable[DistributedTable]) -> None:
         """Create or replace the empty tables and the views through which this node binds distributed tables."""
-        for one in tables:
-            stub_tables.create(self._instance, one)
-            for sql in self._keys_sql(one.table):
+        for grouped in tables:
+            stub_tables.create(self._instance, grouped)
+            for sql in self._keys_sql(grouped.table):
                 duck.execute(self._instance, sql)
-            self._stubs[one.table.key] = one
+            self._stubs[grouped.table.key] = grouped
 
     def is_behind(self, key: tuple[str, str]) -> bool:
         """Return whether the empty table that stands for a distributed one is outdated. Any thread may call this."""
-        one, shown = self._catalogs.active_rules.grouped.get(key), self._stubs.get(key)
-        if one is None or one is shown:
+        grouped, shown = self._catalogs.active_rules.grouped.get(key), self._stubs.get(key)
+        if grouped is None or grouped is shown:
             return False
-        return shown is None or (one.table.version, one.made_by) != (shown.table.version, shown.made_by)
+        return shown is None or (grouped.table.version, grouped.made_by) != (
+            shown.table.version,
+            shown.made_by,
+        )
 
     def drop_stub(self, one: DistributedTable) -> None:
         """Drop the stub table and the views of a distributed table."""
@@ -132,7 +135,7 @@ class GatewayViews:
     def refresh_since(self, version: int) -> None:
         """Recreate the views of all tables that have changed since this catalog version."""
         catalog = self._catalogs.active_rules
-        self.create_stubs(one for one in catalog.grouped.values() if one.table.version > version)
+        self.create_stubs(grouped for grouped in catalog.grouped.values() if grouped.table.version > version)
         self.show(*(table for table in catalog.ready_tables() if table.version > version))
 
     def publish(self, catalog: Catalog) -> None:
@@ -151,7 +154,7 @@ class GatewayViews:
     def create_or_defer(self, definitions: Iterable[Definition]) -> None:
         """Create these user views, macros or types now, or as soon as the objects that they reference exist."""
         self._waiting += parse_definitions(
-            self._instance, (one for one in definitions if one.kind != TRIGGER)
+            self._instance, (definition for definition in definitions if definition.kind != TRIGGER)
         )
         self.retry_deferred()
 

@@ -103,12 +103,12 @@ class Monitor:
     def _aggregate_queued(self) -> None:
         """Aggregate the queued executions. The caller holds the lock."""
         while self._finished:
-            one = self._finished.popleft()
-            self._tallies.add(self._shapes.of(one.statement), one)
-            for shard in one.shards:
+            execution = self._finished.popleft()
+            self._tallies.add(self._shapes.of(execution.statement), execution)
+            for shard in execution.shards:
                 self._shards[shard] += 1
-            if one.error:
-                self._errors[one.error] += 1
+            if execution.error:
+                self._errors[execution.error] += 1
 
     @contextmanager
     def _current_statistics(self) -> Iterator[Tallies]:

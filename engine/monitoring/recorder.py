@@ -73,7 +73,11 @@ def _step(name: str, shard: int, node: str, finished: Cost | None, current: Work
     if finished is None and current is None:
         return Step(name, (shard,), StepState.WAITING, node, 0)
     rows = (0 if finished is None else finished.rows) + (0 if current is None else current.rows)
-    counted = [one.bytes for one in (finished, current) if one is not None and one.bytes is not None]
+    counted = [
+        progress.bytes
+        for progress in (finished, current)
+        if progress is not None and progress.bytes is not None
+    ]
     state = StepState.DONE if current is None else StepState.ACTIVE
     return Step(name, (shard,), state, node, rows, sum(counted) if counted else None)
 

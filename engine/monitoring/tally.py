@@ -67,8 +67,8 @@ class Tally:
 
     def _merge_cheapest_half(self) -> None:
         """Merge the half of the entries with the least total time into one catch-all entry per statement kind."""
-        known = sorted(self._stats.values(), key=lambda one: one.total_s, reverse=True)
-        self._stats = {one.shape.fingerprint: one for one in known[: self._max_shapes // 2]}
+        known = sorted(self._stats.values(), key=lambda stats: stats.total_s, reverse=True)
+        self._stats = {stats.shape.fingerprint: stats for stats in known[: self._max_shapes // 2]}
         for stats in known[self._max_shapes // 2 :]:
             self.merge_one(stats, overflow_shape(stats.shape.kind))
 

@@ -74,10 +74,18 @@ def view_query(text: str) -> str:
 
 def qualified(query: str, schema_of: Callable[[str], str]) -> str:
     """Schema-qualify the relation names in a query, so that no enclosing CTE can shadow them."""
-    for one in reversed(references(significant(query)).names):
-        if one.sort is ReferenceKind.RELATION and len(one.name) == 1 and (schema := schema_of(one.name[0])):
-            name = f"{quote_identifier(schema)}.{quote_identifier(one.name[0])}"
-            query = query[: one.start] + (quote_string(name) if one.in_string else name) + query[one.end :]
+    for reference in reversed(references(significant(query)).names):
+        if (
+            reference.sort is ReferenceKind.RELATION
+            and len(reference.name) == 1
+            and (schema := schema_of(reference.name[0]))
+        ):
+            name = f"{quote_identifier(schema)}.{quote_identifier(reference.name[0])}"
+            query = (
+                query[: reference.start]
+                + (quote_string(name) if reference.in_string else name)
+                + query[reference.end :]
+            )
     return query
 
 
@@ -91,12 +99,12 @@ def expanded_call(definition: str, caller: str, call: Reference) -> str | None:
         _parenthesized_items(definition),
         _parenthesized_items(caller[call.end :]),
     )
-    are_plain = all(len(one) == 1 for one in parameters) and all(map(_is_constant, values))
+    are_plain = all(len(parameter) == 1 for parameter in parameters) and all(map(_is_constant, values))
     if len(found) != 1 or len(parameters) != len(values) or not are_plain:
         return None
     given = {fold(name.identifier): value for (name,), value in zip(parameters, values, strict=True)}
     query = ("" if found[0].is_query else "SELECT ") + definition[found[0].start : found[0].end]
-    names = {one.start for one in references(significant(query)).names}
+    names = {reference.start for reference in references(significant(query)).names}
     for before, word in reversed(list(pairwise(significant(query)))):
         is_parameter = (
             word.kind in (Kind.WORD, Kind.QUOTED) and before.text != "." and word.start not in names

@@ -260,7 +260,7 @@ def classify(text: str) -> Classified:
         return Classified(StatementKind.ADMIN)
     if first in _DDL_VERBS and [lexeme.upper for lexeme in lexemes[1:3]] == ["REPLICATION", "GROUP"]:
         return Classified(StatementKind.ADMIN, object_kind="GROUP")
-    if first in (*_DDL_VERBS, "VERIFY") and [one.upper for one in lexemes[1:2]] == ["SUBSCRIPTION"]:
+    if first in (*_DDL_VERBS, "VERIFY") and [lexeme.upper for lexeme in lexemes[1:2]] == ["SUBSCRIPTION"]:
         return Classified(StatementKind.ADMIN, object_kind="SUBSCRIPTION")
     if first in _DDL_VERBS and [lexeme.upper for lexeme in lexemes[1:2]] == ["SOURCE"]:
         return Classified(StatementKind.ADMIN, object_kind="SOURCE")
@@ -295,7 +295,9 @@ def _row_security_kind(lexemes: list[Lexeme]) -> str:
     """Return `POLICY` or `ROW SECURITY` for DDL that configures row-level security, and "" for any other."""
     if lexemes[1:] and lexemes[1].upper == "POLICY":
         return "POLICY"
-    words = " ".join(one.upper or one.text[0] for one in lexemes) if lexemes[0].upper == "ALTER" else ""
+    words = (
+        " ".join(lexeme.upper or lexeme.text[0] for lexeme in lexemes) if lexemes[0].upper == "ALTER" else ""
+    )
     return "ROW SECURITY" if " ROW LEVEL SECURITY" in words or "SET ( SECURITY_" in words else ""
 
 

@@ -17,4 +17,4 @@ def collations_in(definition: str) -> tuple[tuple[str, str], ...]:
             while end < len(rest) and rest[end].text == ".":
                 end += 2
             found.append((name.identifier, "".join(lexeme.text for lexeme in rest[2:end])))
-    return tuple(one for one in found if one[1].upper() not in ("C", "POSIX", "BINARY"))
+    return tuple(pair for pair in found if pair[1].upper() not in ("C", "POSIX", "BINARY"))

@@ -35,7 +35,7 @@ class Configuration:
     @property
     def resets(self) -> bool:
         """Return whether the statement restores the default."""
-        words = [one.upper for one in self.value]
+        words = [lexeme.upper for lexeme in self.value]
         return (
             self.verb == "RESET" or words == ["DEFAULT"] or (words == ["LOCAL"] and self.name == "timezone")
         )

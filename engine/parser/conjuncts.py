@@ -12,13 +12,17 @@ def conjuncts(condition: str) -> list[str]:
     reader, start, parts, open_betweens = Reader(condition), 0, [], 0
     if reader.find(0, "OR") is not None:
         return [condition]
-    for one, depth in zip(reader.lexemes, reader.depths, strict=True):
-        if depth == 0 and one.upper == "AND" and not open_betweens:
-            parts.append(condition[start : one.start])
-            start = one.end
+    for lexeme, depth in zip(reader.lexemes, reader.depths, strict=True):
+        if depth == 0 and lexeme.upper == "AND" and not open_betweens:
+            parts.append(condition[start : lexeme.start])
+            start = lexeme.end
         elif depth == 0:
-            open_betweens += (one.upper == "BETWEEN") - (one.upper == "AND")
-    return [one for part in (*parts, condition[start:]) for one in conjuncts(part)] if parts else [condition]
+            open_betweens += (lexeme.upper == "BETWEEN") - (lexeme.upper == "AND")
+    return (
+        [conjunct for part in (*parts, condition[start:]) for conjunct in conjuncts(part)]
+        if parts
+        else [condition]
+    )
 
 
 def unwrapped(expression: str) -> str:

@@ -161,7 +161,8 @@ def keyword_spans(item: list[Lexeme], *words: str) -> list[tuple[int, int]]:
     return [
         (item[at].start, item[at + len(words) - 1].end)
         for at in _outermost(item)
-        if tuple(one.upper for one in item[at : at + len(words)]) == words and item[at - 1].upper != "IS"
+        if tuple(lexeme.upper for lexeme in item[at : at + len(words)]) == words
+        and item[at - 1].upper != "IS"
     ]
 
 
@@ -181,7 +182,9 @@ def indexed_columns(sql: str) -> tuple[str, ...]:
     """Return the columns in DuckDB's CREATE INDEX text, with empty names for expressions."""
     lexemes = significant(sql.rstrip("; "))
     opening = next(at for at, lexeme in enumerate(lexemes) if lexeme.text == "(")
-    parts = [[one for one in item if one.text not in ("(", ")")] for item in items_of(lexemes[opening:])]
+    parts = [
+        [lexeme for lexeme in item if lexeme.text not in ("(", ")")] for item in items_of(lexemes[opening:])
+    ]
     return tuple(part[0].identifier if len(part) == 1 else "" for part in parts)
 
 
@@ -252,7 +255,7 @@ def without_unique_keys(
 
 def without_deferrability(text: str) -> str:
     """Blank out the DEFERRABLE and INITIALLY options of the unique keys in a column list."""
-    return blanked(text, [one.timing for item in items_of(significant(text)) for one in unique_keys_in(item)])
+    return blanked(text, [key.timing for item in items_of(significant(text)) for key in unique_keys_in(item)])
 
 
 def index_clause(sql: str, lexemes: list[Lexeme]) -> IndexClause | None:
@@ -292,14 +295,18 @@ def substitute_columns(expression: str, written: Mapping[str, str]) -> str:
     """Substitute columns in an expression. `written` maps lowercase column names to replacement SQL."""
     lexemes = significant(expression)
     for at in reversed(range(len(lexemes))):
-        one, before = lexemes[at], lexemes[at - 1].text.upper() if at else ""
+        lexeme, before = lexemes[at], lexemes[at - 1].text.upper() if at else ""
         # A field of a struct, a type, a collation or a function may have a column's name.
         after = [next_.text for next_ in lexemes[at + 1 : at + 3]]
-        is_call = after[:1] == ["("] or [one.text, *after] == ["system", ".", "main"]
+        is_call = after[:1] == ["("] or [lexeme.text, *after] == ["system", ".", "main"]
         is_other = before in (".", "::", "AS", "COLLATE") or is_call
-        is_name = one.kind is Kind.QUOTED or (one.kind is Kind.WORD and one.upper not in _EXPRESSION_WORDS)
-        if is_name and not is_other and fold(one.identifier) in written:
-            expression = expression[: one.start] + written[fold(one.identifier)] + expression[one.end :]
+        is_name = lexeme.kind is Kind.QUOTED or (
+            lexeme.kind is Kind.WORD and lexeme.upper not in _EXPRESSION_WORDS
+        )
+        if is_name and not is_other and fold(lexeme.identifier) in written:
+            expression = (
+                expression[: lexeme.start] + written[fold(lexeme.identifier)] + expression[lexeme.end :]
+            )
     return expression
 
 
@@ -383,7 +390,9 @@ def _parse_references(
     while at < len(item):
         words = [lexeme.upper for lexeme in item[at : at + 4]]
         if words[:1] == ["ON"] and words[1:2] and words[1] in actions:
-            action = next((one for one in ACTIONS if one.split() == words[2 : 2 + len(one.split())]), None)
+            action = next(
+                (action for action in ACTIONS if action.split() == words[2 : 2 + len(action.split())]), None
+            )
             if action is None:
                 raise _syntax_error(item[min(at + 2, len(item) - 1)])
             actions[words[1]] = action

@@ -177,7 +177,10 @@ def types_of_postgresql(sql: str) -> list[tuple[str, WrittenType]]:
 
 def qualify_postgresql_types(sql: str) -> str:
     """Add `postgresql.` to the column types in DDL that DuckDB would interpret differently from PostgreSQL."""
-    return edited(sql, (Edit(one.start, one.end, one.postgresql) for _, one in types_of_postgresql(sql)))
+    return edited(
+        sql,
+        (Edit(declared.start, declared.end, declared.postgresql) for _, declared in types_of_postgresql(sql)),
+    )
 
 
 def as_duckdb(sql: str) -> tuple[str, dict[str, str]]:

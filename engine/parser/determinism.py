@@ -159,7 +159,7 @@ def mentions_time_zone(text: str, types: Iterable[str], parameters: Parameters) 
     """Return whether the session time zone may affect a replayable statement whose target has these `types`."""
     if any("TIME ZONE" in kind or "TIMESTAMPTZ" in kind for kind in types):
         return True
-    if clock_calls(text) or any(one.upper in _ZONED for one in significant(text)):
+    if clock_calls(text) or any(lexeme.upper in _ZONED for lexeme in significant(text)):
         return True
     values: Iterable[Any] = () if parameters is None else parameters
     if isinstance(parameters, dict):
@@ -197,7 +197,7 @@ def clock_calls(text: str) -> list[ClockCall]:
             or (index and lexemes[index - 1].text == ".")
         ):
             continue
-        called = [one.text for one in lexemes[index + 1 : index + 3]]
+        called = [lexeme.text for lexeme in lexemes[index + 1 : index + 3]]
         if called == ["(", ")"]:
             found.append(ClockCall(lexeme.start, lexemes[index + 2].end, f"{name}()"))
         elif name in _CLOCK_KEYWORDS and called[:1] not in (["("], ["."]):
@@ -207,7 +207,7 @@ def clock_calls(text: str) -> list[ClockCall]:
 
 def without_clock_calls(text: str) -> str:
     """Replace calls such as `now()` with NULL, so that the rest can be checked for determinism."""
-    return edited(text, (Edit(one.start, one.end, "NULL") for one in clock_calls(text)))
+    return edited(text, (Edit(call.start, call.end, "NULL") for call in clock_calls(text)))
 
 
 def _is_deterministic(lexemes: Sequence[Lexeme], user_names: frozenset[str]) -> bool:

@@ -277,7 +277,7 @@ def unqualified(piece: Piece, schema: str, name: str) -> list[Piece]:
     kept: list[Piece] = []
     position = 0
     for index, lexeme in enumerate(lexemes):
-        parts = [fold(one.identifier) for one in lexemes[index : index + 4]]
+        parts = [fold(lexeme.identifier) for lexeme in lexemes[index : index + 4]]
         starts = index == 0 or lexemes[index - 1].text != "."
         if not starts or index in hidden or parts != [fold(schema), ".", fold(name), "."]:
             continue
@@ -295,11 +295,13 @@ def _shadowed_indexes(reader: Reader, schema: str, name: str) -> set[int]:
     """Return the indexes of the lexemes in subqueries that read `other_schema.name` without an alias."""
     hidden: set[int] = set()
     for at in range(3, reader.end):
-        other, dot, last = (fold(one.identifier) for one in reader.lexemes[at - 2 : at + 1])
+        other, dot, last = (fold(lexeme.identifier) for lexeme in reader.lexemes[at - 2 : at + 1])
         is_read = (reader.word(at - 3) or reader.symbol(at - 3)) in ("FROM", "JOIN", ",")
         has_no_alias = (reader.word(at + 1) or reader.symbol(at + 1)) in _AFTER_RELATION
         if (dot, last) == (".", fold(name)) and other != fold(schema) and is_read and has_no_alias:
-            opening = max((one for one in range(at) if reader.depths[one] < reader.depths[at]), default=None)
+            opening = max(
+                (index for index in range(at) if reader.depths[index] < reader.depths[at]), default=None
+            )
             if opening is not None and reader.word(opening + 1) == "SELECT":
                 hidden.update(range(opening, reader.closing(opening) or reader.end))
     return hidden

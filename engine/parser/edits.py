@@ -78,17 +78,22 @@ def blanked(text: str, spans: Iterable[tuple[int, int]]) -> str:
 
 def with_parameters_replaced(sql: str, replacement: Callable[[str], str | None]) -> str:
     """Replace each parameter with `replacement` of its name or number (empty for `?`), unless that is None."""
-    parameters = (one for one in scan(sql) if one.kind is Kind.PARAMETER)
+    parameters = (lexeme for lexeme in scan(sql) if lexeme.kind is Kind.PARAMETER)
     return edited(
-        sql, (Edit(one.start, one.end, new) for one in parameters if (new := replacement(one.text[1:])))
+        sql,
+        (
+            Edit(parameter.start, parameter.end, new)
+            for parameter in parameters
+            if (new := replacement(parameter.text[1:]))
+        ),
     )
 
 
 def without_comments(sql: str) -> str:
     """Return a text with blanks in place of its comments."""
-    return blanked(sql, ((one.start, one.end) for one in scan(sql) if one.kind is Kind.COMMENT))
+    return blanked(sql, ((lexeme.start, lexeme.end) for lexeme in scan(sql) if lexeme.kind is Kind.COMMENT))
 
 
 def without_keyword(sql: str, word: str) -> str:
     """Return a text with blanks in place of the first occurrence of a keyword."""
-    return blanked(sql, [(one.start, one.end) for one in scan(sql) if one.upper == word][:1])
+    return blanked(sql, [(lexeme.start, lexeme.end) for lexeme in scan(sql) if lexeme.upper == word][:1])

@@ -101,7 +101,9 @@ def enum_sql(labels: Sequence[str]) -> str:
 
 def type_body(definition: str) -> str:
     """Return what follows AS in the catalog's CREATE TYPE, which contains no names of other types."""
-    return definition[next(one.end for one in significant(definition) if one.upper == "AS") :].strip()
+    return definition[
+        next(lexeme.end for lexeme in significant(definition) if lexeme.upper == "AS") :
+    ].strip()
 
 
 def labels_in(definition: str) -> list[str] | None:

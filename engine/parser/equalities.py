@@ -65,8 +65,13 @@ def equalities(
     for span in _conjuncts(reader, start, end):
         for named, values in _sides(reader, *span):
             own = column(*named)
-            if own is not None and own[0] in qualifiers and values and all(is_value(*one) for one in values):
-                found[own[1]] = tuple(piece.text for one in values if (piece := reader.piece(*one)))
+            if (
+                own is not None
+                and own[0] in qualifiers
+                and values
+                and all(is_value(*span) for span in values)
+            ):
+                found[own[1]] = tuple(piece.text for span in values if (piece := reader.piece(*span)))
     return found
 
 

@@ -93,8 +93,8 @@ def _files(lexemes: Sequence[Lexeme]) -> Sequence[Lexeme]:
     elif len(named) > 1 and named[1].text == "::":
         named = named[:1]
     files, between = named[::2], named[1::2]
-    is_plain = all(one.kind in (Kind.STRING, Kind.PARAMETER) for one in files)
-    return files if is_plain and all(one.text == "," for one in between) else ()
+    is_plain = all(lexeme.kind in (Kind.STRING, Kind.PARAMETER) for lexeme in files)
+    return files if is_plain and all(lexeme.text == "," for lexeme in between) else ()
 
 
 def _options(lexemes: list[Lexeme]) -> dict[str, Option]:

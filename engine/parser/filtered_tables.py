@@ -93,7 +93,7 @@ def scanned_tables(sql: str) -> tuple[ScannedTable, ...]:
             found.append(
                 ScannedTable(name, reader.lexemes[at + 1].start, reader.lexemes[after - 1].end, has_alias)
             )
-    return tuple(sorted(found, key=lambda one: one.start))
+    return tuple(sorted(found, key=lambda table: table.start))
 
 
 @cached_by_text
@@ -108,7 +108,9 @@ def filtered_tables(sql: str) -> tuple[FilteredTable, ...]:
         return ()
     found = (_filtered_table_at(reader, at) for at in _from_clauses(reader))
     return tuple(
-        one for one in found if one is not None and not _is_ambiguous(reader, words, fold(one.name[-1]))
+        table
+        for table in found
+        if table is not None and not _is_ambiguous(reader, words, fold(table.name[-1]))
     )
 
 

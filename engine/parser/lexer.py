@@ -169,13 +169,20 @@ def first_word(text: str) -> str:
     """Return the word that a statement begins with, in upper case, or an empty string. The rest is not tokenized."""
     if plain := _PLAIN_START.match(text):
         return plain[1].upper()
-    return "".join(one.upper for one in leading(text, 1))
+    return "".join(lexeme.upper for lexeme in leading(text, 1))
 
 
 def leading(text: str, count: int) -> list[Lexeme]:
     """Return the first lexemes of a statement, after comments of any length. The rest is not tokenized."""
     return list(
-        islice((one for one in read_lexemes(text) if one.kind is not Kind.COMMENT and one.text != ";"), count)
+        islice(
+            (
+                lexeme
+                for lexeme in read_lexemes(text)
+                if lexeme.kind is not Kind.COMMENT and lexeme.text != ";"
+            ),
+            count,
+        )
     )
 
 

@@ -37,14 +37,18 @@ def references_in(sql: str) -> References:
 def referenced_tables(sql: str) -> list[tuple[tuple[str, ...], int]]:
     """Return the name after each REFERENCES, with the position of that keyword."""
     lexemes = significant(sql)
-    found = ((name_at(lexemes, at + 1), one) for at, one in enumerate(lexemes) if one.upper == "REFERENCES")
-    return [(name[0], one.start + 1) for name, one in found if name is not None]
+    found = (
+        (name_at(lexemes, at + 1), lexeme)
+        for at, lexeme in enumerate(lexemes)
+        if lexeme.upper == "REFERENCES"
+    )
+    return [(name[0], lexeme.start + 1) for name, lexeme in found if name is not None]
 
 
 def first_parentheses(sql: str) -> str:
     """Return the first pair of parentheses with what they enclose, or an empty string."""
     lexemes = significant(sql)
-    opening = next((at for at, one in enumerate(lexemes) if one.text == "("), len(lexemes))
+    opening = next((at for at, lexeme in enumerate(lexemes) if lexeme.text == "("), len(lexemes))
     end = matching_parenthesis(lexemes, opening)
     return "" if end is None else sql[lexemes[opening].start : lexemes[end].end]
 
@@ -52,7 +56,7 @@ def first_parentheses(sql: str) -> str:
 def calls_and_operators(sql: str) -> list[str]:
     """Return every symbol, and every name before a parenthesis: the operators and functions that SQL may call."""
     pairs = pairwise(significant(sql))
-    return [one.identifier for one, after in pairs if one.kind is Kind.SYMBOL or after.text == "("]
+    return [lexeme.identifier for lexeme, after in pairs if lexeme.kind is Kind.SYMBOL or after.text == "("]
 
 
 def calls_in_definition(sql: str) -> list[tuple[str, str | None]] | None:
@@ -61,12 +65,12 @@ def calls_in_definition(sql: str) -> list[tuple[str, str | None]] | None:
     The result is None if the text may contain a query, or ends inside a quote.
     """
     lexemes = significant(sql)
-    if any(_begins_query(lexemes, at) or one.kind is Kind.UNFINISHED for at, one in enumerate(lexemes)):
+    if any(_begins_query(lexemes, at) or lexeme.kind is Kind.UNFINISHED for at, lexeme in enumerate(lexemes)):
         return None
     return [
-        (fold(one.identifier), _string_at(lexemes, at + 2))
-        for at, (one, after) in enumerate(pairwise(lexemes))
-        if after.text == "(" and one.kind in (Kind.WORD, Kind.QUOTED)
+        (fold(lexeme.identifier), _string_at(lexemes, at + 2))
+        for at, (lexeme, after) in enumerate(pairwise(lexemes))
+        if after.text == "(" and lexeme.kind in (Kind.WORD, Kind.QUOTED)
     ]
 
 
@@ -75,8 +79,8 @@ def _begins_query(lexemes: list[Lexeme], index: int) -> bool:
     word = lexemes[index].upper
     if word not in _QUERY_WORDS:
         return False
-    before = [one.upper for one in lexemes[max(index - 2, 0) : index]]
-    after = [one.upper or one.text for one in lexemes[index + 1 : index + 3]]
+    before = [lexeme.upper for lexeme in lexemes[max(index - 2, 0) : index]]
+    after = [lexeme.upper or lexeme.text for lexeme in lexemes[index + 1 : index + 3]]
     if word == "WITH":
         is_clause = before[-1:] in (["COLOCATE"], ["START"], ["RESTART"]) or after[:1] in (
             ["("],

@@ -37,6 +37,6 @@ def object_name(text: str, kind: str) -> tuple[str, ...]:
             if (found := name_at(lexemes, at)) is not None:
                 return found[0]
             return (
-                "".join(one.string or "" for one in lexemes[at : at + 1]),
+                "".join(lexeme.string or "" for lexeme in lexemes[at : at + 1]),
             )  # DuckDB accepts a string too.
     return ("",)

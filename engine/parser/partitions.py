@@ -44,7 +44,9 @@ _MAX_DIGITS = 18
 
 def partitions_sql(verb: Verb, *arguments: str | int) -> str:
     """Return the SQL `PARTITIONS <verb> <arguments>`, with string arguments quoted."""
-    listed = (quote_string(one) if isinstance(one, str) else str(one) for one in arguments)
+    listed = (
+        quote_string(argument) if isinstance(argument, str) else str(argument) for argument in arguments
+    )
     return f"PARTITIONS {verb} {', '.join(listed)}"
 
 

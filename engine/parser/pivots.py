@@ -40,7 +40,9 @@ def max_pivot_columns(sql: str) -> int:
     if not any(lexeme.upper in _PIVOTS for lexeme in lexemes):
         return 1
     lists = (
-        at + 2 for at, one in enumerate(lexemes[:-1]) if one.upper == "IN" and lexemes[at + 1].text == "("
+        at + 2
+        for at, lexeme in enumerate(lexemes[:-1])
+        if lexeme.upper == "IN" and lexemes[at + 1].text == "("
     )
     return prod(1 + sum(lexemes[at].text == "," for at in _level(lexemes, start)) for start in lists)
 

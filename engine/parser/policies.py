@@ -105,7 +105,9 @@ def parse_switch(text: str) -> SecuritySwitch:
     while not fields or words.take(","):
         if verb := words.take_one("SET", "RESET"):
             fields |= {field: is_on and verb == "SET" for field, is_on in _view_options(words).items()}
-        elif switch := next((one for keywords, one in _SWITCHES.items() if words.take(*keywords)), None):
+        elif switch := next(
+            (switch for keywords, switch in _SWITCHES.items() if words.take(*keywords)), None
+        ):
             words.expect("ROW", "LEVEL", "SECURITY")
             fields.update([switch])
         else:

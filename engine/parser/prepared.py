@@ -39,7 +39,7 @@ def parse_prepared(text: str) -> PreparedCommand:
         start = rest[0].end if rest else len(text)
         return PreparedCommand(rest[0].identifier if rest else "", text[start:], start, rest[1:])
     if verb.upper == "DEALLOCATE":
-        if not rest or [one.upper for one in rest[:-1]] not in ([], ["PREPARE"]):
+        if not rest or [lexeme.upper for lexeme in rest[:-1]] not in ([], ["PREPARE"]):
             raise ProgrammingError(
                 "DEALLOCATE requires exactly one name", sqlstate="42601", position=len(text) + 1
             )

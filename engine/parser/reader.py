@@ -96,7 +96,7 @@ class Reader:
             if self.symbol(first) != "(" or self.closing(first) != end - 1:
                 return None
             values = (self.value(*span) for span in self.listed(first + 1, end - 1))
-            found.append([None if one is None else one.text for one in values])
+            found.append([None if value is None else value.text for value in values])
         return found
 
     def value(self, start: int, end: int) -> Piece | None:

@@ -30,7 +30,7 @@ def split_returning(sql: str) -> tuple[str, str | None]:
 
     Neither part ends with a comment.
     """
-    lexemes = [one for one in significant(sql) if one.text != ";"]
+    lexemes = [lexeme for lexeme in significant(sql) if lexeme.text != ";"]
     at = find_word(lexemes[:-1], "RETURNING")
     head = sql[: lexemes[:at][-1].end] if lexemes[:at] else ""
     return head, None if at is None else sql[lexemes[at + 1].start : lexemes[-1].end]
@@ -43,7 +43,7 @@ def returning_query(sql: str) -> str | None:
     if (target := find_target(sql)) is None:
         raise ProgrammingError("statement has no target table", sqlstate="42601", position=1)
     _, start, end = target
-    after = [one for one in leading(sql[end:], 2) if one.upper != "AS"]
+    after = [lexeme for lexeme in leading(sql[end:], 2) if lexeme.upper != "AS"]
     if after and after[0].kind in (Kind.WORD, Kind.QUOTED) and after[0].upper not in _AFTER_TARGET:
         end += after[0].end  # Include the alias.
     return f"SELECT {listed} FROM {sql[start:end]}"

@@ -41,10 +41,10 @@ def may_use_sequence(text: str) -> bool:
 def texts_advancing_sequences(text: str, macros: Mapping[str, str]) -> list[str]:
     """Return the texts that call `nextval` or `setval`, among `text` and the macros it calls transitively."""
     texts, found = [text], []
-    for one in texts:  # The list grows during the loop.
-        called = {fold(name.identifier) for name, then in pairwise(significant(one)) if then.text == "("}
+    for body in texts:  # The list grows during the loop.
+        called = {fold(name.identifier) for name, then in pairwise(significant(body)) if then.text == "("}
         texts += [macros[name] for name in called & macros.keys() if macros[name] not in texts]
-        found += [one] if called & {"nextval", "setval"} else []
+        found += [body] if called & {"nextval", "setval"} else []
     return found
 
 
@@ -87,7 +87,7 @@ def _with_placeholders(text: str, reason: str) -> str:
     pieces: list[str] = []
     end = 0
     for (start, call_end, literal), function in sorted(
-        (call, one) for one in _MASKED for call in _calls(text, one)
+        (call, name) for name in _MASKED for call in _calls(text, name)
     ):
         message = quote_string(f"{function}({_unquoted(literal)}): {reason}")
         pieces += [text[end:start], f"system.main.error({message})"]

@@ -51,7 +51,7 @@ def _call(reader: Reader, at: int) -> tuple[SessionValue, int] | None:
     if word not in ("CURRENT_SETTING", "GETVARIABLE") or closing is None:
         return None
     name = (reader.lexemes[at + 2].string or "").lower()
-    rest = "".join(one.text for one in reader.lexemes[at + 3 : closing]).lower().removeprefix("::text")
+    rest = "".join(lexeme.text for lexeme in reader.lexemes[at + 3 : closing]).lower().removeprefix("::text")
     if "." not in name or rest not in ("", ",true", ",false"):
         return None
     return SessionValue(name, word == "CURRENT_SETTING" and rest != ",true"), closing

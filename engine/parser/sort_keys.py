@@ -36,8 +36,8 @@ def is_sortable(column: Column) -> bool:
 def sort_key_text(key: SortKey) -> str:
     """Format a sort key as the column list of SORTED BY without parentheses, such as `"a", "b" DESC`."""
     return ", ".join(
-        quote_identifier(one.name) + " DESC" * one.is_descending + " NULLS FIRST" * one.nulls_first
-        for one in key
+        quote_identifier(column.name) + " DESC" * column.is_descending + " NULLS FIRST" * column.nulls_first
+        for column in key
     )
 
 
@@ -49,7 +49,7 @@ def sort_clause(key: SortKey) -> str:
 def usable_prefix(key: SortKey, columns: Sequence[Column]) -> SortKey:
     """Return a key up to its first column that is missing or not sortable."""
     names = {fold(column.name) for column in columns if is_sortable(column)}
-    return key[: next((at for at, one in enumerate(key) if fold(one.name) not in names), len(key))]
+    return key[: next((at for at, column in enumerate(key) if fold(column.name) not in names), len(key))]
 
 
 def sort_terms(key: SortKey, columns: Sequence[Column]) -> list[tuple[str, str]]:
@@ -59,11 +59,11 @@ def sort_terms(key: SortKey, columns: Sequence[Column]) -> list[tuple[str, str]]
     zone maps compare bytes.
     """
     names, terms = [fold(column.name) for column in columns], []
-    for one in usable_prefix(key, columns):
-        at = names.index(fold(one.name))
+    for part in usable_prefix(key, columns):
+        at = names.index(fold(part.name))
         value = f"TRY_CAST(#{at + 1} AS {columns[at].type})"  # Arrow carries an enum as its text.
         terms.append(
-            (f"system.main.encode({value})" if columns[at].type == "VARCHAR" else value, one.direction)
+            (f"system.main.encode({value})" if columns[at].type == "VARCHAR" else value, part.direction)
         )
     return terms
 

@@ -166,7 +166,7 @@ class Statement:
     @cached_property
     def nested_writes(self) -> list[Statement]:
         """Return the writes in the statement's WITH clause."""
-        return [Statement(self.text[one.start : one.end]) for one in find_writable_ctes(self.text)]
+        return [Statement(self.text[cte.start : cte.end]) for cte in find_writable_ctes(self.text)]
 
     @cached_property
     def restarts_identity(self) -> bool:
@@ -278,7 +278,7 @@ class Statement:
     def executed_name(self) -> str:
         """Return the lowercase name in an EXECUTE, or an empty string, without lexing the arguments."""
         return (
-            "".join(fold(one.identifier) for one in leading(self.written, 2)[1:])
+            "".join(fold(lexeme.identifier) for lexeme in leading(self.written, 2)[1:])
             if self.verb == "EXECUTE"
             else ""
         )

@@ -26,7 +26,7 @@ def collapse_uniform_rows(sql: str) -> tuple[str, dict[int, int]]:
                 pieces.append(sql[position : before[-1].end])
                 position = row[-1].end
                 pairs = (pair for pair in zip(row, rows[0], strict=True) if pair[0].kind is Kind.PARAMETER)
-                like |= {int(one.text[1:]): int(first.text[1:]) for one, first in pairs}
+                like |= {int(lexeme.text[1:]): int(first.text[1:]) for lexeme, first in pairs}
     return "".join(pieces) + sql[position:], like
 
 

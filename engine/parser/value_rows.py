@@ -120,7 +120,7 @@ def parse_value_rows(sql: str) -> Rows | None:
         return None
     columns = [cells[at::width] for at in range(width)]
     clocks = frozenset(
-        at for at, column in enumerate(columns) if any(fold(one[0]) in _CLOCKS for one in column)
+        at for at, column in enumerate(columns) if any(fold(cell[0]) in _CLOCKS for cell in column)
     )
     if not all(fold(value) in _CLOCKS for at in clocks for value, _, _ in columns[at]):
         return None

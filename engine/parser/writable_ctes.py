@@ -101,8 +101,8 @@ def prepend_ctes(expressions: str, statement: str) -> str:
 
 def as_queries(text: str) -> str:
     """Replace each data-modifying CTE with a query of the same columns, so that the statement can be bound."""
-    for one in reversed([one for one in find_writable_ctes(text) if one.is_at_top]):
-        change = text[one.start : one.end]
+    for cte in reversed([cte for cte in find_writable_ctes(text) if cte.is_at_top]):
+        change = text[cte.start : cte.end]
         reader, parts, name = Reader(change), parse_dml(change), name_of_target(change)
         at = reader.find(0, "RETURNING")
         query = 'SELECT CAST(0 AS BIGINT) AS "Count"'
@@ -111,7 +111,7 @@ def as_queries(text: str) -> str:
             table = ".".join(map(quote_identifier, name))
             listed = without_schema(change[reader.lexemes[at].end :], ("main", *name)[-2], name[-1])
             query = f"SELECT {listed}\nFROM {table} AS {alias}"
-        text = text[: one.start] + query + text[one.end :]
+        text = text[: cte.start] + query + text[cte.end :]
     return text
 
 

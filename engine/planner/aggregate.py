@@ -56,7 +56,7 @@ def grouping_of(block: Block, binder: Binder) -> Grouping | str:
             if not found:
                 groups.append(item.unalias())
         if groups and not any(
-            one.find(exp.Column, exp.Star, exp.Columns, exp.PositionalColumn) for one in groups
+            group.find(exp.Column, exp.Star, exp.Columns, exp.PositionalColumn) for group in groups
         ):
             return "GROUP BY ALL ignores constants"
     elif group is not None:

@@ -178,7 +178,7 @@ def _scope_of(node: exp.Table) -> exp.Expr:
     if isinstance(parent, (exp.From, exp.Join)) and isinstance(parent.parent, (exp.Select, exp.Update)):
         # A PIVOT after a join applies to all that is joined so far.
         joins = parent.parent.args.get("joins") or ()
-        if not any(one.args.get("pivots") for one in (node, *joins, *(join.this for join in joins))):
+        if not any(source.args.get("pivots") for source in (node, *joins, *(join.this for join in joins))):
             return parent.parent
     return parent
 

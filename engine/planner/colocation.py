@@ -17,9 +17,9 @@ from .conditions import Conditions, JoinEquality
 def aligned(refs: Sequence[TableRef], conditions: Conditions) -> bool:
     """Return whether sharded tables are all co-located and joined, even transitively, on their whole shard keys."""
     reached = list(refs[:1])
-    for one in reached:  # The list grows during the loop.
+    for ref in reached:  # The list grows during the loop.
         reached += [
-            other for other in refs if other not in reached and _key_equated(one, other, conditions.links)
+            other for other in refs if other not in reached and _key_equated(ref, other, conditions.links)
         ]
     return len(reached) == len(refs)
 

@@ -273,9 +273,9 @@ def _propagate(conditions: Conditions, is_collated: Callable[[Table], bool]) -> 
                 )
                 known = conditions.comparisons[link.target]
                 if not any(
-                    (one.column, one.operator, one.constants)
+                    (other.column, other.operator, other.constants)
                     == (propagated.column, propagated.operator, propagated.constants)
-                    for one in known
+                    for other in known
                 ):
                     known.append(propagated)
                     changed = True

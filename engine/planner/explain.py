@@ -41,11 +41,11 @@ def explain(
     was one. `shard_of` returns a database shard's display name.
     """
     lines = [TIERS[plan.tier], f"  reason: {plan.reason}", *_total_lines(costs)]
-    lines += [f"  learned: {one}" for one in _feedback_lines(plan)]
+    lines += [f"  learned: {line}" for line in _feedback_lines(plan)]
     if plan.is_bound:
         actual = "" if costs is None else f", actually {_format_count(_actual_bytes(costs), 'byte')}"
         lines.append(f"  moved: about {_format_count(plan.estimated_bytes, 'byte')}{actual}")
-    lines += [f"  hint: {one}" for one in plan.hints]
+    lines += [f"  hint: {hint}" for hint in plan.hints]
     if nodes is not None:
         lines.append(f"  nodes: {_nodes_of(plan, node_of)} ({nodes})")
     if plan.tier is Tier.ROUTE:

@@ -38,7 +38,7 @@ def render_plan(values: Values, form: str) -> str:
 
 def _children(value: Any) -> list[Values]:
     """Return the child plan nodes in a JSON value: the value itself if it is a dict, or the dicts in a list."""
-    return [one for one in (value if isinstance(value, list) else [value]) if isinstance(one, dict)]
+    return [item for item in (value if isinstance(value, list) else [value]) if isinstance(item, dict)]
 
 
 def _yaml(values: Values) -> Iterator[str]:

@@ -54,9 +54,13 @@ def plan_fallback(used: Sources, parameters: Parameters, binder: Binder, reason:
     copies: list[Fragment] = []
     for key in dict.fromkeys(key for source in sources for key in source.scans):
         table = catalog.tables[key]
-        readers = [one for source, one in zip(sources, analyses, strict=True) if key in source.scans]
-        names = everywhere or _union(mentioned_names(one) if one else None for one in readers)
-        scans = [(one, ref) for one in readers if one for ref in one.refs if ref.table is table]
+        readers = [
+            analysis for source, analysis in zip(sources, analyses, strict=True) if key in source.scans
+        ]
+        names = everywhere or _union(mentioned_names(analysis) if analysis else None for analysis in readers)
+        scans = [
+            (analysis, ref) for analysis in readers if analysis for ref in analysis.refs if ref.table is table
+        ]
         route, where = _covering_scan(
             table, [] if needs_all_rows or None in readers else scans, parameters, binder
         )
@@ -85,17 +89,20 @@ def _covering_scan(
         return TableRoute(
             table, table.name, tuple(range(table.strategy.shard_count)), "any row may be used"
         ), ""
-    routes = [routers(one, collect(one, binder.is_collated))[ref].route(parameters) for one, ref in scans]
+    routes = [
+        routers(analysis, collect(analysis, binder.is_collated))[ref].route(parameters)
+        for analysis, ref in scans
+    ]
     shards = tuple(sorted({shard for route in routes for shard in route.shards}))
-    route = TableRoute(table, table.name, shards, "; ".join(dict.fromkeys(one.reason for one in routes)))
-    filters = dict.fromkeys(scan_filter(one, ref, binder) for one, ref in scans)
+    route = TableRoute(table, table.name, shards, "; ".join(dict.fromkeys(route.reason for route in routes)))
+    filters = dict.fromkeys(scan_filter(analysis, ref, binder) for analysis, ref in scans)
     return route, "" if "" in filters else f" WHERE {' OR '.join(filters)}"
 
 
 def scan_filter(analysis: Analysis, ref: TableRef, binder: Binder) -> str:
     """Return a scan's filters as one condition without the table alias, or an empty string."""
     filters = pushable_filters(analysis, ref, condition_translator(analysis, binder))
-    text = " AND ".join(f"({one.sql(dialect=DIALECT)})" for one in filters)
+    text = " AND ".join(f"({condition.sql(dialect=DIALECT)})" for condition in filters)
     lexemes = significant(text)
     for at in reversed(range(1, len(lexemes) - 3)):
         before, alias, dot, _, following = lexemes[at - 1 : at + 4]
@@ -118,23 +125,25 @@ def _names_used_through_stars(analyses: Sequence[Analysis | None]) -> frozenset[
     A `*` counts as harmless if it only feeds queries that select by name.
     """
     return _union(
-        mentioned_names(one, partial(_is_pass_through_star, is_view=at > 0))
-        if one and _reads_by_name(one.root)
+        mentioned_names(analysis, partial(_is_pass_through_star, is_view=at > 0))
+        if analysis and _reads_by_name(analysis.root)
         else None
-        for at, one in enumerate(analyses)
+        for at, analysis in enumerate(analyses)
     )
 
 
 def _reads_by_name(root: exp.Expr) -> bool:
     """Return whether no relation is used as a whole row or by column position."""
     if root.find(exp.Pivot, exp.Summarize, exp.Describe) or any(
-        one.columns for one in root.find_all(exp.TableAlias)
+        alias.columns for alias in root.find_all(exp.TableAlias)
     ):
         return False
     relations = {"unnamed_subquery"} | {
-        fold(one.name or one.this.name) for one in root.find_all(exp.Table, exp.TableAlias) if one.this
+        fold(node.name or node.this.name) for node in root.find_all(exp.Table, exp.TableAlias) if node.this
     }
-    return relations.isdisjoint([*(fold(one.name) for one in root.find_all(exp.Column)), *receivers(root)])
+    return relations.isdisjoint(
+        [*(fold(column.name) for column in root.find_all(exp.Column)), *receivers(root)]
+    )
 
 
 def _is_pass_through_star(star: exp.Star, *, is_view: bool) -> bool:

@@ -105,7 +105,7 @@ def _is_unambiguous(analysis: Analysis, ref: TableRef, column: exp.Column) -> bo
     name, joins = fold(column.name), list(ref.scope.find_all(exp.Join))
     if (
         column.table
-        or [one for one in analysis.refs_of(ref.scope) if name in one.column_names] != [ref]
+        or [other for other in analysis.refs_of(ref.scope) if name in other.column_names] != [ref]
         or not isinstance(column.find_ancestor(exp.Where, exp.Join), exp.Where)
     ):
         return False

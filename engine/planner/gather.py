@@ -68,7 +68,9 @@ def mentioned_names(
             return None
         if isinstance(node, exp.Anonymous) and str(node.this).upper() == "COLUMNS":
             return None
-    if any(one.alias and isinstance(one.this, exp.Table) for one in root.find_all(exp.Subquery)):
+    if any(
+        subquery.alias and isinstance(subquery.this, exp.Table) for subquery in root.find_all(exp.Subquery)
+    ):
         return None  # The alias of a parenthesized join may refer to its whole row.
     names = {
         fold(lexeme.identifier)
@@ -155,7 +157,7 @@ def gather(
         replacements.append(Replacement(start, ref.end, (opening, *pieces)))
     merge: list[str | FragmentSlot] = []
     position = 0
-    for replacement in sorted(replacements, key=lambda one: one.start):
+    for replacement in sorted(replacements, key=lambda item: item.start):
         merge += [analysis.text[position : replacement.start], *replacement.pieces]
         position = replacement.end
     merge.append(analysis.text[position:])
@@ -166,7 +168,7 @@ def gather(
 def _where(analysis: Analysis, ref: TableRef, portable: Portable) -> str:
     """Return ` AS alias WHERE …` with the filters that concern one table alone, or "" if there are none."""
     filters = " AND ".join(
-        f"({one.sql(dialect=DIALECT)})" for one in pushable_filters(analysis, ref, portable)
+        f"({condition.sql(dialect=DIALECT)})" for condition in pushable_filters(analysis, ref, portable)
     )
     return f" AS {quote_identifier(ref.name)} WHERE {filters}" if filters else ""
 

@@ -193,7 +193,7 @@ def two_phase_aggregate(
         exported=True,
         merge="finalize(combine_aggr({0}))",
         restored=restored_state(
-            name, kinds.arguments, [one.sql(dialect=DIALECT) for one in arguments_of(call)]
+            name, kinds.arguments, [argument.sql(dialect=DIALECT) for argument in arguments_of(call)]
         ),
     )
 

@@ -89,7 +89,7 @@ class RoutedShape:
         """Return the single shard for these values and the row filter of each table, or None without such a shard."""
         if (shard := self.shard(parameters, literals)) is None:
             return None
-        return shard, [one.filter.bind(parameters, literals) for one in self.routers]
+        return shard, [router.filter.bind(parameters, literals) for router in self.routers]
 
     def unique_values(
         self, parameters: Parameters, literals: Sequence[str]
@@ -242,7 +242,9 @@ class _Planner:
         if self._query is not None and not self._is_remote:
             analysis = self._query.analysis
             scans = () if isinstance(analysis.root, exp.Describe) else self._routers[0].values()
-            plan = replace(plan, reads_more=bool(analysis.others), filters=tuple(one.filter for one in scans))
+            plan = replace(
+                plan, reads_more=bool(analysis.others), filters=tuple(router.filter for router in scans)
+            )
         used = tuple(router for by_ref in self._routers for router in by_ref.values())
         return Planned(plan, self._text, self._shape, used)
 

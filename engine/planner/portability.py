@@ -42,6 +42,6 @@ def _portable(text: str, binder: Binder, is_faithful: bool, condition: exp.Expr)
         for name, after in pairwise(lexemes)
         if after.text == "("
     )
-    if any(one and (one.kind == "macro" or not one.consistent) for one in called):
+    if any(function and (function.kind == "macro" or not function.consistent) for function in called):
         return None
     return exp.Var(this=own) if binder.same_meaning(text, f"{text[:start]} {own} {text[end:]}") else None

@@ -37,8 +37,12 @@ def prune(
     if route.table.is_reference or len(route.shards) < 2 or route.left_out:
         return route
     kinds = {fold(column.name): column.type for column in route.table.columns}
-    used = [one for one in comparisons if _bounded_type(kinds.get(fold(one.column), "")) is not None]
-    by_value = any(constant.parameter is not None for one in used for constant in one.constants)
+    used = [
+        comparison
+        for comparison in comparisons
+        if _bounded_type(kinds.get(fold(comparison.column), "")) is not None
+    ]
+    by_value = any(constant.parameter is not None for comparison in used for constant in comparison.constants)
     wanted = _restrictions(used, kinds, parameters)
     if not wanted or (by_value and len(route.shards) < MIN_SHARDS_TO_REPLAN):
         return route
@@ -54,7 +58,7 @@ def prune(
     provisional = by_value or any(known[shard] is None for shard in route.shards)
     if not pruned:
         return replace(route, provisional=provisional)
-    texts = dict.fromkeys(one.text for one in used if fold(one.column) in wanted)
+    texts = dict.fromkeys(comparison.text for comparison in used if fold(comparison.column) in wanted)
     return replace(
         route,
         shards=tuple(shard for shard in route.shards if shard not in pruned),
@@ -80,7 +84,9 @@ def prune_by_key(
     values = None if named is None else lookup_values(named[1], parameters)
     if named is None or values is None:
         return route
-    by_value = any(constant.parameter is not None for one, _, _ in named[1] for constant in one.constants)
+    by_value = any(
+        constant.parameter is not None for comparison, _, _ in named[1] for constant in comparison.constants
+    )
     if by_value and len(route.shards) < MIN_SHARDS_TO_REPLAN and not (is_alone and len(values) == 1):
         return route
     lacking = statistics.lacking(route.table, named[0], values)
@@ -90,7 +96,7 @@ def prune_by_key(
     return replace(
         route,
         shards=tuple(shard for shard in route.shards if shard not in lacking),
-        reason=f"the unique key {named[0].name}: {' and '.join(one.text for one, _, _ in named[1])}",
+        reason=f"the unique key {named[0].name}: {' and '.join(comparison.text for comparison, _, _ in named[1])}",
         left_out=tuple((route.table.placements[shard], lacking[shard]) for shard in pruned),
         provisional=by_value,
     )

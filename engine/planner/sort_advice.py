@@ -45,7 +45,7 @@ def filters_in(sql: str, catalog: Catalog) -> Iterator[Filter]:
     for ref in analysis.refs:
         if not isinstance(ref.scope, exp.Select) or (where := ref.scope.args.get("where")) is None:
             continue
-        sortable = {fold(one.name): one.name for one in ref.table.columns if is_sortable(one)}
+        sortable = {fold(column.name): column.name for column in ref.table.columns if is_sortable(column)}
         equal, ranged = set[str](), set[str]()
         for condition in conjuncts(where.this):
             column = _compared_column(condition)
@@ -63,9 +63,13 @@ def suggested_key(weights: Mapping[Filter, float]) -> SortKey:
     names: list[str] = []
     while len(names) < _MAX_COLUMNS:
         scores = defaultdict[str, float](float)
-        for one, weight in weights.items():
-            for name in (one.equal | one.ranged).difference(names) if one.equal.issuperset(names) else ():
-                scores[name] += weight * (2 if name in one.equal else 1)
+        for table_filter, weight in weights.items():
+            for name in (
+                (table_filter.equal | table_filter.ranged).difference(names)
+                if table_filter.equal.issuperset(names)
+                else ()
+            ):
+                scores[name] += weight * (2 if name in table_filter.equal else 1)
         if not scores:
             break
         names.append(max(sorted(scores), key=scores.__getitem__))

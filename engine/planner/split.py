@@ -233,7 +233,7 @@ def _select_of(parts: Mapping[str, exp.Expr | Sequence[exp.Expr] | None]) -> exp
     """Build a SELECT from copies of these clauses, because sqlglot would reparent the originals."""
     return exp.Select(
         **{
-            name: part.copy() if isinstance(part, exp.Expr) else [one.copy() for one in part]
+            name: part.copy() if isinstance(part, exp.Expr) else [node.copy() for node in part]
             for name, part in parts.items()
             if part
         }

@@ -71,9 +71,13 @@ def condition_span(text: str, condition: exp.Expr) -> tuple[int, int] | None:
         return None
     first, last, lexemes = min(known), max(known), significant(text)
     starts = [
-        one.end for one in reversed(lexemes) if one.end <= first and one.text.upper() in _BEFORE_CONDITION
+        lexeme.end
+        for lexeme in reversed(lexemes)
+        if lexeme.end <= first and lexeme.text.upper() in _BEFORE_CONDITION
     ]
-    ends = [one.start for one in lexemes if one.start > last and one.text.upper() in _AFTER_CONDITION]
+    ends = [
+        lexeme.start for lexeme in lexemes if lexeme.start > last and lexeme.text.upper() in _AFTER_CONDITION
+    ]
     spans = product(starts[:_MAX_BOUNDARIES], [*ends, len(text)][:_MAX_BOUNDARIES])
     wanted = exp.Paren(this=condition.copy())
     return next(((start, end) for start, end in spans if parse(f"({text[start:end]}\n)") == wanted), None)

@@ -25,7 +25,7 @@ def push_subqueries(query: Query, binder: Binder) -> list[Replacement]:
             continue
         refs = _refs_inside(analysis, select)
         span = _span_of(analysis, refs)
-        if span is None or any(one.start <= span[0] < one.end for one in found):
+        if span is None or any(other.start <= span[0] < other.end for other in found):
             continue
         text = analysis.text[span[0] : span[1]]
         name = f"fragment_{len(found) + 1}"

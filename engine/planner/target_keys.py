@@ -41,7 +41,7 @@ def semi_join_filters(
     sources = [ref for ref in refs if ref is target_ref(analysis)]
     # No other local table may propagate keys: the write rereads it at a later snapshot, and has not locked it.
     for source in sources:  # The list grows, by each table at most once.
-        for ref in (one for one in refs if one not in sources and one.table.is_distributed):
+        for ref in (ref for ref in refs if ref not in sources and ref.table.is_distributed):
             for column, other in _equalities(analysis, source, ref):
                 condition = _semi_join_sql(source, needed[source], column, other)
                 # DuckDB casts between more types for `=` than for IN.
@@ -122,7 +122,7 @@ def _equalities(analysis: Analysis, source: TableRef, ref: TableRef) -> Iterator
         conditions = _where(scope)
     else:
         return
-    hidden = {fold(ref.name), *ref.column_names, *(fold(one.alias) for one in scope.expressions)}
+    hidden = {fold(ref.name), *ref.column_names, *(fold(item.alias) for item in scope.expressions)}
     for condition in conditions:
         sides = [side.unnest() for side in condition.iter_expressions()]
         for own, other in (sides, sides[::-1]) if isinstance(condition, exp.EQ) else ():
@@ -132,8 +132,8 @@ def _equalities(analysis: Analysis, source: TableRef, ref: TableRef) -> Iterator
                 and columns
                 and all(isinstance(node, _ARITHMETIC) for node in other.walk())
                 and all(
-                    _is_column_of(one, source) and fold(one.table or one.name) not in hidden
-                    for one in columns
+                    _is_column_of(column, source) and fold(column.table or column.name) not in hidden
+                    for column in columns
                 )
             ):
                 yield own.name, other
@@ -147,12 +147,14 @@ def _scope_of(ref: TableRef) -> exp.Expr | None:
 def _join_conditions(root: exp.Expr) -> list[exp.Expr]:
     """Return the conditions on every joined row of a write, or none unless all its joins are inner joins."""
     joins = list(root.find_all(exp.Join))
-    if any(one.side or one.kind.upper() not in ("", "INNER", "CROSS") or one.method for one in joins):
+    if any(join.side or join.kind.upper() not in ("", "INNER", "CROSS") or join.method for join in joins):
         return []
-    own = [one for one in joins if one.find_ancestor(exp.Select, exp.Subquery, exp.Pivot) is None]
+    own = [join for join in joins if join.find_ancestor(exp.Select, exp.Subquery, exp.Pivot) is None]
     on = [condition for join in own for condition in conjuncts(join.args.get("on"))]
     # A bare name in ON means a column of that join, even if the target has one of the same name.
-    return _where(root) + [one for one in on if all(column.table for column in one.find_all(exp.Column))]
+    return _where(root) + [
+        condition for condition in on if all(column.table for column in condition.find_all(exp.Column))
+    ]
 
 
 def _where(scope: exp.Expr) -> list[exp.Expr]:

@@ -30,7 +30,11 @@ def matched_unique_key(
     """
     if not (keys := table.global_keys):
         return None
-    equal = {fold(one.column): one for one in reversed(comparisons) if one.operator is Operator.IN}
+    equal = {
+        fold(comparison.column): comparison
+        for comparison in reversed(comparisons)
+        if comparison.operator is Operator.IN
+    }
     kinds = {column.name: column.type for column in table.columns}
     for key in keys:
         if key.is_plain and all(fold(name) in equal for name in key.columns):

@@ -72,7 +72,7 @@ class BoundRelation(FetchMethods):
     @property
     def description(self) -> list[tuple[str, DuckDBPyType, None, None, None, None, None]]:
         """Return the name and type of each column, in PEP 249 format."""
-        return [(one.name, sqltype(one.type), None, None, None, None, None) for one in self._columns]
+        return [(column.name, sqltype(column.type), None, None, None, None, None) for column in self._columns]
 
     @property
     def shape(self) -> tuple[int, int]:

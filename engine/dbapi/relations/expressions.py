@@ -191,8 +191,8 @@ class Expression:
 
     def over(self, partition_by: Any = (), order_by: Any = ()) -> Expression:
         """Apply the function over a window. Each argument is a column name, an expression, or a list of those."""
-        partition = ", ".join(str(one) for one in _columns(partition_by))
-        order = ", ".join(one.as_order() for one in _columns(order_by))
+        partition = ", ".join(str(column) for column in _columns(partition_by))
+        order = ", ".join(column.as_order() for column in _columns(order_by))
         clauses = (partition and f"PARTITION BY {partition}", order and f"ORDER BY {order}")
         return Expression(f"{self} OVER ({' '.join(filter(None, clauses))})")
 
@@ -234,7 +234,7 @@ def _operands(values: Iterable[Any]) -> str:
 def _columns(given: Any) -> list[Expression]:
     """Convert a column name, an expression, or a list of those to a list of expressions."""
     several = given if isinstance(given, (list, tuple)) else [given]
-    return [one if isinstance(one, Expression) else ColumnExpression(one) for one in several]
+    return [column if isinstance(column, Expression) else ColumnExpression(column) for column in several]
 
 
 def _case(before: str, condition: Any, value: Any) -> Expression:
@@ -281,7 +281,7 @@ def SQLExpression(expression: str) -> Expression:
         text, alias = snippets.checked_fragment(text[: lexemes[-2].start]), lexemes[-1].identifier
     if len(snippets.split_list(text)) != 1:
         raise InvalidInputException(f"expected one expression, got a list: {text}")
-    is_closed = len(lexemes) == 1 or any(one.text == "*" for one in lexemes[:1] + lexemes[-1:])
+    is_closed = len(lexemes) == 1 or any(lexeme.text == "*" for lexeme in lexemes[:1] + lexemes[-1:])
     return Expression(text if is_closed else f"({text})", alias)
 
 

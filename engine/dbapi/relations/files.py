@@ -41,7 +41,7 @@ _TYPE_OPTIONS = frozenset({"types", "columns", "hive_types", "auto_type_candidat
 def reader_call(function: str, path: Any, options: Mapping[str, Any]) -> str:
     """Return the table function call that reads a file, a list of files or a glob pattern."""
     paths = path if isinstance(path, (list, tuple)) else [path]
-    if not all(isinstance(one, (str, os.PathLike)) for one in paths):
+    if not all(isinstance(path, (str, os.PathLike)) for path in paths):
         raise InvalidInputException(
             f"{function} requires a file name, a list of file names or an open file, not {path!r}"
         )

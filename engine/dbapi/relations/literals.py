@@ -54,7 +54,7 @@ def literal(value: Any) -> str:
         case list() | tuple():
             return f"[{', '.join(map(literal, value))}]"
         case Mapping():
-            pairs = ", ".join(f"{literal(key)}: {literal(one)}" for key, one in value.items())
+            pairs = ", ".join(f"{literal(key)}: {literal(item)}" for key, item in value.items())
             is_struct = value and all(isinstance(key, str) for key in value)
             return f"{{{pairs}}}" if is_struct else f"MAP {{{pairs}}}"
         case duck.Value():

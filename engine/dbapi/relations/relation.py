@@ -81,7 +81,7 @@ class Relation(BoundRelation):
 
     def group_by(self, *columns: str | Expression) -> Groups:
         """Group the rows by these columns, for a following `agg`."""
-        return Groups(self, _items([_column(one) for one in columns]))
+        return Groups(self, _items([_column(column) for column in columns]))
 
     def order(self, order_expr: Any) -> Relation:
         """Sort the rows by an ORDER BY list."""
@@ -114,7 +114,7 @@ class Relation(BoundRelation):
         """Remove duplicate rows. With `on`, keep one row per distinct value of those columns."""
         if on is not None:
             several = on if isinstance(on, (list, tuple)) else [on]
-            keys = _sql([_column(one) for one in several], str)
+            keys = _sql([_column(column) for column in several], str)
             return self._derive_from_sql("DISTINCT", f"SELECT DISTINCT ON ({keys}) * FROM {self._as_table()}")
         query = self._query.nested(self.alias) if self._query.is_limited or self._query.order else self._query
         return self._derive("DISTINCT", query.distinct())
@@ -207,7 +207,8 @@ class Relation(BoundRelation):
                 values = [f"{function}({name})::DOUBLE" for function in _STATISTICS]
             else:
                 values = [
-                    "NULL" if one in _NUMERIC_STATISTICS else f"{one}({name})::VARCHAR" for one in _STATISTICS
+                    "NULL" if statistic in _NUMERIC_STATISTICS else f"{statistic}({name})::VARCHAR"
+                    for statistic in _STATISTICS
                 ]
             items.append(f"unnest([{', '.join(values)}]) AS {name}")
         return self._derive_from_sql("PROJECTION", f"SELECT {', '.join(items)} FROM {self._as_table()}")
@@ -500,15 +501,15 @@ def _sql(given: Any, of_expression: Callable[[Expression], str]) -> str:
     """Convert SQL text, an `Expression`, or a list of those into one comma-separated SQL string."""
     several = given if isinstance(given, (list, tuple)) else [given]
     parts = [
-        of_expression(one) if isinstance(one, Expression) else snippets.checked_fragment(one)
-        for one in several
+        of_expression(item) if isinstance(item, Expression) else snippets.checked_fragment(item)
+        for item in several
     ]
     return ", ".join(snippets.split_list(snippets.checked_fragment(", ".join(parts))))
 
 
 def _items(given: Sequence[Any]) -> str:
     """Convert the arguments of `project` to a select list. A single string is SQL, and several are names."""
-    return _sql(given[0] if len(given) == 1 else [_column(one) for one in given], Expression.as_select)
+    return _sql(given[0] if len(given) == 1 else [_column(column) for column in given], Expression.as_select)
 
 
 def _column(given: Any) -> Any:

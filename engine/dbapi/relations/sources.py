@@ -82,7 +82,7 @@ class Sources:
             text = " " * last.start + last.text[: lexemes[-1].end]
             if classify(text).kind is not StatementKind.QUERY or lexemes[0].upper in _RUN_AT_ONCE:
                 has_data = lexemes[0].upper in ("CALL", "EXECUTE") or any(
-                    one.upper == "RETURNING" for one in lexemes
+                    lexeme.upper == "RETURNING" for lexeme in lexemes
                 )
                 result = self._run_now(text, parameters, named, exact_arrow if has_data else None)
                 return outcome(connection, result, alias)
@@ -114,24 +114,24 @@ class Sources:
         if not objects:
             return text, {}
         named = tables_in(text)
-        sources = {name: self.source_of(one) for name, one in objects.items() if fold(name) in named}
+        sources = {name: self.source_of(value) for name, value in objects.items() if fold(name) in named}
         text, frames = inline_sources(text, sources)
         return text, frames | {
-            name: one
-            for name, one in objects.items()
-            if name not in sources and not isinstance(one, BoundRelation)
+            name: value
+            for name, value in objects.items()
+            if name not in sources and not isinstance(value, BoundRelation)
         }
 
     def inline(
         self, text: str, parameters: Parameters, objects: dict[str, Any]
     ) -> tuple[str, Parameters, dict[str, Any]]:
         """Replace the lazy relations that SQL names by subqueries. Return the SQL, parameters and DataFrames."""
-        relations = {name: one for name, one in objects.items() if isinstance(one, BoundRelation)}
+        relations = {name: value for name, value in objects.items() if isinstance(value, BoundRelation)}
         text, frames = self._inline_objects(text, relations)
         return (
             text,
             parameters,
-            frames | {name: one for name, one in objects.items() if name not in relations},
+            frames | {name: value for name, value in objects.items() if name not in relations},
         )
 
     def source_of(self, named: object) -> Source:

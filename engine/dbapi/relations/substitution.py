@@ -76,7 +76,7 @@ def inline_sources(text: str, sources: Mapping[str, Source]) -> tuple[str, dict[
     # The table being created or written is not replaced.
     target = None if lexemes[0].upper == "COPY" else start_of_target(lexemes)
     parts, end, frames = [], 0, dict[str, object]()
-    for found in sorted(_tables(lexemes), key=lambda one: one.start):
+    for found in sorted(_tables(lexemes), key=lambda reference: reference.start):
         source = by_name.get(fold(found.name[0]))
         if source is None or at[found.start] == target:
             continue
@@ -102,19 +102,21 @@ def inline_sources(text: str, sources: Mapping[str, Source]) -> tuple[str, dict[
 
 def tables_in(text: str) -> set[str]:
     """Return the lowercase names of the tables that SQL refers to without a schema."""
-    return {fold(one.name[0]) for one in _tables(significant(text))}
+    return {fold(reference.name[0]) for reference in _tables(significant(text))}
 
 
 def _tables(lexemes: list[Lexeme]) -> list[Reference]:
     """Return a statement's references to tables whose names have no schema."""
     return [
-        one for one in references(lexemes).names if one.sort is ReferenceKind.RELATION and len(one.name) == 1
+        reference
+        for reference in references(lexemes).names
+        if reference.sort is ReferenceKind.RELATION and len(reference.name) == 1
     ]
 
 
 def _call_around(index: int, lexemes: list[Lexeme]) -> tuple[int, int]:
     """Return the first and last lexeme index of `query_table('name')`. Reject other calls that name a relation."""
-    around = [one.upper or one.text for one in lexemes[max(index - 2, 0) : index + 2]]
+    around = [lexeme.upper or lexeme.text for lexeme in lexemes[max(index - 2, 0) : index + 2]]
     if around[:2] != ["QUERY_TABLE", "("] or around[3:] != [")"]:
         raise NotSupportedError(
             f"cannot pass Python relation {lexemes[index].text} to this function",
@@ -149,5 +151,5 @@ def _defines_cte(lexemes: list[Lexeme], index: int) -> bool:
         return False
     if index + 1 < len(lexemes) and lexemes[index + 1].text == "(":
         index = matching_parenthesis(lexemes, index + 1) or index
-    following = [one.upper or one.text for one in lexemes[index + 1 : index + 3]]
+    following = [lexeme.upper or lexeme.text for lexeme in lexemes[index + 1 : index + 3]]
     return following in (["AS", "("], ["AS", "NOT"], ["AS", "MATERIALIZED"], ["USING", "KEY"])

@@ -33,7 +33,7 @@ class DuckraftImpl(DefaultImpl):
         metadata_indexes: set[Any],
     ) -> None:
         """Exclude unique constraints that already exist from the comparison, since DuckDB names them itself."""
-        existing = {tuple(one.columns.keys()): one for one in conn_uniques}
+        existing = {tuple(constraint.columns.keys()): constraint for constraint in conn_uniques}
         for wanted in list(metadata_unique_constraints):
             found = existing.get(tuple(wanted.columns.keys()))
             if found is not None:

@@ -46,15 +46,15 @@ def computed_name_edits(
         if fold(call.name[-1]) == "query_table" and len(given) == 1 and given[0].kind in _NAMES:
             yield Edit(start, end, quote_string(given[0].text))
         elif all(
-            one.kind in (Kind.STRING, Kind.NUMBER, Kind.SYMBOL) or one.upper in _EVALUABLE_WORDS
-            for one in given
+            lexeme.kind in (Kind.STRING, Kind.NUMBER, Kind.SYMBOL) or lexeme.upper in _EVALUABLE_WORDS
+            for lexeme in given
         ):
             with at_position(start + 1):  # Run it as a statement, so that privileges are checked.
                 ((value,),) = context.run(f"SELECT {sql[start:end]}").fetchall()
             if isinstance(value, str):
                 yield Edit(start, end, quote_string(value))
             elif isinstance(value, list):
-                yield Edit(start, end, f"[{', '.join(quote_string(str(one)) for one in value)}]")
+                yield Edit(start, end, f"[{', '.join(quote_string(str(item)) for item in value)}]")
         else:
             raise NotSupportedError(
                 f"cannot resolve this argument of {call.name[-1]}() using the search path",
@@ -67,12 +67,16 @@ def tables_of_macros(
     lexemes: list[Lexeme], found: References, definitions: Iterable[Definition]
 ) -> list[Reference]:
     """Return the table names that macro calls pass on to `query_table`."""
-    calls = [one for one in found.names if one.sort is ReferenceKind.FUNCTION and one.receiver is None]
-    called = {fold(one.name[-1]) for one in calls}
+    calls = [
+        reference
+        for reference in found.names
+        if reference.sort is ReferenceKind.FUNCTION and reference.receiver is None
+    ]
+    called = {fold(call.name[-1]) for call in calls}
     reading = {
-        fold(one.name): _table_parameters(one.sql)
-        for one in definitions
-        if one.kind.startswith("MACRO") and fold(one.name) in called
+        fold(definition.name): _table_parameters(definition.sql)
+        for definition in definitions
+        if definition.kind.startswith("MACRO") and fold(definition.name) in called
     }
     names: list[Reference] = []
     for call in calls:
@@ -88,7 +92,7 @@ def tables_of_macros(
 def _is_plain(given: list[Lexeme]) -> bool:
     """Return whether an argument is a string literal, optionally cast, or a list of string literals."""
     if given[0].text == "[":
-        return all(one.kind is Kind.STRING or one.text in "[,]" for one in given)
+        return all(lexeme.kind is Kind.STRING or lexeme.text in "[,]" for lexeme in given)
     return given[0].kind is Kind.STRING and (len(given) == 1 or (given[1].text == "::" and len(given) <= 5))
 
 
@@ -104,7 +108,7 @@ def _table_parameters(definition: str) -> list[tuple[int, str]]:
     """Return the position and name of each macro parameter that names a table."""
     read = {fold(name) for name in _READ.findall(definition)}
     lexemes = significant(definition) if read else []
-    opening = next((index for index, one in enumerate(lexemes) if one.text == "("), len(lexemes))
+    opening = next((index for index, lexeme in enumerate(lexemes) if lexeme.text == "("), len(lexemes))
     names = [fold(given[0].identifier) for given in _parenthesized_items(lexemes, opening)]
     return [(position, name) for position, name in enumerate(names) if name in read]
 
@@ -112,7 +116,7 @@ def _table_parameters(definition: str) -> list[tuple[int, str]]:
 def _arguments(lexemes: list[Lexeme], call: Reference) -> Iterator[list[Lexeme]]:
     """Yield the lexemes of each argument of a function call."""
     return _parenthesized_items(
-        lexemes, next(index for index, one in enumerate(lexemes) if one.start >= call.end)
+        lexemes, next(index for index, lexeme in enumerate(lexemes) if lexeme.start >= call.end)
     )
 
 

@@ -51,7 +51,9 @@ class Namespace:
         if key[0] == HOME and sort is not ReferenceKind.INDEX:
             return key in self._in_catalog(sort)
         if key[0] == "temp" and sort is ReferenceKind.RELATION:
-            return key[1] == "main" and any(fold(one) == key[2] for one in self._context.temporaries.names)
+            return key[1] == "main" and any(
+                fold(temporary) == key[2] for temporary in self._context.temporaries.names
+            )
         may_have = self._context.temporaries.has_state if key[0] == "temp" else True
         return may_have and key in self._in_duckdb(sort)
 
@@ -81,7 +83,7 @@ class Namespace:
                 self._context.connections.gateway, f"SELECT database_name, schema_name, {_LISTS[sort]}"
             )
             self._duckdb_names[sort] = frozenset(
-                (fold(one), fold(two), fold(name)) for one, two, name in rows
+                (fold(database), fold(schema), fold(name)) for database, schema, name in rows
             )
         return self._duckdb_names[sort]
 

@@ -63,7 +63,11 @@ class Qualifier:
         """Return the schema in which to create an object, or None if its name needs no qualification."""
         if created.sort is ReferenceKind.SCHEMA:
             return PathEntry(self._database, MAIN) if len(created.name) == 1 else None
-        existing = (one for one in self._candidates(created, self._path_entries) if self._has_schema(one))
+        existing = (
+            candidate
+            for candidate in self._candidates(created, self._path_entries)
+            if self._has_schema(candidate)
+        )
         place = next(existing, None)
         if place is None and len(created.name) == 1:
             raise ProgrammingError(

@@ -65,11 +65,11 @@ def _tables_read(context: Context, sql: str) -> set[str] | None:
         lexemes = significant(texts.pop())
         if volatile_call(lexemes) is not None:
             return None
-        for one in references(lexemes).names:
-            if one.sort is not ReferenceKind.RELATION and one.sort is not ReferenceKind.FUNCTION:
+        for reference in references(lexemes).names:
+            if reference.sort is not ReferenceKind.RELATION and reference.sort is not ReferenceKind.FUNCTION:
                 continue
-            name = fold(one.name[-1])
-            if not _is_known(context, one):
+            name = fold(reference.name[-1])
+            if not _is_known(context, reference):
                 return None
             if name not in seen:
                 seen.add(name)

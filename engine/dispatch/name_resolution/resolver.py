@@ -193,7 +193,7 @@ class Resolver:
             return False
         # Check the local catalog first, because these commands must also work without a primary.
         name, catalog = fold(words[1]), self._context.gateway.catalog
-        if name not in {*(one[-1] for one in catalog.objects()), *self._context.temporaries.names}:
+        if name not in {*(key[-1] for key in catalog.objects()), *self._context.temporaries.names}:
             return False
         self._has_names = True
         return not self.undefined([name])
@@ -239,9 +239,9 @@ def _string_target_edits(
     """Yield an edit that turns a statement's target table from a string literal into an identifier."""
     at = start_of_target(lexemes)
     start = lexemes[at].start if 0 < at < len(lexemes) and lexemes[at].kind is Kind.STRING else None
-    for one in (*head.used, *found.names, *filter(None, [head.made])):
-        if one.start == start and not any(edit.start == start for edit in edits):
-            yield Edit(one.start, one.end, quote_identifier(one.name[0]))
+    for reference in (*head.used, *found.names, *filter(None, [head.made])):
+        if reference.start == start and not any(edit.start == start for edit in edits):
+            yield Edit(reference.start, reference.end, quote_identifier(reference.name[0]))
 
 
 def _is_duckraft_show(lexemes: list[Lexeme]) -> bool:

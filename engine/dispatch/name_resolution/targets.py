@@ -78,7 +78,7 @@ def head_of(lexemes: list[Lexeme]) -> Head:
         if lexemes[3].kind is Kind.STRING:
             return Head(len(words), references_in_string(lexemes[3], ReferenceKind.RELATION))
         bare = _name_list(lexemes, 3, ReferenceKind.RELATION)[0]
-        return Head(len(words), [replace(one, in_string=True) for one in bare])
+        return Head(len(words), [replace(reference, in_string=True) for reference in bare])
     return Head()
 
 

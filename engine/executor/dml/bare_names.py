@@ -79,8 +79,8 @@ def _column_names(connection: duck.Connection, pieces: Sequence[Piece]) -> Itera
 def _references(node: Any, hidden: frozenset[str]) -> Iterator[tuple[int, list[str]]]:
     """Yield (byte offset, name parts) for each column in a DuckDB syntax tree, except `hidden` lambda parameters."""
     if isinstance(node, list):
-        for one in node:
-            yield from _references(one, hidden)
+        for child in node:
+            yield from _references(child, hidden)
     if not isinstance(node, dict) or node.get("class") == "SUBQUERY":
         return
     if node.get("class") == "COLUMN_REF":

@@ -78,8 +78,14 @@ def _reads_only_uploaded_rows(context: Context, query: str) -> bool:
     if context.connections.uploaded_rows is None or context.gateway.calls_macro(query):
         return False
     found = references_in(query)
-    sources = (one for one in found.names if one.sort is ReferenceKind.RELATION or one.is_source)
-    return not (found.computes_names or found.queries) and all(one.name == (INPUT_ROWS,) for one in sources)
+    sources = (
+        reference
+        for reference in found.names
+        if reference.sort is ReferenceKind.RELATION or reference.is_source
+    )
+    return not (found.computes_names or found.queries) and all(
+        source.name == (INPUT_ROWS,) for source in sources
+    )
 
 
 def _needs_only_parent_checks(context: Context, target: WriteTarget) -> bool:

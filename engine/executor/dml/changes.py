@@ -71,7 +71,9 @@ def has_dml_ctes(context: Context, statement: Statement) -> bool:
     if not statement.nested_writes or statement.kind in _RUN_NOTHING:
         return False
     names = [
-        one.target for one in (*statement.nested_writes, statement) if not targets_temporary(context, one)
+        write.target
+        for write in (*statement.nested_writes, statement)
+        if not targets_temporary(context, write)
     ]
     return any(name and context.gateway.find_placed(name) is not None for name in names)
 
@@ -96,8 +98,8 @@ def with_native_changes(context: Context, statement: Statement, run: Callable[[]
     found = (
         statement.nested_writes if statement.kind in (StatementKind.QUERY, StatementKind.ROW_LOCKS) else []
     )
-    for one in found:
-        record_native_write(context, one)
+    for target in found:
+        record_native_write(context, target)
     result = run()
     if found:  # DuckDB would roll the changes back if the client closed the result before its last row.
         result.complete(context.gateway.scratch.path)
@@ -153,11 +155,11 @@ def _run(
         for target in targets:
             derived_tables.check_write(context, target.table, sql)
             context.security.prepare_for(
-                " ".join(one.default or "" for one in insertable_columns(gateway, target.table))
+                " ".join(column.default or "" for column in insertable_columns(gateway, target.table))
             )
         targets = narrow_targets(context, statement, parameters, targets)
         if Hint.ROWS_LOCKED in context.call.request.hints:
-            targets = tuple(one if one.breaks else replace(one, keys=()) for one in targets)
+            targets = tuple(target if target.breaks else replace(target, keys=()) for target in targets)
         if may_batch and not connections.row_guards:
             targets = as_batch(context, statement, targets)
         context.execution.shards = {
@@ -214,8 +216,8 @@ def _by_participant(targets: Sequence[WriteTarget]) -> list[list[WriteTarget]]:
 
     A TRUNCATE may have both.
     """
-    kinds = sorted({one.table.is_distributed for one in targets})
-    return [[one for one in targets if one.table.is_distributed == kind] for kind in kinds] or [[]]
+    kinds = sorted({target.table.is_distributed for target in targets})
+    return [[target for target in targets if target.table.is_distributed == kind] for kind in kinds] or [[]]
 
 
 def _lock_read(context: Context, sql: str, targets: Sequence[WriteTarget]) -> None:
@@ -223,7 +225,7 @@ def _lock_read(context: Context, sql: str, targets: Sequence[WriteTarget]) -> No
     from ...gateway.connections.referenced_names import reachable_tables
 
     if guards := context.connections.row_guards:
-        sql = " ".join([sql, *(one.text for one in guards.values())])
+        sql = " ".join([sql, *(guard.text for guard in guards.values())])
     elif targets and all(target.keys is not None for target in targets):
         return  # A write with known keys reads nothing else.
     catalog = context.gateway.catalog

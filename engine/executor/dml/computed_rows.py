@@ -110,11 +110,11 @@ class Target:
         pieces = with_qualifiers(piece, self.qualifiers) if self.qualifiers else [piece]
         if self.parts.alias is not None:
             return pieces
-        return [part for one in pieces for part in unqualified(one, self.table.schema, self.table.name)]
+        return [part for piece in pieces for part in unqualified(piece, self.table.schema, self.table.name)]
 
     def assigned(self, column: str, value: Piece | None) -> Assignment:
         """Pair a column with the SQL of its new value, or of its default for None. DuckDB has validated the column."""
-        known = next(one for one in self.columns if fold(one.column.name) == fold(column))
+        known = next(entry for entry in self.columns if fold(entry.column.name) == fold(column))
         if value is not None:
             return Assignment(known.column.name, tuple(self.own(value)))
         return Assignment(known.column.name, (Piece(known.default or "NULL", None),))
@@ -135,7 +135,7 @@ def target_of(
     """
     described = described_columns(gateway, table)
     # If no shard can match, the statement is still evaluated on one, which finds no rows.
-    identity = identity_of(gateway, table, [one.column for one in described.insertable])
+    identity = identity_of(gateway, table, [entry.column for entry in described.insertable])
     identity = replace(identity, by_number="rowid" in text.lower())
     alias = parts.alias or table.name
     parts = with_whole_rows(parts, alias, [column.name for column in table.columns])
@@ -189,7 +189,7 @@ def change_rows(
     values: tuple[Assignment, ...] = ()
     if clause.action is Action.UPDATE:
         columns = clause.columns or ()
-        values = tuple(target.assigned(*one) for one in zip(columns, clause.values, strict=True))
+        values = tuple(target.assigned(*pair) for pair in zip(columns, clause.values, strict=True))
     computed = step_of(target, 0, clause.action, values)
     parts = target.parts
     distinct = "DISTINCT " if clause.action is Action.DELETE and parts.source else ""
@@ -237,23 +237,23 @@ def apply_staged(
             )
         )
     if target.policies is not None:
-        target.policies.check_staged([one.step for one in computed], stage, target.parts.verb)
+        target.policies.check_staged([item.step for item in computed], stage, target.parts.verb)
     routes = row_routes(connections.gateway, stage)
     if any(place is None for _, _, place in routes):
         raise _no_shard_error(connections.gateway, target, computed, stage)
     if (on_staged := connections.transactions.keys.on_staged) is not None:
-        on_staged([one.step for one in computed], stage)
+        on_staged([item.step for item in computed], stage)
     returning = target.parts.returning
     change = StagedChange(
         target.parts.verb,
         target.table,
         target.alias,
         stage,
-        tuple(one.step for one in computed),
+        tuple(item.step for item in computed),
         target.identity,
         target.participant,
         target.shards[0],
-        tuple(one.column.name for one in target.columns),
+        tuple(entry.column.name for entry in target.columns),
         tuple(target.own(returning)) if returning is not None else (),
         parameters,
     )
@@ -291,9 +291,10 @@ def step_of(target: Target, number: int, action: Action, values: Sequence[Assign
         values = [
             *values,
             *(
-                target.assigned(one.column.name, None)
-                for one in target.columns
-                if one.column.name not in given and (one.default or one.column.name in target.table.shard_key)
+                target.assigned(entry.column.name, None)
+                for entry in target.columns
+                if entry.column.name not in given
+                and (entry.default or entry.column.name in target.table.shard_key)
             ),
         ]
     key = {fold(name) for name in target.table.shard_key}
@@ -330,8 +331,8 @@ def old_values(target: Target, computed: Sequence[ComputedStep], *, is_whole: bo
 
     `is_whole` always selects all columns, including generated ones.
     """
-    moves = any(one.step.moves for one in computed)
-    names = tuple(one.column.name for one in target.columns) if moves else target.identity.names
+    moves = any(item.step.moves for item in computed)
+    names = tuple(entry.column.name for entry in target.columns) if moves else target.identity.names
     if is_whole or target.keeps_old:
         names = tuple(column.name for column in target.table.columns)
     alias = quote_identifier(target.alias)
@@ -352,8 +353,8 @@ def _key_columns(table: Table, step: Step) -> list[str]:
 def _destination_shard_sql(target: Target, computed: Sequence[ComputedStep]) -> str:
     """Return the SQL expression for a staged row's destination shard, which is its old one unless it moves."""
     table, cases = target.table, []
-    for one in computed:
-        step = one.step
+    for computed_step in computed:
+        step = computed_step.step
         if step.action is Action.INSERT and isinstance(table.strategy, SpreadStrategy):
             first_shard = target.participant.turn(table)
             place = f"(system.main.row_number() OVER () - 1 + {first_shard}) % {table.strategy.shard_count}"
@@ -371,7 +372,7 @@ def _no_shard_error(
     connection: duck.Connection, target: Target, computed: Sequence[ComputedStep], stage: str
 ) -> NoShardError:
     """Return the error that names the shard key of an inserted or updated row which no shard accepts."""
-    steps = {one.step.number: one.step for one in computed}
+    steps = {item.step.number: item.step for item in computed}
     lost = f"FROM {stage} WHERE {DESTINATION} IS NULL"
     step = steps[duck.rows(connection, f"SELECT {STEP} {lost} LIMIT 1")[0][0]]
     keys = ", ".join(_key_columns(target.table, step))
@@ -387,7 +388,7 @@ def _deduplicate_matches(
     Return the number of dropped matches, which DuckDB includes in its row count. Rejecting the MERGE follows PostgreSQL
     and the SQL standard; DuckDB 2.0.1 picks any match.
     """
-    if target.parts.source is None or not any(one.step.action is not Action.INSERT for one in computed):
+    if target.parts.source is None or not any(item.step.action is not Action.INSERT for item in computed):
         return 0
     again = f"SELECT 1 FROM {stage} WHERE {SHARD} IS NOT NULL AND {_not_insert_condition(computed)}"
     if not duck.rows(connection, f"{again} GROUP BY {SHARD}, {ROW} HAVING count(*) > 1 LIMIT 1"):
@@ -400,7 +401,7 @@ def _deduplicate_matches(
 
 def _not_insert_condition(computed: Sequence[ComputedStep]) -> str:
     """Return the SQL condition that selects the staged rows whose action is not an INSERT."""
-    numbers = [str(one.step.number) for one in computed if one.step.action is not Action.INSERT]
+    numbers = [str(item.step.number) for item in computed if item.step.action is not Action.INSERT]
     return f"{STEP} IN ({', '.join(numbers)})"
 
 
@@ -418,7 +419,7 @@ def _check_no_row_numbers(target: Target) -> None:
         )
     returned = significant(target.parts.returning.text) if target.parts.returning is not None else []
     if (target.table.is_distributed or target.table.placements[1:]) and any(
-        fold(one.identifier) == "rowid" for one in returned
+        fold(lexeme.identifier) == "rowid" for lexeme in returned
     ):
         raise NotSupportedError(
             "RETURNING rowid is not supported for a table with multiple shards",

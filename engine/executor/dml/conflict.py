@@ -83,7 +83,7 @@ def rewrite_partial_replace(
 
 def as_update(parts: InsertParts, columns: Sequence[Insertable], key: Sequence[str]) -> InsertParts:
     """Rewrite INSERT OR REPLACE as ON CONFLICT, given the table's `columns` and its only unique `key`."""
-    sets = replace_assignments(parts.columns or [one.column.name for one in columns], key)
+    sets = replace_assignments(parts.columns or [entry.column.name for entry in columns], key)
     action = f"UPDATE SET {sets}" if sets else "NOTHING"
     return replace(parts, verb="INSERT INTO", tail=f"ON CONFLICT DO {action} {parts.tail}")
 
@@ -129,7 +129,7 @@ def run_upsert_as_merge(
         on = same_key(
             table, parts.alias or table.name, target.parts, target.condition, target.without_collation
         )
-        names = [quote_identifier(one.column.name) for one in columns]
+        names = [quote_identifier(entry.column.name) for entry in columns]
         resolution = Resolution(conflict.sets, conflict.condition, conflict.returning)
         sql = merge_sql(table, parts, names, rows, on, resolution)
         result = run_merge(gateway, connections, table, sql, parameters_in(sql, parameters))

@@ -192,13 +192,14 @@ def _columns(table: Table, columns: Sequence[Insertable], parts: CopyParts) -> t
     The rest are the omitted columns that have a default or belong to the shard key.
     """
     if parts.columns is None:
-        return [one.column for one in columns], len(columns)
+        return [entry.column for entry in columns], len(columns)
     named = [column_of(table, name) for name in parts.columns]
     names = {column.name for column in named}
     others = [
-        one.column
-        for one in columns
-        if one.column.name not in names and (one.default is not None or one.column.name in table.shard_key)
+        entry.column
+        for entry in columns
+        if entry.column.name not in names
+        and (entry.default is not None or entry.column.name in table.shard_key)
     ]
     return named + others, len(named)
 

@@ -322,9 +322,11 @@ def planned_change(gateway: Gateway, statement: Statement, parameters: Parameter
 def _assigned(analysis: Analysis, parts: DmlParts) -> dict[str, Constant | None]:
     """Map each lowercase column that an UPDATE sets to its constant, or to None if the value is not constant."""
     constants = {
-        fold(one.this.name): constant_of(one.expression)
-        for one in analysis.root.expressions
-        if isinstance(one, exp.EQ) and isinstance(one.this, exp.Column) and not one.this.table
+        fold(assignment.this.name): constant_of(assignment.expression)
+        for assignment in analysis.root.expressions
+        if isinstance(assignment, exp.EQ)
+        and isinstance(assignment.this, exp.Column)
+        and not assignment.this.table
     }
     names = [fold(column) for clause in parts.clauses for column in clause.columns or ()]
     return {name: constants.get(name) for name in names}

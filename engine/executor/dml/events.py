@@ -38,7 +38,7 @@ _EVENTS = {
 def triggers_by_table(gateway: Gateway) -> Mapping[tuple[str, str], list[Trigger]]:
     """Return the triggers of each table that has any, in firing order."""
     found: dict[tuple[str, str], list[Trigger]] = {}
-    for trigger in sorted(triggers_of(gateway.catalog), key=lambda one: fold(one.parts.name)):
+    for trigger in sorted(triggers_of(gateway.catalog), key=lambda trigger: fold(trigger.parts.name)):
         found.setdefault(trigger.table[1:], []).append(trigger)
     return found
 
@@ -64,13 +64,14 @@ class Event:
     def passes_rows(self) -> bool:
         """Return whether a trigger reads the affected rows."""
         return any(
-            one.parts.for_each_row or one.parts.old_table or one.parts.new_table for one in self.triggers
+            trigger.parts.for_each_row or trigger.parts.old_table or trigger.parts.new_table
+            for trigger in self.triggers
         )
 
     @property
     def passes_old_rows(self) -> bool:
         """Return whether a trigger reads the old rows of an UPDATE."""
-        return self.name == "UPDATE" and any(one.parts.old_table for one in self.triggers)
+        return self.name == "UPDATE" and any(trigger.parts.old_table for trigger in self.triggers)
 
     def returning_sql(self, rows: str) -> str:
         """Return the query that evaluates the RETURNING list over the table `rows`."""
@@ -88,7 +89,7 @@ class Event:
         """Raise NotSupportedError for trigger uses that DuckDB rejects. `chain` has the triggers that led here."""
         if not self.triggers:
             return
-        if any(one in chain for one in self.triggers):
+        if any(trigger in chain for trigger in self.triggers):
             raise NotSupportedError(
                 "Recursive trigger chains are not yet supported (trigger cycle detected through"
                 f' trigger "{chain[-1].parts.name}" on table "{self.table.name}")',
@@ -149,7 +150,11 @@ def defers_returning(context: Context, event: Event) -> bool:
 def sequence_texts(context: Context, sql: str) -> list[str]:
     """Return the texts that advance a sequence, among `sql` and the permanent and temporary macros that it calls."""
     own = context.connections.transactions.definitions.temporary_texts
-    listed = {fold(one.name): one.sql for one in context.gateway.catalog.definitions if one.kind == "MACRO"}
+    listed = {
+        fold(definition.name): definition.sql
+        for definition in context.gateway.catalog.definitions
+        if definition.kind == "MACRO"
+    }
     return texts_advancing_sequences(sql, listed | own)
 
 
@@ -173,7 +178,7 @@ def events_of(gateway: Gateway, statement: Statement) -> list[Event]:
             table,
             name,
             tag,
-            tuple(one for one in known.get(table.key, ()) if _fires(one, name, columns)),
+            tuple(trigger for trigger in known.get(table.key, ()) if _fires(trigger, name, columns)),
             single_table_statement("DELETE FROM", (table.schema, table.name)) if tag == "TRUNCATE" else head,
             None if listed is None else without_schema(listed, table.schema, table.name),
             (parts and parts.alias) or table.name,

@@ -87,9 +87,9 @@ def parse_values_list(
     is_default = reader.word(at - 1) == "DEFAULT"
     named = () if is_default else parts.columns
     omitted = omitted_serial_columns(described, named)
-    known = {fold(one.column.name): one for one in described.insertable}
+    known = {fold(entry.column.name): entry for entry in described.insertable}
     columns = described.insertable if named is None else [known.get(fold(name)) for name in named]
-    omitted += [one for one in random if one not in columns]
+    omitted += [entry for entry in random if entry not in columns]
     spans = [[]] if is_default else _row_spans(reader, at + 1)
     if spans is None or parts.by_name or any(len(row) != len(columns) for row in spans):
         return None
@@ -103,7 +103,7 @@ def parse_values_list(
         ]
         for row in spans
     ]
-    return ValuesList(None if named is None else [*named, *(one.column.name for one in omitted)], rows)
+    return ValuesList(None if named is None else [*named, *(entry.column.name for entry in omitted)], rows)
 
 
 @contextmanager
@@ -141,7 +141,7 @@ def _next_values(context: Context, generated: GeneratedValue, count: int) -> Seq
     """Advance a sequence and return its values, recording the last for `lastval()`."""
     if context.connections.transactions.is_remote and (remote := context.connections.remote) is not None:
         return remote.draw(generated, count)
-    values = [one for (one,) in duck.rows(context.connections.gateway, values_query(generated, count))]
+    values = [value for (value,) in duck.rows(context.connections.gateway, values_query(generated, count))]
     last_value.record(context, values)
     return values
 
@@ -149,7 +149,7 @@ def _next_values(context: Context, generated: GeneratedValue, count: int) -> Seq
 def _next_reserved_values(context: Context, generated: GeneratedValue, count: int) -> Sequence[str | None]:
     """Advance a sequence, and return its values once they are durably reserved."""
     values, sequences = _next_values(context, generated, count), context.gateway.sequences
-    numbers = [int(one) for one in values if one and one.isdecimal()]
+    numbers = [int(value) for value in values if value and value.isdecimal()]
     # `settle` asks DuckDB for the state of all sequences, which takes longer than the rest of the INSERT.
     if len(numbers) < len(values) or not all(
         sequences.has_reserved(name[-1], numbers) for name in sequence_names(generated[0])
@@ -162,7 +162,7 @@ def _with_random_keys(context: Context, parts: InsertParts, text: str) -> str | 
     """Return the statement with literals for a shard key that defaults to a random UUID, or None if it needs none."""
     gateway = context.gateway
     table = gateway.find_placed(parts.name) if parts.is_values and not parts.prefix else None
-    keys = {one.name for one in table.strategy.key if one.type == "UUID"} if table else ()
+    keys = {column.name for column in table.strategy.key if column.type == "UUID"} if table else ()
     if (
         table is None
         or not keys
@@ -172,9 +172,9 @@ def _with_random_keys(context: Context, parts: InsertParts, text: str) -> str | 
         return None
     described = described_columns(gateway, table)
     random = [
-        one
-        for one in described.insertable
-        if one.column.name in keys and (one.default or "").removesuffix("()") in RANDOM_UUIDS
+        entry
+        for entry in described.insertable
+        if entry.column.name in keys and (entry.default or "").removesuffix("()") in RANDOM_UUIDS
     ]
     found = parse_values_list(described, parts, random) if random else None
     if found is None or len(found.rows) > _MAX_ROWS or found.counts.keys() != {*map(_default, random)}:
@@ -212,7 +212,9 @@ def omitted_serial_columns(described: TableColumns, named: Sequence[str] | None)
         return []
     folded = {fold(name) for name in named}
     return [
-        one for one in described.insertable if _uses_sequence(one) and fold(one.column.name) not in folded
+        entry
+        for entry in described.insertable
+        if _uses_sequence(entry) and fold(entry.column.name) not in folded
     ]
 
 

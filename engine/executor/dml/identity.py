@@ -167,7 +167,9 @@ class _Values:
 
 def _none_distinct(given: Sequence[str], here: Sequence[str]) -> str:
     """Return the SQL condition that two lists of expressions are pairwise equal, with NULL equal to NULL."""
-    return " AND ".join(f"{one} IS NOT DISTINCT FROM {other}" for one, other in zip(given, here, strict=True))
+    return " AND ".join(
+        f"{value} IS NOT DISTINCT FROM {other}" for value, other in zip(given, here, strict=True)
+    )
 
 
 def _numbered(name: str, relation: str, values: Sequence[str], order: str = "") -> str:

@@ -33,9 +33,9 @@ def staging(
     Error messages still name `table`.
     """
     defined = ", ".join(
-        f"{quote_identifier(one.column.name)} {one.column.type}"
-        + (f" DEFAULT ({one.default})" if one.default else "")
-        for one in columns
+        f"{quote_identifier(entry.column.name)} {entry.column.type}"
+        + (f" DEFAULT ({entry.default})" if entry.default else "")
+        for entry in columns
     )
     duck.execute(connection, f"CREATE OR REPLACE TEMP TABLE {STAGING} ({defined})")
     alias = f" AS {quote_identifier(parts.alias)}" if parts.alias else ""
@@ -66,19 +66,19 @@ def given_columns(
     INSERT OR REPLACE overwrites only the named columns.
     """
     if parts.columns is None:
-        return [one.column for one in columns]
+        return [entry.column for entry in columns]
     named = [column_of(table, name) for name in parts.columns]
     folded = {fold(column.name) for column in named}
     key = {fold(name) for name in table.shard_key}
     resolves = parts.verb != "INSERT INTO" or parts.tail[:2].upper() == "ON"
     return named + [
-        one.column
-        for one in columns
-        if fold(one.column.name) not in folded
+        entry.column
+        for entry in columns
+        if fold(entry.column.name) not in folded
         and (
-            fold(one.column.name) in key
-            or one.column.name in volatile
-            or (one.default is not None and not resolves)
+            fold(entry.column.name) in key
+            or entry.column.name in volatile
+            or (entry.default is not None and not resolves)
         )
     ]
 
@@ -92,7 +92,7 @@ def cast_query(given: Sequence[Column], columns: Sequence[Insertable], parts: In
 
 def with_defaults(given: Sequence[Column], count: int, columns: Sequence[Insertable], query: str) -> str:
     """Cast a query of the first `count` columns of `given` to their types, and add defaults for the rest."""
-    defaults = {one.column.name: one.default or "NULL" for one in columns}
+    defaults = {entry.column.name: entry.default or "NULL" for entry in columns}
     casts = ", ".join(
         f"CAST({quote_identifier(column.name) if at < count else f'({defaults[column.name]})'} AS {column.type})"
         f" AS {quote_identifier(column.name)}"
@@ -104,7 +104,7 @@ def with_defaults(given: Sequence[Column], count: int, columns: Sequence[Inserta
 def typed_rows(gateway: Gateway, parts: InsertParts) -> list[str] | None:
     """Return each VALUES row as a select list cast to the column types, or None if the rows do not fit the columns."""
     table = gateway.find_placed(parts.name)
-    known = {fold(one.column.name): one for one in insertable_columns(gateway, table)} if table else {}
+    known = {fold(entry.column.name): entry for entry in insertable_columns(gateway, table)} if table else {}
     names, reader = [fold(name) for name in parts.columns or known], Reader(parts.body)
     rows = reader.rows((reader.find(0, "VALUES") or 0) + 1)
     if rows is None or not known.keys() >= set(names) or any(len(row) != len(names) for row in rows):

@@ -241,7 +241,7 @@ def pinned_values(
         count = len(values.expressions)
         fits_one_shard = count <= MAX_ROWS and may_run_on_one_shard(gateway, table, sql)
         return RoundRobinRows(table, gateway.round_robin, count) if fits_one_shard else None
-    names = parts.columns or tuple(one.column.name for one in insertable_columns(gateway, table))
+    names = parts.columns or tuple(entry.column.name for entry in insertable_columns(gateway, table))
     return keys_of_values(table, names, values)
 
 
@@ -283,7 +283,7 @@ def _single_shard_analysis(gateway: Gateway, table: Table, parts: InsertParts, s
     if analysis is None or len(analysis.refs) != 1 or analysis.others:
         return None
     if gateway.catalog.sequences:
-        names = parts.columns or tuple(one.column.name for one in insertable_columns(gateway, table))
+        names = parts.columns or tuple(entry.column.name for entry in insertable_columns(gateway, table))
         if may_advance_sequence(sql) or sequence_defaults(
             gateway, table, () if "DEFAULT" in sql.upper() else names
         ):
@@ -358,11 +358,11 @@ def _with_sequence_defaults(gateway: Gateway, job: Load) -> Load:
     if not serial_columns:
         return job
     values = ", ".join(
-        f"CAST({one.default} AS {one.column.type}) AS {quote_identifier(one.column.name)}"
-        for one in serial_columns
+        f"CAST({entry.default} AS {entry.column.type}) AS {quote_identifier(entry.column.name)}"
+        for entry in serial_columns
     )
     return replace(
         job,
-        columns=(*job.columns, *(one.column.name for one in serial_columns)),
+        columns=(*job.columns, *(entry.column.name for entry in serial_columns)),
         query=f"SELECT *, {values} FROM ({job.query}\n)",
     )

@@ -31,7 +31,7 @@ class InsertTarget:
     @property
     def head(self) -> str:
         """Return the SQL `INSERT INTO schema.table (columns)`."""
-        return f"INSERT INTO {user_table(self.table)} ({', '.join(quote_identifier(one.name) for one in self.columns)})"
+        return f"INSERT INTO {user_table(self.table)} ({', '.join(quote_identifier(col.name) for col in self.columns)})"
 
 
 def target_of(context: Context, parts: InsertParts) -> InsertTarget | None:
@@ -39,7 +39,7 @@ def target_of(context: Context, parts: InsertParts) -> InsertTarget | None:
     table = context.gateway.find_placed(parts.name)
     if table is None or fold(table.name) in context.temporaries.names:
         return None
-    known = {fold(one.column.name): one.column for one in insertable_columns(context.gateway, table)}
+    known = {fold(entry.column.name): entry.column for entry in insertable_columns(context.gateway, table)}
     names = [fold(name) for name in parts.columns or known]
     if len(known.keys() & names) != len(names):
         return None
@@ -62,4 +62,6 @@ def multirow_inserts(head: str, rows: Sequence[Sequence[Any]], size: int) -> Ite
 def has_statement_trigger(context: Context, parts: InsertParts) -> bool:
     """Return whether a table of the INSERT's name has a statement-level trigger, which would notice batching."""
     triggers = triggers_of(context.gateway.catalog)
-    return any(one.table[2] == fold(parts.name[-1]) and not one.parts.for_each_row for one in triggers)
+    return any(
+        trigger.table[2] == fold(parts.name[-1]) and not trigger.parts.for_each_row for trigger in triggers
+    )

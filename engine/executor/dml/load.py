@@ -255,7 +255,7 @@ def _batches_with_shards(
     else:
         sql = job.query if placement is None else f"SELECT *, {placement} FROM ({job.query}\n)"
     # The query of a batch casts all its columns, so none of them is an aggregate state.
-    is_plain = job.is_batch and all(one.type != "INTERVAL" for one in job.table.columns)
+    is_plain = job.is_batch and all(column.type != "INTERVAL" for column in job.table.columns)
     parameters = parameters_in(sql, job.parameters)
     batches = duck.arrow_stream(
         connections.gateway, sql, parameters, min(READ_ROWS, BATCH_ROWS), plain_texts=True, is_plain=is_plain

@@ -78,7 +78,7 @@ def merge(connections: SessionConnections, target: Target, parameters: Parameter
         _step_of_clause(connections, target, number, clause, parameters)
         for number, clause in enumerate(target.parts.clauses)
     ]
-    changing = [one for one in computed if one is not None]
+    changing = [item for item in computed if item is not None]
     step = _clause_number_sql(target)
     before, after = row_columns(target, "\0").split("\0")
     rows: list[Piece] = [
@@ -90,10 +90,10 @@ def merge(connections: SessionConnections, target: Target, parameters: Parameter
         *_message(target, step),
         *(
             piece
-            for one in changing
-            for value in one.values
+            for item in changing
+            for value in item.values
             for piece in value_column(
-                target, one.step.number, value, step if _is_deterministic(target) else ()
+                target, item.step.number, value, step if _is_deterministic(target) else ()
             )
         ),
         *old_values(target, changing),
@@ -147,7 +147,9 @@ def _clause_number_sql(target: Target) -> list[Piece]:
     }
     pieces = [Piece("CASE", None)]
     for match, condition in kinds.items():
-        clauses = [(number, one) for number, one in enumerate(target.parts.clauses) if one.match is match]
+        clauses = [
+            (number, clause) for number, clause in enumerate(target.parts.clauses) if clause.match is match
+        ]
         pieces.append(Piece(f" WHEN {condition} THEN CASE WHEN false THEN NULL", None))
         for number, clause in clauses:
             holds = (
@@ -169,13 +171,13 @@ def _step_of_clause(
         return step_of(target, number, clause.action)
     if clause.action not in (Action.UPDATE, Action.INSERT):
         return None
-    insertable = tuple(one.column.name for one in target.columns)
+    insertable = tuple(entry.column.name for entry in target.columns)
     values: tuple[Piece | None, ...] = clause.values
     columns = insertable if clause.columns is None else clause.columns
     if clause.star is not None:
         names, values = _source_references(connections, target, parameters)
         columns = names if clause.star is Star.NAME else insertable
-    assigned: list[Assignment] = [target.assigned(*one) for one in zip(columns, values, strict=True)]
+    assigned: list[Assignment] = [target.assigned(*pair) for pair in zip(columns, values, strict=True)]
     return step_of(target, number, clause.action, assigned)
 
 
@@ -185,7 +187,9 @@ def _source_references(
     """Return the column names of a MERGE's source, and a qualified SQL reference to each."""
     names = _source_columns(connections, target, parameters)
     name = relation_name(_required(target.parts.source).text) or SOURCE_ROW
-    return names, tuple(Piece(f"{quote_identifier(name)}.{quote_identifier(one)}", None) for one in names)
+    return names, tuple(
+        Piece(f"{quote_identifier(name)}.{quote_identifier(column)}", None) for column in names
+    )
 
 
 def _source_columns(

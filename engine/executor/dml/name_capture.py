@@ -25,7 +25,9 @@ def with_whole_rows(parts: DmlParts, alias: str, columns: Sequence[str]) -> DmlP
     """
 
     def shadowed(piece: Piece, *, is_condition: bool = False) -> Piece:
-        is_wider = parts.source is not None and any(one.upper == "COLUMNS" for one in significant(piece.text))
+        is_wider = parts.source is not None and any(
+            lexeme.upper == "COLUMNS" for lexeme in significant(piece.text)
+        )
         if is_wider or not may_use_all_columns(piece.text, alias, columns):
             return piece
         return _bind_to_columns(piece, alias, columns, is_condition=is_condition)
@@ -34,7 +36,9 @@ def with_whole_rows(parts: DmlParts, alias: str, columns: Sequence[str]) -> DmlP
     if condition is not None and parts.source is None:
         condition = shadowed(condition, is_condition=True)
     return replace(
-        parts, condition=condition, clauses=tuple(_map_expressions(one, shadowed) for one in parts.clauses)
+        parts,
+        condition=condition,
+        clauses=tuple(_map_expressions(clause, shadowed) for clause in parts.clauses),
     )
 
 
@@ -50,16 +54,20 @@ def with_one_side(
     def shadowed(match: Match, piece: Piece) -> Piece:
         side = alias if match is Match.BY_SOURCE else source
         lexemes = significant(piece.text)
-        if side is None or not any(one.upper in ("SELECT", "FROM") for one in lexemes):
+        if side is None or not any(lexeme.upper in ("SELECT", "FROM") for lexeme in lexemes):
             return piece
-        bare = {fold(one.identifier) for before, one in pairwise(lexemes[:1] + lexemes) if before.text != "."}
+        bare = {
+            fold(lexeme.identifier)
+            for before, lexeme in pairwise(lexemes[:1] + lexemes)
+            if before.text != "."
+        }
         of_both = bare.intersection(map(fold, source_columns()))
         ambiguous = [column for column in columns if fold(column) in of_both]
         return _bind_to_columns(piece, side, ambiguous) if ambiguous else piece
 
     clauses = (
-        one if one.match is Match.MATCHED else _map_expressions(one, partial(shadowed, one.match))
-        for one in parts.clauses
+        clause if clause.match is Match.MATCHED else _map_expressions(clause, partial(shadowed, clause.match))
+        for clause in parts.clauses
     )
     return replace(parts, clauses=tuple(clauses))
 

@@ -88,8 +88,8 @@ class PinnedRows:
     @classmethod
     def of_conditions(cls, table: Table, comparisons: Sequence[Comparison]) -> PinnedRows | None:
         """Describe the keys that a WHERE's = and IN conditions allow, or return None if a shard key column has none."""
-        shard_key = _choices([(one.name, one.type) for one in table.strategy.key], comparisons)
-        named = _choices([(one.name, one.type) for one in naming_columns(table)], comparisons)
+        shard_key = _choices([(column.name, column.type) for column in table.strategy.key], comparisons)
+        named = _choices([(column.name, column.type) for column in naming_columns(table)], comparisons)
         return cls(table, types_of(table.strategy.key), shard_key, named) if shard_key else None
 
     def with_moved(self, assigned: Mapping[str, Constant | None]) -> PinnedRows | None:
@@ -149,7 +149,9 @@ class PinnedRows:
         types = [kind for column in columns if (kind := find_key_type(column.type)) is not None]
         if not self.named or len(types) < len(columns):
             return None
-        positions = [[fold(one.name) for one in columns].index(fold(name)) for name in self.table.shard_key]
+        positions = [
+            [fold(column.name) for column in columns].index(fold(name)) for name in self.table.shard_key
+        ]
         for values in _combinations(types, self.named, parameters, literals):
             if values is None or (name := row_name(columns, values)) is None or len(found) == MAX_KEYS:
                 return None
@@ -206,7 +208,9 @@ def _choices(
     """Return one row with the constants that the comparisons allow for each (name, type), or none if one is free."""
     found: list[Choice] = []
     for name, kind in columns:
-        choices = (_choice(one, kind) for one in comparisons if fold(one.column) == fold(name))
+        choices = (
+            _choice(comparison, kind) for comparison in comparisons if fold(comparison.column) == fold(name)
+        )
         if (choice := next(filter(None, choices), None)) is None:
             return ()
         found.append(choice)

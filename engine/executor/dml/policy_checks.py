@@ -91,7 +91,7 @@ class PolicyChecks:
 
     def _stored_columns(self) -> list[str]:
         """Return the names of the table's columns, except the generated ones."""
-        return [one.column.name for one in described_columns(self.gateway, self.table).insertable]
+        return [entry.column.name for entry in described_columns(self.gateway, self.table).insertable]
 
     def _check(
         self, checks: Sequence[Check], values: Mapping[str, str], source: str, *, is_old: bool = False
@@ -100,7 +100,7 @@ class PolicyChecks:
         if not checks:
             return
         connection, table = self.connections.gateway, self.table
-        cases = " ".join(f"WHEN ({one.sql}) IS NOT TRUE THEN {at}" for at, one in enumerate(checks))
+        cases = " ".join(f"WHEN ({check.sql}) IS NOT TRUE THEN {at}" for at, check in enumerate(checks))
         # The first table computes the generated columns, and the second one has the collations.
         with (
             stand_in(connection, table, described_columns(self.gateway, table), _GENERATING),

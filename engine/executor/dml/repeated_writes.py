@@ -40,7 +40,7 @@ def run_repeated(
     if len(sets) < (_MIN_POINT_SETS if context.execution.is_point else MIN_SETS):
         return []
     statement, width = Statement(sql).numbered, len(sets[0])
-    if any(len(one) != width for one in sets) or parameter_names(statement.text) != {
+    if any(len(values) != width for values in sets) or parameter_names(statement.text) != {
         str(at + 1) for at in range(width)
     }:
         return []

@@ -45,7 +45,7 @@ def volatile_defaults(gateway: Gateway, columns: Iterable[Insertable]) -> frozen
     """Return the names of the columns whose defaults are not deterministic."""
     own = user_defined_names(gateway)
     return frozenset(
-        one.column.name
-        for one in columns
-        if one.default is not None and not is_replayable_expression(one.default, own)
+        entry.column.name
+        for entry in columns
+        if entry.default is not None and not is_replayable_expression(entry.default, own)
     )

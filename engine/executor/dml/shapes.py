@@ -152,11 +152,11 @@ def _shape(
     if breaks:
         if found.table.is_distributed:
             is_known = not (breaks.uniques or breaks.children or found.table.is_reference) and all(
-                one.parent.table.is_distributed and not change.may_set(one.child) for one in breaks.parents
+                link.parent.table.is_distributed and not change.may_set(link.child) for link in breaks.parents
             )
         else:
             linked = gateway.catalog.linked_with(found.table)
-            is_known = change.only_inserts and not any(one.is_distributed for one in linked)
+            is_known = change.only_inserts and not any(table.is_distributed for table in linked)
         keys = _inserted_keys(gateway, found, statement, breaks, markers) if is_known else None
         if keys is None:
             return None
@@ -237,7 +237,7 @@ def _is_replayable(gateway: Gateway, table: Table, text: str) -> bool:
     """
     if table.is_distributed:
         return True
-    defaults = [one.default for one in insertable_columns(gateway, table) if one.default is not None]
+    defaults = [column.default for column in insertable_columns(gateway, table) if column.default is not None]
     return is_replayable(without_clock_calls(text), defaults, user_defined_names(gateway))
 
 
@@ -250,7 +250,9 @@ def _pinned_by_slot(pinned: PinnedRows, markers: Sequence[str]) -> PinnedRows | 
 def _rows_by_slot(rows: Sequence[Sequence[Choice]], markers: Sequence[str]) -> tuple[tuple[Choice, ...], ...]:
     """Return choices whose constants have the positions of their literals, or none if one is unknown."""
     choices = [choice for row in rows for choice in row]
-    if (placed := with_slots([one for choice in choices for one in choice.constants], markers)) is None:
+    if (
+        placed := with_slots([constant for choice in choices for constant in choice.constants], markers)
+    ) is None:
         return ()
     left = iter(placed)
     return tuple(

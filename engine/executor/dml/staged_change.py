@@ -288,9 +288,10 @@ def _insert_moved_sql(change: StagedChange, shard: int, step: Step, source: str)
 
 def _as_update(piece: Piece) -> Piece:
     """Replace `merge_action` with 'UPDATE' in a piece of the RETURNING list."""
-    found = (one for one in significant(piece.text) if fold(one.identifier) == "merge_action")
+    found = (lexeme for lexeme in significant(piece.text) if fold(lexeme.identifier) == "merge_action")
     return Piece(
-        edited(piece.text, (Edit(one.start, one.end, quote_string(Action.UPDATE)) for one in found)), None
+        edited(piece.text, (Edit(lexeme.start, lexeme.end, quote_string(Action.UPDATE)) for lexeme in found)),
+        None,
     )
 
 

@@ -91,10 +91,14 @@ def qualify_temporaries(context: Context, statement: Statement) -> Statement | N
     sql = statement.text
     if statement.kind not in ROW_WRITES & _ANALYSED or targets_temporary(context, statement):
         return None
-    for one in sorted(statement.references.names, key=lambda one: -one.start):
-        is_open = [fold(part) for part in one.name[:-1]] in ([], ["main"]) and not one.in_string
-        if one.sort is ReferenceKind.RELATION and is_open and fold(one.name[-1]) in context.temporaries.names:
-            sql = f"{sql[: one.start]}temp.main.{quote_identifier(one.name[-1])}{sql[one.end :]}"
+    for reference in sorted(statement.references.names, key=lambda reference: -reference.start):
+        is_open = [fold(part) for part in reference.name[:-1]] in ([], ["main"]) and not reference.in_string
+        if (
+            reference.sort is ReferenceKind.RELATION
+            and is_open
+            and fold(reference.name[-1]) in context.temporaries.names
+        ):
+            sql = f"{sql[: reference.start]}temp.main.{quote_identifier(reference.name[-1])}{sql[reference.end :]}"
     return statement.with_text(sql)
 
 

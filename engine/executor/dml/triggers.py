@@ -124,7 +124,7 @@ class _Steps:
 
         The SQL has numbered parameters.
         """
-        if not all(one.is_at_top for one in find_writable_ctes(text)):
+        if not all(cte.is_at_top for cte in find_writable_ctes(text)):
             raise ProgrammingError(
                 "WITH clause containing a data-modifying statement must be at the top level",
                 hint="Move the WITH clause to the beginning of the statement.",
@@ -132,9 +132,9 @@ class _Steps:
         computed: set[str] = set()
         while found := find_writable_ctes(text):
             shared = [
-                one
-                for one in materialized_ctes_before(text, found[0])
-                if text[one.start : one.end] not in computed
+                cte
+                for cte in materialized_ctes_before(text, found[0])
+                if text[cte.start : cte.end] not in computed
             ]
             first = (shared or found)[0]
             body = text[first.start : first.end]
@@ -191,8 +191,8 @@ class _Steps:
 
         DuckDB skips such triggers too.
         """
-        is_reentrant = any(one.table[1:] == event.table.key for one in self.chain)
-        if not is_reentrant or not event.triggers or any(one in self.chain for one in event.triggers):
+        is_reentrant = any(trigger.table[1:] == event.table.key for trigger in self.chain)
+        if not is_reentrant or not event.triggers or any(trigger in self.chain for trigger in event.triggers):
             return event
         message = (
             f"{event.triggers[0]} was not fired because this write was caused by a trigger on the same table"
@@ -235,7 +235,7 @@ class _Steps:
         captured = [
             self._write_and_capture(event, None) if event.passes_rows else ("", "", 0) for event in events
         ]
-        count = sum(one for *_, one in captured) + self.step(self.context, statement, None).rowcount
+        count = sum(deleted for *_, deleted in captured) + self.step(self.context, statement, None).rowcount
         # Fire these last, so that the rows which they insert are not truncated.
         for event, (old, rows, _) in zip(events, captured, strict=True):
             self._fire(event, "AFTER", old, rows)
@@ -282,7 +282,9 @@ def _for_all_rows(gateway: Gateway, trigger: Trigger, rows: str) -> str:
     own, fired = gateway.find_placed(deleted.target), gateway.find_placed(trigger.table[1:])
     taken = {row, *(fold(column.name) for column in own.columns)} if own else {row}
     columns = fired.columns if fired and deleted.source is None else ()
-    bare = "".join(f", {quote_identifier(one.name)}" for one in columns if fold(one.name) not in taken)
+    bare = "".join(
+        f", {quote_identifier(column.name)}" for column in columns if fold(column.name) not in taken
+    )
     return _delete(deleted, body, f"(SELECT {_ROW} AS {row}{bare} FROM {rows} AS {_ROW}) AS {_ROW}")
 
 
@@ -295,7 +297,7 @@ def _insert(gateway: Gateway, parts: InsertParts, rows: str) -> str:
     if values is None:
         return f"{head} SELECT {_BODY}.* FROM {rows}, LATERAL ({parts.query}\n) AS {_BODY}"
     # Avoid a join, which would evaluate `nextval` and `random` only once for identical rows.
-    query = " UNION ALL ".join(f"SELECT {one} FROM {rows}" for one in values)
+    query = " UNION ALL ".join(f"SELECT {value} FROM {rows}" for value in values)
     return f"{parts.prefix}{head} {query}"
 
 

@@ -66,5 +66,5 @@ def with_received_rows(
     if counts is None:
         return result
     return Result(
-        [Column("count", "BIGINT")], result.tag, rows=[(one,) for one in counts], rowcount=result.rowcount
+        [Column("count", "BIGINT")], result.tag, rows=[(count,) for count in counts], rowcount=result.rowcount
     )

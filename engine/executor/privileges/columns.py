@@ -55,7 +55,7 @@ class ColumnSearch:
     def _in_query(self, node: _Node, outer: frozenset[str], *, is_direct: bool) -> bool:
         """Return whether a query node may read a hidden column, with its own aliases of the table in scope."""
         sources = [node, *_relations([node.get(key) for key in _SOURCES])]
-        own = {fold(one.get("alias") or self._table) for one in sources if self._is_table(one)}
+        own = {fold(source.get("alias") or self._table) for source in sources if self._is_table(source)}
         is_direct = bool(own) or (is_direct and (node.get("from_table") or {}).get("type") == "EMPTY")
         return any(
             self.reads_hidden_column(part, outer)
@@ -119,5 +119,5 @@ def _relations(part: Any) -> Iterator[_Node]:
 
 def _is_by_all(modifier: _Node) -> bool:
     """Return whether a modifier is ORDER BY ALL, which DuckDB parses as a star without a source location."""
-    keys = [one["expression"] for one in modifier.get("orders") or ()]
+    keys = [order["expression"] for order in modifier.get("orders") or ()]
     return len(keys) == 1 and keys[0].get("class") == "STAR" and keys[0].get("query_location_length") == 0

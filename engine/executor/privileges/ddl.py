@@ -64,7 +64,11 @@ def _check_references(checker: Checker, sql: str, own: Name) -> None:
 
 def _check_calls_no_macro(checker: Checker, sql: str) -> None:
     """Reject macros in a table definition: later users of the table would call whatever has replaced the macro."""
-    macros = {fold(one.name) for one in checker.context.gateway.catalog.definitions if one.kind == "MACRO"}
+    macros = {
+        fold(definition.name)
+        for definition in checker.context.gateway.catalog.definitions
+        if definition.kind == "MACRO"
+    }
     for name in calls_and_operators(sql):
         if fold(name) in macros:
             raise denied(

@@ -144,7 +144,11 @@ class _ExternalAccessSearch:
         schema, last = (fold(part) for part in gateway.schema_and_name(name))
         if (RELATION, schema, last) not in gateway.catalog.objects():
             return any(map(_FILE.search, name[:1] if len(name) == 1 else name[-1:]))
-        views = (one for one in gateway.catalog.definitions if one.key == ("VIEW", schema, last))
+        views = (
+            definition
+            for definition in gateway.catalog.definitions
+            if definition.key == ("VIEW", schema, last)
+        )
         return any(
             self._is_first_visit(f"{schema}.{last}") and self._is_external_view(view.sql) for view in views
         )

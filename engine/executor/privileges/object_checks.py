@@ -245,7 +245,7 @@ class ObjectChecker:
                 target[2],
                 others | {"rowid"},
                 granted,
-                lambda macro: (one.trees for one, _ in self._macros(macro)),
+                lambda macro: (body.trees for body, _ in self._macros(macro)),
             )
             is_denied = search.reads_hidden_column(uses.trees)
         else:
@@ -321,7 +321,10 @@ class ObjectChecker:
     def _check_view(self, target: Object) -> None:
         """If the target is a view, check its body with the privileges of the role that it runs as."""
         catalog = self._gateway.catalog
-        view = next((one for one in catalog.definitions if one.key == ("VIEW", *target[1:])), None)
+        view = next(
+            (definition for definition in catalog.definitions if definition.key == ("VIEW", *target[1:])),
+            None,
+        )
         if catalog.access.is_barrier_for(self.trace.role, target):
             self.trace.protected.add(target)
         if view is None or not self._is_first_visit("view", target):

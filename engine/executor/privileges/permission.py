@@ -300,7 +300,9 @@ def _with_value_marks(sql: str) -> Iterator[tuple[Lexeme, bool]]:
     is_listed = False  # This is true within the constants of an IN list.
     for at, lexeme in enumerate(lexemes):
         # A string may be a receiver, as in 'ids'.nextval(), and a comment may precede the dot.
-        is_argument = any(one.text == "." or one.kind is Kind.COMMENT for one in lexemes[at + 1 : at + 2])
+        is_argument = any(
+            lexeme.text == "." or lexeme.kind is Kind.COMMENT for lexeme in lexemes[at + 1 : at + 2]
+        )
         is_plain = lexeme.kind is Kind.STRING and lexeme.text.startswith("'") and not is_argument
         is_value = lexeme.kind is Kind.NUMBER or (
             is_plain and (is_listed or before in _COMPARISONS or at in inserted)

@@ -26,7 +26,7 @@ def advisory(checker: Checker, statement: Statement) -> None:
     if call is None:
         query(checker, statement)
     else:
-        checker.expressions(", ".join(one.text for one in call.arguments))
+        checker.expressions(", ".join(argument.text for argument in call.arguments))
 
 
 def row_locks(checker: Checker, statement: Statement) -> None:

@@ -32,11 +32,11 @@ def run_index_scan(
     stores = list(context.gateway.transactions.stores.values())
     epochs, text = [store.key_maps.epoch for store in stores], number_parameters(sql)
     pieces, position = list[tuple[str, int | None]](), 0
-    for one in filtered_tables(text):
-        if rows := _candidates(context, one, parameters, shard):
-            alias = "" if one.has_alias else f" AS {quote_identifier(one.name[-1])}"
-            pieces += [(text[position : one.start], position), (f"({rows}){alias}", None)]
-            position = one.end
+    for reference in filtered_tables(text):
+        if rows := _candidates(context, reference, parameters, shard):
+            alias = "" if reference.has_alias else f" AS {quote_identifier(reference.name[-1])}"
+            pieces += [(text[position : reference.start], position), (f"({rows}){alias}", None)]
+            position = reference.end
     if not pieces:
         return None
     narrowed = ComposedSql((*pieces, (text[position:], position)))
@@ -54,8 +54,10 @@ def _may_use_index(context: Context, sql: str, shard: int | None) -> bool:
     for found in _SCANNED.finditer(sql) if _WHERE.search(sql) else ():
         table = gateway.catalog.table(found[1] or found[2] or "main", found[3] or found[4] or "")
         if table is not None and (table.unique_keys or table.indexes):
-            maps = (gateway.transactions.stores[one].key_maps.of(table.key) for one in _shards(table, shard))
-            if any(one is not None and one.is_large() for one in maps):
+            maps = (
+                gateway.transactions.stores[number].key_maps.of(table.key) for number in _shards(table, shard)
+            )
+            if any(key_maps is not None and key_maps.is_large() for key_maps in maps):
                 # The query may have to run again, so it must not consume anything.
                 return not context.temporaries.frames and not gateway.sequences.may_advance(sql)
     return False
@@ -80,4 +82,4 @@ def _candidates(context: Context, read: FilteredTable, parameters: Parameters, s
     found = find_candidates(
         maps, table.key, read.equal, parameters, transactions.nondefault_settings, transactions.snapshot_tick
     )
-    return " UNION ALL ".join(one.query for one in found)
+    return " UNION ALL ".join(candidates.query for candidates in found)

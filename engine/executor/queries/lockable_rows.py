@@ -157,7 +157,7 @@ def _check_shape(root: exp.Expr, lock: RowLock) -> None:
     if root.args.get("sample") is not None:
         raise _unsupported_error("USING SAMPLE", lock)
     for item in root.expressions:
-        for node in item.walk(prune=lambda one: isinstance(one, exp.Subquery)):
+        for node in item.walk(prune=lambda child: isinstance(child, exp.Subquery)):
             if isinstance(node, exp.Window):
                 raise _unsupported_error("window functions", lock)
             if isinstance(node, exp.AggFunc):
@@ -322,7 +322,7 @@ def _canonical(table: Table, key: tuple[Any, ...]) -> tuple[Any, ...]:
     """Return a shard key's values in the canonical form by which rows are locked."""
     types = types_of(table.strategy.key)
     return tuple(
-        [None if value is None else one.canonical(value) for one, value in zip(types, key, strict=True)]
+        [None if value is None else kind.canonical(value) for kind, value in zip(types, key, strict=True)]
     )
 
 

@@ -45,10 +45,12 @@ def overlaid_query(
     text, values = number_parameters(sql), list(parameters or ())
     if parameter_names(text) != {str(number) for number in range(1, len(values) + 1)}:
         return None  # DuckDB must report this, and not fill the gap with the overlay's parameters.
-    scans = [(one, table) for one in scanned_tables(text) if (table := context.gateway.find_table(one.name))]
-    scans = [(one, table) for one, table in scans if table.key in selected]
+    scans = [
+        (scan, table) for scan in scanned_tables(text) if (table := context.gateway.find_table(scan.name))
+    ]
+    scans = [(scan, table) for scan, table in scans if table.key in selected]
     if Counter(table.key for _, table in scans) != Counter(
-        one.table for one in filters if one.table in selected
+        table_filter.table for table_filter in filters if table_filter.table in selected
     ):
         return None
     edits = []
@@ -77,7 +79,7 @@ def _rows_sql(
     listed = ", ".join(map(quote_identifier, columns))
 
     def of_arrow(rows: pa.RecordBatch) -> str:
-        return f"SELECT {decoding_list([columns[one] for one in rows.schema.names], {})} FROM {batches.name_of(rows)}"
+        return f"SELECT {decoding_list([columns[name] for name in rows.schema.names], {})} FROM {batches.name_of(rows)}"
 
     def of_tuples(fields: Sequence[Field], rows: Sequence[Sequence[Any]]) -> str:
         query, lists = numbered_rows_query(fields, rows, len(values) + 1)
@@ -91,13 +93,13 @@ def _rows_sql(
 
     query, layout = f"SELECT {listed} FROM {name}", writes.layout
     if layout is not None and writes.deleted:
-        query = without(query, [one for one, _ in layout.key], of_tuples(layout.key, writes.deleted))
+        query = without(query, [column for column, _ in layout.key], of_tuples(layout.key, writes.deleted))
     if writes.batch is not None:
         for _, keys in writes.batch.deletes():
             query = without(query, [*map(quote_identifier, keys.schema.names)], of_arrow(keys))
         query = " UNION ALL ".join([query, *(of_arrow(rows) for _, rows in writes.batch.inserts())])
     if layout is not None and writes.updated:
-        query = without(query, [one for one, _ in layout.key], of_tuples(layout.key, writes.updated))
+        query = without(query, [column for column, _ in layout.key], of_tuples(layout.key, writes.updated))
     if layout is not None and writes.rows:
         query += f" UNION ALL SELECT {listed} FROM ({of_tuples(layout.fields, writes.rows)})"
     return query

@@ -49,9 +49,9 @@ def _by_slot(route: RoutedShape, literals: Sequence[str]) -> RoutedShape | None:
                 return None
             comparisons.append((replace(comparison, constants=constants), column, kind))
         equalities = tuple(
-            (replace(one, constants=constants), field)
-            for one, field in router.filter.equalities
-            if (constants := with_slots(one.constants, literals)) is not None
+            (replace(comparison, constants=constants), field)
+            for comparison, field in router.filter.equalities
+            if (constants := with_slots(comparison.constants, literals)) is not None
         )
         selected = replace(router.filter, equalities=equalities)
         routers.append(replace(router, comparisons=tuple(comparisons), filter=selected))

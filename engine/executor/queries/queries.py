@@ -184,7 +184,7 @@ def _filters(context: Context, plan: Plan, sql: str, parameters: Parameters) -> 
         return None
     if _reads_beyond_routes(context, plan, sql):
         return [RowFilter(key, {}) for key in {table.key for table, _ in _tables_read(context, plan, sql)}]
-    return [one.bind(parameters) for one in plan.filters]
+    return [table_filter.bind(parameters) for table_filter in plan.filters]
 
 
 def shards_read(context: Context, plan: Plan, sql: str) -> set[int]:

@@ -76,7 +76,9 @@ def scans_of(runs: Sequence[FragmentRun]) -> Scans:
     """Return the scanned and matched rows summed by table, or {} unless every run has reported."""
     reported = [run.scans for run in runs if run.scans is not None]
     return (
-        total_scans(one for scans in reported for one in scans.items()) if len(reported) == len(runs) else {}
+        total_scans(item for scans in reported for item in scans.items())
+        if len(reported) == len(runs)
+        else {}
     )
 
 

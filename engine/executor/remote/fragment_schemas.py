@@ -54,7 +54,7 @@ def describe_fragment(
     columns = tuple(
         Column(str(row[0]), str(row[1])) for row in duck.rows(connection, f"DESCRIBE {text}", used)
     )
-    states, others = dict(fragment.states), [one for one in columns if not has_states([one])]
+    states, others = dict(fragment.states), [column for column in columns if not has_states([column])]
     if is_transferable(columns, states):
         lists = encoding_list(columns), decoding_list(columns, states)
     elif is_remote and is_transferable(others, {}):

@@ -116,8 +116,8 @@ class GroupSessions:
     def has_legacy_nodes(self) -> bool:
         """Return whether any group session is on a node of an earlier release."""
         return any(
-            group != HOME and cast("GroupSession", one.connection).is_legacy
-            for group, one in self._sessions.items()
+            group != HOME and cast("GroupSession", session.connection).is_legacy
+            for group, session in self._sessions.items()
         )
 
     def is_current(self, group: str) -> bool:
@@ -223,7 +223,10 @@ class GroupSessions:
         if self._node is None:
             return str(gateway.coordinator.confirmed_versions.get(group, 0))
         catalog = gateway.catalog
-        first = max((one.table.layout for one in catalog.grouped.values() if group in one.groups), default=0)
+        first = max(
+            (grouped.table.layout for grouped in catalog.grouped.values() if group in grouped.groups),
+            default=0,
+        )
         return f"'{first}-{catalog.resharding.layout}'"
 
     def open_group(self, group: str) -> GroupSession:
@@ -528,7 +531,7 @@ def is_node_unavailable(error: Error) -> bool:
 
 def groups_of(state: SessionState) -> list[str]:
     """Return the groups that store part of any table, sorted by name."""
-    return sorted({group for one in state.gateway.catalog.grouped.values() for group in one.groups})
+    return sorted({group for grouped in state.gateway.catalog.grouped.values() for group in grouped.groups})
 
 
 def open_metadata_session(state: SessionState, timeout_s: float) -> PrimarySession:

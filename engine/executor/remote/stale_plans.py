@@ -82,25 +82,25 @@ class PlannedTables:
     def check(self) -> None:
         """Raise OutdatedPlanError if a table has moved, or if a write would use an outdated table definition."""
         catalog = self._state.gateway.catalog
-        for one in self.tables:
-            now = catalog.grouped.get(one.table.key)
-            table = catalog.table(*one.table.key) if now is None else now.table
-            if table is not None and table.layout > one.table.layout:
+        for planned in self.tables:
+            now = catalog.grouped.get(planned.table.key)
+            table = catalog.table(*planned.table.key) if now is None else now.table
+            if table is not None and table.layout > planned.table.layout:
                 raise MovedPlanError(
                     f'table "{table.name}" was resharded after the statement was planned',
                     hint="Retry the transaction.",
                 )
             if now is None or (now.groups, now.table.strategy.to_json()) != (
-                one.groups,
-                one.table.strategy.to_json(),
+                planned.groups,
+                planned.table.strategy.to_json(),
             ):
                 raise OutdatedPlanError(
                     "a table was recreated after the statement was planned",
                     hint="Retry the transaction.",
                 )
-            if self._writes and now.table.version != one.table.version:
+            if self._writes and now.table.version != planned.table.version:
                 raise MovedPlanError(
-                    f'table "{one.table.name}" was altered after the statement was planned',
+                    f'table "{planned.table.name}" was altered after the statement was planned',
                     hint="Retry the transaction.",
                 )
 

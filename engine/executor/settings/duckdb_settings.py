@@ -82,7 +82,7 @@ def assigned_value(connection: duck.Connection, parsed: Configuration) -> str | 
         return None
     if parsed.constant is not None:
         return parsed.constant
-    if any(one.upper in ("SELECT", "FROM") for one in parsed.value):
+    if any(lexeme.upper in ("SELECT", "FROM") for lexeme in parsed.value):
         raise ProgrammingError("SET value cannot contain subqueries", sqlstate="42000")
     text = duck.rows(connection, f"SELECT CAST(({parsed.value_sql}) AS VARCHAR)")[0][0]
     return "NULL" if text is None else str(text)

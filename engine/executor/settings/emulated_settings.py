@@ -22,7 +22,9 @@ _NODE_WIDE = frozenset(
     {"lock_configuration", "allowed_configs", "enable_view_dependencies", "enable_macro_dependencies"}
 )
 """These settings have one value for all sessions of a node."""
-DEFAULT_POLICY, CURRENT_POLICY = (f"{one}_transaction_invalidation_policy" for one in ("default", "current"))
+DEFAULT_POLICY, CURRENT_POLICY = (
+    f"{scope}_transaction_invalidation_policy" for scope in ("default", "current")
+)
 REPLACEMENTS = "python_enable_replacements"
 NAMES = frozenset(
     {*WITHOUT_EFFECT, *_NODE_WIDE, "preserve_identifier_case", "enable_profiling", "profiling_output"}
@@ -102,7 +104,7 @@ def check_unlocked(context: Context, name: str) -> None:
     if not is_on(context, "lock_configuration") or context.client.node or name in _NEVER_LOCKED:
         return
     allowed = values(context).get("allowed_configs", Value("[]")).text[1:-1]
-    names = {canonical(fold(one)) for one, *_ in names_in_path(allowed)}
+    names = {canonical(fold(setting)) for setting, *_ in names_in_path(allowed)}
     if canonical(name) not in names - {"lock_configuration", "allowed_configs"}:
         raise DataError(
             f'Cannot change configuration option "{name}" - the configuration has been locked',

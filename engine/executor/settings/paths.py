@@ -46,7 +46,7 @@ def set_path(context: Context, parsed: Configuration) -> None:
     )
     schemas = {(fold(database), fold(schema)) for database, schema in listed}
     current = (context.settings.search_path or SearchPath()).current.database
-    entries = tuple(_resolve_entry(one, current, schemas) for one in names)
+    entries = tuple(_resolve_entry(name, current, schemas) for name in names)
     if not is_list and fold(entries[0].database) in _INTERNAL:
         raise ProgrammingError(
             f'SET schema cannot be set to internal schema "{entries[0].database}"', sqlstate="3F000"

@@ -189,7 +189,7 @@ class SecuritySettings:
         if not (self.values or self.client.user):
             return
         if self._definitions[0] is not (catalog := self._gateway.catalog):
-            texts = [one.sql for one in catalog.definitions if _reads_variables(one.sql)]
+            texts = [definition.sql for definition in catalog.definitions if _reads_variables(definition.sql)]
             self._definitions = catalog, bool(texts)
             self._unread = {name for name in self._unread if not any(_may_read(text, name) for text in texts)}
         if _reads_variables(sql):

@@ -152,7 +152,7 @@ class Policy:
 
     def start(self, scan: Scan, now: float) -> None:
         """Count a scan that is not in the queue as running, whether or not a slot is free."""
-        overdue = sum(one.lease_ends_at <= now for one in self.running)
+        overdue = sum(other.lease_ends_at <= now for other in self.running)
         lease_s = max(LANE_BOUNDS_S[0], _LEASE_FACTOR * self._estimates_s.get(scan.shape, 0.0))
         scan.lease_ends_at = now + lease_s * _LEASE_FACTOR ** min(overdue // scan.slots, _MAX_BACKOFFS)
         self.running.add(scan)
@@ -221,7 +221,7 @@ class Policy:
         """
         if (first := self._first(lane)) is None or self._has_slot(first, now):
             return first
-        busy = {one.role for one in self.running if one.lane == first.lane}
+        busy = {other.role for other in self.running if other.lane == first.lane}
         if first.role not in busy:
             return None
         quiet = (
@@ -229,7 +229,7 @@ class Policy:
             for role in sorted(lane.waiting, key=lane.turns.__getitem__)
             if role not in busy
         )
-        scan = next((one for one in quiet if one.quota.weight >= first.quota.weight), None)
+        scan = next((other for other in quiet if other.quota.weight >= first.quota.weight), None)
         return scan if scan is not None and self._has_slot(scan, now) else None
 
     def _first(self, lane: _Lane) -> Scan | None:
@@ -248,7 +248,7 @@ class Policy:
         held = self._held[role]
         limit = held[-1].quota.limit  # The latest scan knows the current limit.
         in_lanes = self.queued[role] - len(held)
-        return limit is None or in_lanes + sum(one.role == role for one in self.running) < limit
+        return limit is None or in_lanes + sum(other.role == role for other in self.running) < limit
 
     def _slots(self, scan: Scan, now: float) -> int:
         """Return how many scans like this may run at once: doubled if cheap, halved if slow while cheap ones arrive."""
@@ -260,6 +260,6 @@ class Policy:
 
     def _has_slot(self, scan: Scan, now: float) -> bool:
         """Return whether a slot is free for a scan, ignoring running scans that are of a slower class or overdue."""
-        holders = [one for one in self.running if one.lane <= scan.lane and now < one.lease_ends_at]
-        roles = {one.role for one in holders if one.lane == scan.lane}
+        holders = [other for other in self.running if other.lane <= scan.lane and now < other.lease_ends_at]
+        roles = {other.role for other in holders if other.lane == scan.lane}
         return not roles or len(holders) < self._slots(scan, now) + (0 if scan.role in roles else scan.slots)

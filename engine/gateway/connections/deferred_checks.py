@@ -99,7 +99,8 @@ class CheckScheduler:
         requested = DeferredChecks(self._state.waiting, modes)
         self._run([check for check in requested.waiting.values() if not requested.defers(check)])
         self._state = DeferredChecks(
-            {merge_key: one for merge_key, one in requested.waiting.items() if requested.defers(one)}, modes
+            {merge_key: check for merge_key, check in requested.waiting.items() if requested.defers(check)},
+            modes,
         )
 
     def finish(self) -> None:

@@ -46,7 +46,9 @@ class MemtableOverlay:
         self._connection = connection
         self._catalog = catalog
         self._writes = {number: unflushed.get(number, WriteSet()) for number in numbers}
-        self._missing = catalog.tables.keys() & {key for one in unflushed.values() for key in one.tables}
+        self._missing = catalog.tables.keys() & {
+            key for writes in unflushed.values() for key in writes.tables
+        }
 
     def show(self, sql: str | None = None) -> None:
         """Create temporary views with the unflushed writes of the tables that a query may read, or of all tables.

@@ -234,7 +234,9 @@ class Overlay:
         Closing `lent` drops the copies. Return None if the tables cannot be copied.
         """
         names: dict[str, str] = {}
-        for name, table in {shard_table(one, 0): one for one in self._changed_references(fragment)}.items():
+        for name, table in {
+            shard_table(table, 0): table for table in self._changed_references(fragment)
+        }.items():
             select = f"SELECT {_columns_of(table)} FROM "
             copy = names[name] = f"temp.duckraft_own_{next(_numbers)}"
             lent.callback(_drop, writer, f"TABLE IF EXISTS {copy}")

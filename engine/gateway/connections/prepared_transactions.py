@@ -249,7 +249,7 @@ class TransactionPreparer:
             head, writers, unstaged if by_reference and not captures else head.shards, pinned
         ):
             operations = decode(body)
-            captured = [one for one in operations if one.sql == CAPTURED]
+            captured = [operation for operation in operations if operation.sql == CAPTURED]
             for operation in [*merge_operations(operations), *captured] if head.references else operations:
                 interruption.check()
                 if number in unstaged:

@@ -34,7 +34,7 @@ class RowGuard:
     @property
     def text(self) -> str:
         """Return all conditions as one text, for finding the tables that they read."""
-        checks = (one.sql for some in (*self.old_rows.values(), *self.new_rows.values()) for one in some)
+        checks = (check.sql for some in (*self.old_rows.values(), *self.new_rows.values()) for check in some)
         return " ".join((*self.filters.values(), *checks))
 
     def mapped(self, change: Callable[[str], str]) -> RowGuard:
@@ -42,7 +42,8 @@ class RowGuard:
 
         def changed(checks: _Checks) -> _Checks:
             return {
-                key: tuple(Check(change(one.sql), one.policy) for one in some) for key, some in checks.items()
+                key: tuple(Check(change(check.sql), check.policy) for check in some)
+                for key, some in checks.items()
             }
 
         filters = {verb: change(sql) for verb, sql in self.filters.items()}

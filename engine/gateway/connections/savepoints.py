@@ -41,11 +41,11 @@ class Savepoints:
     @property
     def names(self) -> tuple[str, ...]:
         """Return the names of the savepoints, oldest first."""
-        return tuple(one.name for one in self._stack)
+        return tuple(savepoint.name for savepoint in self._stack)
 
     def has_at(self, level: int) -> bool:
         """Return whether a savepoint was created when the transaction had exactly `level` undo points for its DDL."""
-        return any(one.level == level for one in self._stack)
+        return any(savepoint.level == level for savepoint in self._stack)
 
     def add(self, savepoint: Savepoint) -> None:
         """Push a new savepoint."""
@@ -63,7 +63,7 @@ class Savepoints:
 
     def change_checks(self, change: Callable[[DeferredChecks], DeferredChecks]) -> None:
         """Apply a function to the deferred checks of every savepoint."""
-        self._stack = [replace(one, checks=change(one.checks)) for one in self._stack]
+        self._stack = [replace(savepoint, checks=change(savepoint.checks)) for savepoint in self._stack]
 
     def clear(self) -> None:
         """Remove all savepoints at the end of the transaction."""

@@ -267,15 +267,15 @@ class SessionConnections:
         This takes 0.2 ms once, so connections that only look up rows by key skip it. So does a session that has
         configured the progress bar itself.
         """
-        if any(one is connection for one in self._watched) or any(
+        if any(watched is connection for watched in self._watched) or any(
             "progress_bar" in sql.lower() for sql, _ in self._settings.values()
         ):
             return
         duck.execute(connection, duck.ENABLE_PROGRESS)
         current = (self.gateway, *self._shards.values())
-        self._watched = [one for one in self._watched if any(one is other for other in current)] + [
-            connection
-        ]
+        self._watched = [
+            watched for watched in self._watched if any(watched is other for other in current)
+        ] + [connection]
 
     @contextmanager
     def reporting_progress(self) -> Iterator[Callable[[float], None]]:
@@ -291,7 +291,7 @@ class SessionConnections:
 
     def percent_done(self) -> float | None:
         """Return the running statement's progress in percent, or None if unknown. Any thread may call this."""
-        known = [percent for one in self._watched if (percent := duck.percent_done(one)) is not None]
+        known = [percent for watched in self._watched if (percent := duck.percent_done(watched)) is not None]
         return max(known, default=self._reported_percent)
 
     @contextmanager

@@ -188,7 +188,7 @@ class SessionDdl:
         """
         is_saved = self._savepoints.has_at(self.level)
         if is_saved:
-            operations = {number: list(one.operations()) for number, one in transaction.writers.items()}
+            operations = {number: list(writer.operations()) for number, writer in transaction.writers.items()}
             self._levels.append(_Written(operations, list(transaction.locked)))
         elif not self._levels:
             self._levels.append(_Written())

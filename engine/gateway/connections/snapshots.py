@@ -132,8 +132,8 @@ class SessionSnapshots:
                     hint="Retry the transaction.",
                 )
             # Read these first: a transaction that has just committed is listed here until its writes are recorded.
-            others = [one for one in list(shared.active.values()) if one.state is State.COMMITTING]
-            changed = [whole for one in others for whole, _ in list(one.locked)]
+            others = [other for other in list(shared.active.values()) if other.state is State.COMMITTING]
+            changed = [whole for other in others for whole, _ in list(other.locked)]
             if transaction.snapshot != before:
                 tables = tables_of([*changed, *shared.snapshots.changed_since(before)])
                 # Skip exclusively locked tables: its own DDL committed their rows, and recorded earlier concurrent
@@ -150,7 +150,11 @@ class SessionSnapshots:
     def follow_ddl(self, transaction: Transaction) -> None:
         """Restart and replay the per-shard transactions whose snapshots predate DDL. Raises errors.Error."""
         count = self._shared.schema_changes
-        stale = [one.number for one in transaction.writers.values() if one.base and one.base[2] != count]
+        stale = [
+            writer.number
+            for writer in transaction.writers.values()
+            if writer.base and writer.base[2] != count
+        ]
         if stale and transaction.snapshot is None:
             self.release_held()
             if not self._held:
@@ -393,7 +397,9 @@ class SessionSnapshots:
         with suppress(Error):
             self.end_reading(gateway)
         transaction = self._explicit
-        writing = [] if transaction is None else [one.connection for one in transaction.writers.values()]
+        writing = (
+            [] if transaction is None else [writer.connection for writer in transaction.writers.values()]
+        )
         for connection in snapshots.values():
             if connection not in self._held and connection not in writing:
                 connection.close()
@@ -423,7 +429,7 @@ class SessionSnapshots:
 
     def disown(self, connection: duck.Connection) -> None:
         """Stop tracking a detached writer's connection, so that ending the snapshots does not commit it."""
-        self._held = [one for one in self._held if one is not connection]
+        self._held = [held for held in self._held if held is not connection]
 
     def refresh(
         self,

@@ -283,7 +283,7 @@ class SessionTransactions:
             self.snapshots.release_held()
         # Lock in a fixed order, or writes to tables that a foreign key links could deadlock.
         if len(targets) > 1:
-            targets.sort(key=lambda one: one.table.key)
+            targets.sort(key=lambda target: target.table.key)
         for target in targets:
             for place in target.locks:
                 if not self.shared.lock(
@@ -307,7 +307,7 @@ class SessionTransactions:
         """Take shared locks on all rows of these (table, database shard) pairs. Raises errors.Error."""
         transaction = self.current
         if transaction is not None:
-            for table, number in sorted(read, key=lambda one: (one[1], one[0].key)):
+            for table, number in sorted(read, key=lambda pair: (pair[1], pair[0].key)):
                 self.shared.lock(transaction, table, number, None, shared=True, timeout_s=self.lock_timeout_s)
                 self.on_read_lock(transaction, rows_of(table, number), table)
 

@@ -123,8 +123,8 @@ def _find_objects(
     connection: duck.Connection, kind: str, condition: str, value: object
 ) -> list[tuple[str, str, str, int]]:
     """Return (database, schema, name, OID) for the objects of a kind that satisfy a condition."""
-    one = kind.lower()
-    columns = f"database_name, schema_name, {one}_name AS name, {one}_oid AS oid"
+    noun = kind.lower()
+    columns = f"database_name, schema_name, {noun}_name AS name, {noun}_oid AS oid"
     return duck.rows(
-        connection, f"SELECT {columns} FROM system.main.duckdb_{one}s() WHERE {condition}", [value]
+        connection, f"SELECT {columns} FROM system.main.duckdb_{noun}s() WHERE {condition}", [value]
     )

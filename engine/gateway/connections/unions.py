@@ -99,7 +99,7 @@ def _convert_nested(value: str, kind: str, depth: int, convert: _Convert) -> str
 def _fields(text: str) -> list[tuple[str, str]]:
     """Parse a field list into names, as written, and types."""
     found = [_FIELD.fullmatch(field) for field in _split(text)]
-    return [(one.group(1), one.group(2)) for one in found if one is not None]
+    return [(match.group(1), match.group(2)) for match in found if match is not None]
 
 
 def _split(text: str) -> list[str]:

@@ -103,12 +103,12 @@ class UniqueCheck:
         ):
             return None
         key, maps = found
-        if not any(one.is_large() for one in maps):
+        if not any(key_maps.is_large() for key_maps in maps):
             return None
         scans = scans_for(finder.written(table), key.row_hash, self.unique.key.present, ())
-        hashes = np.sort(np.concatenate([NONE, *(finder.numbers(table, *one) for one in scans.items())]))
+        hashes = np.sort(np.concatenate([NONE, *(finder.numbers(table, *item) for item in scans.items())]))
         finder.transactions.shared.show(table.shard_numbers)
-        known = (hashes[one.current(key).runs.may_have(hashes)] for one in maps)
+        known = (hashes[key_maps.current(key).runs.may_have(hashes)] for key_maps in maps)
         suspects = np.concatenate([duplicates(hashes), *known])
         if not 0 < len(suspects) <= MAX_LISTED_VALUES:
             return None if len(suspects) else []
@@ -127,7 +127,7 @@ class UniqueCheck:
         lock_unique(finder, self.unique, values)
         shards = shards_with(finder.gateway, self.unique, values)
         own = finder.transactions.open().write_sets.values()
-        if shards != set() or any(one.may_have(key.table.key, values) for one in own):
+        if shards != set() or any(write_set.may_have(key.table.key, values) for write_set in own):
             finder.transactions.write_sets.spill()
         if shards is None:
             return finder.count(key, values)
@@ -239,8 +239,8 @@ class ForeignKeyCheck:
 def full_table_checks(finder: Finder, names: Collection[str]) -> list[UniqueCheck | ForeignKeyCheck]:
     """Return full-table checks for the constraints of distributed tables that have these names."""
     checks: list[UniqueCheck | ForeignKeyCheck] = []
-    for one in finder.gateway.catalog.grouped.values() if names else ():
-        keys = enforced_keys(finder.gateway, one.table)
+    for grouped in finder.gateway.catalog.grouped.values() if names else ():
+        keys = enforced_keys(finder.gateway, grouped.table)
         checks += [UniqueCheck(finder, unique, None) for unique in keys.uniques]
         checks += [
             ForeignKeyCheck(finder, link, None, are_gone=False, is_anywhere=True) for link in keys.parents

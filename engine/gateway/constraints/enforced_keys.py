@@ -100,11 +100,11 @@ class Key:
     def value_of(self, given: Sequence[Any]) -> Value | None:
         """Convert one row's Python values for a key to a tuple of DuckDB's strings, or None if that is uncertain."""
         texts: list[str] = []
-        for one, kind in zip(given, self.types, strict=True):
+        for value, kind in zip(given, self.types, strict=True):
             typed = (
                 UNDECIDED
-                if one is UNDECIDED or (kind == "VARCHAR" and self.is_collated)
-                else coerce(one, kind)
+                if value is UNDECIDED or (kind == "VARCHAR" and self.is_collated)
+                else coerce(value, kind)
             )
             if type(typed) is not _SAME_TEXT_TYPES.get(kind) or (
                 type(typed) is date and not 1000 < typed.year < 9999
@@ -217,22 +217,22 @@ class TableKeys:
     @property
     def keys(self) -> list[Key]:
         """Return this table's side of each cross-shard unique key, and of each foreign key from or to it."""
-        own = [one.key for one in self.uniques] + [one.child for one in self.parents]
-        return own + [one.parent for one in self.children]
+        own = [unique.key for unique in self.uniques] + [link.child for link in self.parents]
+        return own + [link.parent for link in self.children]
 
     def unique(self, definition: UniqueKey) -> BoundUniqueKey:
         """Return the table's unique key with this definition's name."""
-        return next(one for one in self.uniques if one.definition.name == definition.name)
+        return next(unique for unique in self.uniques if unique.definition.name == definition.name)
 
     def violable_by(self, change: RowChange) -> TableKeys:
         """Return the constraints that a write can violate."""
         return TableKeys(
-            tuple(one for one in self.uniques if change.inserts or change.may_set(one.key)),
-            tuple(one for one in self.parents if change.inserts or change.may_set(one.child)),
+            tuple(unique for unique in self.uniques if change.inserts or change.may_set(unique.key)),
+            tuple(link for link in self.parents if change.inserts or change.may_set(link.child)),
             tuple(
-                one
-                for one in self.children
-                if change.deletes or (change.renews and change.may_set(one.parent))
+                link
+                for link in self.children
+                if change.deletes or (change.renews and change.may_set(link.parent))
             ),
         )
 
@@ -297,14 +297,14 @@ def bind_foreign_key(gateway: Gateway, child: Table, key: ForeignKey, parent: Ta
     referenced = key_of(gateway, parent, [name for name, _ in pairs])
     own = key_of(gateway, child, [name for _, name in pairs])
     are_alike = all(
-        one == other or {one, other} <= INTEGER_TYPES
-        for one, other in zip(own.types, referenced.types, strict=True)
+        kind == other or {kind, other} <= INTEGER_TYPES
+        for kind, other in zip(own.types, referenced.types, strict=True)
     )
     # Widen them, so that neither side is searched for a number that overflows its type.
     if own.types != referenced.types:
         wide = tuple(
-            "HUGEINT" if one != other and {one, other} <= INTEGER_TYPES else other
-            for one, other in zip(own.types, referenced.types, strict=True)
+            "HUGEINT" if kind != other and {kind, other} <= INTEGER_TYPES else other
+            for kind, other in zip(own.types, referenced.types, strict=True)
         )
         own, referenced = replace(own, types=wide), replace(referenced, types=wide)
     return BoundForeignKey(key, own, referenced, are_alike)

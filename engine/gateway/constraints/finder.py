@@ -179,7 +179,9 @@ def shards_of(key: Key, values: Collection[Value] | None) -> Collection[int]:
         return all_shards(table)
     found: set[int] = set()
     for value in values:
-        placing = tuple(coerce(value[names.index(fold(one.name))], one.type) for one in table.strategy.key)
+        placing = tuple(
+            coerce(value[names.index(fold(column.name))], column.type) for column in table.strategy.key
+        )
         if UNDECIDED in placing:
             return all_shards(table)
         try:

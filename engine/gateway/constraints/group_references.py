@@ -102,7 +102,9 @@ def answer_request(finder: Finder, data: bytes, *, may_block: bool) -> Result | 
         if (
             missing
             and may_block
-            and any(parent.table.key in one.tables for one in transactions.open().write_sets.values())
+            and any(
+                parent.table.key in write_set.tables for write_set in transactions.open().write_sets.values()
+            )
         ):
             transactions.write_sets.spill()
         if not missing or (may_block and has_many(finder, parent, missing)):

@@ -38,7 +38,9 @@ def maps_of(gateway: Gateway, unique: BoundUniqueKey) -> tuple[MappedKey, list[T
         return None
     key, stores = mapped_key(table, unique.definition), gateway.transactions.stores
     found = [
-        maps for one in table.placements if (maps := stores[one].key_maps.of(table.key)) and key in maps.keys
+        maps
+        for number in table.placements
+        if (maps := stores[number].key_maps.of(table.key)) and key in maps.keys
     ]
     return (key, found) if len(found) == len(table.placements) else None
 
@@ -52,7 +54,9 @@ def shards_with(gateway: Gateway, unique: BoundUniqueKey, values: Collection[Val
     hashes = _hashes(unique, key, values, stores[0].key_maps.connect)
     # The memtable comes first, because a flush may move its rows to DuckDB at any time.
     buffered = {shard for shard, store in enumerate(stores) if store.memtable.may_have(table.key, values)}
-    found = {shard for shard, one in enumerate(maps) if one.current(key).runs.may_have(hashes).any()}
+    found = {
+        shard for shard, key_maps in enumerate(maps) if key_maps.current(key).runs.may_have(hashes).any()
+    }
     if len(found) > len(values):  # A map keeps the entry of a row that has moved to another shard.
         found = {shard for shard in found if _has_live_row(stores[shard].key_maps, maps[shard], key, hashes)}
     return buffered | found

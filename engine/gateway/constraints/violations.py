@@ -27,7 +27,7 @@ _DUPLICATE_OF_ANY = re.compile(r'PRIMARY KEY or UNIQUE constraint violation: dup
 
 def annotate_violation(gateway: Gateway, sql: str, error: IntegrityError) -> None:
     """Add the violated table and constraint to a statement's error, as far as they are known. Raises no new error."""
-    texts = [sql, *(sql[one.start : one.end] for one in find_writable_ctes(sql))]
+    texts = [sql, *(sql[cte.start : cte.end] for cte in find_writable_ctes(sql))]
     found = (gateway.find_table(name) for name in map(name_of_target, texts) if name is not None)
     tables = list({table.key: table for table in found if table is not None}.values())
     if (null := _NOT_NULL.match(error.message)) is not None and len(tables) == 1:
@@ -36,11 +36,11 @@ def annotate_violation(gateway: Gateway, sql: str, error: IntegrityError) -> Non
         return
     with gateway.internal_connection(about_rows=False) as connection:
         fitting = [
-            (table, one)
+            (table, constraint)
             for table in tables
-            for one in _candidate_constraints(connection, table, error.message)
+            for constraint in _candidate_constraints(connection, table, error.message)
         ]
-    if len({(table.key, one.name) for table, one in fitting}) == 1:
+    if len({(table.key, constraint.name) for table, constraint in fitting}) == 1:
         table, constraint = fitting[0]
         error.violated = Violated(table.schema, table.name, constraint.name)
         error.detail = error.detail or _detail(constraint, error.message)
@@ -73,16 +73,34 @@ def _candidate_constraints(connection: duck.Connection, table: Table, message: s
         if index.is_unique
     ]
     if (found := _CHECK.match(message)) is not None:
-        return [one for one in constraints if one.kind == "CHECK" and one.text == found[1]]
+        return [
+            constraint
+            for constraint in constraints
+            if constraint.kind == "CHECK" and constraint.text == found[1]
+        ]
     if (found := _DUPLICATE.match(message)) is not None:
-        fitting = [one for one in constraints if one.kind == found[2].upper() and _pairs(one, found[1])]
-        fitting = [one for one in fitting if all(one.columns)] or fitting  # Fall back to expression indexes.
+        fitting = [
+            constraint
+            for constraint in constraints
+            if constraint.kind == found[2].upper() and _pairs(constraint, found[1])
+        ]
+        fitting = [
+            constraint for constraint in fitting if all(constraint.columns)
+        ] or fitting  # Fall back to expression indexes.
         # A value may look like the names of further columns.
-        return [one for one in fitting if len(one.columns) == max(len(other.columns) for other in fitting)]
+        return [
+            constraint
+            for constraint in fitting
+            if len(constraint.columns) == max(len(other.columns) for other in fitting)
+        ]
     if (found := _DUPLICATE_OF_ANY.match(message)) is not None:
-        keys = [one for one in constraints if one.kind in ("PRIMARY KEY", "UNIQUE")]
-        return [one for one in keys if len(keys) == 1 or _may_have(connection, table, one, found[1])]
-    return [] if _NOT_NULL.match(message) else [one for one in constraints if one.kind == "FOREIGN KEY"]
+        keys = [constraint for constraint in constraints if constraint.kind in ("PRIMARY KEY", "UNIQUE")]
+        return [key for key in keys if len(keys) == 1 or _may_have(connection, table, key, found[1])]
+    return (
+        []
+        if _NOT_NULL.match(message)
+        else [constraint for constraint in constraints if constraint.kind == "FOREIGN KEY"]
+    )
 
 
 def _may_have(connection: duck.Connection, table: Table, key: Constraint, value: str) -> bool:

@@ -67,7 +67,7 @@ def of_change(sql: str, table: str) -> AffectedRows:
     `table` is its qualified target.
     """
     parts = parse_dml(sql)
-    if parts is None or parts.using or any(one.match is Match.BY_SOURCE for one in parts.clauses):
+    if parts is None or parts.using or any(clause.match is Match.BY_SOURCE for clause in parts.clauses):
         return all_rows(table)
     name = quote_identifier(parts.alias or parts.target[-1])
     target = sql[parts.target_start : parts.target_end] + (f" AS {name}" if parts.alias else "")

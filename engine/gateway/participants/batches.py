@@ -68,7 +68,7 @@ class LocalBatch:
         """Record the keys of the rows in a staging table, whose column `shard` has the shard number."""
         query = f"SELECT {shard}, {hashes_sql(self._table, self._unique)} FROM {stage}"
         for numbers, *columns in (
-            one.columns for one in duck.arrow_stream(connection, query, None, duck.ROW_GROUP_ROWS)
+            batch.columns for batch in duck.arrow_stream(connection, query, None, duck.ROW_GROUP_ROWS)
         ):
             self._record_hashes(numbers, selected_hashes(self._table, columns))
 
@@ -79,7 +79,9 @@ class LocalBatch:
             return  # A row without a shard ends the load.
         for shard, rows in by_shard(as_shards(numbers)).items():
             columns = (hashes.shard_keys, *hashes.unique)
-            self._hashes.setdefault(shard, []).append([one[rows] if len(one) else one for one in columns])
+            self._hashes.setdefault(shard, []).append(
+                [column[rows] if len(column) else column for column in columns]
+            )
 
     def lock_first(self, *, has_all_rows: bool) -> bool:
         """Before a load writes, lock its keys if all rows are known, or its table if the rows cannot be replayed.

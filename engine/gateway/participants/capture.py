@@ -55,8 +55,10 @@ class ShardCapture:
         self._deltas = capture.deltas
         self._writer = writer
         self._streamed = without_generated_columns(gateway, table).columns if capture.is_streamed else ()
-        names = {one.name for delta in capture.deltas for one in delta_columns(delta)}
-        self._columns = columns = [one for one in table.columns if one.name in names or one in self._streamed]
+        names = {column.name for delta in capture.deltas for column in delta_columns(delta)}
+        self._columns = columns = [
+            column for column in table.columns if column.name in names or column in self._streamed
+        ]
         self.changes = RowChanges(
             gateway, writer.connection, table, writer.number, columns, has_added=writer.changed
         )
@@ -67,21 +69,21 @@ class ShardCapture:
 
         Only the session's thread may call this.
         """
-        for one in captures:
-            for chunk in one._chunks(one._streamed) if one._streamed else ():
-                one._writer.record(Operation(CAPTURED, list(lowered(one._table.key)), chunk))
+        for capture in captures:
+            for chunk in capture._chunks(capture._streamed) if capture._streamed else ():
+                capture._writer.record(Operation(CAPTURED, list(lowered(capture._table.key)), chunk))
         if captures and (deltas := captures[0]._deltas):
             numbers = sorted({delta.placements[0] for delta in deltas})
             with transactions.atomic(numbers, is_certain=True) as writers:
                 for delta in deltas:
                     note_append(transactions.open(), delta, delta.placements[0])
                 rows = ShardCapture._delta_rows(captures)
-                is_shared = any(one._writer.number in numbers for one in captures)
+                is_shared = any(capture._writer.number in numbers for capture in captures)
                 _append(
                     writers, list(rows) if is_shared else rows
                 )  # A connection runs one statement at a time.
-        for one in captures:
-            one.changes.close()
+        for capture in captures:
+            capture.changes.close()
 
     @staticmethod
     def _delta_rows(captures: Sequence[ShardCapture]) -> Iterator[tuple[Table, Rows]]:
@@ -90,22 +92,23 @@ class ShardCapture:
         As Arrow, the changes are read once for all, and joined across shards.
         """
         deltas, columns = captures[0]._deltas, captures[0]._columns
-        names, types = [one.name for one in columns], [one.type for one in columns]
+        names, types = [column.name for column in columns], [column.type for column in columns]
         if not round_trips_in_arrow(types):
-            for one, delta in product(captures, deltas):
-                yield from ((delta, chunk) for chunk in one._chunks(delta_columns(delta)))
+            for capture, delta in product(captures, deltas):
+                yield from ((delta, chunk) for chunk in capture._chunks(delta_columns(delta)))
             return
         streams = (
-            arrow_batches(one._writer.connection, one.changes.query(columns), types) for one in captures
+            arrow_batches(capture._writer.connection, capture.changes.query(columns), types)
+            for capture in captures
         )
         for chunk in chunked(chain.from_iterable(streams)):
             for delta in deltas:
-                positions = [0, *(1 + names.index(one.name) for one in delta_columns(delta))]
+                positions = [0, *(1 + names.index(column.name) for column in delta_columns(delta))]
                 yield delta, arrow_rows([batch.select(positions) for batch in chunk])
 
     def _chunks(self, columns: Sequence[Column]) -> Iterator[Rows]:
         """Yield these columns of the statement's changed rows, with their weights, in chunks encoded for the WAL."""
-        types = [one.type for one in columns]
+        types = [column.type for column in columns]
         return logged_rows(self._writer.connection, self.changes.query(columns), types, is_open=True)
 
 

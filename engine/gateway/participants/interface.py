@@ -83,7 +83,7 @@ class Write:
     @property
     def no_rows(self) -> str:
         """Return an SQL subquery that has the names and types of the write's input columns, and no rows."""
-        nulls = (f"CAST(NULL AS {one.type}) AS {quote_identifier(one.name)}" for one in self.columns)
+        nulls = (f"CAST(NULL AS {column.type}) AS {quote_identifier(column.name)}" for column in self.columns)
         return f"(SELECT {', '.join(nulls)} WHERE false)"
 
 

@@ -181,7 +181,7 @@ class LocalParticipant:
             if query is None:
                 return run()
             results, operation = [], self._operation(write, statement)
-            types, is_open = [one.type for one in write.columns], connections.snapshots.is_open
+            types, is_open = [column.type for column in write.columns], connections.snapshots.is_open
             capture = self._capture(write.table, writer)
             for chunk in logged_rows(
                 connections.gateway, query, types, is_open=is_open, whole=write.is_whole
@@ -364,7 +364,7 @@ class LocalParticipant:
         """Return for each shard the rowid after which the transaction's next inserted rows will begin."""
         written = [shard for shard in self.written(table) if shard in shards and not hides_rowid(table)]
         last: dict[int, int | None] = dict(
-            self.scan(table, {one: Scan(f"{one}, system.main.max(rowid)", after=()) for one in written})
+            self.scan(table, {shard: Scan(f"{shard}, system.main.max(rowid)", after=()) for shard in written})
         )
         return {shard: (last.get(shard) or BEFORE_NEW_ROWS,) for shard in shards}
 
@@ -375,7 +375,7 @@ class LocalParticipant:
         if scans and self._altering is None:
             own, stores = self._transactions, self._transactions.shared.stores
             maps = [stores[table.placements[shard]].key_maps for shard in scans]
-            epochs, equal = [one.epoch for one in maps], _common_equalities(scans)
+            epochs, equal = [key_maps.epoch for key_maps in maps], _common_equalities(scans)
             if found := equal and find_candidates(
                 maps, table.key, equal, parameters, own.nondefault_settings, own.snapshot_tick
             ):

@@ -29,7 +29,7 @@ def shard_sql(table: Table) -> str:
 
 def placement_sql(table: Table) -> str:
     """Return the select item that computes each row's shard inside a group, or a dummy if the group is faster."""
-    if hashed_in_arrow(table.strategy) and any(one.type == "UUID" for one in table.strategy.key):
+    if hashed_in_arrow(table.strategy) and any(column.type == "UUID" for column in table.strategy.key):
         return f"CAST(0 AS USMALLINT) AS {quote_identifier(UNPLACED)}"
     return f"CAST({shard_sql(table)} AS USMALLINT) AS {quote_identifier(_column_name(table))}"
 

@@ -100,11 +100,13 @@ class _Part:
     def definition(self) -> tuple[object, ...]:
         """Return the columns with their types, the primary key, and each constraint's declared name and text."""
         table = self._table
-        has_names = table.constraint_names or any(one.is_named for _, one in local_constraints(table))
+        has_names = table.constraint_names or any(
+            declared.is_named for _, declared in local_constraints(table)
+        )
         with self._gateway.internal_connection(about_rows=False) as connection:
             named = declared_constraints(connection, table) if has_names else []
-        columns = [(one.name, one.type) for one in table.columns]
-        return columns, table.primary_key, [(name, one.text) for one, name in named]
+        columns = [(column.name, column.type) for column in table.columns]
+        return columns, table.primary_key, [(name, constraint.text) for constraint, name in named]
 
     def typed_nulls(self) -> list[tuple[str, str]]:
         """Return the name of each aggregate state column, with SQL for a NULL of its exact type."""
@@ -132,7 +134,7 @@ class _Part:
         with self._gateway.internal_connection(about_rows=False) as connection:
             columns = describe_query(connection, f"SELECT {scan[0]} FROM {shard_table(self._table, 0)}")
         scans = self._scans(Scan(*scan))
-        batches = (batch for one in scans.items() for batch in self._local.stream(self._table, *one))
+        batches = (batch for item in scans.items() for batch in self._local.stream(self._table, *item))
         first = next(batches, None)
         if first is None:
             return Result((), "SELECT")
@@ -145,7 +147,8 @@ class _Part:
         if scan.after is None:
             return dict.fromkeys(self._shards, scan)
         return {
-            one: replace(scan, after=scan.after[one : one + 1]) for one in self._local.written(self._table)
+            shard: replace(scan, after=scan.after[shard : shard + 1])
+            for shard in self._local.written(self._table)
         }
 
     def _rows(self, keys: Sequence[Key] | None) -> list[LockedRows]:
@@ -166,10 +169,10 @@ class _Part:
         """Return the database shard for a canonical lock key, or None if the key does not determine it."""
         strategy = self._table.strategy
         parts = list(zip(types_of(strategy.key), key, strict=True))
-        if any(one is not None and kind.is_shared(one) for kind, one in parts):
+        if any(part is not None and kind.is_shared(part) for kind, part in parts):
             return None
         try:
-            values = [None if one is None else kind.value_of(one) for kind, one in parts]
+            values = [None if part is None else kind.value_of(part) for kind, part in parts]
         except DataError:
             return None
         return self._table.placements[strategy.shard_of(values)]

@@ -54,8 +54,8 @@ class RowChanges:
         self._connection = connection
         self._table = table
         self._target = table_on(number, table.schema, table.name)
-        self._has_rowids = all(fold(one.name) != "rowid" for one in table.columns)
-        self._copied = {one.name: f"c{at}" for at, one in enumerate(columns)}
+        self._has_rowids = all(fold(column.name) != "rowid" for column in table.columns)
+        self._copied = {column.name: f"c{at}" for at, column in enumerate(columns)}
         copied = (f", {quote_identifier(name)} AS {copy}" for name, copy in self._copied.items())
         self._saved_columns = f"{'rowid' if self._has_rowids else 0} AS number{''.join(copied)}"
         self._temporary: list[str] = []
@@ -99,12 +99,12 @@ class RowChanges:
 
         def select(weight: int, sources: Iterable[str]) -> str:
             casts = (
-                f"CAST({sql} AS {one.type})" for sql, one in zip(sources, columns, strict=True)
+                f"CAST({sql} AS {column.type})" for sql, column in zip(sources, columns, strict=True)
             )  # Aggregate states need the cast.
             values = "".join(f", {cast} AS {name}" for cast, name in zip(casts, names, strict=True))
             return f"SELECT CAST({weight} AS BIGINT) AS weight{values} FROM"
 
-        new, old = select(1, _names(columns)), select(-1, (self._copied[one.name] for one in columns))
+        new, old = select(1, _names(columns)), select(-1, (self._copied[column.name] for column in columns))
         parts = [] if self._only_deletes else [f"{new} {self._target}"]
         if self._has_rowids and parts:
             parts[0] += f" WHERE rowid > {self._last}"
@@ -116,8 +116,8 @@ class RowChanges:
             return parts[0]
         exact = [
             f"system.main.encode(CAST({name} AS VARCHAR))"
-            for name, one in zip(names, columns, strict=True)
-            if not equal_is_same(one.type, is_collated=True)
+            for name, column in zip(names, columns, strict=True)
+            if not equal_is_same(column.type, is_collated=True)
         ]
         return (
             f"SELECT {', '.join(['CAST(system.main.sum(weight) AS BIGINT) AS weight', *names])}"
@@ -148,12 +148,14 @@ class RowChanges:
 
     def _conflicts(self) -> affected_rows.Conflicts:
         """Return the keys on which an upsert can conflict, with an empty trial table for its input if one can serve."""
-        insertable = {fold(one.column.name): one for one in insertable_columns(self._gateway, self._table)}
+        insertable = {
+            fold(entry.column.name): entry for entry in insertable_columns(self._gateway, self._table)
+        }
         keys = _unique_keys(self._gateway, self._connection, self._table)
         keyed = {fold(name) for key in keys for name in key}
         if not keyed <= insertable.keys():
             return affected_rows.Conflicts(keys, frozenset(), None)
-        names = ", ".join(_names([one.column for one in insertable.values()]))
+        names = ", ".join(_names([entry.column for entry in insertable.values()]))
         self._create(_TRIAL, f"SELECT {names} FROM {self._target} LIMIT 0")
         return affected_rows.Conflicts(
             keys, frozenset(name for name in keyed if insertable[name].default), _TRIAL
@@ -176,4 +178,4 @@ def _unique_keys(gateway: Gateway, connection: duck.Connection, table: Table) ->
 
 def _names(columns: Sequence[Column]) -> list[str]:
     """Return the quoted names of these columns."""
-    return [quote_identifier(one.name) for one in columns]
+    return [quote_identifier(column.name) for column in columns]

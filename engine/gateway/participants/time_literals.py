@@ -18,11 +18,11 @@ def with_time_literals(connection: duck.Connection, text: str) -> ComposedSql:
     found = clock_calls(text)
     if not found:
         return ComposedSql(((text, 0),))
-    calls = sorted({one.sql for one in found})
+    calls = sorted({call.sql for call in found})
     listed = ", ".join(f"CAST({call} AS VARCHAR), system.main.typeof({call})" for call in calls)
     values = duck.rows(connection, f"SELECT {listed}")[0]
     literals = {
         call: f"CAST({quote_string(value)} AS {kind})"
         for call, value, kind in zip(calls, values[::2], values[1::2], strict=True)
     }
-    return composed_of(text, (Edit(one.start, one.end, literals[one.sql]) for one in found))
+    return composed_of(text, (Edit(call.start, call.end, literals[call.sql]) for call in found))

@@ -37,10 +37,18 @@ def keys_on_shards(gateway: Gateway, table: Table) -> Sequence[UniqueKey]:
         return table.local_keys
     with gateway.internal_connection(about_rows=False) as connection:
         constraints = [
-            one for one in constraints_of(connection, table) if one.kind in ("PRIMARY KEY", "UNIQUE")
+            constraint
+            for constraint in constraints_of(connection, table)
+            if constraint.kind in ("PRIMARY KEY", "UNIQUE")
         ]
         indexes = unique_indexes(connection, table)
-    return [*(UniqueKey(one.name, KeyKind(one.kind), one.columns) for one in constraints), *indexes]
+    return [
+        *(
+            UniqueKey(constraint.name, KeyKind(constraint.kind), constraint.columns)
+            for constraint in constraints
+        ),
+        *indexes,
+    ]
 
 
 def takes_batches(gateway: Gateway, table: Table) -> bool:

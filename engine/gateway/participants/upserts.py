@@ -68,9 +68,9 @@ def merge_sql(
 def _requalified(sql: str, name: str) -> str:
     """Return a text with another name in place of the qualifier `excluded`."""
     reader = Reader(sql)
-    for at, one in reversed(list(enumerate(reader.lexemes))):
-        if fold(one.identifier) == "excluded" and reader.symbol(at + 1) == "." != reader.symbol(at - 1):
-            sql = sql[: one.start] + name + sql[one.end :]
+    for at, lexeme in reversed(list(enumerate(reader.lexemes))):
+        if fold(lexeme.identifier) == "excluded" and reader.symbol(at + 1) == "." != reader.symbol(at - 1):
+            sql = sql[: lexeme.start] + name + sql[lexeme.end :]
     return sql
 
 
@@ -83,7 +83,7 @@ def same_key(
 ) -> str:
     """Return the condition that a row of the table and `excluded` have the same value of a key."""
     sides = [
-        {fold(one.name): f"{side}.{quote_identifier(one.name)}" for one in table.columns}
+        {fold(column.name): f"{side}.{quote_identifier(column.name)}" for column in table.columns}
         for side in (quote_identifier(alias), "excluded")
     ]
     terms = [
@@ -105,7 +105,7 @@ def as_merge(
 ) -> tuple[str, Sequence[UniqueKey]]:
     """Rewrite an upsert as a MERGE, and return it with the keys whose conflicts it resolves. Raises errors.Error."""
     described = described_columns(gateway, table)
-    names = [one.column.name for one in described.insertable]
+    names = [entry.column.name for entry in described.insertable]
     keys, resolution = _clauses(table, parts, parts.columns or names)
     rows = _complete_rows(table, described, parts)
     if not keys or rows is None:
@@ -220,7 +220,7 @@ def _clauses(
 
 def _complete_rows(table: Table, described: TableColumns, parts: InsertParts) -> str | None:
     """Return a subquery of an INSERT's rows with defaults filled in and values cast, or None if they do not fit."""
-    known = {fold(one.column.name): one for one in described.insertable}
+    known = {fold(entry.column.name): entry for entry in described.insertable}
     given = list(map(fold, parts.columns or known))
     if len(known.keys() & given) != len(given):
         return None

@@ -99,7 +99,7 @@ class ResultCache:
         size = _ENTRY_BYTES + sys.getsizeof(key.query) + _PART_BYTES * len(entry.shards)
         if entry.answer is not None:
             size += entry.answer.size_bytes
-            size += sum(_PART_BYTES + len(one.name) + len(one.type) for one in entry.answer.columns)
+            size += sum(_PART_BYTES + len(column.name) + len(column.type) for column in entry.answer.columns)
         with self._lock:
             if schema_version != self._schema_version or size > self.size_bytes:
                 return

@@ -19,8 +19,8 @@ ARROW_NESTING = 60
 def nests_too_deep(columns: Sequence[Column]) -> bool:
     """Return whether a column may exceed Arrow's nesting limit. A type's bracket count bounds its depth."""
     return any(
-        len(one.type) > ARROW_NESTING and one.type.count("[") + one.type.count("(") > ARROW_NESTING
-        for one in columns
+        len(column.type) > ARROW_NESTING and column.type.count("[") + column.type.count("(") > ARROW_NESTING
+        for column in columns
     )
 
 

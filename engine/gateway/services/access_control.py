@@ -210,7 +210,7 @@ class AccessControl:
 
     def sessions_of(self, identity: str) -> int:
         """Count a role's sessions whose clients are connected to this node."""
-        gateways = [one._gateway for one in (self, *self._followers.copy())]
+        gateways = [access._gateway for access in (self, *self._followers.copy())]
         clients = [member.client for gateway in gateways for member in gateway.sessions.members()]
         # The session that evaluates the role's alerts is not a client connection.
         return sum(
@@ -220,7 +220,7 @@ class AccessControl:
 
     def check_database(self, name: str, known: Collection[str]) -> None:
         """Raise ProgrammingError (3D000) unless a database of this name is served."""
-        if name.lower() not in {one.lower() for one in known}:
+        if name.lower() not in {name.lower() for name in known}:
             raise ProgrammingError(
                 f'database "{name}" does not exist',
                 sqlstate="3D000",
@@ -373,8 +373,10 @@ def _limits(rules: Access, user: str, current: str) -> _Limits:
     concurrency = min(filter(None, map(rules.concurrency_limit, (user, current))), default=None)
     own = rules.find(user)
     priority = own.priority if own is not None and own.priority else rules.priority(current)
-    tables = (one for one in (*rules.grants, *rules.owners) if one[0].startswith((RELATION, COLUMN)))
-    writes = any(rules.may_write(current, one) for one in tables) or rules.may(current, Privilege.DEFINE)
+    tables = (target for target in (*rules.grants, *rules.owners) if target[0].startswith((RELATION, COLUMN)))
+    writes = any(rules.may_write(current, target) for target in tables) or rules.may(
+        current, Privilege.DEFINE
+    )
     locked = {
         name: value
         for role in map(rules.find, (current, user))

@@ -135,16 +135,16 @@ class Groups(Protocol):
 
 def groups_used(catalog: Catalog) -> set[str]:
     """Return the lowercase names of the groups that store shards, or may after resharding or a rollback."""
-    used = [one.groups for one in catalog.grouped.values()]
+    used = [grouped.groups for grouped in catalog.grouped.values()]
     used += [(*task.groups, *task.wanted.groups) for task in catalog.resharding.unfinished]
     for level in () if catalog.uncommitted is None else catalog.uncommitted.levels:
-        used += [one.groups for one in level.before.grouped.values()]
+        used += [grouped.groups for grouped in level.before.grouped.values()]
     return {group.lower() for groups in used for group in groups}
 
 
 def tables_in(catalog: Catalog, group: str) -> Sequence[str]:
     """Return the tables that are stored in a group or are moving there, and so prevent dropping it."""
-    used = [(one.table.name, one.groups) for one in catalog.grouped.values()]
+    used = [(grouped.table.name, grouped.groups) for grouped in catalog.grouped.values()]
     for task in catalog.resharding.unfinished:
         used += [(name, (*task.groups, *task.wanted.groups)) for _, name in task.names]
     return list(dict.fromkeys(name for name, groups in used if group.lower() in map(str.lower, groups)))

@@ -141,7 +141,7 @@ class MergedLogs:
             if self._failure is not None:
                 raise OperationalError(self._failure.message, sqlstate="58030", hint=self._failure.hint)
             last = self._clock.next_us()
-            catalogs = [one for one in self._catalogs if one[0] > after]
+            catalogs = [entry for entry in self._catalogs if entry[0] > after]
         self._read_to = 0
         return WalRange(after, last, last, heapq.merge(catalogs, self._records(after, last)))
 
@@ -154,7 +154,7 @@ class MergedLogs:
         if self._read_to:
             self._log.retain_from(self._read_to + 1)
         with self._lock:
-            released = [one[0] for one in self._catalogs if one[0] <= position]
+            released = [entry[0] for entry in self._catalogs if entry[0] <= position]
             del self._catalogs[: len(released)]
         for time_us in released:
             with suppress(OSError):

@@ -163,7 +163,7 @@ class Sessions:
             known = self._members.get(identifier)
         if known is not None:
             return known
-        return next((one for one in self.members() if _is_in_transaction(one, identifier)), None)
+        return next((member for member in self.members() if _is_in_transaction(member, identifier)), None)
 
     def statement_of(self, identifier: str) -> str:
         """Return the current or last statement of the session with this name or transaction id, or ""."""

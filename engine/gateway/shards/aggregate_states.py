@@ -45,7 +45,9 @@ def _is_state(column: Column) -> bool:
     if STATE not in column.type:
         return False
     lexemes = significant(f"{column.type})")
-    return any(one.text == STATE and following.kind is Kind.SYMBOL for one, following in pairwise(lexemes))
+    return any(
+        lexeme.text == STATE and following.kind is Kind.SYMBOL for lexeme, following in pairwise(lexemes)
+    )
 
 
 def with_value_types(
@@ -53,7 +55,8 @@ def with_value_types(
 ) -> tuple[Column, ...]:
     """Return a table's columns with aggregate state types replaced by their underlying types. Raises errors.Error."""
     types = [
-        one[1] for one in duck.execute(connection, f"SELECT * FROM {table} LIMIT 0", parameters).description
+        column[1]
+        for column in duck.execute(connection, f"SELECT * FROM {table} LIMIT 0", parameters).description
     ]
     duck.guarded(connection.fetchall)
     return tuple(
@@ -66,7 +69,7 @@ def cast_list(columns: Sequence[Column]) -> str:
     """Return a select list with `CAST(name AS type) AS name` for each of the given columns."""
     names = [quote_identifier(column.name) for column in columns]
     return ", ".join(
-        f"CAST({name} AS {one.type}) AS {name}" for name, one in zip(names, columns, strict=True)
+        f"CAST({name} AS {column.type}) AS {name}" for name, column in zip(names, columns, strict=True)
     )
 
 
@@ -87,8 +90,8 @@ def typed_nulls(
     """Map the name of each aggregate state column of a query to a NULL expression of its type. Raises errors.Error."""
     found = {}
     for column in filter(_is_state, columns):
-        one = f"SELECT {quote_identifier(column.name)} AS the_state FROM ({query}\n)"
-        pattern = empty_query_like(connection, one, parameters)
+        state_query = f"SELECT {quote_identifier(column.name)} AS the_state FROM ({query}\n)"
+        pattern = empty_query_like(connection, state_query, parameters)
         found[column.name] = pattern[len("SELECT") : pattern.rindex("AS the_state")].strip()
     return found
 
@@ -104,10 +107,10 @@ def create_statements(create_sql: str, table: str, nulls: Mapping[str, str]) -> 
     CREATE TABLE declares the states as INTEGER, and one ALTER per column gives it the type of its expression in
     `nulls`.
     """
-    for before, one in reversed(list(pairwise(significant(create_sql)))):
+    for before, lexeme in reversed(list(pairwise(significant(create_sql)))):
         # After these symbols it is an identifier.
-        if one.text == STATE and before.text not in ("(", ",", "."):
-            create_sql = f"{create_sql[: one.start]}INTEGER{create_sql[one.end :]}"
+        if lexeme.text == STATE and before.text not in ("(", ",", "."):
+            create_sql = f"{create_sql[: lexeme.start]}INTEGER{create_sql[lexeme.end :]}"
     return [
         create_sql,
         *(

@@ -54,12 +54,15 @@ def listed_name(table: Table, key: UniqueKey) -> str:
 def declared_constraints(connection: duck.Connection, table: Table) -> list[tuple[Constraint, str]]:
     """Return the constraints other than NOT NULL in their order, each with its given name or an empty one."""
     stored = constraints_of(connection, table)
-    found = [(one, name or "") for one, name in zip_longest(stored, table.constraint_names[: len(stored)])]
+    found = [
+        (constraint, name or "")
+        for constraint, name in zip_longest(stored, table.constraint_names[: len(stored)])
+    ]
     for number, (key, declared) in enumerate(local_constraints(table)):
-        one = Constraint(
+        key_constraint = Constraint(
             key.name, key.kind.value, key_text(connection, key), key.columns, listed_name(table, key)
         )
-        found.insert(declared.checks_before + number, (one, key.name if declared.is_named else ""))
+        found.insert(declared.checks_before + number, (key_constraint, key.name if declared.is_named else ""))
     return found
 
 
@@ -73,14 +76,14 @@ def declared_ddl(connection: duck.Connection, table: Table, text: str) -> str:
     items = items_of(significant(body))
     columns = [" ".join(_column(table, body, item)) for item in items if not is_table_constraint(item)]
     constraints = [body[item[0].start : item[-1].end] for item in items if is_table_constraint(item)]
-    for number, (key, declared) in enumerate(one for one in keys if not one[1].is_inline):
+    for number, (key, declared) in enumerate(pair for pair in keys if not pair[1].is_inline):
         constraints.insert(declared.checks_before + number, key_text(connection, key))
     return f"{text[:start]}({', '.join([*columns, *constraints])}{text[end:]}"
 
 
 def _column(table: Table, body: str, item: list[Lexeme]) -> Iterator[str]:
     """Yield a column's definition and its inline keys. DuckDB omits the NOT NULL of a primary key."""
-    keys = [one for one in local_constraints(table) if item[0].identifier in one[0].columns]
+    keys = [pair for pair in local_constraints(table) if item[0].identifier in pair[0].columns]
     is_primary = any(key.kind is KeyKind.PRIMARY for key, _ in keys)
     omitted = keyword_spans(item, "NOT", "NULL") if is_primary else []
     start, end = omitted[-1] if omitted else (item[-1].end, item[-1].end)

@@ -160,8 +160,8 @@ def constraints_of(connection: duck.Connection, table: Table) -> list[Constraint
 def find_constraint(connection: duck.Connection, table: Table, name: str) -> Constraint | None:
     """Find a constraint by its name or, failing that, by the name that DuckDB lists for it."""
     constraints = constraints_of(connection, table)
-    by_name = {fold(one.listed): one for one in reversed(constraints)}
-    by_name |= {fold(one.name): one for one in reversed(constraints)}
+    by_name = {fold(constraint.listed): constraint for constraint in reversed(constraints)}
+    by_name |= {fold(constraint.name): constraint for constraint in reversed(constraints)}
     return by_name.get(fold(name))
 
 
@@ -184,7 +184,9 @@ def keys_of(
     """Return the columns of each key of the given kinds that DuckDB enforces on a table."""
     if table.has_bare_shards:
         return []
-    return [one.columns for one in constraints_of(connection, table) if one.kind in kinds]
+    return [
+        constraint.columns for constraint in constraints_of(connection, table) if constraint.kind in kinds
+    ]
 
 
 def indexes_of(connection: duck.Connection, table: Table, number: int = 0) -> list[Index]:
@@ -204,7 +206,11 @@ def unique_indexes(connection: duck.Connection, table: Table) -> list[UniqueKey]
     """Return the keys of the unique indexes that DuckDB enforces on a table."""
     indexes = [index for index in indexes_of(connection, table) if index.is_unique]
     clauses = {index.name: index_clause(index.sql, significant(index.sql)) for index in indexes}
-    return [UniqueKey(name, KeyKind.INDEX, one.columns, one.parts) for name, one in clauses.items() if one]
+    return [
+        UniqueKey(name, KeyKind.INDEX, clause.columns, clause.parts)
+        for name, clause in clauses.items()
+        if clause
+    ]
 
 
 def indexed_table_ddl(connection: duck.Connection) -> list[tuple[str, str, str]]:
@@ -293,7 +299,9 @@ def native_foreign_keys(connection: duck.Connection, table: Table) -> list[Forei
         f" WHERE constraint_type = 'FOREIGN KEY' AND {OF_TABLE} ORDER BY constraint_index ASC",
         _name_parts(table),
     )
-    keys = [one for one in constraints_of(connection, table) if one.kind == "FOREIGN KEY"]
+    keys = [
+        constraint for constraint in constraints_of(connection, table) if constraint.kind == "FOREIGN KEY"
+    ]
     return [
         ForeignKey(key.name, key.columns, (table.schema, parent), tuple(columns))
         for key, (parent, columns) in zip(keys, parents, strict=False)

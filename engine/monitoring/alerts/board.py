@@ -59,7 +59,7 @@ class AlertBoard:
         with self._lock:
             gone = [self._entries.pop(key) for key in [known for known in self._entries if known not in keys]]
             self._fired_here &= self._entries.keys()
-            events = [one.over(now, "its rule was dropped") for one in gone if one.state.is_told]
+            events = [entry.over(now, "its rule was dropped") for entry in gone if entry.state.is_told]
             self._history.extend(events)
             return events
 
@@ -71,7 +71,7 @@ class AlertBoard:
     def snapshot(self) -> Snapshot:
         """Return the state that other nodes need to display the alerts and take over evaluation."""
         with self._lock:
-            entries = {key: one for key, one in self._entries.items() if key not in PER_NODE_RULES}
+            entries = {key: entry for key, entry in self._entries.items() if key not in PER_NODE_RULES}
             events = [event for event in self._history if event.name.lower() not in PER_NODE_RULES]
             return Snapshot(entries, tuple(events[-_SHARED:]))
 
@@ -83,14 +83,14 @@ class AlertBoard:
         with self._lock:
             fired = {key: self._entries[key] for key in self._fired_here}
             events = [
-                one.over(now, "another node now evaluates it")
-                for key, one in fired.items()
-                if not snapshot.knows_of(key, one)
+                entry.over(now, "another node now evaluates it")
+                for key, entry in fired.items()
+                if not snapshot.knows_of(key, entry)
             ]
             self._fired_here.clear()
             known = set(self._history)
             self._history.extend(event for event in (*snapshot.events, *events) if event not in known)
-            own = {key: one for key, one in self._entries.items() if key in PER_NODE_RULES}
+            own = {key: entry for key, entry in self._entries.items() if key in PER_NODE_RULES}
             self._entries = {**snapshot.entries, **own}
             return events
 

@@ -178,7 +178,11 @@ def payload(events: Sequence[AlertEvent], origin: Origin = Origin()) -> dict[str
 
 def _common(found: Sequence[dict[str, str]]) -> dict[str, str]:
     """Return the items that all the dictionaries share."""
-    return {name: value for name, value in found[0].items() if all(one.get(name) == value for one in found)}
+    return {
+        name: value
+        for name, value in found[0].items()
+        if all(mapping.get(name) == value for mapping in found)
+    }
 
 
 def _alert(event: AlertEvent, origin: Origin) -> dict[str, Any]:

@@ -29,7 +29,7 @@ def usage() -> Usage:
     except OSError:  # A sandbox may hide CPU times.
         times = []
     allowed = os.sched_getaffinity(0) if hasattr(os, "sched_getaffinity") else range(len(times))
-    idle = [one.idle for number, one in enumerate(times) if number in allowed]
+    idle = [cpu.idle for number, cpu in enumerate(times) if number in allowed]
     return {"machine": (len(idle) * time.monotonic() - sum(idle), len(idle)), **dict(_quotas())}
 
 
@@ -48,7 +48,7 @@ def _quotas() -> Iterator[tuple[str, tuple[float, float]]]:
                 used_s = read_counters(group / "cpu.stat")["usage_usec"] / 1e6
             else:
                 quota, period = (
-                    int((group / f"cpu.cfs_{one}_us").read_text()) for one in ("quota", "period")
+                    int((group / f"cpu.cfs_{name}_us").read_text()) for name in ("quota", "period")
                 )
                 used_s = int((group / "cpuacct.usage").read_text()) / 1e9
             if quota > 0:

@@ -147,7 +147,9 @@ def by_distinct_argument(
         return None
     child = planning.repeatable(child, needed)
     _, *others = parts.values()
-    first = {column: call for column, call in node.calls.items() if all(column not in one for one in others)}
+    first = {
+        column: call for column, call in node.calls.items() if all(column not in calls for calls in others)
+    }
     members = [place_aggregate(planning, replace(node, calls=first), child, is_final=False)]
     conditions: list[Expr] = []
     for calls in others:
@@ -205,7 +207,8 @@ def _defer(planning: PlanningContext, column: Column, call: Call, phases: Phases
     condition = None if call.condition is None else input_column(call.condition)
     # Further arguments, such as a separator or a quantile, may have to be constants.
     arguments = tuple(
-        input_column(one) if one.columns or not at else one for at, one in enumerate(call.arguments)
+        input_column(argument) if argument.columns or not at else argument
+        for at, argument in enumerate(call.arguments)
     )
     phases.final[column] = replace(call, arguments=arguments, condition=condition)
     return True
@@ -233,11 +236,11 @@ def _split_call(
 
     def merged(partial: Call, function: str, sql_type: str) -> Column:
         """Return the final-phase column that applies `function` to a partial call. Equal calls share it."""
-        part = next((one for one, known in phases.partial.items() if known == partial), None)
+        part = next((column for column, known in phases.partial.items() if known == partial), None)
         part = part or new(partial.name, sql_type, column.collation)
         merge = Call(function, f"system.main.{function}", (part,))
         phases.partial[part] = partial
-        total = next((one for one, known in phases.final.items() if known == merge), None)
+        total = next((column for column, known in phases.final.items() if known == merge), None)
         total = total or new(
             partial.name, "HUGEINT" if sql_type == "BIGINT" and function == "sum" else sql_type
         )
@@ -247,11 +250,11 @@ def _split_call(
     if name in BY_VALUE:
         result: Expr = merged(call, BY_VALUE[name], column.type)
     elif (template := _average(planning, node, call, column)) is not None:
-        parts = [replace(call, name=one, function=f"system.main.{one}") for one in ("sum", "count")]
-        totals = [merged(one, "sum", _type_of(planning, one.expression)) for one in parts]
+        parts = [replace(call, name=name, function=f"system.main.{name}") for name in ("sum", "count")]
+        totals = [merged(part, "sum", _type_of(planning, part.expression)) for part in parts]
         result = _from_template(template, totals)
     else:
-        restored = restored_state(name, [_type_of(planning, one) for one in call.arguments])
+        restored = restored_state(name, [_type_of(planning, argument) for argument in call.arguments])
         if restored is None or "ENUM" in restored:
             return False
         # DuckDB exports no state of a DISTINCT call. One that gets here gives the same without DISTINCT.

@@ -79,14 +79,16 @@ class Estimator:
 
     def bytes(self, node: Node, columns: Iterable[Column]) -> float:
         """Estimate the bytes that an operator outputs for the given columns."""
-        return self.rows(node) * max(1, sum(width(one.type) for one in columns if one in node.columns))
+        return self.rows(node) * max(
+            1, sum(width(column.type) for column in columns if column in node.columns)
+        )
 
     def distinct(self, node: Node, expressions: Iterable[Expr]) -> float:
         """Estimate the distinct combinations of these expressions in an operator's rows."""
-        wanted = frozenset(uncast(one) for one in expressions if one.columns)
+        wanted = frozenset(uncast(expr) for expr in expressions if expr.columns)
         if not wanted:
             return 1.0
-        if any(one.traits & Trait.SWOLLEN for one in wanted):
+        if any(expr.traits & Trait.SWOLLEN for expr in wanted):
             return self.rows(node)
         if (node, wanted) not in self._distinct:
             self._distinct[node, wanted] = max(1.0, self._combinations(node, wanted))
@@ -101,7 +103,7 @@ class Estimator:
 
         `distinct` is not evidence of that, because it overestimates correlated values from several tables.
         """
-        wanted = {uncast(one) for one in expressions if not one.traits}
+        wanted = {uncast(expr) for expr in expressions if not expr.traits}
         match node:
             case Scan():
                 found = self._measure_distinct(node, wanted, "") if wanted else None
@@ -109,11 +111,11 @@ class Estimator:
             case Filter():
                 return self.is_nearly_unique(node.child, wanted)
             case Extend():
-                return self.is_nearly_unique(node.child, (substitute(one, node.values) for one in wanted))
+                return self.is_nearly_unique(node.child, (substitute(expr, node.values) for expr in wanted))
             case Join() if node.kind.is_left_driven:
                 facts, dimension, keys = self._sides(node)
-                own = [one for one in wanted if one.columns and one.columns <= facts.columns]
-                others = [one for one in wanted if one.columns and one.columns <= dimension.columns]
+                own = [expr for expr in wanted if expr.columns and expr.columns <= facts.columns]
+                others = [expr for expr in wanted if expr.columns and expr.columns <= dimension.columns]
                 if others and node.kind is JoinKind.INNER and self.is_estimated_unique(dimension, others):
                     own += keys
                 return _UNIQUE_FRACTION * self.rows(node) <= self.rows(facts) and self.is_nearly_unique(
@@ -187,9 +189,11 @@ class Estimator:
         """Estimate, without caching, the distinct combinations of expressions in an operator's output."""
         match node:
             case Extend():
-                return self.distinct(node.child, (substitute(one, node.values) for one in wanted))
+                return self.distinct(node.child, (substitute(expr, node.values) for expr in wanted))
             case Reference():
-                return self.distinct(self._ctes[node.name], (substitute(one, node.outputs) for one in wanted))
+                return self.distinct(
+                    self._ctes[node.name], (substitute(expr, node.outputs) for expr in wanted)
+                )
             case Scan():
                 found = self._measure_distinct(node, wanted, "")
             case Filter() if (
@@ -203,7 +207,8 @@ class Estimator:
             case SetOperation():
                 each = (
                     self.distinct(
-                        below, (substitute(one, dict(zip(node.outputs, own, strict=True))) for one in wanted)
+                        below,
+                        (substitute(expr, dict(zip(node.outputs, own, strict=True))) for expr in wanted),
                     )
                     for below, own in node.branches
                 )
@@ -217,11 +222,11 @@ class Estimator:
 
         Return None if a non-Boolean expression does not come from a single input.
         """
-        own = [one for one in wanted if not any(one.columns <= below.columns for below in node.inputs)]
-        if any(one.type != "BOOLEAN" for one in own):
+        own = [expr for expr in wanted if not any(expr.columns <= below.columns for below in node.inputs)]
+        if any(expr.type != "BOOLEAN" for expr in own):
             return None
         counts = [
-            self.distinct(below, (one for one in wanted if one.columns <= below.columns))
+            self.distinct(below, (expr for expr in wanted if expr.columns <= below.columns))
             for below in node.inputs
         ]
         if isinstance(node, Join) and node.kind in (JoinKind.INNER, JoinKind.SEMI):
@@ -246,14 +251,14 @@ class Estimator:
                 return self._star_join_bound(node.child, wanted)
             case Extend():
                 return self._star_join_bound(
-                    node.child, frozenset(substitute(one, node.values) for one in wanted)
+                    node.child, frozenset(substitute(expr, node.values) for expr in wanted)
                 )
             case Join() if node.kind.is_left_driven:
                 facts, dimension, keys = self._sides(node)
-                own = frozenset(one for one in wanted if one.columns <= facts.columns)
+                own = frozenset(expr for expr in wanted if expr.columns <= facts.columns)
                 if own == wanted:
                     return self._star_join_bound(facts, own)
-                is_separate = all(one.columns <= dimension.columns for one in wanted - own)
+                is_separate = all(expr.columns <= dimension.columns for expr in wanted - own)
                 if is_separate and self.is_estimated_unique(dimension, keys.values()):
                     return self._star_join_bound(facts, own.union(keys)) * self.rows(node) / self.rows(facts)
         return inf
@@ -273,21 +278,25 @@ class Estimator:
 
         Return None if they include the primary key, are volatile, or cannot be measured.
         """
-        named = {scan.names[one] for one in wanted if isinstance(one, Column)}
+        named = {scan.names[expr] for expr in wanted if isinstance(expr, Column)}
         is_unique = bool(scan.table.primary_key) and named >= set(scan.table.primary_key)
-        if is_unique or any(one.traits & Trait.VOLATILE for one in wanted):
+        if is_unique or any(expr.traits & Trait.VOLATILE for expr in wanted):
             return None
         return self._statistics.distinct(scan.table, sorted(map(_writer(scan), wanted)), condition)
 
 
 def _default_selectivity(conditions: Iterable[Expr]) -> float:
     """Guess the fraction of rows that pass all conditions, from a fixed selectivity per operator."""
-    return prod(_SELECTIVITY.get(op_of(one), _OTHER_SELECTIVITY) for one in conditions if one.columns)
+    return prod(
+        _SELECTIVITY.get(op_of(condition), _OTHER_SELECTIVITY)
+        for condition in conditions
+        if condition.columns
+    )
 
 
 def _reads_only(scan: Scan, expressions: Iterable[Expr]) -> bool:
     """Return whether the expressions read only columns of this table scan."""
-    return all(one.columns <= scan.columns for one in expressions)
+    return all(expr.columns <= scan.columns for expr in expressions)
 
 
 def _writer(scan: Scan) -> Callable[[Expr], str]:

@@ -114,7 +114,7 @@ def _equal_values(
 
     `domain` is the relation of these columns. Return None if any column lacks such an expression.
     """
-    keys = (join_key(one, domain.columns, others) for one in conditions if not one.traits)
+    keys = (join_key(condition, domain.columns, others) for condition in conditions if not condition.traits)
     values = {key.left: key.right for key in keys if key and key.op in ops and isinstance(key.left, Column)}
     return values if values.keys() == domain.columns else None
 
@@ -122,7 +122,7 @@ def _equal_values(
 def _substituted(conditions: Sequence[Expr], values: dict[Column, Expr]) -> list[Expr]:
     """Substitute values into conditions, and simplify comparisons of a value with itself."""
     found: list[Expr] = []
-    for condition in (substitute(one, values) for one in conditions):
+    for condition in (substitute(condition, values) for condition in conditions):
         op, sides = op_of(condition), arguments_of(condition)
         if op not in (EQUAL, NOT_DISTINCT) or sides[0] != sides[1]:
             found.append(condition)
@@ -143,8 +143,8 @@ def _decorrelate_inner_joins(node: Node) -> Node:
     """
     graph = flatten(node, _is_domain)
     for domain in filter(_is_domain, graph.relations):
-        others = [one for one in graph.relations if one is not domain]
-        columns = frozenset().union(*(one.columns for one in others))
+        others = [relation for relation in graph.relations if relation is not domain]
+        columns = frozenset().union(*(relation.columns for relation in others))
         values = _equal_values(domain, columns, graph.conditions, (EQUAL, NOT_DISTINCT))
         if values is not None:
             joined = filtered(_product(others), _substituted(graph.conditions, values))
@@ -158,13 +158,15 @@ def _decorrelate_semi_join(join: Join) -> Join:
     This removes the relation of distinct outer values from its right input. The join is unchanged if that fails.
     """
     graph = flatten(join.right, _is_domain)
-    own = [substitute(one, graph.aliases) for one in join.conditions]
+    own = [substitute(condition, graph.aliases) for condition in join.conditions]
     for domain in filter(_is_domain, graph.relations):
-        others = [one for one in graph.relations if one is not domain]
+        others = [relation for relation in graph.relations if relation is not domain]
         values = _equal_values(domain, join.left.columns, own, (NOT_DISTINCT,))
         if others and values is not None:
-            inner = [one for one in graph.conditions if one.columns.isdisjoint(values)]
-            outer = _substituted([*own, *(one for one in graph.conditions if one not in inner)], values)
+            inner = [condition for condition in graph.conditions if condition.columns.isdisjoint(values)]
+            outer = _substituted(
+                [*own, *(condition for condition in graph.conditions if condition not in inner)], values
+            )
             return replace(join, right=filtered(_product(others), inner), conditions=tuple(outer))
     return join
 
@@ -181,7 +183,7 @@ def _hoisted(join: Join) -> Node | None:
         if not keeps_rows and not (is_by_row and join.kind is JoinKind.INNER):
             return None
         if isinstance(node, Extend):
-            conditions = [substitute(one, node.values) for one in conditions]
+            conditions = [substitute(condition, node.values) for condition in conditions]
         chain.append(node)
         node = node.inputs[0]
     values = _equal_values(node, join.left.columns, conditions, (NOT_DISTINCT,))

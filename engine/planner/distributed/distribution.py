@@ -131,8 +131,12 @@ class Distribution:
         The first read plans the CTE itself, with the columns of all its readers.
         """
         if node.name not in self.planning.shared:
-            read = (one for one in self._query.walk() if isinstance(one, Reference) and one.name == node.name)
-            wanted = frozenset(column for one in read for column in one.outputs.values())
+            read = (
+                other
+                for other in self._query.walk()
+                if isinstance(other, Reference) and other.name == node.name
+            )
+            wanted = frozenset(column for reference in read for column in reference.outputs.values())
             self.planning.share(node.name, self._place(self._query.ctes[node.name], wanted))
         return self.planning.read(node)
 
@@ -172,7 +176,7 @@ class Distribution:
         if (parts := by_distinct_argument(planning, node, child)) is None:
             return whole
         joined = join_members(planning, *parts, wanted)
-        added = [one for one in whole.exchanges if one not in child.exchanges]
+        added = [exchange for exchange in whole.exchanges if exchange not in child.exchanges]
         return joined if planning.cost(joined.exchanges) < planning.cost(added) else whole
 
     def _input(self, node: Unary, needed: frozenset[Column], *, is_final: bool) -> Placed:
@@ -228,11 +232,11 @@ class Distribution:
         """Place a set operation: a UNION ALL stays partitioned if it can, and any other runs at one location."""
         is_final = is_final and not node.recursion
         branches = [self._place(below, frozenset(own), is_final=is_final) for below, own in node.branches]
-        partitioned = [one.placement for one in branches if one.placement.is_partitioned]
+        partitioned = [branch.placement for branch in branches if branch.placement.is_partitioned]
         if node.is_union_all and partitioned:
-            locations = max((one.places for one in partitioned), key=len)
-            stay = [_is_within(one.placement, locations) for one in branches]
-            if all(stay) or (not is_final and all(one.can_move for one in branches)):
+            locations = max((placement.places for placement in partitioned), key=len)
+            stay = [_is_within(branch.placement, locations) for branch in branches]
+            if all(stay) or (not is_final and all(branch.can_move for branch in branches)):
                 return _partitioned_union_all(node, branches, locations)
         return self._at_one_location(node, branches)
 
@@ -251,17 +255,21 @@ class Distribution:
                 moved[at] = planning.gather(branch, frozenset(node.branches[at][1]), reason)
             else:
                 locations = common
-        is_replicated = all(one.placement.kind is Kind.REPLICATED for one in moved) and node.is_union_all
-        is_fixed = any(one.placement.is_fixed for one in moved)
+        is_replicated = (
+            all(branch.placement.kind is Kind.REPLICATED for branch in moved) and node.is_union_all
+        )
+        is_fixed = any(branch.placement.is_fixed for branch in moved)
         if node.recursion:
-            once = (one for moving in moved[1].exchanges for one in moving.walk())
-            if any(one.traits & Trait.VOLATILE for one in once):
+            once = (below for moving in moved[1].exchanges for below in moving.walk())
+            if any(below.traits & Trait.VOLATILE for below in once):
                 raise UnsupportedError("each step of a recursive CTE needs new random values from the groups")
-            working = (one for one in node.walk() if isinstance(one, Source) and one.site is Site.RECURSION)
-            own = all(node.name in sql_of(one.relation, str) for one in working)
+            working = (
+                below for below in node.walk() if isinstance(below, Source) and below.site is Site.RECURSION
+            )
+            own = all(node.name in sql_of(source.relation, str) for source in working)
             is_fixed = is_fixed and (not own or locations == (COORDINATOR,))
         placement = Placement(Kind.REPLICATED if is_replicated else Kind.SINGLE, locations, is_fixed=is_fixed)
-        return Placed(node.with_inputs([one.node for one in moved]), placement)
+        return Placed(node.with_inputs([branch.node for branch in moved]), placement)
 
 
 def _is_within(placement: Placement, locations: Sequence[int]) -> bool:
@@ -290,13 +298,15 @@ def _partitioned_union_all(
             reason = "the other inputs of UNION ALL are at other groups"
             inputs.append(exchange(branch, ExchangeKind.REPARTITION, frozenset(own), reason, first))
         placements.append(Placement(Kind.PARTITIONED, locations, locations[:1]))
-    active = tuple(sorted({location for one in placements for location in one.active}))
+    active = tuple(sorted({location for placement in placements for location in placement.active}))
     placement, scheme = Placement(Kind.PARTITIONED, locations, active), placements[0].scheme
     if scheme is not None and all(
-        one.scheme is not None and scheme.matches(one.scheme) and len(one.keys) == len(placements[0].keys)
-        for one in placements
+        placement.scheme is not None
+        and scheme.matches(placement.scheme)
+        and len(placement.keys) == len(placements[0].keys)
+        for placement in placements
     ):
-        keys = tuple(map(frozenset.intersection, *(one.keys for one in placements)))
+        keys = tuple(map(frozenset.intersection, *(placement.keys for placement in placements)))
         placement = replace(placement, scheme=scheme, keys=keys) if all(keys) else placement
     return Placed(node.with_inputs(inputs), placement)
 

@@ -105,7 +105,7 @@ def _inlined(call: Call, values: dict[Column, Expr]) -> Call:
         return call
     return replace(
         call,
-        arguments=tuple(substitute(one, values) for one in call.arguments),
-        order=tuple(substitute(one, values) for one in call.order),
+        arguments=tuple(substitute(argument, values) for argument in call.arguments),
+        order=tuple(substitute(key, values) for key in call.order),
         condition=None if call.condition is None else substitute(call.condition, values),
     )

@@ -285,8 +285,8 @@ def _can_fail(name: str, arguments: Sequence[Expr]) -> bool:
     if name in _DIVISIONS:
         return bool(arguments[-1].columns)
     if _JSON_READERS.fullmatch(name):
-        return any(one.columns and one.type == "VARCHAR" for one in arguments)
-    return name == "error" or (name in _PARSERS and any(one.columns for one in arguments))
+        return any(argument.columns and argument.type == "VARCHAR" for argument in arguments)
+    return name == "error" or (name in _PARSERS and any(argument.columns for argument in arguments))
 
 
 def _combined(items: Sequence[Item], *, is_enclosed: bool) -> Expr:

@@ -212,7 +212,7 @@ def can_overflow(expression: Expr) -> bool:
         return False
     arguments = expression.arguments
     is_checked = expression.op in _ARITHMETIC and not any(
-        one.type in ("FLOAT", "DOUBLE") for one in arguments
+        argument.type in ("FLOAT", "DOUBLE") for argument in arguments
     )
     return is_checked or any(map(can_overflow, arguments))
 
@@ -288,7 +288,7 @@ def rejects_nulls(condition: Expr, columns: frozenset[Column]) -> bool:
     """Return whether a condition is never true when all these columns are NULL."""
     op, arguments = op_of(condition), arguments_of(condition)
     if op in ("AND", "OR"):
-        return (any if op == "AND" else all)(rejects_nulls(one, columns) for one in arguments)
+        return (any if op == "AND" else all)(rejects_nulls(argument, columns) for argument in arguments)
     if op in (NOT_NULL, "IN", "BETWEEN"):
         return _is_null_with(arguments[0], columns)
     return _is_null_with(condition, columns)
@@ -298,7 +298,9 @@ def _is_null_with(expression: Expr, columns: frozenset[Column]) -> bool:
     """Return whether an expression is certainly NULL when all these columns are NULL."""
     if isinstance(expression, Column):
         return expression in columns
-    return expression.op in _STRICT and any(_is_null_with(one, columns) for one in expression.arguments)
+    return expression.op in _STRICT and any(
+        _is_null_with(argument, columns) for argument in expression.arguments
+    )
 
 
 def width(sql_type: str) -> int:

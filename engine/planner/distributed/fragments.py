@@ -117,7 +117,9 @@ class _Fragmenter:
             _routes(query.walk()),
             catalog_version,
             merge=merge,
-            reads_more=any(isinstance(one, Source) and one.site is Site.COORDINATOR for one in query.walk()),
+            reads_more=any(
+                isinstance(node, Source) and node.site is Site.COORDINATOR for node in query.walk()
+            ),
             is_bound=True,
             hints=tuple(dict.fromkeys(self._hints)),
         )
@@ -137,7 +139,7 @@ class _Fragmenter:
         else:
             top = self._query.root if fragment is None else self._query.ctes[fragment]
         tops = [*(self._query.ctes[name] for name in self._inlined(fragment)), top]
-        return [node for one in tops for node in reversed(list(_fragment_operators(one)))]
+        return [node for top in tops for node in reversed(list(_fragment_operators(top)))]
 
     def _render(
         self, fragment: Consumer, top: Node, columns: Sequence[Column], names: Sequence[str] | None = None
@@ -184,7 +186,7 @@ class _Fragmenter:
         copies = len(locations) if node.kind.copies else 1
         kind = ExchangeKind.GATHER if node.kind is ExchangeKind.BROADCAST and copies == 1 else node.kind
         destination = None if node.destination is None else sql_of(node.destination, writer.label)
-        rows, size = (copies * (one or 0) for one in (source.rows, source.bytes))
+        rows, size = (copies * (estimate or 0) for estimate in (source.rows, source.bytes))
         move = PlannedExchange(
             _exchange_name(source),
             kind,
@@ -196,7 +198,7 @@ class _Fragmenter:
             size,
             all(map(_is_repeatable, nodes)),
         )
-        if any(one.traits & Trait.VOLATILE or isinstance(one, Clause) for one in nodes):
+        if any(node.traits & Trait.VOLATILE or isinstance(node, Clause) for node in nodes):
             return ExchangeSlot(move)
         # Rows that several parts of a query need move once, unless they are random or a sample.
         text = source.sql(lambda table: repr(table.key))

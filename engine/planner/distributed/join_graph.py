@@ -40,9 +40,11 @@ def flatten(node: Node, is_exposed: Callable[[Node], bool] = lambda _: False) ->
             # A condition that can fail must not see rows that the joins of a subquery remove.
             visit(below, is_guarded=is_guarded or (isinstance(node, Join) and bool(node.traits)))
         if isinstance(node, Filter | Join):
-            graph.conditions += [substitute(one, graph.aliases) for one in node.conditions]
+            graph.conditions += [substitute(condition, graph.aliases) for condition in node.conditions]
         elif isinstance(node, Extend):
-            graph.aliases |= {column: substitute(one, graph.aliases) for column, one in node.values.items()}
+            graph.aliases |= {
+                column: substitute(value, graph.aliases) for column, value in node.values.items()
+            }
         else:
             graph.relations.append(node)
 

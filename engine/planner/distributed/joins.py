@@ -90,7 +90,7 @@ def place_join(planning: PlanningContext, join: Join, wanted: frozenset[Column])
     left, right = (planning.place(below, needed & below.columns) for below in join.inputs)
     if join.traits & Trait.PINNED:
         left, right = (
-            planning.at_coordinator(one, needed, "a join needs the session") for one in (left, right)
+            planning.at_coordinator(side, needed, "a join needs the session") for side in (left, right)
         )
     may_push_down = join.kind is JoinKind.SEMI and not join.is_sunk and left.exchanges
     if may_push_down and planning.estimator.match_fraction(join) < _SELECTIVE:
@@ -106,7 +106,7 @@ def _fenced(planning: PlanningContext, placed: Placed) -> Placed:
     join, estimator = placed.node, planning.estimator
     if not isinstance(join, Join) or join.kind not in (JoinKind.SEMI, JoinKind.ANTI):
         return placed
-    if not any(isinstance(one, Join) for one in join.left.walk()):
+    if not any(isinstance(node, Join) for node in join.left.walk()):
         return placed
     if not planning.is_large(join.right, join.required_columns(frozenset()), is_final=False):
         return placed
@@ -127,8 +127,8 @@ def place_inner_joins(
     needed, conditions = wanted | columns_of(graph.conditions), graph.conditions
     members = []
     for relation in graph.relations:
-        own = [one for one in conditions if one.columns <= relation.columns]
-        conditions = [one for one in conditions if not one.columns <= relation.columns]
+        own = [condition for condition in conditions if condition.columns <= relation.columns]
+        conditions = [condition for condition in conditions if not condition.columns <= relation.columns]
         members.append(planning.place(filtered(relation, own), needed & relation.columns))
     return join_members(planning, members, conditions, wanted, eager).extended(aliases)
 
@@ -144,7 +144,7 @@ def join_members(
     joined = _join_colocated(members, conditions) or _join_greedily(
         planning, members, conditions, wanted, eager
     )
-    may_be_moved = any(isinstance(one, Exchange | Reference) for one in joined.node.walk())
+    may_be_moved = any(isinstance(node, Exchange | Reference) for node in joined.node.walk())
     if may_be_moved and len(members) > 2 and not planning.needs_statistics:
         planning.needs_statistics = _has_many_to_many(planning, members, conditions)
     return joined
@@ -161,11 +161,11 @@ def _has_many_to_many(
     classes: list[set[Expr]] = []
     for condition in conditions:
         if op_of(condition) in (EQUAL, NOT_DISTINCT):
-            sides = {uncast(one) for one in arguments_of(condition) if one.columns}
-            classes = [one for one in classes if one.isdisjoint(sides)] + [
-                sides.union(*(one for one in classes if not one.isdisjoint(sides)))
+            sides = {uncast(argument) for argument in arguments_of(condition) if argument.columns}
+            classes = [equal for equal in classes if equal.isdisjoint(sides)] + [
+                sides.union(*(equal for equal in classes if not equal.isdisjoint(sides)))
             ]
-    for pair in combinations((one.node for one in members), 2):
+    for pair in combinations((member.node for member in members), 2):
         keys = [[[key for key in same if key.columns <= node.columns] for node in pair] for same in classes]
         shared = [both for both in keys if all(both)]
         if shared and not any(
@@ -181,7 +181,7 @@ def _pairs(members: Sequence[Placed], conditions: Sequence[Expr]) -> list[tuple[
     found = []
     for left, right in combinations(members, 2):
         both = left.node.columns | right.node.columns
-        own = tuple(one for one in conditions if one.columns <= both)
+        own = tuple(condition for condition in conditions if condition.columns <= both)
         found.append((left, right, Join(JoinKind.INNER, left.node, right.node, own)))
     return [pair for pair in found if pair[2].conditions] or found
 
@@ -191,8 +191,8 @@ def _join_colocated(members: list[Placed], conditions: Sequence[Expr]) -> Placed
     while len(members) > 1:
         for left, right, join in _pairs(members, conditions):
             if (joined := _in_place(join, left, right)) is not None:
-                members = [joined, *(one for one in members if one not in (left, right))]
-                conditions = [one for one in conditions if one not in join.conditions]
+                members = [joined, *(member for member in members if member not in (left, right))]
+                conditions = [condition for condition in conditions if condition not in join.conditions]
                 break
         else:
             return None
@@ -210,7 +210,7 @@ def _join_greedily(
     ranks: dict[tuple[Placed, Placed], _Rank] = {}
 
     def still_needed(join: Join) -> frozenset[Column]:
-        return wanted | columns_of(one for one in conditions if one not in join.conditions)
+        return wanted | columns_of(condition for condition in conditions if condition not in join.conditions)
 
     while len(members) > 1:
         pairs = _pairs(members, conditions)
@@ -218,20 +218,20 @@ def _join_greedily(
             if (left, right) not in ranks:
                 ranks[left, right] = _rank(planning, join, left, right, still_needed(join))
         left, right, join = min(pairs, key=lambda pair: ranks[pair[:2]])
-        larger = max(left, right, key=lambda one: planning.estimator.rows(one.node))
+        larger = max(left, right, key=lambda side: planning.estimator.rows(side.node))
         keeps_rows = planning.estimator.rows(join) > _SELECTIVE * planning.estimator.rows(larger.node)
         is_costly = keeps_rows and ranks[left, right].cost > LARGE_BYTES
         if eager and is_costly and (aggregated := eager.applied(planning, larger, columns_of(conditions))):
-            members, wanted = [aggregated if one is larger else one for one in members], eager.wanted
+            members, wanted = [aggregated if member is larger else member for member in members], eager.wanted
             continue
         if planning.cost(left.exchanges) > planning.cost(right.exchanges):
             left, right, join = right, left, join.with_inputs([right.node, left.node])
         joined = _with_reduction(planning, join, left, right, still_needed(join))
-        others = (one for one in members if one not in (left, right))
-        if eager and all(one.placement.kind is Kind.REPLICATED for one in others):
+        others = (member for member in members if member not in (left, right))
+        if eager and all(member.placement.kind is Kind.REPLICATED for member in others):
             joined = _align_with_grouping(planning, join, left, right, still_needed(join), eager, joined)
-        members = [joined, *(one for one in members if one not in (left, right))]
-        conditions = [one for one in conditions if one not in join.conditions]
+        members = [joined, *(member for member in members if member not in (left, right))]
+        conditions = [condition for condition in conditions if condition not in join.conditions]
     return members[0]
 
 
@@ -251,13 +251,13 @@ def _align_with_grouping(
     if not planning.is_large(join, wanted, is_final=False):
         return best
     aligned = [
-        one.placed
-        for one in _options(planning, join, left, right, wanted)
-        if one.placed.placement.is_partitioned and one.placed.placement.is_colocated_by(keys)
+        option.placed
+        for option in _options(planning, join, left, right, wanted)
+        if option.placed.placement.is_partitioned and option.placed.placement.is_colocated_by(keys)
     ]
     if not aligned or not planning.estimator.is_nearly_unique(join, keys):
         return best
-    other = min(aligned, key=lambda one: planning.cost(one.exchanges))
+    other = min(aligned, key=lambda option: planning.cost(option.exchanges))
     saved_bytes = EXCHANGE_BYTES + planning.estimator.bytes(join, wanted)
     return other if planning.cost(other.exchanges) < planning.cost(best.exchanges) + saved_bytes else best
 
@@ -267,11 +267,11 @@ def _rank(
 ) -> _Rank:
     """Rank a candidate for the next join by its exchange cost plus the bytes that it adds. The lowest goes first."""
     estimator, cost = planning.estimator, _cheapest(planning, join, left, right, wanted).cost
-    larger = max(left, right, key=lambda one: estimator.rows(one.node))
+    larger = max(left, right, key=lambda side: estimator.rows(side.node))
     share = estimator.rows(join) / estimator.rows(larger.node)
-    before = max(estimator.bytes(one, join.required_columns(wanted)) for one in join.inputs)
+    before = max(estimator.bytes(side, join.required_columns(wanted)) for side in join.inputs)
     growth = max(0.0, estimator.bytes(join, wanted) - before)
-    replicated = [one.placement.kind is Kind.REPLICATED for one in (left, right)]
+    replicated = [side.placement.kind is Kind.REPLICATED for side in (left, right)]
     if not cost and replicated[0] == replicated[1] and share < 1 / _SELECTIVE:
         return _Rank(False, 0.0, 0.0)
     can_wait = not cost and any(replicated) and growth > 0 and share > _SELECTIVE
@@ -304,7 +304,9 @@ def _with_reduction(
         Join(JoinKind.SEMI, right.logical, source, conditions, is_reduction=True, is_sunk=True)
     )
     reduced = planning.place(semi, needed & semi.columns)
-    shared = planning.read(Reference(name, {one: one for one in in_order(needed & left.node.columns)}))
+    shared = planning.read(
+        Reference(name, {column: column for column in in_order(needed & left.node.columns)})
+    )
     option = _cheapest(planning, join, shared, reduced, wanted)
     is_cheaper = option.cost + planning.cost(reduced.exchanges) + EXCHANGE_BYTES < cost
     return option.placed if is_cheaper else plain.placed
@@ -320,7 +322,7 @@ def _push_down_semi_join(semi: Join) -> Node:
     node, used = semi.left, columns_of(semi.conditions) - semi.right.columns
 
     def into(below: Node, values: dict[Column, Expr] | None = None) -> Node:
-        conditions = tuple(substitute(one, values or {}) for one in semi.conditions)
+        conditions = tuple(substitute(condition, values or {}) for condition in semi.conditions)
         return _push_down_semi_join(replace(semi, left=below, conditions=conditions))
 
     if semi.traits or node.traits & Trait.VOLATILE:
@@ -374,11 +376,11 @@ def _added_cost(
     """
     cost = 0.0
     for old, new in zip(before, after, strict=True):
-        added = [one for one in new.exchanges if one not in old.exchanges]
+        added = [exchange for exchange in new.exchanges if exchange not in old.exchanges]
         if added and old.placement.kind is Kind.REPLICATED and not old.exchanges:
             cost += _REFERENCE_PENALTY
         cost += planning.cost(added)
-    is_serial = not joined.placement.is_partitioned and any(one.placement.is_partitioned for one in before)
+    is_serial = not joined.placement.is_partitioned and any(side.placement.is_partitioned for side in before)
     return cost * len(planning.groups) if is_serial else cost
 
 
@@ -439,24 +441,26 @@ def _matching_partitioning(placement: Placement, keys: Sequence[JoinKey]) -> tup
         next((key.right for key in keys if scheme.normalize_key(key.left) in same), None)
         for same in placement.keys
     ]
-    values = [one for one in found if one is not None]
+    values = [option for option in found if option is not None]
     return (scheme, values) if len(values) == len(found) else None
 
 
 def _in_place(join: Join, left: Placed, right: Placed) -> Placed | None:
     """Place a join without an exchange, or return None if matching rows may be at different locations."""
-    one, other = left.placement, right.placement
-    if one.is_partitioned and other.is_partitioned:
-        placement = _co_partitioned(join, one, other)
-    elif one.is_partitioned:
-        placement = one if join.kind.is_left_driven and _covers(other, one) else None
-    elif other.is_partitioned:
-        placement = other if join.kind is JoinKind.INNER and _covers(one, other) else None
+    first, second = left.placement, right.placement
+    if first.is_partitioned and second.is_partitioned:
+        placement = _co_partitioned(join, first, second)
+    elif first.is_partitioned:
+        placement = first if join.kind.is_left_driven and _covers(second, first) else None
+    elif second.is_partitioned:
+        placement = second if join.kind is JoinKind.INNER and _covers(first, second) else None
     else:
-        locations = tuple(location for location in one.places if location in other.places)
-        is_replicated = one.kind is other.kind is Kind.REPLICATED and join.is_deterministic
+        locations = tuple(location for location in first.places if location in second.places)
+        is_replicated = first.kind is second.kind is Kind.REPLICATED and join.is_deterministic
         kind = Kind.REPLICATED if is_replicated else Kind.SINGLE
-        placement = Placement(kind, locations, is_fixed=one.is_fixed or other.is_fixed) if locations else None
+        placement = (
+            Placement(kind, locations, is_fixed=first.is_fixed or second.is_fixed) if locations else None
+        )
     if placement is None:
         return None
     if join.kind is JoinKind.INNER:

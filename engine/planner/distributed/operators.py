@@ -60,12 +60,16 @@ class Node:
     @cached_property
     def columns(self) -> frozenset[Column]:
         """Return the operator's output columns."""
-        return frozenset(self.made).union(*(one.columns for one in self.inputs))
+        return frozenset(self.made).union(*(child.columns for child in self.inputs))
 
     @cached_property
     def traits(self) -> Trait:
         """Return the union of the flags, such as volatile or fallible, of the operator's own expressions."""
-        return reduce(Trait.__or__, (one.traits for one in self.expressions if one.traits), Trait.NONE)
+        return reduce(
+            Trait.__or__,
+            (expression.traits for expression in self.expressions if expression.traits),
+            Trait.NONE,
+        )
 
     @property
     def is_deterministic(self) -> bool:
@@ -78,7 +82,7 @@ class Node:
 
     def mapped(self, change: Callable[[Node], Node]) -> Node:
         """Return the same operator with `change` applied to each input."""
-        return self.with_inputs([change(one) for one in self.inputs])
+        return self.with_inputs([change(child) for child in self.inputs])
 
     def walk(self) -> Iterator[Node]:
         """Yield this operator and all its descendants."""
@@ -288,7 +292,7 @@ class Aggregate(Unary):
     @property
     def common_keys(self) -> tuple[Column, ...]:
         """Return the keys that are in every grouping set."""
-        return tuple(key for key in self.keys if all(key in one for one in self.sets))
+        return tuple(key for key in self.keys if all(key in grouping for grouping in self.sets))
 
 
 @dataclass(frozen=True, eq=False)
@@ -435,7 +439,7 @@ class Join(Node):
 
         A mark join's `=` does not qualify, because any NULL in the subquery can make the result of IN NULL.
         """
-        found = (join_key(one, self.left.columns, self.right.columns) for one in self.conditions)
+        found = (join_key(condition, self.left.columns, self.right.columns) for condition in self.conditions)
         return tuple(key for key in found if key and (self.kind is not JoinKind.MARK or key.op != EQUAL))
 
 
@@ -506,8 +510,8 @@ def join_key(condition: Expr, left: frozenset[Column], right: frozenset[Column])
     op = op_of(condition)
     if op not in (EQUAL, NOT_DISTINCT) or condition.traits & Trait.VOLATILE:
         return None
-    one, other = arguments_of(condition)
-    for first, second in ((one, other), (other, one)):
+    operand, other = arguments_of(condition)
+    for first, second in ((operand, other), (other, operand)):
         if first.columns and second.columns and first.columns <= left and second.columns <= right:
             return JoinKey(first, op, second)
     return None

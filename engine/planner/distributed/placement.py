@@ -117,7 +117,7 @@ class Placement:
 
     def is_colocated_by(self, expressions: Iterable[Expr]) -> bool:
         """Return whether rows with equal values of these expressions are at the same location."""
-        known = {uncast(one) for one in expressions if can_partition_by(one)}
+        known = {uncast(expression) for expression in expressions if can_partition_by(expression)}
         return not self.is_partitioned or (
             bool(self.keys)
             and all(any(uncast(key) in known or key.columns <= known for key in same) for same in self.keys)
@@ -161,7 +161,7 @@ class Placed:
     @cached_property
     def exchanges(self) -> list[Exchange]:
         """Return the exchanges in the tree, except those inside CTEs."""
-        return [one for one in self.node.walk() if isinstance(one, Exchange)]
+        return [node for node in self.node.walk() if isinstance(node, Exchange)]
 
     @property
     def can_move(self) -> bool:
@@ -222,14 +222,17 @@ class PlanningContext:
         `is_final` means that no join follows.
         """
         threshold_bytes = LARGE_FINAL_BYTES if is_final else LARGE_BYTES
-        return all(one.bytes(node, wanted) > threshold_bytes for one in (self._bounds, self.estimator))
+        return all(
+            estimator.bytes(node, wanted) > threshold_bytes for estimator in (self._bounds, self.estimator)
+        )
 
     def cost(self, exchanges: Iterable[Exchange]) -> float:
         """Return the cost of exchanges in bytes, including a fixed charge for their round trips."""
         return sum(
             EXCHANGE_BYTES
-            + self.estimator.bytes(one.child, one.outputs) * (len(self.groups) if one.kind.copies else 1)
-            for one in exchanges
+            + self.estimator.bytes(exchange.child, exchange.outputs)
+            * (len(self.groups) if exchange.kind.copies else 1)
+            for exchange in exchanges
         )
 
     def gather(self, placed: Placed, wanted: frozenset[Column], reason: str) -> Placed:
@@ -294,7 +297,7 @@ class PlanningContext:
             groups = tuple(place for place in placement.places if place != COORDINATOR)
             locations = (groups if placement.kind is Kind.REPLICATED else groups[:1]) or (COORDINATOR,)
             # The coordinator computes a CTE again for each exchange that reads it.
-            is_fixed = not groups and not all(_is_repeatable(one) for one in placed.node.walk())
+            is_fixed = not groups and not all(_is_repeatable(node) for node in placed.node.walk())
             placement = replace(placement, places=locations, is_fixed=placement.is_fixed or is_fixed)
         self.ctes.setdefault(name, placed.node)
         self.shared[name] = Placed(placed.node, placement)
@@ -305,7 +308,9 @@ class PlanningContext:
             return placed
         name = f"cte_{self.columns.new('', '').number}"
         self.share(name, placed)
-        return self.read(Reference(name, {one: one for one in in_order(wanted & placed.node.columns)}))
+        return self.read(
+            Reference(name, {column: column for column in in_order(wanted & placed.node.columns)})
+        )
 
     def read(self, reference: Reference) -> Placed:
         """Return a read of a shared CTE with the CTE's placement, renamed to the reference's columns."""

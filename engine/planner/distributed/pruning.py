@@ -66,13 +66,21 @@ def _narrowed(node: Node, wanted: frozenset[Column]) -> Node:
     """Remove an operator's unwanted outputs."""
     match node:
         case Scan():
-            return replace(node, names={one: name for one, name in node.names.items() if one in wanted})
+            return replace(
+                node, names={column: name for column, name in node.names.items() if column in wanted}
+            )
         case Reference():
-            return replace(node, outputs={one: own for one, own in node.outputs.items() if one in wanted})
+            return replace(
+                node, outputs={column: own for column, own in node.outputs.items() if column in wanted}
+            )
         case Extend() | Window():
-            return replace(node, values={one: value for one, value in node.values.items() if one in wanted})
+            return replace(
+                node, values={column: value for column, value in node.values.items() if column in wanted}
+            )
         case Aggregate():
-            return replace(node, calls={one: call for one, call in node.calls.items() if one in wanted})
+            return replace(
+                node, calls={column: call for column, call in node.calls.items() if column in wanted}
+            )
         case Exchange():
             return replace(node, outputs=in_order(node.required_columns(wanted)))
         case SetOperation() if node.is_union_all:

@@ -64,7 +64,7 @@ def push_filters(query: Query) -> Query:
     for name in reversed(list(query.ctes)):
         if uses := pushdown.uses.get(name):
             wanted = (
-                [combine_conditions("OR", (combine_conditions("AND", one) for one in uses))]
+                [combine_conditions("OR", (combine_conditions("AND", use) for use in uses))]
                 if all(uses)
                 else []
             )
@@ -100,15 +100,18 @@ class _Pushdown:
         match node:
             case Filter():
                 own = _factored(node.conditions)
-                movable = [one for one in own if not one.traits & Trait.VOLATILE]
+                movable = [condition for condition in own if not condition.traits & Trait.VOLATILE]
                 return filtered(self.push(node.child, [*movable, *conditions]), _without(own, movable))
             case Extend():
-                inlined = {one: substitute(one, node.values) for one in conditions}
-                down = [one for one in inlined.values() if not one.traits]
-                if not all(isinstance(one, Scan | Filter | Extend) for one in node.child.walk()):
+                inlined = {condition: substitute(condition, node.values) for condition in conditions}
+                down = [condition for condition in inlined.values() if not condition.traits]
+                if not all(isinstance(below, Scan | Filter | Extend) for below in node.child.walk()):
                     down += _error_tolerant(inlined.values())
                 below = self.push(node.child, down)
-                return filtered(node.with_inputs([below]), (one for one in inlined if inlined[one].traits))
+                return filtered(
+                    node.with_inputs([below]),
+                    (condition for condition in inlined if inlined[condition].traits),
+                )
             case Limit(child=Extend() as extend) if not extend.traits & Trait.VOLATILE and _is_sorted(extend):
                 return self.push(extend.with_inputs([node.with_inputs([extend.child])]), conditions)
             case Join():
@@ -119,7 +122,9 @@ class _Pushdown:
                 ]
                 return node.with_inputs(inputs)
             case Reference():
-                safe = [substitute(one, node.outputs) for one in conditions if not one.traits]
+                safe = [
+                    substitute(condition, node.outputs) for condition in conditions if not condition.traits
+                ]
                 self.uses.setdefault(node.name, []).append(safe)
             case Unary() if (columns := transparent_columns(node)) is not None:
                 down, up = _split(conditions, columns)
@@ -131,7 +136,7 @@ class _Pushdown:
         if join.mark is not None and (simpler := _without_mark(join, join.mark, above)) is not None:
             return self.push(*simpler)
         join = _simplify_join_kind(join, above)
-        unpushable = [one for one in above if one.traits and _is_guarded(join, one)]
+        unpushable = [condition for condition in above if condition.traits and _is_guarded(join, condition)]
         above = [*_without(above, unpushable), *_error_tolerant(unpushable)]
         own = _factored(join.conditions)
         left, right = join.left.columns, join.right.columns
@@ -148,12 +153,14 @@ class _Pushdown:
             if join.kind in (JoinKind.LEFT, JoinKind.SEMI, JoinKind.ANTI, JoinKind.SINGLE):
                 to_right, own = _split(own, right)
             equalities = [
-                one for one in own if any(_has_operands(one, key.left, key.right) for key in join.keys)
+                condition
+                for condition in own
+                if any(_has_operands(condition, key.left, key.right) for key in join.keys)
             ]
             to_right += [
-                one
-                for one in _with_transitive([*equalities, *to_left])
-                if one.columns and one.columns <= right
+                condition
+                for condition in _with_transitive([*equalities, *to_left])
+                if condition.columns and condition.columns <= right
             ]
         inputs = self.push(join.left, to_left), self.push(join.right, to_right)
         joined = replace(join, left=inputs[0], right=inputs[1], conditions=tuple(own))
@@ -172,8 +179,12 @@ def _is_guarded(join: Join, condition: Expr) -> bool:
 
 def _error_tolerant(conditions: Iterable[Expr]) -> list[Expr]:
     """Return a variant of each fallible condition that keeps a row instead of failing on it."""
-    tried = (term("TRY", "TRY(", one, " IS TRUE)") for one in conditions if one.traits)
-    return [term("", "(", one, " IS NOT FALSE)", sql_type=BOOLEAN) for one in tried if not one.traits]
+    tried = (term("TRY", "TRY(", condition, " IS TRUE)") for condition in conditions if condition.traits)
+    return [
+        term("", "(", condition, " IS NOT FALSE)", sql_type=BOOLEAN)
+        for condition in tried
+        if not condition.traits
+    ]
 
 
 def _has_operands(condition: Expr, *sides: Expr) -> bool:
@@ -188,24 +199,24 @@ def _is_sorted(node: Node) -> bool:
 
 def _without(conditions: Iterable[Expr], others: Sequence[Expr]) -> list[Expr]:
     """Return the conditions that are not among `others`, in their original order."""
-    return [one for one in conditions if one not in others]
+    return [condition for condition in conditions if condition not in others]
 
 
 def _renamed(conditions: Sequence[Expr], old: Sequence[Column], new: Sequence[Column]) -> list[Expr]:
     """Rewrite conditions to use the `new` columns in place of the `old` ones, matched by position."""
     values = dict(zip(old, new, strict=True))
-    return [substitute(one, values) for one in conditions]
+    return [substitute(condition, values) for condition in conditions]
 
 
 def _factored(conditions: Iterable[Expr]) -> list[Expr]:
     """Split conditions into conjuncts, factoring out those shared by all operands of an OR."""
     found: list[Expr] = []
-    for condition in (part for one in conditions for part in operands("AND", one)):
+    for condition in (part for whole in conditions for part in operands("AND", whole)):
         if op_of(condition) != "OR" or condition.traits:
             found.append(condition)
             continue
-        first, *others = cases = [operands("AND", one) for one in arguments_of(condition)]
-        common = [one for one in first if all(one in other for other in others)]
+        first, *others = cases = [operands("AND", case) for case in arguments_of(condition)]
+        common = [condition for condition in first if all(condition in other for other in others)]
         rests = [_without(case, common) for case in cases]
         found += common
         if all(rests):
@@ -215,12 +226,13 @@ def _factored(conditions: Iterable[Expr]) -> list[Expr]:
 
 def _split(conditions: Sequence[Expr], columns: frozenset[Column]) -> tuple[list[Expr], list[Expr]]:
     """Return the conditions on only these columns, including implied ones, and the remaining conditions."""
-    down = [one for one in conditions if one.columns <= columns]
-    up = [one for one in conditions if not one.columns <= columns]
+    down = [condition for condition in conditions if condition.columns <= columns]
+    up = [condition for condition in conditions if not condition.columns <= columns]
     for condition in up:
         if op_of(condition) == "OR" and len(cases := arguments_of(condition)) <= _MAX_DISJUNCTS:
             parts = [
-                _split([one for one in operands("AND", case) if not one.traits], columns)[0] for case in cases
+                _split([condition for condition in operands("AND", case) if not condition.traits], columns)[0]
+                for case in cases
             ]
             if all(parts):
                 down += _factored(
@@ -234,12 +246,12 @@ def _with_transitive(conditions: Sequence[Expr]) -> list[Expr]:
     equal: dict[Expr, list[Expr]] = {}
     for condition in conditions:
         if op_of(condition) in ("=", NOT_DISTINCT):
-            one, other = arguments_of(condition)
-            if all(isinstance(uncast(side), Column) and not side.collation for side in (one, other)):
-                equal.setdefault(uncast(one), []).append(other)
-                equal.setdefault(uncast(other), []).append(one)
+            operand, other = arguments_of(condition)
+            if all(isinstance(uncast(side), Column) and not side.collation for side in (operand, other)):
+                equal.setdefault(uncast(operand), []).append(other)
+                equal.setdefault(uncast(other), []).append(operand)
     found = list(dict.fromkeys(conditions))
-    seen = {_restriction(one) for one in found}
+    seen = {_restriction(condition) for condition in found}
     for condition in found:  # The list grows during the loop.
         if isinstance(condition, Column) or (known := _restriction(condition)) is None:
             continue
@@ -257,13 +269,13 @@ def _restriction(condition: Expr) -> tuple[Expr, str, tuple[Expr, ...]] | None:
     if op not in COMPARISONS | {"IN", "BETWEEN"} or condition.traits:
         return None
     subject, *constants = arguments_of(condition)
-    is_plain = isinstance(uncast(subject), Column) and not any(one.columns for one in constants)
+    is_plain = isinstance(uncast(subject), Column) and not any(constant.columns for constant in constants)
     return (uncast(subject), op, tuple(constants)) if is_plain else None
 
 
 def _without_mark(join: Join, mark: Column, above: Sequence[Expr]) -> tuple[Node, list[Expr]] | None:
     """Convert a filtered mark join to a semi or anti join; return it with the remaining conditions, or None."""
-    never_null = all(op_of(one) == NOT_DISTINCT for one in join.conditions)
+    never_null = all(op_of(condition) == NOT_DISTINCT for condition in join.conditions)
     for condition in above:
         is_negated = op_of(condition) == "NOT" and arguments_of(condition) == [mark]
         if condition is mark or (is_negated and never_null):
@@ -276,7 +288,7 @@ def _simplify_join_kind(join: Join, above: Sequence[Expr]) -> Join:
     """Reduce a join to the simplest kind that gives the same rows under the conditions above it."""
 
     def is_required(side: Node) -> bool:
-        return any(rejects_nulls(one, side.columns) for one in above)
+        return any(rejects_nulls(condition, side.columns) for condition in above)
 
     if join.kind is JoinKind.SINGLE and _has_one_match(join):
         join = replace(join, kind=JoinKind.LEFT)

@@ -133,7 +133,8 @@ class _Reader:
         else:
             node, outputs = self._query((start, stop))
             if any(
-                isinstance(one, Source) and one.site is Site.RECURSION for one in _outside_recursions(node)
+                isinstance(below, Source) and below.site is Site.RECURSION
+                for below in _outside_recursions(node)
             ):
                 raise UnsupportedError("a subquery reads the working table of a recursive CTE")
         if stem == DOMAIN and any(column.collation for column in outputs):
@@ -167,7 +168,7 @@ class _Reader:
         """
         tokens = self._tokens
         starts = list(tokens.find(span, ("(",)))
-        words = {tokens.text((tokens.after(one), other)) for one, other in pairwise(starts)}
+        words = {tokens.text((tokens.after(start), other)) for start, other in pairwise(starts)}
         if starts[:1] != [span[0]] or tokens.after(starts[-1]) != span[1] or len(words) > 1:
             raise tokens.unexpected(span[0])
         operation, branches = words.pop() if words else UNION_ALL, []
@@ -193,7 +194,7 @@ class _Reader:
         """Parse the rows of a VALUES list into a source whose columns have the types of the first row."""
         rows = [self._expressions.read_list(self._tokens.inside(at)) for at, _ in self._tokens.split(span)]
         outputs = tuple(
-            self._columns.new("value", self._expressions.type_of(one), one.collation) for one in rows[0]
+            self._columns.new("value", self._expressions.type_of(value), value.collation) for value in rows[0]
         )
         listed = (term("", "(", *separated(", ", row), ")") for row in rows)
         return _source(term("", "(VALUES ", *separated(", ", listed), ")"), outputs, len(rows)), outputs
@@ -211,7 +212,7 @@ class _Reader:
             node = Clause(node, text, is_local="%" in text and "reservoir" not in text.lower())
         if "WHERE" in clauses:
             conditions = operands("AND", expressions.read(clauses["WHERE"]))
-            node = filtered(node, [_with_overflow(one, node) for one in conditions])
+            node = filtered(node, [_with_overflow(condition, node) for condition in conditions])
         at, end = clauses["SELECT"]
         keys = None
         expressions.extracted = extracted = Extracted()
@@ -259,7 +260,7 @@ class _Reader:
         sets: list[tuple[Column, ...]] = []
         if span is not None and tokens[at] == "GROUPING":
             sets = [self._keys(tokens.inside(start)) for start, _ in tokens.split(tokens.inside(at + 2))]
-            keys = tuple(key for one in sets for key in one)
+            keys = tuple(key for grouping in sets for key in grouping)
         else:
             keys = () if span is None or tokens.text((at, end)) == "()" else self._keys((at, end))
         return Aggregate(node, tuple(dict.fromkeys(keys)), extracted.aggregates, tuple(sets))
@@ -313,7 +314,7 @@ class _Reader:
         if tokens[at] == "ON":
             found = operands("AND", self._expressions.read(tokens.inside(at + 1)))
             conditions, at = (
-                tuple(one for one in found if one != term("literal", "TRUE")),
+                tuple(condition for condition in found if condition != term("literal", "TRUE")),
                 tokens.after(at + 1),
             )
         if isinstance(right, Source) and right.relation.columns:
@@ -383,8 +384,8 @@ class _Reader:
             raise UnsupportedError("the query reads a single shard by its name")
         self._branches_to_skip = bound.other_branches
         names = {
-            self._columns.new(one.name, one.type, bound.collations.get(one.name, "")): one.name
-            for one in bound.table.columns
+            self._columns.new(column.name, column.type, bound.collations.get(column.name, "")): column.name
+            for column in bound.table.columns
         }
         return Scan(bound.table, names), tuple(names)
 
@@ -403,7 +404,7 @@ def _name_of(value: Term) -> str:
 
 def _distinct(node: Extend, keys: Sequence[Expr], order: tuple[Expr, ...], outputs: Sequence[Column]) -> Node:
     """Build a DISTINCT ON, or an aggregate if it is a plain DISTINCT."""
-    if not node.values and set(keys) == set(outputs) and not any(one.collation for one in outputs):
+    if not node.values and set(keys) == set(outputs) and not any(column.collation for column in outputs):
         return Aggregate(node, tuple(outputs), {})
     return Distinct(node, tuple(keys), order)
 
@@ -412,14 +413,14 @@ def _outside_recursions(node: Node) -> list[Node]:
     """Return the operators of a tree, except recursive CTEs and everything inside them."""
     if isinstance(node, SetOperation) and node.recursion:
         return []
-    return [node, *(below for one in node.inputs for below in _outside_recursions(one))]
+    return [node, *(below for child in node.inputs for below in _outside_recursions(child))]
 
 
 def _with_overflow(condition: Expr, below: Node) -> Expr:
     """Mark a filter as fallible if it can overflow, except a join condition, which must be free to move."""
     if isinstance(condition, Column) or not can_overflow(condition):
         return condition
-    joins = (one for one in below.walk() if isinstance(one, Join))
+    joins = (node for node in below.walk() if isinstance(node, Join))
     if any(all(condition.columns & side.columns for side in join.inputs) for join in joins):
         return condition
     return replace(condition, traits=condition.traits | Trait.FALLIBLE)

@@ -21,11 +21,11 @@ def route(scan: Scan, conditions: Sequence[Expr], environment: Environment) -> T
     predicates: dict[str, list[Predicate]] = {}
     used: list[str] = []
     for column, name in scan.names.items():
-        key = next((one for one in table.strategy.key if one.name == name), None)
+        key = next((column for column in table.strategy.key if column.name == name), None)
         for condition in conditions if key is not None and not column.collation else ():
             if key is not None and (found := _predicate(condition, column, key, environment)) is not None:
                 predicates.setdefault(name, []).append(found)
-                used.append(sql_of(condition, lambda one: quote_identifier(scan.names[one])))
+                used.append(sql_of(condition, lambda column: quote_identifier(scan.names[column])))
     if predicates:
         return TableRoute(
             table, table.name, tuple(sorted(table.strategy.shards_for(predicates))), " and ".join(used)
@@ -50,14 +50,14 @@ def _predicate(condition: Expr, column: Expr, key: KeyColumn, environment: Envir
         return None
     subject, *constants = arguments = arguments_of(condition)
     if op == "OR":
-        cases = [_predicate(one, column, key, environment) for one in arguments]
+        cases = [_predicate(argument, column, key, environment) for argument in arguments]
         lists = [case.values for case in cases if isinstance(case, OneOf)]
         return OneOf(sum(lists, ())) if len(lists) == len(cases) else None
     if op in _MIRRORED and not subject.columns:
         op, subject, constants = _MIRRORED[op], constants[0], [subject]
-    if uncast(subject) is not column or any(one.columns for one in constants):
+    if uncast(subject) is not column or any(constant.columns for constant in constants):
         return None
-    given = environment.values([sql_of(one, str) for one in constants])
+    given = environment.values([sql_of(constant, str) for constant in constants])
     values = [UNDECIDED] if given is None else [coerce(value, key.type) for value in given]
     if any(value is UNDECIDED or value is None for value in values):
         return None

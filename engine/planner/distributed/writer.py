@@ -64,7 +64,7 @@ class _Select:
 
     def sql(self, expressions: Iterable[Expr]) -> list[str]:
         """Render each expression as SQL, with its columns named as this SELECT sees them."""
-        return [sql_of(one, self.values.__getitem__) for one in expressions]
+        return [sql_of(expression, self.values.__getitem__) for expression in expressions]
 
     def listed(self, expressions: Iterable[Expr]) -> str:
         """Render expressions as one comma-separated SQL list over this SELECT's columns."""
@@ -72,7 +72,9 @@ class _Select:
 
     def text(self, columns: Sequence[Column], names: Iterable[str]) -> str:
         """Return the complete SQL of this SELECT, with `columns` under `names` as its select list."""
-        items = ", ".join(f"{self.values[one]} AS {name}" for one, name in zip(columns, names, strict=True))
+        items = ", ".join(
+            f"{self.values[column]} AS {name}" for column, name in zip(columns, names, strict=True)
+        )
         where = f" WHERE {' AND '.join(self.conditions)}" if self.conditions else ""
         return f"SELECT {self.head}{items or NO_COLUMN} FROM {self.source}{where}{self.tail}"
 
@@ -121,9 +123,10 @@ class Writer:
 
     def _nested(self, select: _Select, wanted: Iterable[Column]) -> _Select:
         """Wrap a SELECT in a subquery of the wanted columns, and return a new SELECT that reads from it."""
-        columns = in_order(one for one in wanted if one in select.values)
+        columns = in_order(column for column in wanted if column in select.values)
         return self._relation(
-            f"({select.text(columns, map(self.label, columns))})", {one: self.label(one) for one in columns}
+            f"({select.text(columns, map(self.label, columns))})",
+            {column: self.label(column) for column in columns},
         )
 
     def _input(self, node: Node, wanted: frozenset[Column], latest: _Stage) -> _Select:
@@ -211,7 +214,7 @@ class Writer:
         """Add an aggregate's GROUP BY to a SELECT, and replace its columns with the keys and aggregate calls."""
         if node.sets:
             select.tail = (
-                f" GROUP BY GROUPING SETS ({', '.join(f'({select.listed(one)})' for one in node.sets)})"
+                f" GROUP BY GROUPING SETS ({', '.join(f'({select.listed(keys)})' for keys in node.sets)})"
             )
         elif node.keys or needed.isdisjoint(node.calls):
             select.tail = f" GROUP BY {select.listed(node.keys) or '()'}"
@@ -221,7 +224,7 @@ class Writer:
 
     def _join(self, join: Join, needed: frozenset[Column]) -> _Select:
         """Write a join's inputs into one FROM clause, nesting an input that is fenced or must be filtered first."""
-        left, right = (self._input(one, needed, _Stage.FILTERED) for one in join.inputs)
+        left, right = (self._input(side, needed, _Stage.FILTERED) for side in join.inputs)
         if join.is_fenced:
             left.tail += " OFFSET 0"
         if join.is_fenced or (left.conditions and (not join.kind.is_left_driven or join.traits)):

@@ -138,7 +138,9 @@ def _sides_of(analysis: Analysis, select: exp.Select, join: Join, aggregates: li
         (owning_table(analysis, select, column), fold(column.name))
         for column in select.args["group"].expressions
     }
-    inside = set[TableRef]().union(*(tables_used(analysis, select, one) or set() for one in aggregates))
+    inside = set[TableRef]().union(
+        *(tables_used(analysis, select, aggregate) or set() for aggregate in aggregates)
+    )
     if not inside or any(ref is None for ref, _ in grouped):
         return None
     if join.optional is not None and (
@@ -203,8 +205,8 @@ def _has_outside_grouping_key(
 
 def _is_safe(sides: Sides, aggregates: list[exp.Expr], binder: Binder) -> bool:
     """Return whether the argument types make it safe to aggregate rows that the join would drop."""
-    summed = [one.this for one in aggregates if isinstance(one, exp.Sum)]
-    computed = [node for one in aggregates for node in one.find_all(*_ARITHMETIC)]
+    summed = [aggregate.this for aggregate in aggregates if isinstance(aggregate, exp.Sum)]
+    computed = [node for aggregate in aggregates for node in aggregate.find_all(*_ARITHMETIC)]
     if not summed and not computed:
         return True
     types = binder.describe(select_of(sides.inside, [*summed, *computed], []).sql(dialect=DIALECT))

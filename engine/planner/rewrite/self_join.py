@@ -118,7 +118,7 @@ def _names_read(table: exp.Table, binder: Binder) -> set[str] | None:
         return None
     columns = list(reader.find_all(exp.Column))
     if reader.find(exp.Star, exp.Columns) or any(
-        fold(one.name) == fold(table.alias_or_name) for one in columns
+        fold(column.name) == fold(table.alias_or_name) for column in columns
     ):
         return None
     return {fold(part.name) for column in columns for part in column.parts}

@@ -68,7 +68,7 @@ def star_of(analysis: Analysis, select: exp.Select, statistics: Statistics) -> S
     facts = _fact_table(join.refs, statistics)
     if facts is None:
         return None
-    filters = {ref: [one for one, refs in join.conditions if refs == {ref}] for ref in join.refs}
+    filters = {ref: [condition for condition, refs in join.conditions if refs == {ref}] for ref in join.refs}
     dimensions: dict[TableRef, Dimension] = {}
     for condition, refs in join.conditions:
         if len(refs) == 1:
@@ -79,7 +79,7 @@ def star_of(analysis: Analysis, select: exp.Select, statistics: Statistics) -> S
             owning_table(analysis, select, column): column for column in condition.find_all(exp.Column)
         }
         (ref,) = refs - {facts}
-        if ref in dimensions or any(type_of(one, columns[one].name) not in INTEGERS for one in refs):
+        if ref in dimensions or any(type_of(ref, columns[ref].name) not in INTEGERS for ref in refs):
             return None
         dimensions[ref] = Dimension(ref, columns[ref], columns[facts], filters[ref])
     if len(dimensions) < len(join.refs) - 1:
@@ -173,7 +173,9 @@ def _bounds(ref: TableRef, column: exp.Column, statistics: Statistics) -> tuple[
         shard.columns.get(name) for shard in statistics.bounds(ref.table, [name]) if shard is not None
     ]
     known = [bounds for bounds in reported if bounds is not None and bounds.least is not None]
-    return (min(one.least for one in known), max(one.greatest for one in known)) if known else None
+    return (
+        (min(bounds.least for bounds in known), max(bounds.greatest for bounds in known)) if known else None
+    )
 
 
 def _sampled_groups(facts: TableRef, columns: Sequence[exp.Column], binder: Binder) -> float | None:

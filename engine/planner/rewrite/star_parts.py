@@ -76,8 +76,14 @@ def _joined_late(star: Star, uses: Uses) -> list[Dimension]:
     }
     wanted |= {aggregate.gate.ref for aggregate in uses.aggregates if aggregate.gate is not None}
     needed = {ref for aggregate in uses.aggregates for ref in aggregate.refs}
-    late = [one for one in star.dimensions if one.ref in wanted - needed and not one.filters]
-    is_short = uses.aggregates and any(one.ref in wanted and one not in late for one in star.dimensions)
+    late = [
+        dimension
+        for dimension in star.dimensions
+        if dimension.ref in wanted - needed and not dimension.filters
+    ]
+    is_short = uses.aggregates and any(
+        dimension.ref in wanted and dimension not in late for dimension in star.dimensions
+    )
     return [] if is_short else late
 
 
@@ -115,7 +121,7 @@ def _split_aggregates(star: Star, uses: Uses, binder: Binder) -> list[TwoPhaseAg
     calls = [aggregate.call for aggregate in uses.aggregates]
     arguments = [type_sensitive_arguments(call) for call in calls]
     written = [aggregate.node for aggregate in uses.aggregates]
-    asked = [*written, *(exp.AnyValue(this=one.copy()) for given in arguments for one in given)]
+    asked = [*written, *(exp.AnyValue(this=argument.copy()) for given in arguments for argument in given)]
     refs = [star.facts, *(dimension.ref for dimension in star.dimensions)]
     described = binder.describe(select_of(refs, asked, []).sql(dialect=DIALECT))
     if described is None:
@@ -164,9 +170,12 @@ class _PreAggregation:
         """Return the subquery that pre-aggregates the fact table by its keys, joined to all but the `late`
         dimensions."""
         early = [dimension for dimension in star.dimensions if dimension not in late]
-        conditions = [*star.filters, *(one for dimension in early for one in dimension.conditions())]
+        conditions = [
+            *star.filters,
+            *(condition for dimension in early for condition in dimension.conditions()),
+        ]
         listed = enumerate([*self._keys.values(), *self._parts])
-        named = [exp.alias_(one, self._column(number).name) for number, one in listed]
+        named = [exp.alias_(expression, self._column(number).name) for number, expression in listed]
         select = select_of([star.facts, *(dimension.ref for dimension in early)], named, conditions)
         select.set("group", exp.Group(expressions=[column.copy() for column in self._keys.values()]))
         return exp.Subquery(this=select, alias=exp.TableAlias(this=exp.to_identifier(self._alias)))
@@ -182,7 +191,7 @@ class _PreAggregation:
             self._parts.append(part)
             column, gate = self._column(len(self._keys) + len(self._parts) - 1), aggregate.gate
             given.append(column if gate is None else gate.around(column))
-        merged = step.merged([one.sql(dialect=DIALECT) for one in given])
+        merged = step.merged([argument.sql(dialect=DIALECT) for argument in given])
         if isinstance(plain_call(aggregate.call), exp.Count):  # An empty input has no partial count.
             return exp.Coalesce(this=merged, expressions=[exp.Literal.number(0)])
         return exp.Paren(this=merged)
@@ -193,7 +202,8 @@ def _join_late_dimensions(
 ) -> None:
     """Replace a SELECT's FROM and WHERE by a join of the pre-aggregated facts with the remaining dimensions."""
     conditions = [
-        exp.EQ(this=parts.key(star.facts, one.foreign_key), expression=one.key.copy()) for one in late
+        exp.EQ(this=parts.key(star.facts, dimension.foreign_key), expression=dimension.key.copy())
+        for dimension in late
     ]
     select.set("joins", [exp.Join(this=dimension.ref.node.copy()) for dimension in late])
     select.set("from_", exp.From(this=parts.derived(star, late)))

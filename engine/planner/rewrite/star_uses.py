@@ -149,7 +149,7 @@ def _ignores_duplicates(select: exp.Select) -> bool:
         whole = whole.parent
     # Check all set operations, since sqlglot does not know that INTERSECT binds more tightly than the others.
     is_operand = whole is not select and all(
-        one.args.get("distinct") for one in whole.find_all(exp.SetOperation)
+        operation.args.get("distinct") for operation in whole.find_all(exp.SetOperation)
     )
     return select.args.get("distinct") is not None or (
         is_operand and not present_args(select) & {"limit", "offset"}

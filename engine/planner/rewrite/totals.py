@@ -124,13 +124,14 @@ def _fused(subqueries: list[_Totals], name: str, binder: Binder) -> exp.Select |
     """
     described = [binder.describe(totals.select.sql(dialect=DIALECT)) or () for totals in subqueries]
     if any(
-        len(bound_columns) != len(one.select.expressions)
-        for bound_columns, one in zip(described, subqueries, strict=True)
+        len(bound_columns) != len(subquery.select.expressions)
+        for bound_columns, subquery in zip(described, subqueries, strict=True)
     ):
         return None
     first, common = subqueries[0], _common_conditions(subqueries)
     own = [
-        [one for text, (one, _) in totals.conditions.items() if text not in common] for totals in subqueries
+        [condition for text, (condition, _) in totals.conditions.items() if text not in common]
+        for totals in subqueries
     ]
     conditions = [condition for text, (condition, _) in first.conditions.items() if text in common]
     if all(own):

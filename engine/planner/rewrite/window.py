@@ -166,9 +166,9 @@ def _correlation_keys(
         for condition in others
         if (tables_used(analysis, select, condition) or set()) & inside
     ]
-    if not keys or not all(_is_among(one, there) for one in needed):
+    if not keys or not all(_is_among(condition, there) for condition in needed):
         return None
-    return keys if all(_is_among(one, needed) for one in there) else None
+    return keys if all(_is_among(condition, needed) for condition in there) else None
 
 
 def _outer_columns(
@@ -251,11 +251,11 @@ def _rewrite_with_window(
     comparison.set(side, bound)
     written = exp.Select(
         expressions=[
-            exp.alias_(derived.outside(one.unalias()), column.name, quoted=True)
-            for one, column in zip(select.expressions, columns, strict=True)
+            exp.alias_(derived.outside(item.unalias()), column.name, quoted=True)
+            for item, column in zip(select.expressions, columns, strict=True)
         ]
     )
-    aliases = {fold(one.alias) for one in select.expressions if isinstance(one, exp.Alias)}
+    aliases = {fold(item.alias) for item in select.expressions if isinstance(item, exp.Alias)}
     if not _sorts_by_plain_names(select.args.get("order"), aliases):
         return None
     for clause in ("group", "having", "order", "limit", "offset", "distinct"):
@@ -269,7 +269,7 @@ def _rewrite_with_window(
         expressions=[*listed, exp.alias_(value, "bound")],
         from_=select.args["from_"].copy(),
         joins=[exp.Join(this=join.this.copy()) for join in select.args.get("joins") or []],
-        where=exp.Where(this=exp.and_(*(one.copy() for one in candidate.others))),
+        where=exp.Where(this=exp.and_(*(condition.copy() for condition in candidate.others))),
     )
     alias = exp.TableAlias(this=exp.to_identifier(derived.alias))
     written.set("from_", exp.From(this=exp.Subquery(this=inner, alias=alias)))

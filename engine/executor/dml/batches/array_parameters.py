@@ -27,10 +27,12 @@ def unnested_arrays(query: str, parameters: Parameters) -> tuple[str, pa.RecordB
         return None
     try:
         texts, kinds = zip(*(_elements(parameters[int(number) - 1]) for number in numbers), strict=True)
-        columns = [pa.array([one], _TEXTS) for one in texts]
+        columns = [pa.array([array], _TEXTS) for array in texts]
     except (DoubtfulError, pa.ArrowException, UnicodeError):
         return None
-    return _with_columns(query, kinds), pa.RecordBatch.from_arrays(columns, [f"p{one}" for one in numbers])
+    return _with_columns(query, kinds), pa.RecordBatch.from_arrays(
+        columns, [f"p{number}" for number in numbers]
+    )
 
 
 @cached_by_text
@@ -39,7 +41,7 @@ def _unnested(query: str) -> tuple[str, ...]:
     lexemes, numbers = significant(query), set[str]()
     for at, lexeme in enumerate(lexemes):
         if lexeme.kind is Kind.PARAMETER:
-            before = "".join(fold(one.text) for one in lexemes[max(at - 4, 0) : at])
+            before = "".join(fold(lexeme.text) for lexeme in lexemes[max(at - 4, 0) : at])
             if not before.endswith(("unnest(", "unnest(cast(")) or not lexeme.text[1:].isdigit():
                 return ()
             numbers.add(lexeme.text[1:])
@@ -53,7 +55,7 @@ def _elements(value: object) -> tuple[Sequence[str | None], str]:
         value, kind = value.object, str(value.type)
         if kind != "JSON[]":
             raise DoubtfulError
-    if not isinstance(value, list) or all(one is None for one in value):
+    if not isinstance(value, list) or all(item is None for item in value):
         raise DoubtfulError
     if kind and not set(map(type, value)) <= {str, type(None)}:
         raise DoubtfulError

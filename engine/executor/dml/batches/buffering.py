@@ -105,7 +105,8 @@ def _buffer_deltas(
     names, id_ = [column.name for column in delta_columns(delta)], delta_id(transaction.log_id)
     weighted = [
         _with_constants(
-            rows.select(names), **dict(zip((one.name for one in DELTA_COLUMNS), (id_, sign), strict=True))
+            rows.select(names),
+            **dict(zip((column.name for column in DELTA_COLUMNS), (id_, sign), strict=True)),
         )
         for change in changes
         if change.old is None or change.new is None or not assigned.isdisjoint(names)

@@ -77,7 +77,9 @@ def distribute(evaluation: Evaluation) -> Result:
         return Result((), plan.tag(written), rowcount=written)
     with participant.writing([WriteTarget(table, places, is_batch=True)]):
         # The client is to learn which execution fails.
-        if row_counts is not None and not all(has_parents(finder, *one, locks=False) for one in parents):
+        if row_counts is not None and not all(
+            has_parents(finder, *parent, locks=False) for parent in parents
+        ):
             raise UnsupportedError("a referenced row is missing")
         participant.prepare_load(table)
         if row_counts is None:
@@ -119,7 +121,7 @@ def _write_at_once(
             return None
         sent[shard] = BatchPart(take(rows, positions), [*filter(None, references)])
     is_insert, keys = plan.verb == "INSERT", None
-    writes_all = all(one.action is Action.UPDATE and not one.condition for one in merge.matched)
+    writes_all = all(clause.action is Action.UPDATE and not clause.condition for clause in merge.matched)
     if is_insert and writes_all and len(rows) <= _MAX_SHARING_ROWS:
         keys = set(values_in(plan.target, rows, merge.key.positions) if merge.matched and merge.key else ())
     if plan.draws:

@@ -128,7 +128,9 @@ class Evaluation:
     def unmatched_rows(self, source: pa.RecordBatch) -> tuple[list[int], pa.RecordBatch | None]:
         """Apply WHEN NOT MATCHED to source rows. Return the positions of those that insert a row, and the new rows."""
         target, merge = self.plan.target, self.plan.merge
-        numbers = [number for number, one in enumerate(merge.unmatched, 1) if one.action is Action.INSERT]
+        numbers = [
+            number for number, clause in enumerate(merge.unmatched, 1) if clause.action is Action.INSERT
+        ]
         rows = self.clauses(self.plan.unmatched, source)
         if (
             rows is None

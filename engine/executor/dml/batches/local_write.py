@@ -183,7 +183,9 @@ class LocalWrite:
             return [], []
         verdicts, changes = verdicts_of(rows), []
         for action in (Action.UPDATE, Action.DELETE):
-            numbers = [number for number, one in enumerate(plan.merge.matched, 1) if one.action is action]
+            numbers = [
+                number for number, clause in enumerate(plan.merge.matched, 1) if clause.action is action
+            ]
             if len(chosen := np.flatnonzero(np.isin(verdicts, numbers))):
                 new = take(self._evaluation.whole_rows(rows), chosen) if action is Action.UPDATE else None
                 changes.append(Changes([positions[at] for at in chosen.tolist()], take(old, chosen), new))
@@ -214,27 +216,29 @@ class LocalWrite:
 
         def written(reads: set[str] | frozenset[str]) -> list[Changes]:
             return [
-                one
-                for one in changes
-                if one.new is not None and (one.old is None or plan.is_blind or reads & assigned)
+                change
+                for change in changes
+                if change.new is not None and (change.old is None or plan.is_blind or reads & assigned)
             ]
 
         for key in target.keys:
             if key is not plan.merge.key and (some := written(set(key.mapped.columns))):
-                check_local_key(finder, self._lookup, key, pa.concat_batches([one.new for one in some]))
+                check_local_key(finder, self._lookup, key, pa.concat_batches([change.new for change in some]))
         added: list[tuple[int, Value]] = []
         for unique in target.enforced.uniques:
             if some := written(unique.key.reads):
-                old = next((one.old for one in some if one.old is not None), None)
-                values = check_global_key(finder, unique, pa.concat_batches([one.new for one in some]), old)
-                positions = [at for one in some for at in one.positions]
+                old = next((change.old for change in some if change.old is not None), None)
+                values = check_global_key(
+                    finder, unique, pa.concat_batches([change.new for change in some]), old
+                )
+                positions = [at for change in some for at in change.positions]
                 added += [(positions[at], value) for at, value in values.items()]
         for link in target.enforced.parents:
             if some := written(link.child.reads):
                 check_foreign_key(
                     finder,
                     link,
-                    pa.concat_batches([one.new for one in some]),
+                    pa.concat_batches([change.new for change in some]),
                     batch_plans(gateway).table,
                 )
         return added

@@ -78,7 +78,7 @@ class BatchPlans:
                     plan = _plan(context, target, statement, parameters, guard)
             except UnsupportedError as error:
                 plan = str(error)
-            is_of_session = any(one in fold(statement.text) for one in context.temporaries.names)
+            is_of_session = any(name in fold(statement.text) for name in context.temporaries.names)
             if len(statement.text) <= MAX_SHAPE_LENGTH and is_stable and not is_of_session:
                 self._plans[name] = plan
         if isinstance(plan, str):
@@ -125,8 +125,8 @@ def _plan(
         raise UnsupportedError("it has an unknown form")
     later = " ".join((plan.matched, plan.unmatched, plan.returning))
     if gateway.calls_macro(f"{plan.source} {later}") and any(
-        one.kind == "MACRO" and not keywords(one.sql).isdisjoint(("SELECT", "FROM"))
-        for one in gateway.catalog.definitions
+        definition.kind == "MACRO" and not keywords(definition.sql).isdisjoint(("SELECT", "FROM"))
+        for definition in gateway.catalog.definitions
     ):
         raise UnsupportedError("it calls a macro that may read a table")
     if plan.verb != "INSERT" and _may_collate(context, plan.source):
@@ -151,9 +151,13 @@ def _plan(
 def _may_collate(context: Context, query: str) -> bool:
     """Return whether a query, or a macro, type or temporary table that it may use, has a COLLATE clause."""
     names, texts = identifiers(query), [query]
-    definitions = [one for one in context.gateway.catalog.definitions if one.kind in ("MACRO", "TYPE")]
-    if any(fold(one.name) in names for one in definitions):
-        texts += [one.sql for one in definitions]
+    definitions = [
+        definition
+        for definition in context.gateway.catalog.definitions
+        if definition.kind in ("MACRO", "TYPE")
+    ]
+    if any(fold(definition.name) in names for definition in definitions):
+        texts += [definition.sql for definition in definitions]
     if not context.temporaries.names.isdisjoint(names):
         tables = duck.rows(context.connections.gateway, _TEMPORARY_TABLES)
         texts += [sql for name, sql in tables if fold(name) in names]

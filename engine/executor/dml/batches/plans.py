@@ -149,8 +149,8 @@ def _is_comparable(part: KeyPart, column: Column) -> str:
 def _with_clauses(plan: BatchPlan, guard: RowGuard | None, returning: str) -> BatchPlan:
     """Complete a plan with the queries of its clauses and of RETURNING, and with the old columns that they need."""
     target, merge, every = plan.target, plan.merge, set(range(len(plan.target.columns)))
-    updates = [set(one.values) for one in merge.matched if one.action is Action.UPDATE]
-    deletes = any(one.action is Action.DELETE for one in merge.matched)
+    updates = [set(clause.values) for clause in merge.matched if clause.action is Action.UPDATE]
+    deletes = any(clause.action is Action.DELETE for clause in merge.matched)
     plan.assigned, plan.copied = frozenset().union(*updates), _copied(plan, guard)
     needed = {*target.identity, *(merge.key.positions if merge.key else ())}
     needed |= every - set.intersection(*updates) if updates else set()
@@ -158,10 +158,12 @@ def _with_clauses(plan: BatchPlan, guard: RowGuard | None, returning: str) -> Ba
         captured = {fold(column.name) for delta in capture.deltas for column in delta.columns}
         needed |= every if capture.is_streamed else _positions(target, captured)
     if updates:
-        needed |= _positions(target, {name for one in target.enforced.uniques for name in one.key.reads})
+        needed |= _positions(
+            target, {name for unique in target.enforced.uniques for name in unique.key.reads}
+        )
     texts = [
         merge.condition,
-        *(text or "" for one in merge.matched for text in (one.condition, *one.values.values())),
+        *(text or "" for clause in merge.matched for text in (clause.condition, *clause.values.values())),
     ]
     mentioned = {name for text in (*texts, "" if guard is None else guard.text) for name in _old_names(text)}
     needed |= (
@@ -189,7 +191,8 @@ def _with_clauses(plan: BatchPlan, guard: RowGuard | None, returning: str) -> Ba
     if returning:
         plan.returning = _returning_query(target, merge.alias, returning)
         nulls = ", ".join(
-            f"CAST(NULL AS {one.type}) AS {quote_identifier(one.name)}" for one in target.table.columns
+            f"CAST(NULL AS {column.type}) AS {quote_identifier(column.name)}"
+            for column in target.table.columns
         )
         # An aggregate cannot stand beside the column that is not grouped.
         rows = f"(SELECT {nulls}) AS {quote_identifier(merge.alias)}"
@@ -219,7 +222,7 @@ def _old_names(text: str) -> set[str]:
         fold(lexeme.identifier)
         for at, lexeme in enumerate(lexemes)
         if lexeme.kind in (Kind.WORD, Kind.QUOTED)
-        and [fold(one.identifier) for one in lexemes[max(at - 2, 0) : at]] != ["excluded", "."]
+        and [fold(lexeme.identifier) for lexeme in lexemes[max(at - 2, 0) : at]] != ["excluded", "."]
     }
 
 
@@ -238,7 +241,7 @@ def _matched_query(plan: BatchPlan, guard: RowGuard | None) -> str:
         old = _with_generated(target, old)
     first, checks = "", list[Check]()
     if guard is not None:
-        actions = {one.action for one in merge.matched}
+        actions = {clause.action for clause in merge.matched}
         conditions = [check.sql for action in actions for check in guard.old_rows.get(action, ())]
         conditions.append(guard.filters.get("MERGE" if plan.verb == "INSERT" else plan.verb) or "true")
         visible = " AND ".join(f"({condition}) IS TRUE" for condition in conditions)
@@ -272,10 +275,14 @@ def _clause_query(
 ) -> str:
     """Return the query that applies clauses to `rows`. The WHEN branches in `first` precede those of the clauses."""
     numbered = dict(enumerate(clauses, 1))
-    branches = " ".join(f"WHEN {one.condition or 'true'}\nTHEN {number}" for number, one in numbered.items())
+    branches = " ".join(
+        f"WHEN {clause.condition or 'true'}\nTHEN {number}" for number, clause in numbered.items()
+    )
     action = f"CAST(CASE {first}{branches} ELSE {NO_ACTION} END AS TINYINT) AS {_ACTION}"
     writing = {
-        number: one for number, one in numbered.items() if one.action in (Action.UPDATE, Action.INSERT)
+        number: clause
+        for number, clause in numbered.items()
+        if clause.action in (Action.UPDATE, Action.INSERT)
     }
     if not writing:
         return f"SELECT {action} FROM {rows}"
@@ -285,7 +292,8 @@ def _clause_query(
             item for item in writing.items() if item[1].action is Action.INSERT or at in item[1].values
         )
         cases = " ".join(
-            f"WHEN {number} THEN {_assigned(target, at, one.values.get(at))}" for number, one in assigning
+            f"WHEN {number} THEN {_assigned(target, at, clause.values.get(at))}"
+            for number, clause in assigning
         )
         return f"CASE {_ACTION} {cases} ELSE {otherwise(at)} END" if cases else otherwise(at)
 

@@ -54,7 +54,7 @@ def _named_rows(target: BatchTable, values: KeyValues) -> list[PinnedRow] | None
     names = (
         [NEW_ROW] * len(values.rows)
         if values.key is None
-        else [(values.key.name, one) for one in values.plain]
+        else [(values.key.name, value) for value in values.plain]
     )
     numbers = [table.placements[shard] for shard in values.shards.tolist()]
     return list(zip(numbers, zip(*columns, strict=True), names, strict=True))

@@ -99,7 +99,7 @@ def merge_of_insert(target: BatchTable, parts: InsertParts, given: Sequence[int]
     if do > 2:
         named = reader.names(3, do - 1) if reader.symbol(2) == "(" and reader.closing(2) == do - 1 else None
         wanted = sorted(target.positions.get(fold(name), -1) for name in named or ())
-        key = next((one for one in target.keys if sorted(one.positions) == wanted), None)
+        key = next((key for key in target.keys if sorted(key.positions) == wanted), None)
     elif not parts.ignores and len(target.table.unique_keys) > 1:
         key = None
     if key is None or (do and parts.verb != "INSERT INTO"):
@@ -175,8 +175,8 @@ def _with_key(target: BatchTable, merge: Merge, reader: Reader) -> Merge:
     def positions(span: Span) -> list[int]:
         names = [_column(reader, item) for item in _items(reader, span)]
         found = [
-            target.positions.get(one[1], -1) if one and one[0] in ("", fold(merge.alias)) else -1
-            for one in names
+            target.positions.get(name[1], -1) if name and name[0] in ("", fold(merge.alias)) else -1
+            for name in names
         ]
         return found if len(set(found) & (keyed - given.keys())) == len(found) else []
 
@@ -184,8 +184,8 @@ def _with_key(target: BatchTable, merge: Merge, reader: Reader) -> Merge:
     for left, right in (sides for span in spans for sides in _equalities(reader, span)):
         if len(found := positions(left)) == len(items := _items(reader, right)):
             given |= {
-                at: KeyPart(_text(reader, one), _is_bare(reader, one))
-                for at, one in zip(found, items, strict=True)
+                at: KeyPart(_text(reader, item), _is_bare(reader, item))
+                for at, item in zip(found, items, strict=True)
             }
             used += 1
     for span in spans:
@@ -202,7 +202,7 @@ def _with_key(target: BatchTable, merge: Merge, reader: Reader) -> Merge:
             merge = replace(merge, source=f"({query}) AS {LISTED}({names})", is_set=True)
     # The condition loses its IN, so all columns of that must be in the key.
     key = next(
-        (one for one in target.keys if given.keys() >= {*one.positions} >= {*(listed[1] if listed else ())}),
+        (key for key in target.keys if given.keys() >= {*key.positions} >= {*(listed[1] if listed else ())}),
         None,
     )
     if key is None:
@@ -339,8 +339,8 @@ def _items(reader: Reader, span: Span) -> list[Span]:
 def _column(reader: Reader, span: Span) -> tuple[str, str] | None:
     """Return the folded qualifier, or "", and name of a column reference, or None for any other expression."""
     lexemes = reader.lexemes[span[0] : span[1]]
-    names = [fold(one.identifier) for one in lexemes[::2] if one.kind in (Kind.WORD, Kind.QUOTED)]
-    if [one.text for one in lexemes[1::2]] not in ([], ["."]) or 2 * len(names) != len(lexemes) + 1:
+    names = [fold(lexeme.identifier) for lexeme in lexemes[::2] if lexeme.kind in (Kind.WORD, Kind.QUOTED)]
+    if [lexeme.text for lexeme in lexemes[1::2]] not in ([], ["."]) or 2 * len(names) != len(lexemes) + 1:
         return None
     return (names[0] if names[1:] else ""), names[-1]
 
@@ -391,14 +391,14 @@ def _checked(target: BatchTable, merge: Merge) -> Merge:
     clauses = (*merge.matched, *merge.unmatched)
     for text in (
         merge.condition,
-        *(one.condition for one in clauses),
-        *(v for one in clauses for v in one.values.values()),
+        *(clause.condition for clause in clauses),
+        *(v for clause in clauses for v in clause.values.values()),
     ):
         check_scalar(target, merge.alias, text or "")
-    assigned = {fold(name) for one in merge.matched for name in target.names(one.values)}
+    assigned = {fold(name) for clause in merge.matched for name in target.names(clause.values)}
     if not assigned.isdisjoint(map(fold, [*target.names(target.identity), *target.table.shard_key])):
         raise UnsupportedError("it changes the primary key or the shard key")
-    deletes = any(one.action is Action.DELETE for one in merge.matched)
+    deletes = any(clause.action is Action.DELETE for clause in merge.matched)
     if any(deletes or assigned & link.parent.reads for link in target.enforced.children):
         raise UnsupportedError("it removes values that a foreign key may reference")
     return merge
@@ -433,5 +433,5 @@ def may_change_columns(statement: Statement, parameters: Parameters) -> bool:
 def _has_fields(value: object) -> bool:
     """Return whether a parameter is a struct or a list of structs."""
     if isinstance(value, list | tuple):
-        return _has_fields(next((one for one in value if one is not None), None))
+        return _has_fields(next((item for item in value if item is not None), None))
     return isinstance(value, Mapping) or (isinstance(value, duck.Value) and "STRUCT" in str(value.type))

@@ -83,7 +83,9 @@ class BatchTable:
     @cached_property
     def key_fields(self) -> tuple[Field, ...]:
         """Return the identifying key as point writes describe it."""
-        return tuple((quote_identifier(one.name), type_name(one.type)) for one in self.at(self.identity))
+        return tuple(
+            (quote_identifier(column.name), type_name(column.type)) for column in self.at(self.identity)
+        )
 
     @cached_property
     def insert_sql(self) -> str:
@@ -95,7 +97,9 @@ class BatchTable:
     @cached_property
     def delete_sql(self) -> str:
         """Return the statement that applies deleted keys to a shard."""
-        return delete_sql(user_table(self.table), {one.name: one.type for one in self.at(self.identity)})
+        return delete_sql(
+            user_table(self.table), {column.name: column.type for column in self.at(self.identity)}
+        )
 
     def at(self, positions: Iterable[int]) -> list[Column]:
         """Return the columns at these positions."""
@@ -109,8 +113,8 @@ class BatchTable:
         """Return arrays as the columns at these positions, in the types of `schema` in any time zone."""
         fields = [self.schema.field(at) for at in positions]
         arrays = [
-            one if one.type == field.type else one.cast(field.type)
-            for one, field in zip(columns, fields, strict=True)
+            column if column.type == field.type else column.cast(field.type)
+            for column, field in zip(columns, fields, strict=True)
         ]
         return pa.RecordBatch.from_arrays(arrays, schema=pa.schema(fields))
 
@@ -118,7 +122,7 @@ class BatchTable:
 def describe(gateway: Gateway, table: Table) -> BatchTable:
     """Collect the columns, keys and constraints of a table. Raises UnsupportedError or errors.Error."""
     described = described_columns(gateway, table)
-    columns = tuple(one.column for one in described.insertable)
+    columns = tuple(entry.column for entry in described.insertable)
     known = {fold(column.name): column for column in columns}
     if not (table.has_bare_shards or table.is_distributed) or hides_rowid(table):
         raise UnsupportedError("the table has indexes of DuckDB, or a column named rowid")
@@ -135,13 +139,15 @@ def describe(gateway: Gateway, table: Table) -> BatchTable:
             raise UnsupportedError("the table has a collation")
         nullable, constraints = nullable_columns(connection, table), constraints_of(connection, table)
         schema = _schema(connection, table, columns)
-    checks = tuple(one.text.removeprefix("CHECK") for one in constraints if one.kind == "CHECK")
+    checks = tuple(
+        constraint.text.removeprefix("CHECK") for constraint in constraints if constraint.kind == "CHECK"
+    )
     return BatchTable(
         table,
         columns,
         schema,
-        tuple(one.name for one in table.columns if fold(one.name) not in nullable),
-        {one.column.name: one.default for one in described.insertable if one.default is not None},
+        tuple(column.name for column in table.columns if fold(column.name) not in nullable),
+        {entry.column.name: entry.default for entry in described.insertable if entry.default is not None},
         described.generated,
         checks,
         _is_zoned(gateway, table, [*checks, *described.generated.values()]),
@@ -179,8 +185,8 @@ def _is_zoned(gateway: Gateway, table: Table, expressions: Sequence[str]) -> boo
     Raises UnsupportedError if they may have another result then in any case.
     """
     if any(
-        clock_calls(one) or not is_replayable_expression(one, user_defined_names(gateway))
-        for one in expressions
+        clock_calls(expression) or not is_replayable_expression(expression, user_defined_names(gateway))
+        for expression in expressions
     ):
         raise UnsupportedError("a CHECK constraint or generated column is not deterministic")
     used = {name for expression in expressions for name in identifiers(expression)}

@@ -52,24 +52,28 @@ def arbiter_keys(gateway: Gateway, table: Table, parts: InsertParts) -> Sequence
     words = [lexeme.upper for lexeme in lexemes]
     named = lexemes[2 : words.index("DO")] if words[:1] == ["ON"] and "DO" in words else []
     if words[2:4] == ["ON", "CONSTRAINT"] and len(named) == 3:
-        found = [one for one in uniques if fold(one.definition.name) == fold(named[2].identifier)]
+        found = [unique for unique in uniques if fold(unique.definition.name) == fold(named[2].identifier)]
         if not found:
             return [_key_by_name(gateway, table, named[2].identifier)]
     elif named:
         target = index_clause(parts.tail, named)
         found = [
-            one for one in uniques if target is not None and _matches_target(table, one.definition, target)
+            unique
+            for unique in uniques
+            if target is not None and _matches_target(table, unique.definition, target)
         ]
         if not found and target is not None and not all(target.columns):
             return [_indexed_key(gateway, table, target)]
-        found = sorted(found, key=lambda one: (one.definition.deferrable, bool(one.definition.condition)))[:1]
+        found = sorted(
+            found, key=lambda unique: (unique.definition.deferrable, bool(unique.definition.condition))
+        )[:1]
     elif not (found := list(uniques)):
         return ()
-    if any(one.definition.deferrable for one in found):
+    if any(unique.definition.deferrable for unique in found):
         raise ProgrammingError(
             "ON CONFLICT does not support deferrable unique constraints as arbiters", sqlstate="55000"
         )
-    keys = [one.key for one in found]
+    keys = [unique.key for unique in found]
     if not named:
         keys += [
             key_of(gateway, table, key.columns) for key in keys_on_shards(gateway, table) if all(key.columns)
@@ -157,7 +161,7 @@ def _returning(parts: InsertParts) -> str:
 def _key_by_name(gateway: Gateway, table: Table, name: str) -> Key:
     """Return the shard-local primary key or unique constraint of this name. Raises ProgrammingError."""
     found: UniqueKey | Constraint | None = next(
-        (one for one in table.local_keys if fold(one.name) == fold(name)), None
+        (key for key in table.local_keys if fold(key.name) == fold(name)), None
     )
     if found is None:
         with gateway.internal_connection(about_rows=False) as connection:
@@ -185,8 +189,8 @@ def _matches_target(table: Table, key: UniqueKey, target: IndexClause) -> bool:
         table, target.condition
     ):
         return False
-    return {_normalized_tokens(table, one) for one in key.parts} == {
-        _normalized_tokens(table, one) for one in target.parts
+    return {_normalized_tokens(table, part) for part in key.parts} == {
+        _normalized_tokens(table, part) for part in target.parts
     }
 
 
@@ -195,13 +199,13 @@ def _normalized_tokens(table: Table, expression: str) -> tuple[str, ...]:
 
     pg_dump writes such a cast for each use of a varchar column.
     """
-    strings = {fold(one.name) for one in table.columns if one.type == "VARCHAR"}
+    strings = {fold(column.name) for column in table.columns if column.type == "VARCHAR"}
     words: list[str] = []
-    for one in significant(expression):
-        if one.text == "." and words[-1:] in ([fold(table.name)], [fold(table.schema)]):
+    for lexeme in significant(expression):
+        if lexeme.text == "." and words[-1:] in ([fold(table.name)], [fold(table.schema)]):
             words.pop()
-        elif one.text not in ("(", ")"):
-            words.append(one.text if one.string is not None else fold(one.identifier))
+        elif lexeme.text not in ("(", ")"):
+            words.append(lexeme.text if lexeme.string is not None else fold(lexeme.identifier))
         for cast in _CASTS_TO_TEXT:
             at = len(words) - len(cast) - 1
             if at >= 0 and words[at + 1 :] == cast and (words[at] in strings or words[at].endswith("'")):

@@ -113,8 +113,8 @@ class Difference:
     def _read(self, scans: Scans) -> list[tuple[Any, ...]] | None:
         """Return the rows of the scans, or None if there are too many."""
         limited = {
-            shard: replace(one, condition=f"{one.condition} LIMIT {_MAX_ROWS_READ + 1}")
-            for shard, one in scans.items()
+            shard: replace(scan, condition=f"{scan.condition} LIMIT {_MAX_ROWS_READ + 1}")
+            for shard, scan in scans.items()
         }
         found = self._finder.rows(self._table, limited)
         return found if len(found) <= _MAX_ROWS_READ else None
@@ -123,7 +123,7 @@ class Difference:
         """Count the rows for each pair of shard and key value, skipping values that contain NULL."""
         places = [1 + self._texts.index(text) for text in key.texts]
         placed = ((row[0], tuple(row[at] for at in places)) for row in rows)
-        return Counter(one for one in placed if None not in one[1])
+        return Counter(pair for pair in placed if None not in pair[1])
 
     def _except(self, key: Key, one: str, other: str, *, limit: int | None) -> list[ShardValue]:
         """Return the (shard, key value) pairs of the relation `one` EXCEPT ALL those of `other`, skipping NULL keys."""

@@ -94,7 +94,7 @@ class _Enforcer:
         change, breaks = targets[0].change, targets[0].breaks
         if change.empties:
             result = run()
-            links = [link for one in targets for link in one.breaks.children if result.rowcount]
+            links = [link for target in targets for link in target.breaks.children if result.rowcount]
             self._work.checks += [ForeignKeyCheck(self._finder, link, None, are_gone=True) for link in links]
             return result
         connections = self._context.connections

@@ -37,8 +37,8 @@ class InsertedKeys:
         Return None if one is not a constant, or a key cannot be checked that way. `with_slot` binds a constant to its
         position.
         """
-        if any(one.definition.deferrable for one in breaks.uniques) or not all(
-            one.by_value for one in breaks.parents
+        if any(unique.definition.deferrable for unique in breaks.uniques) or not all(
+            link.by_value for link in breaks.parents
         ):
             return None
         found: list[KeyConstants] = []
@@ -62,7 +62,9 @@ class InsertedKeys:
         """Return each foreign key for which the row has a value, with that value, or None if one is uncertain."""
         found = [(link, given.values(parameters, literals)) for link, given in self.parents]
         return (
-            None if any(one is None for _, one in found) else [(link, {*one}) for link, one in found if one]
+            None
+            if any(keys is None for _, keys in found)
+            else [(link, {*keys}) for link, keys in found if keys]
         )
 
     def references(
@@ -70,7 +72,7 @@ class InsertedKeys:
     ) -> tuple[bytes, ...] | None:
         """Return the `Execute.references` with which a group checks a row of a distributed table, if it can."""
         values = self.parent_values(parameters, literals)
-        found = [request_for(link, one, group, "skip", is_brief=True) for link, one in values or ()]
+        found = [request_for(link, keys, group, "skip", is_brief=True) for link, keys in values or ()]
         return None if values is None or None in found else tuple(filter(None, found))
 
     def admit(
@@ -99,10 +101,10 @@ class InsertedKeys:
         lock_with_parents(finder, target, links)
         transactions = finder.transactions
         waiting = [
-            one for one in links if transactions.explicit is not None and transactions.keys.defers(one)
+            check for check in links if transactions.explicit is not None and transactions.keys.defers(check)
         ]
-        if not all(one.would_hold() for one in uniques) or not all(
-            one in waiting or one.would_hold() for one in links
+        if not all(check.would_hold() for check in uniques) or not all(
+            check in waiting or check.would_hold() for check in links
         ):
             return False
         transactions.keys.check(waiting)

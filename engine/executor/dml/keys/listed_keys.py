@@ -34,7 +34,7 @@ class KeyConstants:
         found: list[Value] = []
         for row in self.rows:
             given = [constant.value(parameters, literals) for constant in row]
-            if all(one is not None for one in given):
+            if all(values is not None for values in given):
                 value = self.key.value_of(given)
                 if value is None:
                     return None
@@ -47,8 +47,10 @@ class ListedRows:
 
     def __init__(self, gateway: Gateway, table: Table, parts: InsertParts, sql: str) -> None:
         columns = insertable_columns(gateway, table)
-        self.names = [fold(name) for name in parts.columns or [one.column.name for one in columns]]
-        self._nulls = {fold(one.column.name) for one in columns if one.default is None}.difference(self.names)
+        self.names = [fold(name) for name in parts.columns or [entry.column.name for entry in columns]]
+        self._nulls = {fold(entry.column.name) for entry in columns if entry.default is None}.difference(
+            self.names
+        )
         analysis = analyse(sql, gateway.placed) if parts.is_values and not parts.by_name else None
         found = None if analysis is None or len(analysis.refs) != 1 else analysis.root.args.get("expression")
         is_short = isinstance(found, exp.Values) and len(found.expressions) <= MAX_KEYS

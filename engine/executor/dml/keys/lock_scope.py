@@ -67,9 +67,9 @@ def lock_with_parents(finder: Finder, target: WriteTarget, links: Sequence[Forei
     may be about to delete a parent. So this never waits for one lock while holding the other.
     """
     participant = finder.participant(target.table)
-    acting = [one for one in links if one.link.acts]
+    acting = [check for check in links if check.link.acts]
     participant.lock(target)
-    while (taken := next((one for one in acting if not one.lock("skip")), None)) is not None:
+    while (taken := next((check for check in acting if not check.lock("skip")), None)) is not None:
         participant.unlock(target)
         taken.lock("pass")
         participant.lock(target)
@@ -83,7 +83,7 @@ def _narrow_insert(
     In the second case, parent values whose foreign key has an action are locked together with the target.
     """
     gateway, table, parts = finder.gateway, target.table, statement.insert
-    acting = [one for one in target.breaks.parents if one.by_value and one.acts]
+    acting = [link for link in target.breaks.parents if link.by_value and link.acts]
     if parts is None or not (acting or parts.handles_conflicts):
         return target
     rows = ListedRows(gateway, table, parts, statement.text)
@@ -204,7 +204,7 @@ def _locate_rows(
         if UNDECIDED in typed:
             return None
         canonical = (
-            None if one is None else kind.canonical(one) for kind, one in zip(kinds, typed, strict=True)
+            None if value is None else kind.canonical(value) for kind, value in zip(kinds, typed, strict=True)
         )
         found[value] = (table.placements[shard], tuple(canonical))
     return found

@@ -114,7 +114,7 @@ class StatementCompiler(Compiler):
             case "rtrim", _ if self._variables and not node.find(exp.Placeholder):
                 return Term(_decline, "VARCHAR")
             case "regexp_extract", [exp.Identifier(), exp.Literal(), exp.Array() as names]:
-                return Term(_decline, json.dumps({self._name(one): "VARCHAR" for one in names.expressions}))
+                return Term(_decline, json.dumps({self._name(name): "VARCHAR" for name in names.expressions}))
         return self._call(node, _function_name(node), node.expressions)
 
     def _call(self, node: exp.Expr, name: str, operands: Sequence[exp.Expr]) -> Term:
@@ -145,10 +145,10 @@ class StatementCompiler(Compiler):
     def _case(self, node: exp.Expr) -> Term:
         """Compile a CASE expression. Its subject, if it has one, must be a VARCHAR."""
         branches = node.args["ifs"]
-        results = [*(one.args["true"] for one in branches), node.args.get("default") or exp.Null()]
+        results = [*(branch.args["true"] for branch in branches), node.args.get("default") or exp.Null()]
         if node.this is None:
-            return self._choice([self.condition(one.this) for one in branches], results)
-        (subject, *labels), kind = self._compile_same_type([node.this, *(one.this for one in branches)])
+            return self._choice([self.condition(branch.this) for branch in branches], results)
+        (subject, *labels), kind = self._compile_same_type([node.this, *(branch.this for branch in branches)])
         if kind != "VARCHAR":
             raise self._unsupported(node)
         return self._choice(labels, results, subject)
@@ -175,7 +175,7 @@ class StatementCompiler(Compiler):
         if [*map(_function_name, node.expressions)] != ["error"]:
             return super()._term(node)
         (value, _), kind = self._compile_same_type([node.this, *node.expressions])
-        return Term(lambda arguments, row: checked(one := value(arguments, row), one is not None), kind)
+        return Term(lambda arguments, row: checked(result := value(arguments, row), result is not None), kind)
 
     def _is_distinct(self, node: exp.Expr) -> Term:
         """Compile IS DISTINCT FROM or IS NOT DISTINCT FROM."""
@@ -222,7 +222,7 @@ class StatementCompiler(Compiler):
 
     def _lambda(self, node: exp.Expr, kinds: Sequence[str]) -> Term:
         """Compile the body of a lambda whose parameters have the types `kinds`."""
-        names, outer = [fold(one.name) for one in node.expressions], self._variables
+        names, outer = [fold(parameter.name) for parameter in node.expressions], self._variables
         is_ambiguous = any(name in column for name in names for column in self.columns)
         if not isinstance(node, exp.Lambda) or len(names) != len(kinds) or is_ambiguous:
             raise self._unsupported(node)
@@ -246,9 +246,11 @@ class StatementCompiler(Compiler):
 
     def _struct(self, node: exp.Expr) -> Term:
         """Compile a struct literal into a term that evaluates to the tuple of its fields."""
-        if not all(isinstance(one, exp.PropertyEQ) for one in node.expressions):
+        if not all(isinstance(field, exp.PropertyEQ) for field in node.expressions):
             raise self._unsupported(node)
-        fields = {self._name(one.this): self._typed_argument(one.expression) for one in node.expressions}
+        fields = {
+            self._name(field.this): self._typed_argument(field.expression) for field in node.expressions
+        }
         values = [term.evaluate for term in fields.values()]
         for term in fields.values():
             if term.type == _PARAMETER:  # Its uses may all be skipped, but DuckDB would still bind them.

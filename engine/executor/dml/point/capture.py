@@ -25,12 +25,14 @@ class PointCapture:
     """
 
     def __init__(self, table: Table, held: Sequence[Column], capture: Capture) -> None:
-        positions = {one.name: at for at, one in enumerate(held)}
+        positions = {column.name: at for at, column in enumerate(held)}
         streamed = table.columns if capture.is_streamed else ()
         wanted = [streamed, *map(delta_columns, capture.deltas)]
-        self.is_possible = all(one.name in positions for columns in wanted for one in columns)
+        self.is_possible = all(column.name in positions for columns in wanted for column in columns)
         self._key = lowered(table.key)
-        self._streamed, *others = ([positions.get(one.name, 0) for one in columns] for columns in wanted)
+        self._streamed, *others = (
+            [positions.get(column.name, 0) for column in columns] for columns in wanted
+        )
         self._deltas = [*zip(capture.deltas, map(_layout, capture.deltas), others, strict=True)]
 
     def put(
@@ -61,5 +63,5 @@ class PointCapture:
 
 def _layout(delta: Table) -> RowLayout:
     """Return the keyless `RowLayout` with which rows are appended to a delta table."""
-    fields = tuple((quote_identifier(one.name), type_name(one.type)) for one in delta.columns)
+    fields = tuple((quote_identifier(column.name), type_name(column.type)) for column in delta.columns)
     return RowLayout(delta.key, user_table(delta), fields, (), "false")

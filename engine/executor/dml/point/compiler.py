@@ -138,7 +138,7 @@ def compile_shape(
     if compiler.constants:
         plan.rows[0][0] = partial(_after_constants, compiler.constants, plan.rows[0][0])
     plan.has_plain_output = are_exact(plan.columns, [])
-    plan.fixed = {at: one for at, one in enumerate(literals) if at + count not in compiler.used}
+    plan.fixed = {at: literal for at, literal in enumerate(literals) if at + count not in compiler.used}
     plan.is_zoned |= compiler.is_zoned
     return plan
 
@@ -164,11 +164,11 @@ def _insert(plan: PointPlan, compiler: Compiler, listed: Sequence[exp.Expr] | No
     """Compile the rows of a VALUES list into `plan.rows`, with defaults for omitted columns."""
     table = plan.table
     names = (
-        [fold(_require(one, exp.Identifier, "this", "quoted").name) for one in listed]
+        [fold(_require(name, exp.Identifier, "this", "quoted").name) for name in listed]
         if listed
-        else [fold(one.name) for one in table.table.columns]
+        else [fold(column.name) for column in table.table.columns]
     )
-    held = {fold(one.name) for one in table.columns}
+    held = {fold(column.name) for column in table.columns}
     if not table.takes_inserts or not held.issuperset(names):
         raise UnsupportedError("a column has a type that only DuckDB can hold")
     for row in values.expressions:
@@ -176,7 +176,10 @@ def _insert(plan: PointPlan, compiler: Compiler, listed: Sequence[exp.Expr] | No
         if not len(given) == len(names) == len(row.expressions):
             raise UnsupportedError(_NO_POINT)
         plan.rows.append(
-            [_value(plan, compiler, at, given.get(fold(one.name))) for at, one in enumerate(table.columns)]
+            [
+                _value(plan, compiler, at, given.get(fold(column.name)))
+                for at, column in enumerate(table.columns)
+            ]
         )
 
 
@@ -215,12 +218,12 @@ def _conflict(plan: PointPlan, compiler: Compiler, node: exp.Expr | None) -> Non
     if node is None:
         return
     _require(node, exp.OnConflict, "action", "conflict_keys", "expressions", "where")
-    named = {compiler.column(one.find(exp.Identifier))[0] for one in node.args.get("conflict_keys") or ()}
+    named = {compiler.column(key.find(exp.Identifier))[0] for key in node.args.get("conflict_keys") or ()}
     key = set(range(len(plan.table.layout.key)))
     if not key or (named and named != key):
         raise UnsupportedError("the conflict target is not the primary key")
     plan.resolves_conflicts = True
-    plan.filters = [compiler.condition(one) for one in _conditions(node)]
+    plan.filters = [compiler.condition(condition) for condition in _conditions(node)]
     _assignments(plan, compiler, node)
 
 
@@ -294,9 +297,9 @@ def _order_and_limit(plan: PointPlan, compiler: Compiler, root: exp.Expr) -> Non
         row_set.limit = int(count)
     if (order or distinct) and (row_set.aggregates or any(item.alias for item in root.expressions)):
         raise UnsupportedError("only DuckDB can sort by aliases or aggregates")
-    for one in _require(order, exp.Order, "expressions").expressions if order else ():
-        _require(one, exp.Ordered, "this", "desc", "nulls_first")
-        row_set.order.append((comparable(compiler, one.this), bool(one.args.get("desc"))))
+    for ordered in _require(order, exp.Order, "expressions").expressions if order else ():
+        _require(ordered, exp.Ordered, "this", "desc", "nulls_first")
+        row_set.order.append((comparable(compiler, ordered.this), bool(ordered.args.get("desc"))))
     if distinct is not None:
         _require(distinct, exp.Distinct)
         selected = {comparable(compiler, item) for item in root.expressions}
@@ -352,8 +355,10 @@ def _output(plan: PointPlan, compiler: StatementCompiler, root: exp.Expr, name: 
             _add_computed_column(plan, compiler, item, partial(name, number))
             continue
         is_star = isinstance(item, exp.Star) and not any(item.args.values())
-        for one in [exp.column(column.name) for column in plan.table.table.columns] if is_star else [item]:
-            at, kind = compiler.column(one.unalias())
+        for output in [exp.column(column.name) for column in plan.table.table.columns] if is_star else [item]:
+            at, kind = compiler.column(output.unalias())
             plan.output.append(at)
-            plan.columns.append(Column(one.alias or plan.table.columns[at].name, plan.table.columns[at].type))
+            plan.columns.append(
+                Column(output.alias or plan.table.columns[at].name, plan.table.columns[at].type)
+            )
             plan.is_zoned |= kind == "TIMESTAMPTZ"

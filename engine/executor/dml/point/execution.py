@@ -221,7 +221,7 @@ class _Execution:
         else:
             at, values = plan.key_set
             keys = [(*key[:at], value, *key[at + 1 :]) for value in values(arguments)]
-            numbers = [plan.table.place(one)[0] for one in keys]
+            numbers = [plan.table.place(key)[0] for key in keys]
         if transaction is not None:
             if transaction.writers and not transaction.writers.keys().isdisjoint(numbers):
                 raise UnsupportedError
@@ -426,7 +426,7 @@ class _Execution:
         if release is not None:
             finder, changes = (
                 Finder(self._context.gateway, self._context.connections),
-                [one[2:4] for one in writes],
+                [write[2:4] for write in writes],
             )
             if not all(has_parents(finder, *link, changes, may_block=self._waits) for link in plan.parents):
                 release()

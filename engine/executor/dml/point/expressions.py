@@ -217,7 +217,7 @@ class Compiler:
     def _in(self, node: exp.Expr) -> Term:
         """Compile an IN list as the three-valued OR of equalities."""
         value, *listed = self._unified(node.this, *node.expressions)
-        return _and_or([binary(operator.eq, (value, one), "BOOLEAN") for one in listed], True)
+        return _and_or([binary(operator.eq, (value, item), "BOOLEAN") for item in listed], True)
 
     def _is(self, node: exp.Expr) -> Term:
         """Compile IS NULL, IS TRUE or IS FALSE."""
@@ -228,7 +228,7 @@ class Compiler:
         wanted = node.expression.to_py()
         term = self._term(node.this) if wanted is None else self._boolean(node.this)
         if term.type is None:  # DuckDB's client binds NaN as NULL.
-            term = unary(lambda one: checked(one, type(one) in (str, int)), term, None)
+            term = unary(lambda value: checked(value, type(value) in (str, int)), term, None)
         value = term.evaluate
         return Term(lambda arguments, row: value(arguments, row) is wanted, "BOOLEAN")
 
@@ -336,7 +336,7 @@ def unary(function: Callable[[Any], Any], term: Term, kind: str | None) -> Term:
         )
     operand = term.evaluate
     return Term(
-        lambda arguments, row: None if (one := operand(arguments, row)) is None else function(one),
+        lambda arguments, row: None if (value := operand(arguments, row)) is None else function(value),
         kind,
         is_constant=term.is_constant,
     )

@@ -18,12 +18,12 @@ def checkable_parents(table: PointTable, breaks: TableKeys) -> list[tuple[BoundF
         breaks.uniques
         or breaks.children
         or not all(
-            one.by_value and not one.parent.table.is_distributed and one.child.reads <= {*names}
-            for one in links
+            link.by_value and not link.parent.table.is_distributed and link.child.reads <= {*names}
+            for link in links
         )
     ):
         return None
-    return [(one, [names.index(fold(name)) for name in one.child.columns]) for one in links]
+    return [(link, [names.index(fold(name)) for name in link.child.columns]) for link in links]
 
 
 def has_parents(

@@ -35,7 +35,7 @@ _PATTERNS = frozenset(
     }
 )
 """Python's engine agrees with DuckDB's on these. Another pattern could also take exponential time in Python."""
-_REPLACEMENTS = {one: one for one in ("", r"\1", r"\1\2\3", r'\1"\\u0000\2"')} | {r"\\\0": r"\\\g<0>"}
+_REPLACEMENTS = {text: text for text in ("", r"\1", r"\1\2\3", r'\1"\\u0000\2"')} | {r"\\\0": r"\\\g<0>"}
 _FORMATS = frozenset({"%d", "$[%d]", r'"\u0000K%07d%s'})
 
 
@@ -112,8 +112,10 @@ _LISTS = ("VARCHAR[]", "JSON[]")
 SIGNATURES: dict[str, list[Signature]] = {
     "json_extract": [Signature("text path", "JSON", json.extract)],
     "json_extract_string": [Signature("text path", "VARCHAR", json.extract_string)],
-    "json_type": [Signature(one, "VARCHAR", json.type_of) for one in ("text", "text pointer")],
-    "json_array_length": [Signature(one, "UBIGINT", json.array_length) for one in ("text", "text pointer")],
+    "json_type": [Signature(types, "VARCHAR", json.type_of) for types in ("text", "text pointer")],
+    "json_array_length": [
+        Signature(types, "UBIGINT", json.array_length) for types in ("text", "text pointer")
+    ],
     "json_exists": [Signature("text pointer", "BOOLEAN", json.exists)],
     "json_keys": [Signature("text", "VARCHAR[]", json.keys)],
     "json_normalize": [Signature("text", "VARCHAR", json.normalize)],
@@ -121,7 +123,7 @@ SIGNATURES: dict[str, list[Signature]] = {
     "json_set": [Signature("JSON pointer JSON", "JSON", json.set_member, is_strict=False)],
     "json_replace": [Signature("JSON pointer JSON", "JSON", json.replace, is_strict=False)],
     "json_remove": [Signature("JSON pointer", "JSON", json.replace, is_strict=False)],
-    "json_array": [Signature("JSON", "JSON", lambda one: json.array([one]), is_strict=False)],
+    "json_array": [Signature("JSON", "JSON", lambda value: json.array([value]), is_strict=False)],
     "to_json": [Signature("JSON[]", "JSON", json.array)],
     "regexp_replace": [
         Signature(f"text pattern replacement{options}", "VARCHAR", _regexp_replace)
@@ -129,11 +131,15 @@ SIGNATURES: dict[str, list[Signature]] = {
     ],
     "regexp_extract_all": [
         Signature(
-            "text pattern", "VARCHAR[]", lambda text, pattern: [one[0] for one in pattern.finditer(text)]
+            "text pattern", "VARCHAR[]", lambda text, pattern: [match[0] for match in pattern.finditer(text)]
         )
     ],
-    "regexp_matches": [Signature("text pattern", "BOOLEAN", lambda text, one: bool(one.search(text)))],
-    "regexp_full_match": [Signature("text pattern", "BOOLEAN", lambda text, one: bool(one.fullmatch(text)))],
+    "regexp_matches": [
+        Signature("text pattern", "BOOLEAN", lambda text, pattern: bool(pattern.search(text)))
+    ],
+    "regexp_full_match": [
+        Signature("text pattern", "BOOLEAN", lambda text, pattern: bool(pattern.fullmatch(text)))
+    ],
     "replace": [Signature("VARCHAR VARCHAR VARCHAR", "VARCHAR", _replace)],
     # A cast to an integer uses this to make a fraction invalid, so a text that it changes is an error anyway.
     "translate": [
@@ -143,7 +149,9 @@ SIGNATURES: dict[str, list[Signature]] = {
     ],
     "suffix": [Signature("VARCHAR VARCHAR", "BOOLEAN", str.endswith)],
     "strlen": [Signature("VARCHAR", "BIGINT", lambda text: len(text.encode()))],
-    "printf": [Signature(one, "VARCHAR", _printf) for one in ("format integer", "format integer VARCHAR")],
+    "printf": [
+        Signature(types, "VARCHAR", _printf) for types in ("format integer", "format integer VARCHAR")
+    ],
     "len": [Signature("list", "BIGINT", len)],
     "list_aggr": [
         Signature(
@@ -152,7 +160,7 @@ SIGNATURES: dict[str, list[Signature]] = {
             lambda texts, *_: _bounded("".join(checked(texts, bool(texts) and None not in texts))),
         )
     ],
-    "list_concat": [Signature(f"{one} {one}", one, _concatenate, is_strict=False) for one in _LISTS],
+    "list_concat": [Signature(f"{kind} {kind}", kind, _concatenate, is_strict=False) for kind in _LISTS],
     "list_contains": [Signature("VARCHAR[] VARCHAR", "BOOLEAN", operator.contains)],
     "list_has_any": [
         Signature("VARCHAR[] VARCHAR[]", "BOOLEAN", lambda all_, some: bool({*all_} & {*some} - {None}))

@@ -84,7 +84,7 @@ def _steps(path: str) -> Path:
     """Parse a JSON pointer, a JSONPath or a plain key into steps. Raises UnsupportedError."""
     checked(path, path.isprintable() and sum(map(path.count, "/.[")) <= _MAX_PATH_STEPS)
     if _POINTER.fullmatch(path):
-        keys = [one.replace("~1", "/").replace("~0", "~") for one in path.split("/")[1:]]
+        keys = [part.replace("~1", "/").replace("~0", "~") for part in path.split("/")[1:]]
         return tuple((key, int(key) if _INDEX.fullmatch(key) else None) for key in keys)
     if _PATH.fullmatch(path):
         return tuple(
@@ -161,7 +161,7 @@ def array_length(document: str, path: Path = ()) -> int:
 
 def array(documents: list[str | None]) -> str:
     """Return the text of a JSON array of these documents, like `to_json` of a list."""
-    return _dump([None if one is None else _load(one) for one in documents])
+    return _dump([None if document is None else _load(document) for document in documents])
 
 
 def normalize(document: str) -> str:

@@ -97,7 +97,7 @@ def compile_plan(gateway: Gateway, sql: str) -> PointPlan | str:
     )
     parents = checkable_parents(plan.table, breaks)
     # Only the shape of the statement can defer the check of a parent that is still missing.
-    if is_one_new_row and (parents is None or any(one.definition.deferrable for one in breaks.parents)):
+    if is_one_new_row and (parents is None or any(link.definition.deferrable for link in breaks.parents)):
         plan.checks_keys = True
     elif parents is None:
         return "it can violate a foreign key, or a unique key that spans shards"

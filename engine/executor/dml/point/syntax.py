@@ -47,8 +47,13 @@ class Verbatim(DollarParameters):
 
 def parsed(sql: str) -> exp.Expr:
     """Parse SQL into a sqlglot tree. Raises UnsupportedError if that fails, or for a function the fast path lacks."""
-    for one in references_in(sql).names:  # sqlglot would parse some unsupported functions as supported ones.
-        if one.sort is ReferenceKind.FUNCTION and (name := fold(one.name[-1])) not in FUNCTIONS | _KEYWORDS:
+    for reference in references_in(
+        sql
+    ).names:  # sqlglot would parse some unsupported functions as supported ones.
+        if (
+            reference.sort is ReferenceKind.FUNCTION
+            and (name := fold(reference.name[-1])) not in FUNCTIONS | _KEYWORDS
+        ):
             raise UnsupportedError(f"only DuckDB can evaluate {name}()")
     lexemes = significant(sql)
     starts = [

@@ -105,16 +105,16 @@ def describe(gateway: Gateway, table: Table) -> PointTable:
         constraints, indexes = constraints_of(connection, table), indexes_of(connection, table)
         nullable, text = nullable_columns(connection, table), table_ddl(connection, table) or ""
     keys = keys_on_shards(gateway, table)
-    key = [fold(name) for one in keys if one.kind is KeyKind.PRIMARY for name in one.columns]
-    supported = {fold(one.name): one for one in table.columns if cast_to(type_name(one.type))}
+    key = [fold(name) for key in keys if key.kind is KeyKind.PRIMARY for name in key.columns]
+    supported = {fold(column.name): column for column in table.columns if cast_to(type_name(column.type))}
     shard_key = [fold(name) for name in table.shard_key]
     obstacles = {
         "a generated column": described.generated,
         "a collation": " COLLATE " in text,
-        "a UNIQUE constraint on its shards": any(one.kind is not KeyKind.PRIMARY for one in keys),
-        "a legacy foreign key": any(one.kind == "FOREIGN KEY" for one in constraints)
+        "a UNIQUE constraint on its shards": any(key.kind is not KeyKind.PRIMARY for key in keys),
+        "a legacy foreign key": any(constraint.kind == "FOREIGN KEY" for constraint in constraints)
         or related_tables(gateway, table),
-        "an index on an expression": any("" in indexed_columns(one.sql) for one in indexes),
+        "an index on an expression": any("" in indexed_columns(index.sql) for index in indexes),
         "a type that only DuckDB can hold or compare": described.like
         or not supported
         or any(
@@ -129,11 +129,13 @@ def describe(gateway: Gateway, table: Table) -> PointTable:
         raise UnsupportedError("a macro has the name of a built-in function")
     names = [*key, *(name for name in supported if name not in key)]
     columns = tuple(supported[name] for name in names)
-    fields = tuple((quote_identifier(one.name), type_name(one.type)) for one in columns)
-    is_inexact = " OR ".join(filter(None, (is_inexact_sql(*one) for one in fields))) or "false"
-    defaults = {one.column.name: one.default for one in described.insertable if one.default is not None}
-    listed = ([fold(name) for name in one.columns] for one in table.global_keys)
-    global_keys = tuple(tuple(map(names.index, one)) for one in listed if supported.keys() >= {*one})
+    fields = tuple((quote_identifier(column.name), type_name(column.type)) for column in columns)
+    is_inexact = " OR ".join(filter(None, (is_inexact_sql(*field) for field in fields))) or "false"
+    defaults = {
+        entry.column.name: entry.default for entry in described.insertable if entry.default is not None
+    }
+    listed = ([fold(name) for name in key.columns] for key in table.global_keys)
+    global_keys = tuple(tuple(map(names.index, key)) for key in listed if supported.keys() >= {*key})
     capture = capture_of(gateway.catalog, table)
     return PointTable(
         table,
@@ -151,12 +153,16 @@ def describe(gateway: Gateway, table: Table) -> PointTable:
         tuple(
             zip(map(names.index, shard_key), types_of(table.strategy.key) if shard_key else (), strict=True)
         ),
-        tuple(at for at, one in enumerate(columns) if at < len(key) or fold(one.name) not in nullable),
-        tuple(_compile_check(columns, one.text) for one in constraints if one.kind == "CHECK"),
+        tuple(at for at, column in enumerate(columns) if at < len(key) or fold(column.name) not in nullable),
+        tuple(
+            _compile_check(columns, constraint.text)
+            for constraint in constraints
+            if constraint.kind == "CHECK"
+        ),
         defaults,
         all(
-            one in columns or (fold(one.name) in nullable and one.name not in defaults)
-            for one in table.columns
+            column in columns or (fold(column.name) in nullable and column.name not in defaults)
+            for column in table.columns
         ),
         None if capture is None else PointCapture(table, columns, capture),
         bool(shard_key) and len(key) != len(shard_key),
@@ -178,8 +184,8 @@ def scope_of(
     """Map each folded (qualifier, column name) to the column's position in a row, counted from `first`, and its
     type."""
     return {
-        (fold(qualifier), fold(one.name)): (at, type_name(one.type))
-        for at, one in enumerate(columns, first)
+        (fold(qualifier), fold(column.name)): (at, type_name(column.type))
+        for at, column in enumerate(columns, first)
         for qualifier in qualifiers
     }
 
