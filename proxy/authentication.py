@@ -144,7 +144,7 @@ class Exchange:
         auth_message = self._auth_message + b"," + found["bare"]
         self._auth_message = b""
         signature = hmac.digest(self._verifier.stored_key, auth_message, "sha256")
-        client_key = bytes(one ^ other for one, other in zip(proof, signature, strict=True))
+        client_key = bytes(byte ^ other for byte, other in zip(proof, signature, strict=True))
         is_right = hmac.compare_digest(hashlib.sha256(client_key).digest(), self._verifier.stored_key)
         server_signature = hmac.digest(self._verifier.server_key, auth_message, "sha256")
         if not (is_right and self._is_known):

@@ -41,18 +41,19 @@ class Control:
         connections = list(server.connections)
         return [
             Listener(
-                protocol=one.protocol,
-                address=str(one.address),
-                tls=_tls(server, one),
-                connections=one.connections + sum(connection.listening is one for connection in connections),
-                accepted=one.accepted,
-                refused=one.refused,
-                statements=one.statements,
-                errors=one.errors,
-                received_bytes=one.received_bytes,
-                sent_bytes=one.sent_bytes,
+                protocol=listener.protocol,
+                address=str(listener.address),
+                tls=_tls(server, listener),
+                connections=listener.connections
+                + sum(connection.listening is listener for connection in connections),
+                accepted=listener.accepted,
+                refused=listener.refused,
+                statements=listener.statements,
+                errors=listener.errors,
+                received_bytes=listener.received_bytes,
+                sent_bytes=listener.sent_bytes,
             )
-            for one in server.listener_states
+            for listener in server.listener_states
         ]
 
     def pools(self) -> Sequence[Pool]:

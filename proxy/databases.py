@@ -146,7 +146,9 @@ class Databases:
         for entry in entries:
             if entry.name.endswith(_TEMPORARY_SUFFIX):
                 shutil.rmtree(entry, ignore_errors=True)
-        return [unquote(one.name) for one in entries if one == _directory(self._path, unquote(one.name))]
+        return [
+            unquote(entry.name) for entry in entries if entry == _directory(self._path, unquote(entry.name))
+        ]
 
     def _canonical_name(self, name: str) -> str:
         """Return a database's name in its original spelling. Raises ProgrammingError if it does not exist."""
@@ -224,7 +226,7 @@ class Databases:
 
     def _clients(self, served: Database) -> list[ClientConnection]:
         """Return the client connections that are attached to a database."""
-        return [one for one in self._connections() if one.served is served]
+        return [connection for connection in self._connections() if connection.served is served]
 
     def _sync(self) -> None:
         """Make a create or drop durable by an fsync of the `databases` directory, if there is one."""
@@ -236,7 +238,7 @@ class Databases:
 def _sessions_of_clients(database: Database) -> int:
     """Count the open client sessions. A session outlives its connection until its statement has stopped."""
     members = database.gateway.sessions.members()
-    return sum(one.client.protocol in ("postgres", "lines", "quack", "api") for one in members)
+    return sum(connection.client.protocol in ("postgres", "lines", "quack", "api") for connection in members)
 
 
 def _directory(parent: Path, name: str) -> Path:

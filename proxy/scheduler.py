@@ -63,8 +63,8 @@ class Scheduler:
 
     def close(self) -> None:
         """Move all suspended tasks from the event loop to worker threads, and stop polling their sockets."""
-        for one in list(self._suspended):
-            self._move(one)
+        for scheduled in list(self._suspended):
+            self._move(scheduled)
         self._loop.remove_reader(self._sockets.fileno())
         self._sockets.close()
 
@@ -103,8 +103,8 @@ class Scheduler:
     def _read(self) -> None:
         """Resume the tasks whose sockets have become readable."""
         for descriptor, _ in self._sockets.poll(0, 64):
-            if (one := self._readers.pop(descriptor, None)) is not None:
-                self._resume(one)
+            if (scheduled := self._readers.pop(descriptor, None)) is not None:
+                self._resume(scheduled)
 
     def _wake(self, one: Scheduled) -> None:
         """Schedule a suspended task to resume. Any thread may call this."""
@@ -122,11 +122,13 @@ class Scheduler:
 
     def _sweep(self) -> None:
         """Move the tasks that an earlier sweep found waiting to threads, and schedule the next sweep."""
-        for one in list(self._suspended):
-            if one.is_old:
-                self._move(one)
-            one.is_old = True
-        self._readers = {number: one for number, one in self._readers.items() if one in self._suspended}
+        for scheduled in list(self._suspended):
+            if scheduled.is_old:
+                self._move(scheduled)
+            scheduled.is_old = True
+        self._readers = {
+            number: scheduled for number, scheduled in self._readers.items() if scheduled in self._suspended
+        }
         self._sweeper = self._loop.call_later(SWEEP_INTERVAL_S, self._sweep) if self._suspended else None
 
     def _move(self, one: Scheduled) -> None:

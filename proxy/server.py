@@ -248,11 +248,11 @@ class Server:
     def _free_slot(self) -> bool:
         """Evict a client that got its slot without a login and has stayed silent. Return whether there was one."""
         cutoff = time.monotonic() - self.limits.login_timeout_s
-        for one in list(self.connections):
-            if one.has_slot and not one.is_heard and one.last_used_at < cutoff:
-                one.has_slot = False
+        for connection in list(self.connections):
+            if connection.has_slot and not connection.is_heard and connection.last_used_at < cutoff:
+                connection.has_slot = False
                 self._used_slots -= 1
-                self.loop.call_soon_threadsafe(one.evict)
+                self.loop.call_soon_threadsafe(connection.evict)
                 return True
         return False
 
@@ -357,7 +357,11 @@ class Server:
 
     def _idle_since(self, moment: float) -> Iterable[ClientConnection]:
         """Return the connections that have no work in progress and were last used before a monotonic time."""
-        return [one for one in self.connections if not one.is_busy and one.last_used_at < moment]
+        return [
+            connection
+            for connection in self.connections
+            if not connection.is_busy and connection.last_used_at < moment
+        ]
 
 
 def _remove_stale(path: str) -> None:

@@ -34,7 +34,7 @@ def shared_listener(address: Address, cluster: str) -> Iterator[socket.socket]:
     if sys.platform != "linux":
         raise NotSupportedError("--shared-postgres requires Linux", hint="Use a TCP load balancer instead.")
     found = socket.getaddrinfo(address.host, address.port, type=socket.SOCK_STREAM)
-    family, *_, place = min(found, key=lambda one: one[0] != socket.AF_INET)
+    family, *_, place = min(found, key=lambda info: info[0] != socket.AF_INET)
     with ExitStack() as held:
         with _lock(address.port):
             claim, is_first = _claim(f"{cluster} {place}")
@@ -61,11 +61,11 @@ def _lock(port: int) -> socket.socket:
 
 def _claim(owner: str) -> tuple[socket.socket, bool]:
     """Take one of an owner's claims, and return it and whether it is the only one."""
-    free = [one for number in range(_MAX_NODES) if (one := _take_name(f"{owner} {number}")) is not None]
+    free = [claim for number in range(_MAX_NODES) if (claim := _take_name(f"{owner} {number}")) is not None]
     if not free:
         raise _in_use_error()
-    for one in free[1:]:
-        one.close()
+    for spare in free[1:]:
+        spare.close()
     return free[0], len(free) == _MAX_NODES
 
 

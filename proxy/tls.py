@@ -79,11 +79,11 @@ def certificates_in(files: Mapping[str, Path | None]) -> tuple[Certificate, ...]
         with suppress(OSError, ValueError):  # OpenSSL accepted the file, so a parse error is not fatal.
             text = "" if file is None else file.read_text(errors="replace")
             for pem in re.findall(f"{ssl.PEM_HEADER}.*?{ssl.PEM_FOOTER}", text, re.DOTALL):
-                one = x509.Certificate.load(ssl.PEM_cert_to_DER_cert(pem))
-                subject = one.subject.human_friendly
-                found.append(Certificate(purpose, subject, one.not_valid_before, one.not_valid_after))
-    found.sort(key=lambda one: one.valid_until)
-    return tuple({(one.purpose, one.subject): one for one in found}.values())
+                parsed = x509.Certificate.load(ssl.PEM_cert_to_DER_cert(pem))
+                subject = parsed.subject.human_friendly
+                found.append(Certificate(purpose, subject, parsed.not_valid_before, parsed.not_valid_after))
+    found.sort(key=lambda certificate: certificate.valid_until)
+    return tuple({(certificate.purpose, certificate.subject): certificate for certificate in found}.values())
 
 
 class _EncryptedKey(Exception):  # noqa: N818

@@ -99,7 +99,7 @@ def _exporter(name: str) -> SpanExporter:
         return ConsoleSpanExporter(out=sys.stderr)  # Standard output announces the server's addresses.
     if name != "otlp":
         raise ValueError(f"OTEL_TRACES_EXPORTER must be otlp, console or none, not {name}")
-    protocol = next((found for one in _PROTOCOLS if (found := os.environ.get(one))), _PROTOCOL)
+    protocol = next((found for variable in _PROTOCOLS if (found := os.environ.get(variable))), _PROTOCOL)
     if protocol != _PROTOCOL:
         raise ValueError(
             f"only the protocol {_PROTOCOL} is supported, not {protocol}; see OTEL_EXPORTER_OTLP_PROTOCOL"

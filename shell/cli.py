@@ -287,7 +287,7 @@ class _Duckraft(click.Group):
 
 def command_tree() -> click.Group:
     """Return the whole command tree, which shell completion and the manual page need."""
-    options = [one for one in shell_command.params if isinstance(one, click.Option)]
+    options = [parameter for parameter in shell_command.params if isinstance(parameter, click.Option)]
     return _Duckraft(
         "duckraft", commands={name: command_for(name) for name in SUBCOMMANDS}, params=list(options)
     )

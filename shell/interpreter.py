@@ -228,9 +228,9 @@ class Interpreter:
         if not expanded.replaced:
             self.execute(expanded.text, self._echoed(expanded.text))
             return
-        for one in split_script(expanded.text).all_statements():
+        for part in split_script(expanded.text).all_statements():
             # Leading spaces keep error positions correct.
-            self.execute(" " * one.start + one.text, self._echoed(one.text))
+            self.execute(" " * part.start + part.text, self._echoed(part.text))
 
     def _copy_stream(self, sql: str) -> None:
         r"""Run a COPY of standard input or output as `\copy`, since DuckDB would truncate a redirected file."""

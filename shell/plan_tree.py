@@ -50,9 +50,9 @@ def _visible(value: Any) -> Any:
         case str():
             return escape_controls(value)
         case dict():
-            return {name: _visible(one) for name, one in value.items()}
+            return {name: _visible(item) for name, item in value.items()}
         case list() | tuple():
-            return [_visible(one) for one in value]
+            return [_visible(item) for item in value]
         case _:
             return value
 

@@ -36,8 +36,8 @@ class SessionObjects:
 
     def note(self, sql: str) -> None:
         """Record the setting, temporary table or prepared statement that a successful statement made or dropped."""
-        lexemes = [one for one in significant(sql[:_HEAD_CHARS]) if one.upper not in _NOISE_WORDS]
-        words = [one.upper for one in lexemes[:4]]
+        lexemes = [lexeme for lexeme in significant(sql[:_HEAD_CHARS]) if lexeme.upper not in _NOISE_WORDS]
+        words = [lexeme.upper for lexeme in lexemes[:4]]
         match words:
             case ["SET", first, *_] if first not in _NOT_SESSION_SETTINGS:
                 self._settings[lexemes[1].identifier] = None

@@ -101,13 +101,13 @@ def _list(archive: str, timeline: str | None, key_file: str | None) -> None:
 
     rows = [
         (
-            one.timeline,
-            one.group,
-            f"{one.base.size_bytes / 1e6:,.1f} MB",
-            format_time(one.base.end_us),
-            format_time(one.until_us),
+            backup.timeline,
+            backup.group,
+            f"{backup.base.size_bytes / 1e6:,.1f} MB",
+            format_time(backup.base.end_us),
+            format_time(backup.until_us),
         )
-        for one in list_backups(archive, timeline=timeline, key_file=key_file)
+        for backup in list_backups(archive, timeline=timeline, key_file=key_file)
     ]
     print_table([("timeline", "group", "base backup", "from", "to"), *rows])
 

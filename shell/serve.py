@@ -118,7 +118,7 @@ def _fail(error: Error, code: int) -> int:
 @click.option("--memory-limit", metavar="SIZE", help="DuckDB memory limit, such as 4GB.")
 @click.option(
     "--dialect",
-    type=click.Choice([one.value for one in Dialect]),
+    type=click.Choice([dialect.value for dialect in Dialect]),
     default=Dialect.DUCKDB.value,
     show_default=True,
     help="Default SQL dialect for clients.",

@@ -71,4 +71,4 @@ def nested_writes(sql: str, kind: StatementKind) -> list[tuple[int, int]]:
         explain = parse_explain(sql)
         return [(explain.body_start, len(sql))] if explain.analyze else []
     may_have_with = kind in WRITES or kind in (StatementKind.ROW_LOCKS, StatementKind.DELETE)
-    return [(one.start, one.end) for one in find_writable_ctes(sql) if one.is_at_top] if may_have_with else []
+    return [(cte.start, cte.end) for cte in find_writable_ctes(sql) if cte.is_at_top] if may_have_with else []

@@ -53,7 +53,9 @@ class Bound:
             if isinstance(value, str):
                 value = [quoted or bare.strip() for quoted, bare in _ELEMENT.findall(value)]
             elements = value if isinstance(value, list) else ()
-            checked = [replace(self, is_array=isinstance(one, list)).fits(one) for one in elements]
+            checked = [
+                replace(self, is_array=isinstance(element, list)).fits(element) for element in elements
+            ]
             return all(checked)  # An element that is too long may follow one with excess blanks.
         if self.length:
             if not isinstance(value, str):

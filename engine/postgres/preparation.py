@@ -449,7 +449,7 @@ class Preparer(Generic[_P]):
             values
             and prepared.own is None
             and depends_on_values(prepared.sql)
-            and (prepared.declared != prepared.types or any(isinstance(one, str) for one in values))
+            and (prepared.declared != prepared.types or any(isinstance(value, str) for value in values))
         )
         if is_of_session or may_differ:
             return self._prepare_again(prepared, prepared.types, values or ())
@@ -470,9 +470,9 @@ class Preparer(Generic[_P]):
         """Return a statement's parameter OIDs, and its description if one was needed to infer them."""
         count = max(parameter_count(text), len(declared)) if "$" in text or declared else 0
         types = tuple(declared) + (0,) * (count - len(declared))
-        if all(duckdb_type(one) is not None for one in types):
+        if all(duckdb_type(oid) is not None for oid in types):
             return self._with_inferred_types(text, types), None
-        described = self._state.session.describe(text, [duckdb_type(one) if one else None for one in types])
+        described = self._state.session.describe(text, [duckdb_type(oid) if oid else None for oid in types])
         reported = zip(types, described.parameters, strict=False)
         named = catalog_type_name if is_catalog else str
         return tuple(
@@ -568,4 +568,4 @@ def check_columns(prepared: Prepared, columns: Sequence[Column]) -> None:
 
 def types_of(columns: Sequence[Column]) -> list[str]:
     """Return the column types, treating every NUMERIC without a precision as the same type."""
-    return ["NUMERIC" if is_unbounded(one.type) else one.type for one in columns]
+    return ["NUMERIC" if is_unbounded(column.type) else column.type for column in columns]

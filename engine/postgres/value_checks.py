@@ -153,14 +153,16 @@ def _checks_for_write(
     if target is None:
         return None
     bounds = {
-        fold(one.name): bound
-        for one in target.columns
-        if one.declared and (bound := bound_of(one, rounds=rounds))
+        fold(column.name): bound
+        for column in target.columns
+        if column.declared and (bound := bound_of(column, rounds=rounds))
     }
     if bounds and kind is StatementKind.UPDATE:  # An UPDATE must name the columns that it changes.
         text = fold(sql)
         bounds = {name: bound for name, bound in bounds.items() if name in text or '"' in name}
-    has_exponents = _EXPONENT.search(sql) is not None and any(_is_decimal(one) for one in target.columns)
+    has_exponents = _EXPONENT.search(sql) is not None and any(
+        _is_decimal(column) for column in target.columns
+    )
     if not has_exponents and (not bounds or _is_plain(sql, bounds)):
         return None
     return _CheckBuilder(session, sql, target, bounds, guards_all=guards_all).result(kind)
@@ -241,7 +243,7 @@ class _CheckBuilder:
         self._sql = sql
         self._target = target
         self._bounds = bounds
-        self._decimals = frozenset(fold(one.name) for one in target.columns if _is_decimal(one))
+        self._decimals = frozenset(fold(column.name) for column in target.columns if _is_decimal(column))
         self._edits: list[Edit] = []
         self._parameters: list[tuple[int, Bound]] = []
         self._is_upsert = False
@@ -315,7 +317,7 @@ class _CheckBuilder:
     def _check_value(self, bound: Bound, text: str, start: int) -> None:
         """Check one value against its column's length or scale, or else wrap it in SQL that checks it at run time."""
         lexemes = significant(text)
-        if self._is_upsert and [fold(one.identifier) for one in lexemes] == [
+        if self._is_upsert and [fold(lexeme.identifier) for lexeme in lexemes] == [
             "excluded",
             ".",
             fold(bound.column),
@@ -379,7 +381,9 @@ class _CheckBuilder:
     def _use_target_scope(self) -> None:
         """Record the target table's integer and low-scale columns, whose sums need no run-time check for lost
         decimals."""
-        numbers = (fold(one.name) for one in self._target.columns if _fits(Bound(one.name), one.type))
+        numbers = (
+            fold(column.name) for column in self._target.columns if _fits(Bound(column.name), column.type)
+        )
         self._known = frozenset((*numbers, fold(self._target.name), "excluded", "coalesce"))
 
     def _all_columns(self, count: int) -> tuple[str, ...]:
@@ -389,7 +393,7 @@ class _CheckBuilder:
             from ..gateway.columns import insertable_columns
 
             insertable = insertable_columns(self._session.context.gateway, table)
-            return tuple(one.column.name for one in insertable)
+            return tuple(entry.column.name for entry in insertable)
         return tuple(column.name for column in self._target.columns)
 
 

@@ -26,7 +26,7 @@ def hashed_in_arrow(strategy: Strategy) -> HashStrategy | None:
     """Return the strategy if it hashes only integer or UUID keys, which works on Arrow arrays, or else None."""
     return (
         strategy
-        if isinstance(strategy, HashStrategy) and all(one.type in TYPES for one in strategy.key)
+        if isinstance(strategy, HashStrategy) and all(column.type in TYPES for column in strategy.key)
         else None
     )
 
@@ -42,7 +42,7 @@ def shard_numbers(
     import pyarrow as pa
 
     hashes: Any = combine(
-        _hashes(column, one.type) for column, one in zip(columns, strategy.key, strict=True)
+        _hashes(column, key_column.type) for column, key_column in zip(columns, strategy.key, strict=True)
     )
     if isinstance(strategy, ConsistentHashStrategy):
         numbers = np.array(slot_table(strategy.shard_count), np.uint16)[hashes >> 32 - SLOT_BITS]

@@ -86,7 +86,7 @@ def query_batch(
         if len(known) >= _CAPACITY:
             del known[next(iter(known))]
         if earlier is None:
-            query.number = min(set(range(_CAPACITY)) - {one.number for one in known.values()})
+            query.number = min(set(range(_CAPACITY)) - {cached.number for cached in known.values()})
         known[key] = query
 
 

@@ -32,7 +32,7 @@ def check_view_offsets(batch: pa.RecordBatch) -> pa.RecordBatch:
         return batch
     for field, column in zip(batch.schema, batch.columns, strict=True):
         if "_view" in str(field.type) and any(
-            one and one.size >= MAX_VIEW_BUFFER_BYTES for one in column.buffers()
+            buffer and buffer.size >= MAX_VIEW_BUFFER_BYTES for buffer in column.buffers()
         ):
             raise OperationalError(
                 f'{batch.num_rows} consecutive values of "{field.name}" exceed 2 GB in total',

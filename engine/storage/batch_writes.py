@@ -84,7 +84,9 @@ class BatchWrite:
             return f"{self.action.value} INTO {self.table} {rows}"
         others = [quote_identifier(name) for name in self.values or () if name not in self.key]
         action = (
-            f"UPDATE SET {', '.join(f'{one} = excluded.{one}' for one in others)}" if others else "NOTHING"
+            f"UPDATE SET {', '.join(f'{column} = excluded.{column}' for column in others)}"
+            if others
+            else "NOTHING"
         )
         return (
             f"INSERT INTO {self.table} AS {_TARGET} {rows} ON CONFLICT ({_names(list(self.key))}) DO {action}"

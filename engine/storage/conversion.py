@@ -38,7 +38,7 @@ def exported_schema(columns: tuple[Column, ...], zone: str = "") -> pa.Schema:
 
     `zone` overrides the time zone of the process. Raises errors.Error.
     """
-    nulls = ", ".join(f"CAST(NULL AS {one.type}) AS {quote_identifier(one.name)}" for one in columns)
+    nulls = ", ".join(f"CAST(NULL AS {column.type}) AS {quote_identifier(column.name)}" for column in columns)
     with converter() as connection:
         if zone:
             duck.execute(connection, f"SET SESSION TimeZone = {quote_string(zone)}")

@@ -492,7 +492,9 @@ def _has_unexportable_state(kind: Any) -> bool:
         return False
     is_nested = kind.id in ("list", "array", "struct", "map", "union", "tuple")
     return (
-        any(_has_unexportable_state(one) for _, one in kind.children) if is_nested else kind.id in _EXTENSIONS
+        any(_has_unexportable_state(child) for _, child in kind.children)
+        if is_nested
+        else kind.id in _EXTENSIONS
     )
 
 

@@ -379,10 +379,10 @@ class MemoryBudget:
 
     def _cancel_largest(self, limit: int, usage: Usage) -> bool:
         """Cancel the largest statements if queries hold over half the limit. Return whether memory will be freed."""
-        statements = [one for one in self._statements() if one.is_executing]
+        statements = [statement for statement in self._statements() if statement.is_executing]
         if usage.query_bytes <= limit // 2 or not statements:
             return False
-        victims = [one for one in statements if one.error is None]
+        victims = [statement for statement in statements if statement.error is None]
         # One at a time is too slow if many grow at once. The excess is taken to be spread evenly.
         wanted = max(1, len(statements) * (usage.query_bytes - limit) // usage.query_bytes)
         if time.monotonic() - self._canceled_at_s < _CANCEL_PAUSE_S:
@@ -429,7 +429,10 @@ def choose_victim(
     bounds = {statement: most_bytes(statement) for statement in statements}
     if (most := max(bounds.values(), default=-1)) < least_bytes:
         return None
-    return max((one for one in statements if 2 * bounds[one] >= most), key=lambda one: one.began_s)
+    return max(
+        (statement for statement in statements if 2 * bounds[statement] >= most),
+        key=lambda statement: statement.began_s,
+    )
 
 
 def _canceled() -> QueryCanceledError:

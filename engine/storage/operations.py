@@ -161,13 +161,13 @@ def captured_by(earlier: Iterable[bytes], last: bytes) -> Iterator[Operation]:
 
     `earlier` and `last` are the bodies of its records for one shard, in order.
     """
-    return (one for one in _committed(filter(None, earlier), last) if one.sql == CAPTURED)
+    return (operation for operation in _committed(filter(None, earlier), last) if operation.sql == CAPTURED)
 
 
 def _committed(earlier: Iterable[bytes], last: bytes) -> Iterator[Operation]:
     """Decode a commit's operations in order, skipping its earlier records if the last one has STORE PREPARED."""
     final = decode(last) if last else []
-    if not any(one.sql == STORE_PREPARED for one in final):
+    if not any(operation.sql == STORE_PREPARED for operation in final):
         for body in earlier:
             yield from decode(body)
     yield from final
@@ -256,7 +256,7 @@ def merge_operations(operations: Iterable[Operation]) -> Iterator[Operation]:
 
     5000 single-row inserts take 3.4 s one by one, and 0.2 s when merged.
     """
-    executed = (one for one in operations if one.sql != CAPTURED)
+    executed = (operation for operation in operations if operation.sql != CAPTURED)
     for are_rows, group in groupby(executed, key=_is_by_key):
         yield from (_merge_row_writes if are_rows else _merge_inserts)(group)
 
@@ -285,7 +285,9 @@ def _merge_row_writes(operations: Iterator[Operation]) -> Iterator[Operation]:
 
 def _merge_inserts(operations: Iterable[Operation]) -> Iterator[Operation]:
     """Merge consecutive INSERTs with the same prefix and settings into multi-row ones. Pass on all others."""
-    for head, group in groupby(operations, key=lambda one: (one.sql[: one.head], one.settings)):
+    for head, group in groupby(
+        operations, key=lambda operation: (operation.sql[: operation.head], operation.settings)
+    ):
         if not head[0]:
             yield from group  # One at a time: the parts of a load may not fit into memory together.
             continue
@@ -297,8 +299,8 @@ def _merge_inserts(operations: Iterable[Operation]) -> Iterator[Operation]:
 def _multi_row_insert(members: Sequence[Operation]) -> Operation:
     """Return one INSERT with the rows and parameters of several that share a prefix."""
     first = members[0]
-    rows = ", ".join([one.sql[one.head :] for one in members])
-    values = [value for one in members for value in one.parameters or ()]
+    rows = ", ".join([member.sql[member.head :] for member in members])
+    values = [value for member in members for value in member.parameters or ()]
     return Operation(first.sql[: first.head] + rows, values or None, None, first.settings, first.head)
 
 
@@ -314,11 +316,11 @@ def apply(
     `running` wraps each statement and supplies its text; a shard that may have key maps needs `KeyedWrites.running`.
     """
     returned: list[Row] = []
-    for one in expanded(connection, operation):
+    for step in expanded(connection, operation):
         with (
-            overridden(connection, one.settings, deviating),
-            nullcontext() if one.rows is None else bound(connection, one.rows),
-            running(one.sql, one.parameters) as sql,
+            overridden(connection, step.settings, deviating),
+            nullcontext() if step.rows is None else bound(connection, step.rows),
+            running(step.sql, step.parameters) as sql,
         ):
-            returned = duck.rows(connection, sql, one.parameters)
+            returned = duck.rows(connection, sql, step.parameters)
     return returned

@@ -301,4 +301,4 @@ def _columns(rows: Sequence[Sequence[Any]]) -> list[Any]:
 
 def _bindable(values: Iterable[Any]) -> list[Any]:
     """Convert decimals to strings, because DuckDB may bind a list of them as doubles."""
-    return [f"{one:f}" if type(one) is Decimal else one for one in values]
+    return [f"{value:f}" if type(value) is Decimal else value for value in values]

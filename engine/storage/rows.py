@@ -246,8 +246,8 @@ def _files_of(connection: duck.Connection, query: str, whole: bool) -> Iterator[
     duck.execute(connection, "CREATE SCHEMA IF NOT EXISTS memory.duckraft")
     try:
         # Pack each row into one column, so that no user column can shadow `rowid`.
-        one = "system.main.struct_pack(*COLUMNS(*)) AS one"  # `SELECT t FROM t` would call a macro of this name.
-        duck.execute(connection, f"CREATE TABLE {numbered} AS SELECT {one} FROM ({query})")
+        packed = "system.main.struct_pack(*COLUMNS(*)) AS one"  # `SELECT t FROM t` would call a macro of this name.
+        duck.execute(connection, f"CREATE TABLE {numbered} AS SELECT {packed} FROM ({query})")
     except ProgrammingError as error:
         if error.sqlstate not in ("42704", "42P01"):
             raise

@@ -104,8 +104,8 @@ def switch_overrides(connection: duck.Connection, settings: Settings, before: Se
     _set(
         connection,
         [
-            (name, wanted.get(name, one))
-            for name, one in BASELINE.items()
+            (name, wanted.get(name, default))
+            for name, default in BASELINE.items()
             if wanted.get(name) != found.get(name)
         ],
     )

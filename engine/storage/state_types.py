@@ -20,10 +20,10 @@ def value_type(kind: Any) -> str:
             return f"{value_type(parts[0][1])}[{''.join(str(size) for _, size in parts[1:])}]"
         case "struct":
             return (
-                f"STRUCT({', '.join(f'{quote_identifier(name)} {value_type(one)}' for name, one in parts)})"
+                f"STRUCT({', '.join(f'{quote_identifier(name)} {value_type(part)}' for name, part in parts)})"
             )
         case "map" | "decimal":
-            return f"{kind.id.upper()}({', '.join(value_type(one) for _, one in parts)})"
+            return f"{kind.id.upper()}({', '.join(value_type(part) for _, part in parts)})"
         case "enum" | "union" | "tuple":
             raise NotSupportedError(
                 f"cannot store an aggregate state of type {kind.id.upper()} in a table",

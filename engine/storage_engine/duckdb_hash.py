@@ -44,7 +44,9 @@ def is_computable(key: MappedKey, connect: Connect) -> bool:
             )
         *columns, hashes = batch.columns
         if "VARCHAR" in key.types:
-            own = [hash_value(key, row) for row in zip(*(one.to_pylist() for one in columns), strict=True)]
+            own = [
+                hash_value(key, row) for row in zip(*(column.to_pylist() for column in columns), strict=True)
+            ]
         else:
             own = hash_columns(key, columns).tolist()
         _matches_duckdb[key.types] = own == as_uint64(hashes).tolist()

@@ -36,19 +36,21 @@ def find_candidates(
     Return [] if a scan is needed. `deviating` returns the reader's non-default settings. `tick` is as in
     `TableMaps.as_of`, or None if the reader takes its snapshot afterwards. Raises errors.Error.
     """
-    maps = [found for one in shards if (found := one.of(table)) is not None]
+    maps = [found for shard in shards if (found := shard.of(table)) is not None]
     try:
-        if len(maps) < len(shards) or not any(one.is_large() for one in maps):
+        if len(maps) < len(shards) or not any(table_maps.is_large() for table_maps in maps):
             return []
         key = key_for(maps[0], equal)
-        if key is None or not all(key in one.keys for one in maps):
+        if key is None or not all(key in table_maps.keys for table_maps in maps):
             return []
         own = deviating() if any("TIME" in kind or kind == "DATE" for kind in key.types) else ()
         with shards[0].connect() as connection, overridden(connection, own):
             hashes = lookup_hashes(connection, key, equal, parameters)
         if hashes is None:
             return []
-        states = (one.current(key) if tick is None else one.as_of(key, tick) for one in maps)
+        states = (
+            table_maps.current(key) if tick is None else table_maps.as_of(key, tick) for table_maps in maps
+        )
         rows = [known for state in states if (known := state.candidates(hashes))]
     except (ProgrammingError, DataError):  # The statement is wrong, or DDL has just changed its table.
         return []

@@ -82,7 +82,9 @@ class Candidates:
         if len(self.rowids) > _MAX_UNION_BRANCHES:
             return f"SELECT * FROM {self.table} WHERE {self.condition()}"
         conditions = [*(f"= {rowid}" for rowid in self.rowids), f">= {self.covered}"]
-        return " UNION ALL ".join(f"SELECT * FROM {self.table} WHERE rowid {one}" for one in conditions)
+        return " UNION ALL ".join(
+            f"SELECT * FROM {self.table} WHERE rowid {condition}" for condition in conditions
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -145,7 +147,7 @@ class TableMaps:
         """Return whether the shard has the keys' columns. During recovery, the catalog may be ahead of it."""
         with self._owner.connect() as connection:
             types = {fold(row[0]): row[1] for row in duck.rows(connection, f"DESCRIBE {self.name}")}
-        wanted = (one for key in self.keys for one in zip(key.columns, key.types, strict=True))
+        wanted = (pair for key in self.keys for pair in zip(key.columns, key.types, strict=True))
         return "rowid" not in types and all(types.get(name, "") == kind for name, kind in wanted)
 
     @cached_property
@@ -257,9 +259,9 @@ class TableMaps:
                     ((covered,),) = self._rows(query)
                     has_uncovered = True
                 live = [
-                    one
-                    for one in known.runs.segments
-                    if self._has_row(f"rowid >= {one << BITS} AND rowid < {one + 1 << BITS}")
+                    segment
+                    for segment in known.runs.segments
+                    if self._has_row(f"rowid >= {segment << BITS} AND rowid < {segment + 1 << BITS}")
                 ]
                 if has_uncovered or len(live) < len(known.runs.segments):
                     self._history[key].clear()
@@ -360,7 +362,9 @@ class KeyMaps:
             self.on_commit(outdated or OutdatedRows(is_unknown=True))
             with self._lock:
                 if redefined:
-                    self._tables = {key: one for key, one in self._tables.items() if key[1] not in redefined}
+                    self._tables = {
+                        key: maps for key, maps in self._tables.items() if key[1] not in redefined
+                    }
                     self.epoch += 1
                 self.commits += 1
                 self.loads += is_load
@@ -385,7 +389,7 @@ class KeyMaps:
 
 def _macros(definitions: Collection[Definition]) -> list[Definition]:
     """Return the macros and types among the definitions, on which a key's expression may depend."""
-    return [one for one in definitions if one.kind in ("MACRO", "TYPE")]
+    return [definition for definition in definitions if definition.kind in ("MACRO", "TYPE")]
 
 
 def may_compute_keys(table: Table) -> bool:

@@ -222,7 +222,7 @@ class KeyedWrites:
         known = None if catalog is None else catalog.tables.get(table)
         if known is None or not known.has_bare_shards:
             return False
-        return any(effect.sets is None or fold(one.name) in effect.sets for one in known.sort_key)
+        return any(effect.sets is None or fold(column.name) in effect.sets for column in known.sort_key)
 
     def new_hashes(self, table: str, key: MappedKey) -> Iterator[tuple[Words, HashRuns]]:
         """Yield the key hashes of the rows that this transaction has added since the last call.

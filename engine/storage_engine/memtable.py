@@ -150,7 +150,7 @@ class Memtable:
                 or (tables := active.select(filters)) is None
             ):
                 return None
-            self.policy.note_query(sum(_SUBQUERY_S + _ROW_S * len(one) for one in tables.values()))
+            self.policy.note_query(sum(_SUBQUERY_S + _ROW_S * len(rows) for rows in tables.values()))
             return Selection(tables, active)
 
     def is_unflushed(self, selection: Selection) -> bool:

@@ -80,7 +80,7 @@ class PinnedParts:
 
         It may read the WAL, and would not delete the rows that a checkpoint inserted now.
         """
-        return any(one.is_ending for one in self._pinned.values())
+        return any(pinned.is_ending for pinned in self._pinned.values())
 
     def store(self) -> None:
         """Insert the prepared transactions' operations that are only in the WAL into the shard, as rows.

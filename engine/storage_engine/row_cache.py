@@ -376,10 +376,10 @@ class RowCache:
         first = number >> _RUN_BITS << _RUN_BITS
         run = range(first, first + (1 << _RUN_BITS))
         fits = 0 < len(run) * table.page_bytes <= min(_RUN_BYTES, self.limit_bytes * 0.9 - self.size_bytes)
-        cached = (self._pages.get((table.layout.name, (*prefix, one))) for one in run)
+        cached = (self._pages.get((table.layout.name, (*prefix, number))) for number in run)
         return (
             run
-            if fits and not any(one and one.block is not None for one in cached)
+            if fits and not any(page and page.block is not None for page in cached)
             else range(number, number + 1)
         )
 
@@ -408,7 +408,7 @@ class RowCache:
             # Unless DuckDB commits meanwhile, no row is uncovered, and the simplest query takes half the time.
             read = partial(self._by_rowid, found.table, _selection(layout).sql)
             # The earlier versions of a row that has moved come last.
-            versions = (row for one in reversed(found.rowids) for row in read(one))
+            versions = (row for rowid in reversed(found.rowids) for row in read(rowid))
             own = islice((row for row in versions if row[: len(key)] == key), 1)
             rows = [(*row, layout.has_inexact(row)) for row in own]
             if (

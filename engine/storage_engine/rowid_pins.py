@@ -59,7 +59,7 @@ class RowidPins:
 
     def is_pinned(self, number: int) -> bool:
         """Return whether an open transaction may write a shard in DuckDB, so that compaction must wait."""
-        return any(number in one.pinned_shards for one in list(self._active.values()))
+        return any(number in transaction.pinned_shards for transaction in list(self._active.values()))
 
     @contextmanager
     def blocking_new_pins(self, number: int) -> Iterator[None]:

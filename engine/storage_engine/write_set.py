@@ -204,8 +204,12 @@ class WriteSet:
 
     def is_cheaper_to_overlay(self, filters: Sequence[RowFilter]) -> bool:
         """Return whether a query selects by key columns from each written table, and a flush would have to scan."""
-        read = [(self.tables[one.table], one) for one in filters if one.table in self.tables]
-        return all(table.allowed_keys([one]) for table, one in read) and any(
+        read = [
+            (self.tables[row_filter.table], row_filter)
+            for row_filter in filters
+            if row_filter.table in self.tables
+        ]
+        return all(table.allowed_keys([row_filter]) for table, row_filter in read) and any(
             table.writes.batch is not None and table.writes.batch.has_deletes
             for table in self.tables.values()
         )

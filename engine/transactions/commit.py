@@ -148,7 +148,11 @@ class CommitPipeline:
     def _finish_for_thread(self, commit: _Commit, woken: Signal) -> None:
         """Finish a commit on the WAL writer's thread if that cannot block, and wake the committing thread."""
         try:
-            if commit.sequence and all(one.is_set for one in commit.earlier) and self._try_finish(commit):
+            if (
+                commit.sequence
+                and all(signal.is_set for signal in commit.earlier)
+                and self._try_finish(commit)
+            ):
                 commit.ended.set()
         except Exception as error:
             commit.error = error

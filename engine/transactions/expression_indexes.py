@@ -234,7 +234,7 @@ def _may_fail(keys: Sequence[Lexeme]) -> bool:
         else "n"
         if lexeme.kind in (Kind.WORD, Kind.QUOTED)
         else "?"
-        for lexeme, after in zip(keys, [*(one.text for one in keys[1:]), ""], strict=True)
+        for lexeme, after in zip(keys, [*(key.text for key in keys[1:]), ""], strict=True)
     )
     return re.search(r"[^fn(),.]|n[fn(]|\)[fn]", shape) is not None
 

@@ -55,7 +55,9 @@ class ValueLock:
         """Return the key values to lock, sorted so that all transactions use one order, or [None] for all."""
         if self.values is None:
             return [None]
-        return [one if self.purpose is Purpose.UNIQUE else (self.name, *one) for one in sorted(self.values)]
+        return [
+            value if self.purpose is Purpose.UNIQUE else (self.name, *value) for value in sorted(self.values)
+        ]
 
 
 def acquire(
@@ -83,7 +85,7 @@ def acquire(
         if is_new and not ((value is None or take(whole, intention)) and take(resource, mode)):
             return False
         snapshot = transaction.snapshot
-        if snapshot is not None and any(snapshots.is_stale(snapshot, one, value) for one in unseen):
+        if snapshot is not None and any(snapshots.is_stale(snapshot, other, value) for other in unseen):
             raise SerializationError(
                 "could not serialize access due to a concurrent update that affects a key of table "
                 f'"{lock.table[1]}"',

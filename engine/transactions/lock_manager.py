@@ -369,7 +369,7 @@ class Locks:
             with self._mutex:
                 if not deadlock.still_exists(self._table, cycle):
                     continue
-                passed = next((one for one in cycle if self._table.overtake(one, found.at)), None)
+                passed = next((waiter for waiter in cycle if self._table.overtake(waiter, found.at)), None)
                 if passed is not None:
                     self._wake([passed])
                 else:
@@ -387,7 +387,7 @@ class Locks:
             return (
                 isinstance(other, Request)
                 and other.yields
-                and any(one.since <= now - YIELD_S for one in self._table.blockers(other))
+                and any(blocker.since <= now - YIELD_S for blocker in self._table.blockers(other))
             )
 
         with self._mutex:
@@ -399,9 +399,9 @@ class Locks:
         with self._mutex:
             blockers = self._table.blockers(request) if self._table.is_waiting(request) else ()
             marked = [self._revocable.get(other.owner) for other in blockers]
-        for one in marked:
-            if one is not None and request.resource in one.acquisitions:
-                one.revoke()  # Not under the mutex, which the rollback needs.
+        for holder in marked:
+            if holder is not None and request.resource in holder.acquisitions:
+                holder.revoke()  # Not under the mutex, which the rollback needs.
 
     def _fail_request(self, request: Request, error: Error) -> None:
         """Withdraw a waiting lock request, and wake its waiter to raise `error`. The caller holds the mutex."""
@@ -466,7 +466,9 @@ def resource_text(resource: Resource) -> str:
 def key_text(key: object) -> str:
     """Format the values of a locked key for messages. Lock keys store strings as bytes."""
     values = key if isinstance(key, tuple) else (key,)
-    return ", ".join(repr(one.decode(errors="replace") if isinstance(one, bytes) else one) for one in values)
+    return ", ".join(
+        repr(value.decode(errors="replace") if isinstance(value, bytes) else value) for value in values
+    )
 
 
 def mode_text(mode: Mode) -> str:

@@ -64,7 +64,7 @@ _ONE = tuple(1 << 32 * mode for mode in Mode)
 """Lock counts are packed into one integer, with 32 bits per mode. This is a count of one for each mode."""
 
 
-_COUNT_MASK = tuple((one << 32) - one for one in _ONE)
+_COUNT_MASK = tuple((unit << 32) - unit for unit in _ONE)
 """This is the bit mask of each mode's count."""
 
 _CONFLICTS = tuple(

@@ -200,19 +200,19 @@ class PreparedTransactions:
 
         Raises NotSupportedError if the session itself holds one of these locks.
         """
-        one = prepared.transaction
-        one.session = _session(prepared.name)
-        self._locks.hand_over(one.id, one.session)
+        transaction = prepared.transaction
+        transaction.session = _session(prepared.name)
+        self._locks.hand_over(transaction.id, transaction.session)
         return Head(
             prepared.name,
-            one.id,
+            transaction.id,
             owner,
             time.time(),
-            one.isolation,
-            one.read_only,
-            tuple(sorted(one.modes)),
-            tuple(one.changed_shards),
-            tuple(self._locks.held(one.id).items()),
+            transaction.isolation,
+            transaction.read_only,
+            tuple(sorted(transaction.modes)),
+            tuple(transaction.changed_shards),
+            tuple(self._locks.held(transaction.id).items()),
         )
 
     def has_tables(self, numbers: Collection[int]) -> bool:
@@ -247,7 +247,7 @@ class PreparedTransactions:
     def names(self) -> Sequence[str]:
         """Return the names of all prepared transactions that are not yet known to have ended."""
         with self._guard:
-            return [name for name, one in self._by_name.items() if one.head is not None]
+            return [name for name, prepared in self._by_name.items() if prepared.head is not None]
 
     @property
     def unresolved(self) -> Sequence[str]:
@@ -257,13 +257,13 @@ class PreparedTransactions:
         """
         with self._guard:
             return [
-                name for name, one in self._by_name.items() if one.head is not None or name.startswith(PREFIX)
+                name for name, txn in self._by_name.items() if txn.head is not None or name.startswith(PREFIX)
             ]
 
     def orphans(self, sessions: Collection[str]) -> Sequence[str]:
         """Return the names of the prepared transactions whose session is not among the open `sessions`."""
         with self._guard:
-            return [name for name, one in self._by_name.items() if one.head and one.session not in sessions]
+            return [name for name, txn in self._by_name.items() if txn.head and txn.session not in sessions]
 
     # Ending
 
@@ -349,11 +349,11 @@ class PreparedTransactions:
         """Register a stored prepared transaction, and reacquire its locks without waiting."""
         known = self._by_name.get(head.name)
         if known is None or known.transaction.id != head.transaction:
-            one = Transaction(head.transaction, _session(head.name), head.isolation, head.read_only)
-            one.modes, one.started_at = set(head.modes), head.at
-            known = self._by_name[head.name] = Prepared(head.name, one)
-            self._active[one.id] = one
-            self._locks.enlist(one.id, one.session)
+            transaction = Transaction(head.transaction, _session(head.name), head.isolation, head.read_only)
+            transaction.modes, transaction.started_at = set(head.modes), head.at
+            known = self._by_name[head.name] = Prepared(head.name, transaction)
+            self._active[transaction.id] = transaction
+            self._locks.enlist(transaction.id, transaction.session)
         known.write_sets = None
         _mark_prepared(
             known, head
@@ -409,8 +409,8 @@ def _missing_table_locks(head: Head) -> set[tuple[Resource, Mode]]:
     """Return the table locks to add for a transaction that an earlier release prepared without them."""
     if any(resource[0] == "relation" for resource, _ in head.locks):
         return set()
-    tables = (one for one, _ in head.locks if one[0] in ("rows", "keys", "unique"))
-    return {(relation((str(one[1]), str(one[2]))), Mode.INTENTION_EXCLUSIVE) for one in tables}
+    tables = (resource for resource, _ in head.locks if resource[0] in ("rows", "keys", "unique"))
+    return {(relation((str(resource[1]), str(resource[2]))), Mode.INTENTION_EXCLUSIVE) for resource in tables}
 
 
 def _session(name: str) -> str:
@@ -511,7 +511,7 @@ def operations(
     """
     try:
         if head.references:
-            for parts in (one for one in head.references if one.shard in shards):
+            for parts in (reference for reference in head.references if reference.shard in shards):
                 if (bodies := pinned[parts.shard]) is not None:
                     yield from ((parts.shard, body) for body in bodies())
                 else:
@@ -519,7 +519,7 @@ def operations(
         else:
             parts = StoredParts(_table(head.home), head.transaction, head.home, head.parts)
             found = head.known or parts.read(writers[head.home].connection)
-            yield from (one for one in found if one[0] in shards)
+            yield from (part for part in found if part[0] in shards)
     except MissingPartError as error:
         raise _unresolved_error(head.name) from error
 
@@ -597,4 +597,4 @@ def _decode(body: bytes) -> Head:
     head = Head(
         name, transaction, Owner(*owner), at, Isolation(isolation), read_only, modes, shards, held, parts
     )
-    return replace(head, references=tuple(StoredParts(*one) for one in rest))
+    return replace(head, references=tuple(StoredParts(*fields) for fields in rest))

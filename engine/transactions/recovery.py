@@ -76,10 +76,10 @@ def replay(
         }
         for commit in commits:
             replays[commit.number].add(commit)
-        for one in replays.values():
-            one.flush()
+        for shard_replay in replays.values():
+            shard_replay.flush()
             crashpoints.reach("recovery-replayed")
-    return [index for one in replays.values() for index in one.dropped]
+    return [index for replay in replays.values() for index in replay.dropped]
 
 
 def _missing_commits(wal: LocalWal, applied: Mapping[int, int]) -> Iterator[Commit]:

@@ -233,7 +233,7 @@ class Transactions:
     def is_flush_blocked(self, numbers: Collection[int] | None = None) -> bool:
         """Return whether flushing these shards' memtables would wait for a checkpoint. Every snapshot calls this."""
         self._snapshot_s = time.monotonic()
-        return any(self.stores[one].memtable.is_flush_blocked() for one in self._read_shards(numbers))
+        return any(self.stores[number].memtable.is_flush_blocked() for number in self._read_shards(numbers))
 
     @contextmanager
     def frozen(
@@ -341,7 +341,10 @@ class Transactions:
     def would_delay_ddl(self) -> bool:
         """Return whether a long transaction holds the catalog lock, which would delay exclusive DDL."""
         long_ago = time.time() - DDL_WAIT_S
-        return any(one.keeps_definitions and one.started_at < long_ago for one in list(self.active.values()))
+        return any(
+            transaction.keeps_definitions and transaction.started_at < long_ago
+            for transaction in list(self.active.values())
+        )
 
     def note_ddl(self, keys: Set[tuple[str, str]], author: Transaction | None = None) -> None:
         """Record that DDL has changed these objects, which the snapshots of other transactions must not use."""

@@ -153,7 +153,7 @@ def _commits(
                 yield sequences, last
     for name, entry in prepared.items():  # In doubt: committed only if the deciding shard logged a COMMIT.
         (deciding,) = _SHARD.unpack_from(entry.body)
-        if any(one.kind is EntryKind.COMMIT and one.transaction == name for one in logs[deciding]):
+        if any(entry.kind is EntryKind.COMMIT and entry.transaction == name for entry in logs[deciding]):
             yield earlier.get(name, []), entry
 
 
@@ -169,7 +169,11 @@ def _copy_for_archive(logs: Mapping[int, SegmentedLog], wal: SegmentedLog) -> No
 
 def _timestamped_entries(number: int, log: SegmentedLog) -> Iterator[tuple[int, int, Entry]]:
     """Yield a per-shard log's timestamped entries, except COMMIT_PREPARED, as (time, shard, entry)."""
-    return ((one.term, number, one) for one in log if one.term and one.kind is not EntryKind.COMMIT_PREPARED)
+    return (
+        (entry.term, number, entry)
+        for entry in log
+        if entry.term and entry.kind is not EntryKind.COMMIT_PREPARED
+    )
 
 
 def _operations(entry: Entry) -> bytes:

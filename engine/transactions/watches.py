@@ -91,4 +91,4 @@ class Watches:
         with self._lock:
             for ended in self.all if watch is None else (watch,):
                 ended.is_whole = False
-            self.all = tuple(one for one in self.all if one.is_whole)
+            self.all = tuple(watch for watch in self.all if watch.is_whole)

@@ -96,7 +96,10 @@ class ShardWriter:
 
     def _has_many_rows(self) -> bool:
         """Return whether the rows of the operations not yet logged take at least `LARGE_BYTES`."""
-        return sum(len(one.rows.data) for one in self._pending if one.rows is not None) >= LARGE_BYTES
+        return (
+            sum(len(operation.rows.data) for operation in self._pending if operation.rows is not None)
+            >= LARGE_BYTES
+        )
 
     def begin(self) -> None:
         """Begin the DuckDB transaction. Its snapshot is taken when it first accesses the shard."""
@@ -142,7 +145,8 @@ class ShardWriter:
             self._logged.append(self.store.append(EntryKind.OPERATIONS, self.transaction, body))
             self._logged_count += len(self._pending)
             for sql in map(
-                statement_prefix, dict.fromkeys(one.sql[: one.head or None] for one in self._pending)
+                statement_prefix,
+                dict.fromkeys(operation.sql[: operation.head or None] for operation in self._pending),
             ):
                 verb = sql[:4].upper()
                 self.summary.setdefault(sql if verb == "WITH" else (verb, name_of_target(sql)), sql)

@@ -106,7 +106,10 @@ class DirectSession(RemoteSession):
             client = fields.get("client")
             self._asked.learn(
                 fields,
-                [one if one and self._is_safe(one, client) else None for one in fields.get("owners", ())],
+                [
+                    owner if owner and self._is_safe(owner, client) else None
+                    for owner in fields.get("owners", ())
+                ],
             )
 
     def _is_safe(self, address: str, client: str | None) -> bool:
@@ -117,7 +120,7 @@ class DirectSession(RemoteSession):
         """
         if self._target.sslmode in ("verify-ca", "verify-full"):
             return True
-        own, other = (one.rpartition(":")[0].strip("[]") for one in (self.address, address))
+        own, other = (endpoint.rpartition(":")[0].strip("[]") for endpoint in (self.address, address))
         return client == self.address and (is_loopback(other) or not is_loopback(own))
 
     def _run_at(

@@ -65,9 +65,9 @@ def log_in_anywhere(target: Target) -> tuple[Wire, Target]:
     If all servers fail, raise the first error. An authentication error is raised at once.
     """
     failure: OperationalError | None = None
-    for one in target.each():
+    for candidate in target.each():
         try:
-            return log_in(one), one
+            return log_in(candidate), candidate
         except OperationalError as error:
             if str(error.sqlstate).startswith("28"):
                 raise
@@ -119,7 +119,7 @@ def error_of(fields: dict[str, Any]) -> Error:
         outcome_known=bool(fields.get("outcome_known", True)),
         violated=_violated(fields.get("violated")),
     ).because(
-        next((one for one in errors.Reason if one == fields.get("reason")), None),
+        next((reason for reason in errors.Reason if reason == fields.get("reason")), None),
         fields.get("catalog_version"),
     )
 

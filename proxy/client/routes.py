@@ -52,7 +52,7 @@ class Route:
             ]
             return (
                 None
-                if any(one is UNDECIDED for one in values)
+                if any(value is UNDECIDED for value in values)
                 else self.owners[self.strategy.shard_of(values)]
             )
         except (

@@ -310,7 +310,7 @@ class RemoteSession:
             rows = self._handle_end(reply)
             return Result((), str(reply["end"]["tag"]), rowcount=-1 if rows is None else rows)
         self._collect_notices(reply)
-        columns = tuple(Column(one["name"], one["type"]) for one in reply["columns"])
+        columns = tuple(Column(column["name"], column["type"]) for column in reply["columns"])
         result = self._streamed(reply, columns)
         self._open = weakref.ref(result)
         return result
@@ -354,12 +354,14 @@ class RemoteSession:
 
     def _collect_notices(self, fields: dict[str, Any]) -> None:
         """Collect the notices of a header or `end` reply, ignoring fields that newer servers may add."""
-        for one in fields.get("notices", ()):
+        for notice in fields.get("notices", ()):
             severity: Literal["NOTICE", "WARNING"] = (
-                "WARNING" if one.get("severity") == "WARNING" else "NOTICE"
+                "WARNING" if notice.get("severity") == "WARNING" else "NOTICE"
             )
             self._notices.append(
-                Notice(one["message"], one["sqlstate"], one.get("detail"), one.get("hint"), severity)
+                Notice(
+                    notice["message"], notice["sqlstate"], notice.get("detail"), notice.get("hint"), severity
+                )
             )
 
     def set_aside(self) -> None:

@@ -256,7 +256,9 @@ def _password_in(line: str, wanted: tuple[str, ...]) -> str | None:
             return None
         fields.append(found[1])
         at = found.end()
-    fits = all(given == "*" or _unescape(given) == one for given, one in zip(fields, wanted, strict=True))
+    fits = all(
+        given == "*" or _unescape(given) == expected for given, expected in zip(fields, wanted, strict=True)
+    )
     return _unescape(line[at:]) if fits else None
 
 

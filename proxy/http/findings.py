@@ -119,9 +119,16 @@ def _replicas(snapshot: Snapshot) -> Iterator[Finding]:
 def _locks(snapshot: Snapshot) -> Iterator[Finding]:
     """Yield a finding for each node's longest lock wait, if that exceeds `LONG_WAIT_S`."""
     for node, transactions in snapshot.transactions.items():
-        names = {one.transaction or one.session: one.session for one in transactions}
-        begun = {one.session: one.statement_at for one in snapshot.sessions.get(node, ())}
-        waits = [(at, one) for one in transactions if one.waits_for and (at := begun.get(one.session))]
+        names = {
+            transaction.transaction or transaction.session: transaction.session
+            for transaction in transactions
+        }
+        begun = {session.session: session.statement_at for session in snapshot.sessions.get(node, ())}
+        waits = [
+            (at, transaction)
+            for transaction in transactions
+            if transaction.waits_for and (at := begun.get(transaction.session))
+        ]
         since, longest = min(waits, key=lambda wait: wait[0], default=(None, None))
         if since is None or longest is None or snapshot.taken_at - since.timestamp() <= LONG_WAIT_S:
             continue

@@ -93,6 +93,6 @@ def _check_values(column: pa.Array) -> None:
     # SQL allows 24:00:00, but Arrow does not.
     counts = column.view(pa.int64())
     counts.validate(full=True)
-    least, most = (one.as_py() or 0 for one in pc.min_max(counts).values())
+    least, most = (bound.as_py() or 0 for bound in pc.min_max(counts).values())
     if least < 0 or most > _END_OF_DAY[column.type.unit]:
         raise ValueError("time value is out of range")

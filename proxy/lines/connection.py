@@ -95,10 +95,12 @@ class LinesConnection(Connection[Message]):
     def parse(self, data: bytes) -> Iterable[Message]:
         """Return the requests that these bytes complete."""
         found = self._reader.feed(data)
-        begins = next((index for index, one in enumerate(found) if isinstance(one, requests.StartTls)), None)
+        begins = next(
+            (index for index, request in enumerate(found) if isinstance(request, requests.StartTls)), None
+        )
         if begins is not None and (begins + 1 < len(found) or not self._reader.splitter.is_at_boundary):
             raise OperationalError("received unencrypted data after starttls", sqlstate="08P01")
-        return [self._to_message(one) for one in found]
+        return [self._to_message(request) for request in found]
 
     def eof_received(self) -> bool:
         """Handle the end of the client's input, whose last line may lack its line break."""
@@ -417,9 +419,9 @@ class LinesConnection(Connection[Message]):
                 raise ProgrammingError("uploaded rows require a single statement", sqlstate="42601")
             if not statements:
                 self._send_end(job, "", None)
-            for index, one in enumerate(statements):
-                base = one.start
-                self._run_one(job, one.text, more=index + 1 < len(statements))
+            for index, statement in enumerate(statements):
+                base = statement.start
+                self._run_one(job, statement.text, more=index + 1 < len(statements))
         except ConnectionLost:
             raise
         except Exception as error:

@@ -55,7 +55,9 @@ class HeldQuery:
 
     def zone(self) -> str:
         """Return the session's time zone if the result's Arrow types need it, or else "". Raises errors.Error."""
-        if not any("TIME ZONE" in one.type or "TIMESTAMPTZ" in one.type for one in self.result.columns):
+        if not any(
+            "TIME ZONE" in column.type or "TIMESTAMPTZ" in column.type for column in self.result.columns
+        ):
             return ""
         # The session's other connections may have pending rows.
         with self._session.context.connections.reader(None) as connection:

@@ -162,7 +162,9 @@ class Reader:
 
         Raises OperationalError, which ends the connection, for an oversized line or frame (54000) and for HTTP (08P01).
         """
-        return [request for one in self.splitter.feed(data) if (request := self._request(one)) is not None]
+        return [
+            request for piece in self.splitter.feed(data) if (request := self._request(piece)) is not None
+        ]
 
     def _request(self, received: bytes | Frame) -> Request | None:
         """Convert a frame to an upload, or parse a line (None if blank). Raises OperationalError for HTTP."""
@@ -255,9 +257,9 @@ def read_parameters(given: Any) -> list[Any] | dict[str, Any] | None:
         case None:
             return None
         case list():
-            return [decode_tagged(one) for one in given]
+            return [decode_tagged(value) for value in given]
         case dict():
-            return {name: decode_tagged(one) for name, one in given.items()}
+            return {name: decode_tagged(value) for name, value in given.items()}
     raise _protocol_error('"params" must be an array or an object')
 
 

@@ -87,11 +87,11 @@ class RowEncoder:
         self._json = Encoder()
         self._convert = [
             (index, convert)
-            for index, one in enumerate(types)
-            if one.name not in _WIDE | _FLOATING and (convert := _writer(one)) is not None
+            for index, kind in enumerate(types)
+            if kind.name not in _WIDE | _FLOATING and (convert := _writer(kind)) is not None
         ]
-        self._wide = [index for index, one in enumerate(types) if one.name in _WIDE]
-        self._floating = [index for index, one in enumerate(types) if one.name in _FLOATING]
+        self._wide = [index for index, kind in enumerate(types) if kind.name in _WIDE]
+        self._floating = [index for index, kind in enumerate(types) if kind.name in _FLOATING]
 
     def lines(self, rows: Sequence[Row], rows_per_line: int = 1) -> bytes:
         """Encode rows as JSON lines, each with one row or an array of up to `rows_per_line` rows."""
@@ -123,7 +123,7 @@ class RowDecoder:
             # This fails for a number sent as a string, or a date outside Python's range.
             with suppress(DecodeError):
                 rows = self._typed(line)
-                rest = [one for one in self._convert if self._types[one[0]].name not in _READ_AS]
+                rest = [entry for entry in self._convert if self._types[entry[0]].name not in _READ_AS]
                 return _convert_columns(rows, rest) if rest else rows
         return self.rows(json.loads(line))
 
@@ -132,7 +132,7 @@ class RowDecoder:
         """Return a fast msgspec function that decodes a line of rows, converting the types of `_READ_AS`."""
         from msgspec.json import Decoder
 
-        row = tuple(_READ_AS[one.name] | None if one.name in _READ_AS else Any for one in self._types)
+        row = tuple(_READ_AS[kind.name] | None if kind.name in _READ_AS else Any for kind in self._types)
         return Decoder(GenericAlias(list, GenericAlias(tuple, row))).decode
 
     def rows(self, lines: Iterable[list[Any]]) -> list[Row]:
@@ -145,7 +145,7 @@ def _convert_columns(rows: Iterable[Sequence[Any]], converts: Iterable[tuple[int
     columns: list[Iterable[Any]] = list(zip(*rows, strict=True))
     if columns:
         for index, convert in converts:
-            columns[index] = [None if one is None else convert(one) for one in columns[index]]
+            columns[index] = [None if value is None else convert(value) for value in columns[index]]
     return list(zip(*columns, strict=True))
 
 
@@ -222,23 +222,23 @@ def _convert_value(convert: Convert | None, value: Any) -> Any:
 
 def _write_list(convert: Convert | None, value: Sequence[Any]) -> Any:
     """Convert the non-NULL elements of a list to their JSON form."""
-    return value if convert is None else [None if one is None else convert(one) for one in value]
+    return value if convert is None else [None if element is None else convert(element) for element in value]
 
 
 def _convert_members(converts: list[Convert | None], value: Sequence[Any]) -> Any:
     """Convert each member of a tuple with its own converter, to or from JSON, and return a list."""
-    return [_convert_value(convert, one) for convert, one in zip(converts, value, strict=True)]
+    return [_convert_value(convert, member) for convert, member in zip(converts, value, strict=True)]
 
 
 def _convert_struct(converts: dict[str, Convert | None], value: dict[str, Any]) -> Any:
     """Convert each field of a struct with its own converter, to or from JSON."""
-    return {name: _convert_value(converts[name], one) for name, one in value.items()}
+    return {name: _convert_value(converts[name], member) for name, member in value.items()}
 
 
 def _write_map(key: Convert | None, item: Convert | None, is_nested: bool, value: dict[Any, Any]) -> Any:
     """Convert a MAP value to a JSON list of [key, value] pairs."""
     pairs = zip(value["key"], value["value"], strict=True) if is_nested else value.items()
-    return [[_convert_value(key, one), _convert_value(item, other)] for one, other in pairs]
+    return [[_convert_value(key, map_key), _convert_value(item, other)] for map_key, other in pairs]
 
 
 def _reader(kind: Type) -> Convert | None:
@@ -290,12 +290,12 @@ def _read_temporal(read: Callable[[str], Any], text: str) -> Any:
 
 def _read_list(convert: Convert | None, value: list[Any]) -> list[Any]:
     """Convert the non-null elements of a JSON array to Python values."""
-    return value if convert is None else [None if one is None else convert(one) for one in value]
+    return value if convert is None else [None if element is None else convert(element) for element in value]
 
 
 def _read_map(key: Convert | None, item: Convert | None, is_nested: bool, value: list[Any]) -> dict[Any, Any]:
     """Convert JSON [key, value] pairs to a dict, or for nested keys to a dict of key and value lists."""
-    keys = [_convert_value(key, one) for one, _ in value]
+    keys = [_convert_value(key, map_key) for map_key, _ in value]
     items = [_convert_value(item, other) for _, other in value]
     return {"key": keys, "value": items} if is_nested else dict(zip(keys, items, strict=True))
 
@@ -307,7 +307,7 @@ def decode_tagged(value: Any) -> Any:
     their element types, in which case the elements are self-describing.
     """
     if isinstance(value, list):
-        return [decode_tagged(one) for one in value]
+        return [decode_tagged(element) for element in value]
     if not isinstance(value, dict):
         return value
     if "text" in value and values.CAST_FROM_TEXT.fullmatch(str(value.get("type"))):
@@ -340,13 +340,13 @@ def _read_untyped_container(kind: Type, value: Any) -> Any:
     """Decode a STRUCT, TUPLE, LIST or MAP whose elements are self-describing. Raises ValueError."""
     match kind.name, value:
         case "STRUCT", dict():
-            return {name: decode_tagged(one) for name, one in value.items()}
+            return {name: decode_tagged(member) for name, member in value.items()}
         case "TUPLE", list():
-            return tuple(decode_tagged(one) for one in value)
+            return tuple(decode_tagged(element) for element in value)
         case "LIST", list():
-            return [decode_tagged(one) for one in value]
+            return [decode_tagged(element) for element in value]
         case "MAP", list():
-            return {decode_tagged(key): decode_tagged(one) for key, one in value}
+            return {decode_tagged(key): decode_tagged(item) for key, item in value}
     raise ValueError("wrong format")
 
 
@@ -378,16 +378,18 @@ def _read_strictly(kind: Type, value: Any) -> Any:
     if name == "INTERVAL":
         return values.read_interval(_require(value, str))
     if name in ("LIST", "ARRAY"):
-        return [_read_strictly(parts[0], one) for one in _require(value, list)]
+        return [_read_strictly(parts[0], element) for element in _require(value, list)]
     if name == "TUPLE":
-        return tuple(_read_strictly(part, one) for part, one in zip(parts, value, strict=True))
+        return tuple(_read_strictly(part, member) for part, member in zip(parts, value, strict=True))
     if name == "STRUCT":
         if set(_require(value, dict)) != set(kind.names):
             raise ValueError(f"expected the fields {', '.join(kind.names)}")
-        return {one: _read_strictly(part, value[one]) for one, part in zip(kind.names, parts, strict=True)}
+        return {
+            field: _read_strictly(part, value[field]) for field, part in zip(kind.names, parts, strict=True)
+        }
     if name == "MAP":
         keys = [_read_strictly(parts[0], key) for key, _ in value]
-        return {"key": keys, "value": [_read_strictly(parts[1], one) for _, one in value]}
+        return {"key": keys, "value": [_read_strictly(parts[1], item) for _, item in value]}
     if name in _SCALARS:
         reader = _reader(kind)
         _require(value, str)

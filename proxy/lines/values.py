@@ -138,7 +138,7 @@ def encode_parameters(parameters: Parameters) -> Any:
     if parameters is None:
         return None
     if type(parameters) is not list and isinstance(parameters, Mapping):
-        return {str(name): encode_tagged(one) for name, one in parameters.items()}
+        return {str(name): encode_tagged(value) for name, value in parameters.items()}
     return [*map(encode_tagged, parameters)]
 
 
@@ -217,7 +217,7 @@ _WRITERS: dict[type, Callable[[Any], Any]] = {
     time: _time,
     timedelta: _typed("INTERVAL", interval),
     UUID: _typed("UUID", str),
-    list: lambda value: [encode_tagged(one) for one in value],
-    tuple: lambda value: {"type": "TUPLE", "value": [encode_tagged(one) for one in value]},
+    list: lambda value: [encode_tagged(element) for element in value],
+    tuple: lambda value: {"type": "TUPLE", "value": [encode_tagged(element) for element in value]},
     dict: _dict,
 }

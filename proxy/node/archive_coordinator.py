@@ -140,8 +140,10 @@ class ArchiveCoordinator:
         inside = f"/{self._gateway.catalog.archive.timeline}/"
         return min(
             (
-                _reached_us(one.status) if one and one.status and inside in one.status.location else 0
-                for one in last
+                _reached_us(report.status)
+                if report and report.status and inside in report.status.location
+                else 0
+                for report in last
             ),
             default=math.inf,
         )
@@ -244,7 +246,8 @@ class ArchiveCoordinator:
     def _outline(self) -> Outline:
         """Return the cluster's explicit settings and its replication groups, as the archive records them."""
         groups: Sequence[GroupOutline] = [
-            GroupOutline(one.name, one.id, len(one.nodes), one.is_formed) for one in self._groups.known()
+            GroupOutline(group.name, group.id, len(group.nodes), group.is_formed)
+            for group in self._groups.known()
         ]
         return Outline(
             {name: text for name, text in self._settings().items() if name in CLUSTER_SETTINGS}, tuple(groups)

@@ -117,8 +117,8 @@ class BackgroundTasks:
     def close(self) -> None:
         """Stop all tasks. This is idempotent."""
         self.state.close()
-        for one in self._periodic_tasks:
-            one.close()
+        for task in self._periodic_tasks:
+            task.close()
         self.leadership.close()
         self._health.close()
 
@@ -142,8 +142,8 @@ class BackgroundTasks:
         members = self.state.members
         own = self.reports.exchange({member.number for member in members} - {self._links.me.number})
         received = self.reports.heard()
-        for number, one in received.items():
-            self._high_water.merge_marks(number, one.report.marks)
+        for number, peer in received.items():
+            self._high_water.merge_marks(number, peer.report.marks)
         self.primary_monitor.tick()
         self._record_events(members, received)
         self.freshness.tick(own.applied)

@@ -98,12 +98,13 @@ def make_files(directory: Path, me: NodeIdentity, options: MemberOptions) -> Out
 def apply_outline(outline: Outline, store: Store, me: NodeIdentity) -> None:
     """Write a new cluster's initial groups and settings to its coordination store, retrying until it works."""
     groups = [
-        Group(one.name, _new_id(one, me), (me.name,), is_formed=one.is_formed) for one in outline.groups
+        Group(group.name, _new_id(group, me), (me.name,), is_formed=group.is_formed)
+        for group in outline.groups
     ]
     while True:
         try:
             if groups:
-                begin_spreading(store, {one.name: one.replicas for one in outline.groups})
+                begin_spreading(store, {group.name: group.replicas for group in outline.groups})
                 GroupRecords(store).begin_with(groups)
             for name, value in outline.settings.items():
                 ClusterConfiguration(store).set(name, value)

@@ -203,12 +203,12 @@ class NodeCluster:
             return status.leader
         received = self._reports.heard()  # With a full disk, the local Raft state is stale.
         return primary_among(
-            {number: one for number, one in received.items() if number != self._links.me.number}
+            {number: peer for number, peer in received.items() if number != self._links.me.number}
         )
 
     def _with_full_disk(self, members: Iterable[Member]) -> list[str]:
         """Return the names of the members whose disks are full."""
-        return [one.name for one in members if self._detector.is_full(one.number)]
+        return [member.name for member in members if self._detector.is_full(member.number)]
 
     def _check_disks(self, *, of_this_node: bool = False) -> None:
         """Raise OperationalError (53100) if full disks leave the cluster without a primary.
@@ -319,7 +319,7 @@ class NodeCluster:
         now = self._primary()
         if now is None:
             raise _no_primary("the primary stepped down, and no other node could take over")
-        return next((one.name for one in self._state.members if one.number == now), str(now))
+        return next((member.name for member in self._state.members if member.number == now), str(now))
 
     def _is_new_primary_reported(self, primary: int | None, *, but: int) -> bool:
         """Return whether `primary` differs from `but` and has reported its role, so that status queries show it."""
@@ -382,7 +382,7 @@ class NodeCluster:
                 head, _, rest = response.partition(b"\n")
                 at, parts = int(head), decode_checksums(rest)
             found.append(ReplicaChecksums(member.name, at, parts))
-        return sorted(found, key=lambda one: one.node)
+        return sorted(found, key=lambda replica: replica.node)
 
     def own_checksums(self) -> ReplicaChecksums:
         """Checksum this node's data at a newly appended log position, and return the result. Primary only."""
@@ -413,7 +413,8 @@ class NodeCluster:
         def follows() -> bool:
             """Return whether the node has restarted and caught up with the primary."""
             return self._started_at(member) != before and any(
-                one.node == node and one.is_present and one.lag_entries == 0 for one in self.replicas()
+                replica.node == node and replica.is_present and replica.lag_entries == 0
+                for replica in self.replicas()
             )
 
         if not until(follows, timeout_s):

@@ -57,8 +57,8 @@ class ClusterState:
 
     def close(self) -> None:
         """Stop mirroring the members and settings from the coordination store. This is idempotent."""
-        for one in self._mirrors:
-            one.close()
+        for mirror in self._mirrors:
+            mirror.close()
 
     def values(self) -> dict[str, str]:
         """Return all cluster settings with their values, except the nodes' recovery strategies."""
@@ -74,7 +74,7 @@ class ClusterState:
     def _update_members(self, presences: tuple[Presence, ...]) -> None:
         """Adopt the store's member list, and record an event for each node that has joined or left."""
         members = _members(presences)
-        names, known = {one.name for one in members}, {one.name for one in self.members}
+        names, known = {member.name for member in members}, {member.name for member in self.members}
         if known - names:
             self._coordination.check()  # The store may have lost members that will be restored.
         self.members = members
@@ -86,4 +86,4 @@ class ClusterState:
 
 def _members(presences: Sequence[Presence]) -> Sequence[Member]:
     """Return the members from the store's presence records, whether present or not."""
-    return tuple(one.member for one in presences)
+    return tuple(presence.member for presence in presences)

@@ -155,7 +155,9 @@ class EtcdCoordination(Coordination):
         If it lacks a node that joined while this one was cut off from etcd, restoring it would remove that node and
         allow its number to be reused.
         """
-        return {one.member.number for one in self.members.members(serializable=True)}.issuperset(replicas)
+        return {presence.member.number for presence in self.members.members(serializable=True)}.issuperset(
+            replicas
+        )
 
     def change_membership(self, change: Change, timeout_s: float) -> None:
         """Do nothing, since the nodes do not replicate etcd."""

@@ -72,8 +72,10 @@ class Events:
             if awaited is None or name in awaited:
                 self.record_node_event("lost", name, "is unreachable")
         self._reachable = reachable
-        reports = [one.report for one in received.values() if one.report.name in reachable]
-        unhealthy = {one.name: ", ".join(one.ailments) for one in reports if one.health < MIN_HEALTH}
+        reports = [peer.report for peer in received.values() if peer.report.name in reachable]
+        unhealthy = {
+            report.name: ", ".join(report.ailments) for report in reports if report.health < MIN_HEALTH
+        }
         for name in sorted(unhealthy.keys() - self._unhealthy):
             self.record_node_event("unwell", name, f"is unhealthy: {unhealthy[name]}")
         for name in sorted((self._unhealthy - unhealthy.keys()) & reachable):

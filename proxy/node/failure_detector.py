@@ -94,7 +94,7 @@ class FailureDetector:
 
     def slack_s(self) -> float:
         """Return how much longer than `failure_timeout` a node may be silent while its connections are open."""
-        delay_s = max((one.report.delay_s for one in self._reports.heard().values()), default=0.0)
+        delay_s = max((peer.report.delay_s for peer in self._reports.heard().values()), default=0.0)
         return min(_SLACK_PER_DELAY * max(0.0, delay_s - _USUAL_DELAY_S), _SLACK_MAX_S)
 
     def allows_quiescence(self, numbers: Iterable[int]) -> bool:

@@ -95,9 +95,9 @@ class HighWaterMarks:
         """Return, for each working Raft group, this node's term and its last committed and durable log index."""
         found = {group: status() for group, status in self._groups.items()}
         return {
-            group: (one.term, min(one.committed, one.durable_index))
-            for group, one in found.items()
-            if not one.is_full and one.failure is None
+            group: (status.term, min(status.committed, status.durable_index))
+            for group, status in found.items()
+            if not status.is_full and status.failure is None
         }
 
     def _answer(self, peer: Peer, _: bytes) -> Iterable[bytes]:

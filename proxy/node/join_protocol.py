@@ -73,7 +73,7 @@ class Admission:
         self._coordination.check()  # A store that has lost a member could reuse its number.
         member = members.join(Member(peer.node.name, peer.node.id, asked["address"], asked["zone"]))
         self._coordination.change_membership(Change(ChangeKind.ADD_LEARNER, member.number), _CHANGE_S)
-        addresses = {one.member.number: one.member.address for one in members.members()}
+        addresses = {presence.member.number: presence.member.address for presence in members.members()}
         log.info("admitting node %s", self._links.shown(member.name))
         yield json.dumps({"cluster": cluster, "number": member.number, "addresses": addresses}).encode()
 
@@ -115,7 +115,7 @@ def join(links: Links, asked: Sequence[str], address: str, zone: str, etcd: str 
                 logged[target] = error.message
                 log.info("cannot join through %s yet: %s", target, error.message)
             continue
-        addresses = {int(number): str(one) for number, one in answer["addresses"].items()}
+        addresses = {int(number): str(address) for number, address in answer["addresses"].items()}
         return JoinResponse(answer["cluster"], answer["number"], addresses)
     raise ProgrammingError("no node to join was specified", sqlstate="22023")
 

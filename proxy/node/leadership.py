@@ -214,7 +214,7 @@ class Leadership:
     def _awaits_report(self) -> bool:
         """Return whether a voter follows this node's log but is not known yet, as just after it has joined."""
         status = self._replica.journal.driver.status()
-        known = {one.number for one in self._state.members}.intersection(self._reports.heard())
+        known = {member.number for member in self._state.members}.intersection(self._reports.heard())
         return any(status.matches.get(number) for number in status.membership.voters - known - {self._me})
 
     def _eligible_successors(self, status: Status) -> Mapping[int, Report]:
@@ -234,7 +234,8 @@ class Leadership:
     def _is_unfit(self, own: Report) -> bool:
         """Return whether this node should avoid leadership: it is drained, unhealthy or in its recovery delay."""
         is_drained = any(
-            one.number == self._me and one.state is MemberState.DRAINING for one in self._state.members
+            member.number == self._me and member.state is MemberState.DRAINING
+            for member in self._state.members
         )
         return is_drained or own.health < MIN_HEALTH or time.monotonic() < self._may_serve_from_s
 

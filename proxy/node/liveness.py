@@ -138,7 +138,7 @@ class LivenessAnnouncer:
         """
         known, registered = (
             self._directory.addresses,
-            {one.member.number: one.member.address for one in members},
+            {presence.member.number: presence.member.address for presence in members},
         )
         if self._me.number not in registered:
             raise StoreUnavailableError("this node is no longer registered in the coordination store")
@@ -180,7 +180,7 @@ class LivenessAnnouncer:
         number = peer.node.number
         if number not in self._directory.addresses:
             self._coordination.check()
-            if number not in {one.member.number for one in self._members.members()}:
+            if number not in {presence.member.number for presence in self._members.members()}:
                 raise _removed_error(str(peer.node))
         self._links.learn(number, request.decode())
         return [json.dumps([self._me.number, self._me.address]).encode()]

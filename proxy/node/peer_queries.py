@@ -42,18 +42,19 @@ class PeerQueries:
         """Return a system table's rows from each other node, or that node's error, by node name."""
         responses = self._ask_all(_ROWS, table, timeout_s)
         return {
-            name: one if isinstance(one, Error) else read_value(one, 0)[0] for name, one in responses.items()
+            name: response if isinstance(response, Error) else read_value(response, 0)[0]
+            for name, response in responses.items()
         }
 
     def sessions_of(self, identity: str, timeout_s: float) -> int:
         """Count a role's sessions on the other nodes that answer in time."""
         responses = self._ask_all(_SESSIONS, identity, timeout_s).values()
-        return sum(int(one) for one in responses if not isinstance(one, Error))
+        return sum(int(response) for response in responses if not isinstance(response, Error))
 
     def measured(self, timeout_s: float) -> Mapping[str, bytes]:
         """Return the encoded load measurements of each other node that answers in time, by node name."""
         responses = self._ask_all(_MEASURED, "", timeout_s)
-        return {name: one for name, one in responses.items() if not isinstance(one, Error)}
+        return {name: response for name, response in responses.items() if not isinstance(response, Error)}
 
     def _ask_all(self, service: str, request: str, timeout_s: float) -> dict[str, bytes | Error]:
         """Send a request to all other nodes in parallel, and return each response or error by node name."""
@@ -62,7 +63,7 @@ class PeerQueries:
             return {}
         with ThreadPoolExecutor(len(others), "duckraft-telling") as pool:
             responses = pool.map(lambda other: self._ask(other, service, request, timeout_s), others)
-            return {other.name: one for other, one in zip(others, responses, strict=True)}
+            return {other.name: response for other, response in zip(others, responses, strict=True)}
 
     def _ask(self, other: Member, service: str, request: str, timeout_s: float) -> bytes | Error:
         """Send a request to one node, and return its response, or the error instead of raising it."""

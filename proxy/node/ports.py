@@ -20,7 +20,7 @@ could not restart.
 def resolve_host(host: str) -> tuple[socket.AddressFamily, str]:
     """Resolve a host to the family and address to listen on, preferring IPv4. Raises OSError."""
     found = socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)
-    family, *_, socket_address = min(found, key=lambda one: one[0] != socket.AF_INET)
+    family, *_, socket_address = min(found, key=lambda info: info[0] != socket.AF_INET)
     # An IPv6 literal is returned as given, to keep its zone.
     return family, host if ":" in host else str(socket_address[0])
 
@@ -36,11 +36,11 @@ def free_ports(count: int, host: str = "127.0.0.1", *, but: Container[int] = ())
                 return found
             if port in but:
                 continue
-            one = held.enter_context(socket.socket(family))
+            probe = held.enter_context(socket.socket(family))
             try:
-                one.bind((address, port))
+                probe.bind((address, port))
             except OSError:
-                one.close()
+                probe.close()
             else:
                 found.append(port)
     raise OperationalError(f"could not find {count} free ports on {host}", sqlstate="58030")
@@ -49,10 +49,10 @@ def free_ports(count: int, host: str = "127.0.0.1", *, but: Container[int] = ())
 def is_free(port: int, host: str) -> bool:
     """Return whether a server could listen on a port. Raises OSError if the host cannot be resolved."""
     family, address = resolve_host(host)
-    with socket.socket(family) as one:
-        one.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+    with socket.socket(family) as probe:
+        probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         try:
-            one.bind((address, port))
+            probe.bind((address, port))
         except OSError:
             return False
     return True

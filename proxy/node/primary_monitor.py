@@ -43,9 +43,9 @@ class PrimaryMonitor:
             return None
         voters = self._replica.journal.driver.status().membership.voters
         following = [
-            one
-            for one in voters
-            if one in received and received[one].report.has_leader and is_responsive(one)
+            voter
+            for voter in voters
+            if voter in received and received[voter].report.has_leader and is_responsive(voter)
         ]
         return number if not voters or 2 * len(following) > len(voters) else None
 

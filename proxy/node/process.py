@@ -81,7 +81,7 @@ log = logging.getLogger("duckraft.node")
 
 def preload() -> None:
     """Import what statements need: a new primary then does not keep them waiting, and forked processes share it."""
-    for name in (*(f"duckraft.engine.{one}" for one in _PRELOADED), "duckraft.proxy.lines"):
+    for name in (*(f"duckraft.engine.{module}" for module in _PRELOADED), "duckraft.proxy.lines"):
         for module in pkgutil.walk_packages(importlib.import_module(name).__path__, f"{name}."):
             importlib.import_module(module.name)
 
@@ -211,7 +211,9 @@ def _join_server(server: Server, links: Links, background: BackgroundTasks, opti
 
     server.cluster_id = links.me.cluster
     registry = Registry.of(server)
-    relay = CancelRelay(links, lambda: (one.number for one in background.state.members), registry.cancel)
+    relay = CancelRelay(
+        links, lambda: (member.number for member in background.state.members), registry.cancel
+    )
     registry.forward = relay.forward
     if options.clients.shared_postgres is not None:
         # Otherwise pg_terminate_backend, given an ID from another node, would end an unrelated session.

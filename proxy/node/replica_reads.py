@@ -80,7 +80,9 @@ class NodeReads:
                 found.append(
                     Reader(member.number, member.name, host, member.zone, report.threads, running, health)
                 )
-        return sorted(found, key=lambda one: one.number != self._links.me.number), settings.read_balancer
+        return sorted(
+            found, key=lambda replica: replica.number != self._links.me.number
+        ), settings.read_balancer
 
     def mark(self, request: bytes, take_snapshots: Callable[[], None], timeout_s: float) -> str:
         """Append a marker record at which replicas take snapshots to the Raft log, and return its name.

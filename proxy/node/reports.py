@@ -80,7 +80,7 @@ class Report:
     catalog_format: int = 0
 
 
-_FIELDS = tuple(one.name for one in fields(Report))
+_FIELDS = tuple(field.name for field in fields(Report))
 
 
 @dataclass(frozen=True, slots=True)
@@ -94,7 +94,7 @@ class ReceivedReport:
 
 def primary_among(received: Mapping[int, ReceivedReport]) -> int | None:
     """Return the node that claims to be primary in the highest term, or None. A deposed one may still claim it."""
-    terms = {number: one.report.term for number, one in received.items() if one.report.is_primary}
+    terms = {number: peer.report.term for number, peer in received.items() if peer.report.is_primary}
     return max(terms, key=terms.__getitem__, default=None)
 
 
@@ -142,11 +142,14 @@ class Reports:
         """
         with self._arrival:
             self._arrival.wait_for(
-                lambda: all(one in self._received for one in numbers - self._awaited), _FIRST_REPORT_S
+                lambda: all(number in self._received for number in numbers - self._awaited), _FIRST_REPORT_S
             )
             self._awaited |= numbers
         received = self.heard()
-        return {one: received[one].report.catalog_format if one in received else None for one in numbers}
+        return {
+            number: received[number].report.catalog_format if number in received else None
+            for number in numbers
+        }
 
     def lag_s(self, applied: int) -> float | None:
         """Return the lag in seconds of a replica that has applied the log up to `applied`, or None if unknown."""

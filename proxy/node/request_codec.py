@@ -62,7 +62,7 @@ def decode(line: bytes) -> requests.Request | None:
     except msgspec.DecodeError:  # A text has an unpaired surrogate, which the line protocol reports.
         return requests.read_line(line)
     try:
-        batch = [_decode(*one) for one in fields["requests"]]
+        batch = [_decode(*request) for request in fields["requests"]]
     except Error as error:
         return requests.Malformed(error, fields["id"])
     if "ticket" in fields and type(last := batch[-1]) is Execute:
@@ -91,7 +91,7 @@ def short_reply(
     elif result.columns:
         if not {type(value) for row in rows for value in row} <= _PLAIN:
             return None
-        end["columns"], end["values"] = [(one.name, one.type) for one in result.columns], rows
+        end["columns"], end["values"] = [(column.name, column.type) for column in result.columns], rows
     return msgspec.json.encode({"id": identifier, "end": end}) + b"\n"
 
 

@@ -254,7 +254,7 @@ class NodeSession(RemoteSession):
         if "values" not in end:
             return super()._result(reply)
         self._handle_end(reply)
-        columns, rows = [Column(*one) for one in end["columns"]], [*map(tuple, end["values"])]
+        columns, rows = [Column(*column) for column in end["columns"]], [*map(tuple, end["values"])]
         return Result(columns, end["tag"], rows=rows, rowcount=end["rows"], kept_rows=len(rows))
 
     def upload_rows(self, rows: pa.RecordBatch | None) -> None:
@@ -537,7 +537,7 @@ class NodeConnection(LinesConnection):
             self._hand_over(fields)
             return Result((), "HANDOVER")
         if "take" in fields:
-            rows = self._offers.fetch([Offer(**one) for one in fields["take"]], fields["part"])
+            rows = self._offers.fetch([Offer(**offer) for offer in fields["take"]], fields["part"])
             with rows:
                 return self._submit(batch, None, rows)
         # Imported lazily: it loads Arrow.

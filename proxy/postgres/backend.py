@@ -568,4 +568,4 @@ def _statements(sql: str) -> list[str]:
         head, tail = sql[: listed.start], sql[listed.end :].rstrip(" \t\r\n;")
         if ";" not in head + tail and _statements(short := f"{head}(0){tail}") == [short.strip()]:
             return [sql.strip(" \t\r\n;")]
-    return [one.text for one in split_script(sql).all_statements()]
+    return [statement.text for statement in split_script(sql).all_statements()]

@@ -172,5 +172,5 @@ def _ends_cheaply(state: ClientState, portals: dict[str, Portal]) -> bool:
     return (
         state.cursors.is_empty
         and state.settings.is_unchanged_in_transaction
-        and not any(one.result for one in portals.values())
+        and not any(portal.result for portal in portals.values())
     )

@@ -82,8 +82,8 @@ class Resolver:
     def _extra_sources(self, root: exp.Expr, ctes: dict[str, Columns]) -> Iterator[_Source]:
         """Yield the sources of an UPDATE … FROM or DELETE … USING other than its target."""
         using = root.args.get("from_") or root.args.get("using")
-        for one in [using.this] if isinstance(using, exp.From) else using or []:
-            yield self._source(one, ctes)
+        for table in [using.this] if isinstance(using, exp.From) else using or []:
+            yield self._source(table, ctes)
 
     def _ctes(self, node: exp.Expr, outer: dict[str, Columns]) -> dict[str, Columns]:
         """Return the columns of each CTE in scope, by case-folded name. Raises UnresolvedError if recursive."""
@@ -93,8 +93,8 @@ class Resolver:
             return found
         if clause.args.get("recursive"):
             raise UnresolvedError
-        for one in clause.expressions:
-            found[fold(one.alias)] = _renamed(self._query(one.this, found), one.args.get("alias"))
+        for cte in clause.expressions:
+            found[fold(cte.alias)] = _renamed(self._query(cte.this, found), cte.args.get("alias"))
         return found
 
     def _query(self, node: Any, outer: dict[str, Columns]) -> Columns:
@@ -128,17 +128,19 @@ class Resolver:
             if kind in ("SEMI", "ANTI"):
                 continue
             elements = self._elements(join.this, ctes)
-            merged = frozenset(fold(one.name) for one in join.args.get("using") or [])
+            merged = frozenset(fold(column.name) for column in join.args.get("using") or [])
             if str(join.args.get("method") or "").upper() == "NATURAL":
                 merged = _names(sources) & _names(elements)
             side = str(join.args.get("side") or "").upper()
             if merged and side in ("RIGHT", "FULL"):
-                theirs = {fold(name): origin for one in elements for name, origin in one.columns or ()}
+                theirs = {
+                    fold(name): origin for element in elements for name, origin in element.columns or ()
+                }
                 given = {
                     name: theirs.get(name, NO_ORIGIN) if side == "RIGHT" else NO_ORIGIN for name in merged
                 }
-                sources = [_with_origins(one, given) for one in sources]
-            sources = [*sources, *(replace(one, merged=one.merged | merged) for one in elements)]
+                sources = [_with_origins(source, given) for source in sources]
+            sources = [*sources, *(replace(element, merged=element.merged | merged) for element in elements)]
         return sources
 
     def _source(self, node: Any, ctes: dict[str, Columns]) -> _Source:
@@ -189,7 +191,7 @@ class Resolver:
             first = node.expressions[0]
             if isinstance(first, exp.Select):
                 return _array_of(self._query(first, ctes)[0][1])
-            kinds = {self._expression(one, sources, ctes).declared for one in node.expressions}
+            kinds = {self._expression(expression, sources, ctes).declared for expression in node.expressions}
             return _array_of(Origin(declared=kinds.pop())) if len(kinds) == 1 else NO_ORIGIN
         return NO_ORIGIN
 
@@ -219,13 +221,13 @@ def _expand_star(sources: Sequence[_Source], table: str) -> Columns:
         if not table or source.name == table:
             if source.columns is None:
                 raise UnresolvedError
-            found += [one for one in source.columns if table or fold(one[0]) not in source.merged]
+            found += [column for column in source.columns if table or fold(column[0]) not in source.merged]
     return found
 
 
 def _renamed(columns: Columns, alias: Any) -> Columns:
     """Return the columns as renamed by an alias such as `t(a, b)`."""
-    names = [one.name for one in alias.args.get("columns") or []] if alias is not None else []
+    names = [column.name for column in alias.args.get("columns") or []] if alias is not None else []
     return [
         (names[index] if index < len(names) else name, origin) for index, (name, origin) in enumerate(columns)
     ]

@@ -40,7 +40,9 @@ def client_columns(columns: Sequence[Column], found: Sequence[Origin], query: st
     """
     names = column_names(query, [column.name for column in columns])
     declared = [origin.declared for origin in found] if len(found) == len(columns) else [""] * len(columns)
-    return [Column(name, one.type, kind) for name, one, kind in zip(names, columns, declared, strict=True)]
+    return [
+        Column(name, column.type, kind) for name, column, kind in zip(names, columns, declared, strict=True)
+    ]
 
 
 def _resolve_uncached(context: Context, sql: str) -> tuple[Origin, ...]:

@@ -245,7 +245,9 @@ def merge_copy_data(messages: Sequence[Message]) -> list[Message]:
     found: list[Message] = []
     for kind, group in groupby(messages, type):
         if kind is CopyData:
-            found.append(CopyData(b"".join(one.data for one in group if isinstance(one, CopyData))))
+            found.append(
+                CopyData(b"".join(message.data for message in group if isinstance(message, CopyData)))
+            )
         else:
             found += group
     return found

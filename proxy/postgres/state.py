@@ -112,7 +112,8 @@ class ClientState:
         if not self.has_iso_intervals:
             return columns
         return [
-            replace(one, declared=ISO_INTERVAL) if one.type.startswith("INTERVAL") else one for one in columns
+            replace(column, declared=ISO_INTERVAL) if column.type.startswith("INTERVAL") else column
+            for column in columns
         ]
 
     def keyword_handle(self, keyword: str) -> Handle:

@@ -63,11 +63,11 @@ class _Shared:
 
     async def _close(self) -> None:
         """Flush the last responses and close all sockets, after the sessions have ended."""
-        tasks = [one.leave() for one in list(self.sockets)]
+        tasks = [connection.leave() for connection in list(self.sockets)]
         if tasks:
             await asyncio.wait(tasks, timeout=1.0)
-        for one in list(self.sockets):
-            one.abort()
+        for remaining in list(self.sockets):
+            remaining.abort()
 
 
 class QuackConnection(asyncio.Protocol):
@@ -109,7 +109,7 @@ class QuackConnection(asyncio.Protocol):
         pending = self._shared.pending
         if len(pending) >= self._server.limits.quack_sockets:
             self.listening.refused += 1
-            (pending.next_to_evict(lambda one: one._is_evictable) or self).abort()
+            (pending.next_to_evict(lambda connection: connection._is_evictable) or self).abort()
         if not transport.is_closing():
             pending.join(self, self._address)
             self._shared.sockets.add(self)

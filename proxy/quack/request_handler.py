@@ -65,7 +65,7 @@ class RequestHandler:
         self._queries: dict[int, Query] = {}
         self._tasks: set[asyncio.Task[None]] = set()
         attachment.has_rows_open = lambda: any(
-            not one.batches.is_done for one in list(self._queries.values())
+            not query.batches.is_done for query in list(self._queries.values())
         )
         attachment.over.add_done_callback(lambda over: self._close_all(over.result()))
 
@@ -279,7 +279,7 @@ class RequestHandler:
     async def _receive_upload(self, request: wire.SendDataRequest) -> None:
         """Handle SEND_DATA: store a batch in its stream, and let the statement run once all streams have ended."""
         query = next(
-            (one for one in reversed(self._queries.values()) if request.stream_id in one.streams), None
+            (query for query in reversed(self._queries.values()) if request.stream_id in query.streams), None
         )
         if query is None:
             raise OperationalError("no statement is reading a stream with this id", sqlstate="08P01")
@@ -297,7 +297,7 @@ class RequestHandler:
             if not query.arrived.is_set():
                 self._close(query, error)
             raise query.failure or error from None
-        if all(one.has_ended for one in query.streams.values()):
+        if all(stream.has_ended for stream in query.streams.values()):
             query.arrived.set()
 
     # Cancellation and cleanup.
@@ -311,7 +311,7 @@ class RequestHandler:
             self._close(query, interrupted())
         query.is_cancelled = True
         # Interrupting the next batch would fail the session's transaction and its latest statement.
-        has_others = any(one is not query and not one.batches.is_done for one in self._queries.values())
+        has_others = any(other is not query and not other.batches.is_done for other in self._queries.values())
         if is_meant or not query.has_given_rows or not (has_others or self.attachment.in_transaction):
             self.attachment.interrupt(query)
 
@@ -325,9 +325,9 @@ class RequestHandler:
         query.arrived.set()
 
         def close() -> None:
-            for one in (*query.streams.values(), query.rows):
-                if one is not None:
-                    one.close()
+            for resource in (*query.streams.values(), query.rows):
+                if resource is not None:
+                    resource.close()
 
         if not was_done:
             self.attachment.call(close).add_done_callback(asyncio.Future.exception)

@@ -77,7 +77,7 @@ class Runner:
         """
         if is_clients_own and self._defers_transaction(sql):
             return success(self._version)
-        *earlier, last = [one.text for one in several_statements(sql)] or [sql]
+        *earlier, last = [statement.text for statement in several_statements(sql)] or [sql]
         with ExitStack() as on_failure:
             first = None
             for text in earlier:
@@ -131,7 +131,7 @@ class Runner:
             resolved = self._session.resolution(text)
             columns = self._session.describe(text if resolved is None else resolved.text).columns
         columns = columns or (COUNT,)
-        return [wire.logical_type(one.type) for one in columns], [one.name for one in columns]
+        return [wire.logical_type(column.type) for column in columns], [column.name for column in columns]
 
     def run_with_streams(self, sql: str, calls: Sequence[Call], streams: Mapping[str, Stream]) -> Rows:
         """Run a statement over the rows that the client has finished uploading, and return its result.
@@ -148,7 +148,8 @@ class Runner:
         # Rows passed to `execute` can be read only once, and only while the statement starts.
         with ExitStack() as cleanup:
             names = {
-                key: self._materialize(one, at, cleanup) for at, (key, one) in enumerate(streams.items())
+                key: self._materialize(stream, at, cleanup)
+                for at, (key, stream) in enumerate(streams.items())
             }
             text = _with_relations(sql, calls, [f"(FROM {names[call.stream_id]})" for call in calls])
             result = self._execute_internal(to_duckraft_syntax(text))

@@ -78,7 +78,7 @@ class Sessions:
 
 def common_version(request: wire.ConnectionRequest) -> int:
     """Return the newest protocol version that both sides support. Raises NotSupportedError."""
-    common = [one for one in wire.VERSIONS if request.min_version <= one <= request.max_version]
+    common = [version for version in wire.VERSIONS if request.min_version <= version <= request.max_version]
     if not common:
         known = " and ".join(map(str, wire.VERSIONS))
         raise NotSupportedError(f"Unsupported Quack version - server only supports versions {known} of quack")

@@ -56,7 +56,7 @@ def find_calls(sql: str) -> list[Call]:
         if lexeme.upper != _FUNCTION or lexemes[at + 1].text != "(":
             continue
         closing = matching_parenthesis(lexemes, at + 1)
-        head = [one.upper or one.text for one in lexemes[at + 3 : at + 8]]
+        head = [lexeme.upper or lexeme.text for lexeme in lexemes[at + 3 : at + 8]]
         is_typed = head == [",", "NULL", "::", "STRUCT", "("]
         typed_to = matching_parenthesis(lexemes, at + 7) if is_typed else None
         if closing is None or typed_to is None or (stream_id := lexemes[at + 2].string) is None:

@@ -56,10 +56,10 @@ def _read_value(path: Path, key: str, value: Any) -> Any:
     kind = setting.kind
     values = value if kind.is_list else [value]
     # Compare exact types, because `bool` is a subclass of `int`.
-    if not isinstance(values, list) or any(type(one) not in kind.in_toml for one in values):
+    if not isinstance(values, list) or any(type(item) not in kind.in_toml for item in values):
         raise _config_error(path, f'"{key}" must be {kind.expected}')
     try:
-        converted = [kind.converter.convert(one, None, None) for one in values]
+        converted = [kind.converter.convert(item, None, None) for item in values]
     except click.BadParameter as error:
         raise _config_error(path, f'"{key}" must be {kind.expected}: {error.message}') from None
     if kind.is_list:
@@ -123,7 +123,7 @@ def node_options(given: Mapping[str, Any], file: Path | None) -> NodeOptions:
 
 def _split_commas(texts: Iterable[str]) -> tuple[str, ...]:
     """Flatten comma-separated lists into their items."""
-    return tuple(one for text in texts for one in text.split(","))
+    return tuple(part for text in texts for part in text.split(","))
 
 
 def _etcd(values: Mapping[str, Any]) -> EtcdOptions | None:

@@ -127,7 +127,7 @@ class LocalNode:
         """Return how many of the groups with files on this node lack a running process."""
         data = self.settings.get("data")
         stored = 0 if data is None else len(list(Path(data, GROUPS_NAME).glob("*")))
-        return max(0, stored - sum(one.state is ProcessState.RUNNING for one in self.group_processes))
+        return max(0, stored - sum(process.state is ProcessState.RUNNING for process in self.group_processes))
 
     @property
     def was_removed(self) -> bool:

@@ -60,7 +60,7 @@ class Process:
                     for id_ in map(int, (task / "children").read_text().split())
                     if (fields := _stat_fields(id_)) and Path(f"/proc/{id_}/comm").read_text().strip() != but
                 ]
-        return [one for one in found if one.state is not ProcessState.STOPPED]
+        return [process for process in found if process.state is not ProcessState.STOPPED]
 
     def send(self, number: signal.Signals) -> bool:
         """Send a signal. Return False if the process has ended."""

@@ -51,7 +51,7 @@ class _Address(_TextType):
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> str:
         """Validate an address, or each of a comma-separated list, and return the text in canonical form."""
         several = value.split(",") if self._takes_several else [value]
-        return ",".join(self._convert_one(one.strip(), param, ctx) for one in several)
+        return ",".join(self._convert_one(part.strip(), param, ctx) for part in several)
 
     def _convert_one(self, value: str, param: click.Parameter | None, ctx: click.Context | None) -> str:
         """Return one address in canonical form, or fail with click's usage error if it is invalid."""
@@ -77,7 +77,7 @@ class _EndPoints(_TextType):
         from duckraft.engine.consensus.api import check_url
         from duckraft.engine.errors import ProgrammingError
 
-        urls = [one.strip() for one in value.split(",")]
+        urls = [part.strip() for part in value.split(",")]
         try:
             for url in urls:
                 check_url(url)
@@ -111,7 +111,9 @@ LISTENERS = Kind(
 END_POINTS = Kind('a list of "http://HOST:PORT" strings', "URL", _EndPoints(), is_list=True)
 FILE = Kind("a file path", "FILE", click.Path(path_type=Path))
 DIRECTORY = Kind("a directory path", "DIR", click.Path(path_type=Path))
-DIALECT = Kind('"duckdb" or "postgresql"', "duckdb/postgresql", click.Choice([one.value for one in Dialect]))
+DIALECT = Kind(
+    '"duckdb" or "postgresql"', "duckdb/postgresql", click.Choice([dialect.value for dialect in Dialect])
+)
 COUNT = Kind("a positive integer", "N", click.IntRange(min=1), (int,))
 SECONDS = Kind("a number of seconds", "SECONDS", click.FloatRange(min=0), (int, float))
 SWITCH = Kind("true or false", "", click.BOOL, (bool,))

@@ -62,7 +62,7 @@ class Copy:
     @property
     def table(self) -> str:
         """Return the table's name as written, without the column list."""
-        end = next((one.start for one in significant(self.subject) if one.text == "("), None)
+        end = next((lexeme.start for lexeme in significant(self.subject) if lexeme.text == "("), None)
         return self.subject[:end]
 
 
@@ -236,7 +236,7 @@ def _import(shell: Interpreter, words: list[str]) -> None:
     listed, options = (
         ("", "")
         if sample is None
-        else _clauses_from_header(shell, sample, [one.name for one in columns], delimiter)
+        else _clauses_from_header(shell, sample, [column.name for column in columns], delimiter)
     )
     _copy(shell, [f"{table}{listed} FROM {quote_string(file)}{options}"])
 

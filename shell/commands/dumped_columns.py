@@ -96,13 +96,13 @@ def _variant(query: Query, table: str, name: str) -> DumpedColumn:
     Raises NotSupportedError if a value is an object or an array.
     """
     found = query(f"SELECT DISTINCT variant_typeof({name}) FROM {table} WHERE {name} IS NOT NULL ORDER BY 1")
-    type_names = [str(one) for (one,) in found]
-    if any(one.startswith(("OBJECT", "ARRAY")) for one in type_names):
+    type_names = [str(type_name) for (type_name,) in found]
+    if any(type_name.startswith(("OBJECT", "ARRAY")) for type_name in type_names):
         raise _undumpable_error(table, name)
     sent = f"CAST({name} AS STRUCT(kind VARCHAR, text VARCHAR))"
     cases = "".join(
-        f" WHEN {quote_string(one)} THEN CAST(CAST(({sent}).text AS {_VARIANT_TYPE_NAMES.get(one, one)}) AS VARIANT)"
-        for one in type_names
+        f" WHEN {quote_string(name)} THEN CAST(CAST(({sent}).text AS {_VARIANT_TYPE_NAMES.get(name, name)}) AS VARIANT)"
+        for name in type_names
     )
     packed = f"struct_pack(kind := variant_typeof({name}), text := CAST({name} AS VARCHAR))"
     return DumpedColumn(

@@ -25,10 +25,10 @@ def overview(commands: Sequence[Command], columns: int | None) -> str:
     for group in Group:
         members = [command for command in commands if command.group is group]
         lines += ["", group]
-        for one in members:
-            usage = f"{_GAP}{one.usage:{width}}{_GAP}"
-            space = len(one.help) if columns is None else max(columns - len(usage), _MIN_WIDTH)
-            lines.append(usage + f"\n{' ' * len(usage)}".join(wrap(one.help, space)))
+        for member in members:
+            usage = f"{_GAP}{member.usage:{width}}{_GAP}"
+            space = len(member.help) if columns is None else max(columns - len(usage), _MIN_WIDTH)
+            lines.append(usage + f"\n{' ' * len(usage)}".join(wrap(member.help, space)))
     return "\n".join(
         [*lines, "", "Use \\? COMMAND for details on a command, and \\h for help on SQL statements."]
     )
@@ -48,9 +48,10 @@ def statements() -> dict[str, StatementHelp]:
     from duckraft.engine.api import registry
 
     admin = (
-        StatementHelp(" ".join(one.words), one.notation, one.help, one.example) for one in registry.COMMANDS
+        StatementHelp(" ".join(command.words), command.notation, command.help, command.example)
+        for command in registry.COMMANDS
     )
-    return {one.name: one for one in (*SQL_STATEMENTS, *admin)}
+    return {entry.name: entry for entry in (*SQL_STATEMENTS, *admin)}
 
 
 def _show_statement_help(shell: Interpreter, words: list[str]) -> None:
@@ -61,8 +62,8 @@ def _show_statement_help(shell: Interpreter, words: list[str]) -> None:
         shell.output.text(f"Use \\h STATEMENT for help on one of these:\n{names}")
         return
     wanted = " ".join(words).upper().split()
-    found = [one for name, one in known.items() if name.split()[: len(wanted)] == wanted]
-    found = found or [one for name, one in known.items() if set(wanted) <= set(name.split())]
+    found = [entry for name, entry in known.items() if name.split()[: len(wanted)] == wanted]
+    found = found or [entry for name, entry in known.items() if set(wanted) <= set(name.split())]
     if not found:
         near = difflib.get_close_matches(" ".join(wanted), known, n=1)
         suggestion = f"did you mean {near[0]}? " if near else ""

@@ -40,7 +40,12 @@ def startup_script() -> Path:
 def read_options(parameters: Iterable[click.Parameter]) -> dict[str, Any]:
     """Read the `[shell]` options of `config.toml`, keyed by click's parameter names. Raises ProgrammingError."""
     path, section = _section("shell")
-    named = {option.lstrip("-"): one for one in parameters for option in one.opts if option.startswith("--")}
+    named = {
+        option.lstrip("-"): parameter
+        for parameter in parameters
+        for option in parameter.opts
+        if option.startswith("--")
+    }
     found = {}
     for key, value in section.items():
         name = key.replace("_", "-")

@@ -112,7 +112,7 @@ class ArrowBatch(Batch):
 
     def concat(self, others: Sequence[ArrowBatch]) -> Batch:
         """Return one batch of these rows followed by those of `others`."""
-        return ArrowBatch(pa.concat_batches([self._rows, *(one._rows for one in others)]), self._printer)
+        return ArrowBatch(pa.concat_batches([self._rows, *(batch._rows for batch in others)]), self._printer)
 
     def texts(self) -> Sequence[Texts]:
         """Have DuckDB format each column, and return the columns of strings."""
@@ -137,8 +137,10 @@ class ArrowBatch(Batch):
     def joined(self, columns: Sequence[Texts], between: Sequence[str]) -> str:
         """Join all rows into one string, with each row's cells interleaved with the separators `between`."""
         arrays = [
-            one.array if isinstance(one, ArrowTexts) else _array(text or "" for text in one.to_list())
-            for one in columns
+            column.array
+            if isinstance(column, ArrowTexts)
+            else _array(text or "" for text in column.to_list())
+            for column in columns
         ]
         pc = _compute()
         before, *inner, after = map(_scalar, between)

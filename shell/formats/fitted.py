@@ -70,7 +70,7 @@ def render(
     gap_after = sum(map(len, top)) if bottom else None
     yield "".join(_lines(fitting, widths, gap_after, null, style))
     rows_shown = sum(map(len, chain(top, bottom)))
-    columns_shown = sum(not one.gap for one in fitting)
+    columns_shown = sum(not column.gap for column in fitting)
     footer = _count(count, rows_shown, "row")
     if columns_shown < len(columns):
         footer += f"; {_count(len(columns), columns_shown, 'column')}: \\x shows all"
@@ -83,7 +83,7 @@ def fits_all_columns(columns: Sequence[Column], rows: Batch, style: Style, scree
     """Return whether a table that begins with these rows can show all columns."""
     shown = _columns(columns, [rows.part(0, min(len(rows), screen.max_rows or len(rows)))])
     fitting, _ = fit(shown, show_controls(style.null_or("NULL")), screen.width)
-    return not any(one.gap for one in fitting)
+    return not any(column.gap for column in fitting)
 
 
 def _count(count: int, shown: int, what: str) -> str:

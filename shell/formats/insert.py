@@ -44,7 +44,7 @@ def render(columns: Sequence[Column], batches: Iterable[Batch], style: Style) ->
                 .changed(_NEEDS_ESCAPE, _escaped_literal)
                 for texts, bare in zip(part.texts(), is_bare, strict=True)
             ]
-            rows = part.joined([one.filled("NULL") for one in literals], between)
+            rows = part.joined([column.filled("NULL") for column in literals], between)
             yield rows if count else f"INSERT INTO {style.table}{names} VALUES{rows[1:]}"
             start += len(part)
             count += len(part)

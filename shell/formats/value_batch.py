@@ -62,7 +62,7 @@ class ValueBatch(Batch):
 
     def concat(self, others: Sequence[ValueBatch]) -> Batch:
         """Return one batch of these rows followed by those of `others`."""
-        return ValueBatch([row for one in (self, *others) for row in one._rows], self._encoders)
+        return ValueBatch([row for batch in (self, *others) for row in batch._rows], self._encoders)
 
     def texts(self) -> Sequence[Texts]:
         """Format each non-NULL value with its column's encoder, and return the columns of strings."""
@@ -75,4 +75,6 @@ class ValueBatch(Batch):
         """Join all rows into one string, with each row's cells interleaved with the separators `between`."""
         # The operator % is by far the fastest way to lay out a row.
         template = "%s".join(text.replace("%", "%%") for text in between)
-        return "".join([template % row for row in zip(*(one.to_list() for one in columns), strict=True)])
+        return "".join(
+            [template % row for row in zip(*(column.to_list() for column in columns), strict=True)]
+        )

@@ -88,11 +88,11 @@ class ShellCompleter(Completer):
             case Names.SCHEMAS:
                 yield from (Candidate(schema, "schema") for schema in _schemas(names.relations))
             case Names.FUNCTIONS:
-                yield from (Candidate(one.name, one.signature) for one in names.functions)
+                yield from (Candidate(function.name, function.signature) for function in names.functions)
             case Names.COMMANDS:
                 yield from (Candidate(text, meaning) for text, meaning in spellings().items())
             case Names.STATEMENTS:
-                yield from (Candidate(name, one.help) for name, one in statements().items())
+                yield from (Candidate(name, statement.help) for name, statement in statements().items())
 
     def _candidates(self, cursor: Cursor) -> Iterator[Candidate]:
         """Yield all candidates for a position in a statement, without filtering by the typed prefix."""
@@ -116,13 +116,13 @@ class ShellCompleter(Completer):
             case Expected.RELATION:
                 yield from _admin_words(cursor)
                 _, expressions = sources_at(cursor.statement, cursor.offset, names.columns)
-                yield from (Candidate(names.quoted(one.name), "WITH") for one in expressions.values())
+                yield from (Candidate(names.quoted(cte.name), "WITH") for cte in expressions.values())
                 yield from names.tables
                 if cursor.typed:
                     yield from (
-                        Candidate(f"{one.name}(", one.signature, CALL)
-                        for one in names.functions
-                        if one.gives_table
+                        Candidate(f"{function.name}(", function.signature, CALL)
+                        for function in names.functions
+                        if function.gives_table
                     )
             case Expected.EXPRESSION:
                 yield from _admin_words(cursor)
@@ -134,12 +134,12 @@ class ShellCompleter(Completer):
         if not qualifier:
             return
         sources, _ = sources_at(cursor.statement, cursor.offset, names.columns)
-        matched = [one for one in sources if one.columns and [fold(one.name)] == qualifier]
+        matched = [source for source in sources if source.columns and [fold(source.name)] == qualifier]
         for source in matched:
             yield from (Candidate(names.quoted(column.name), column.type) for column in source.columns)
-        for one in names.relations if not matched else ():
-            if fold(one.schema) == qualifier[-1]:
-                yield Candidate(names.quoted(one.name), one.kind)
+        for relation in names.relations if not matched else ():
+            if fold(relation.schema) == qualifier[-1]:
+                yield Candidate(names.quoted(relation.name), relation.kind)
 
     def _expression(self, cursor: Cursor) -> Iterator[Candidate]:
         """Yield the candidates in an expression: join conditions, columns, table aliases, keywords and functions."""
@@ -152,7 +152,7 @@ class ShellCompleter(Completer):
                 yield Candidate(names.quoted(column.name), f"{column.type} · {source.name}", COLUMN)
         if not sources and cursor.typed:
             yield from names.all_columns
-        yield from (Candidate(names.quoted(one.name), "table", ALIAS) for one in sources if one.name)
+        yield from (Candidate(names.quoted(source.name), "table", ALIAS) for source in sources if source.name)
         yield from _phrases(CLAUSES, cursor)
         if cursor.typed:
             yield from names.calls
@@ -193,7 +193,7 @@ def _join_conditions(sources: Sequence[Source]) -> Iterator[str]:
 
 def _schemas(relations: Iterable[Relation]) -> list[str]:
     """Return the sorted, distinct schema names of the relations."""
-    return sorted({one.schema for one in relations})
+    return sorted({relation.schema for relation in relations})
 
 
 def _files(typed: str) -> Iterator[Candidate]:

@@ -82,7 +82,7 @@ def cursor_in(text: str, offset: int) -> Cursor:
             lexemes.append(lexeme)
     statement = [lexeme for lexeme in lexemes if lexeme.kind is not Kind.COMMENT]
     before = [lexeme for lexeme in statement if lexeme.start < offset]
-    touched = next((one for one in lexemes if one.start < offset <= one.end), None)
+    touched = next((lexeme for lexeme in lexemes if lexeme.start < offset <= lexeme.end), None)
     if touched is None:
         return Cursor(_expected_after(before), statement, before, "", 0, offset)
     typed, is_at_end = text[touched.start : offset], offset == touched.end

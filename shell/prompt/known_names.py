@@ -64,28 +64,28 @@ class Names:
     def _by_name(self) -> dict[tuple[str, ...], Relation]:
         """Return the relations keyed by (schema, name) and by bare name, for which `main` takes precedence."""
         found: dict[tuple[str, ...], Relation] = {}
-        for one in (*self.relations, *self.temporary):
-            schema, name = fold(one.schema), fold(one.name)
-            found[schema, name] = one
+        for relation in (*self.relations, *self.temporary):
+            schema, name = fold(relation.schema), fold(relation.name)
+            found[schema, name] = relation
             if schema == "main" or (name,) not in found:  # Temporary tables come last and shadow the rest.
-                found[name,] = one
+                found[name,] = relation
         return found
 
     @cached_property
     def tables(self) -> list[Candidate]:
         """Return the table and view names as tab completions, qualified and quoted as needed."""
         return [
-            Candidate(self._sql_name(one), one.kind, weight=one.kind == "system table")
-            for one in (*self.temporary, *self.relations)
+            Candidate(self._sql_name(relation), relation.kind, weight=relation.kind == "system table")
+            for relation in (*self.temporary, *self.relations)
         ]
 
     @cached_property
     def all_columns(self) -> list[Candidate]:
         """Return the columns of all user tables as tab completions, for a statement that names no table yet."""
         tables_by_column: dict[str, list[str]] = {}
-        for one in (*self.temporary, *self.relations):
-            for column in one.columns if one.kind != "system table" else ():
-                tables_by_column.setdefault(column.name, []).append(one.name)
+        for relation in (*self.temporary, *self.relations):
+            for column in relation.columns if relation.kind != "system table" else ():
+                tables_by_column.setdefault(column.name, []).append(relation.name)
         return [
             Candidate(self.quoted(name), tables[0] if len(tables) == 1 else f"{len(tables)} tables", COLUMN)
             for name, tables in tables_by_column.items()
@@ -94,7 +94,7 @@ class Names:
     @cached_property
     def calls(self) -> list[Candidate]:
         """Return the SQL function names as tab completions, each with its opening parenthesis."""
-        return [Candidate(f"{one.name}(", one.signature, CALL) for one in self.functions]
+        return [Candidate(f"{function.name}(", function.signature, CALL) for function in self.functions]
 
     def prepare(self) -> None:
         """Compute the cached properties now, so that no keystroke has to wait for them."""
@@ -130,9 +130,9 @@ def read_version(query: Query) -> int:
 def tables_of(catalog: Catalog) -> list[Relation]:
     """Return the tables of an embedded database directly from its catalog."""
     return [
-        Relation(one.schema, one.name, "table", one.columns)
-        for one in catalog.listed_tables()
-        if one.schema != SCHEMA
+        Relation(table.schema, table.name, "table", table.columns)
+        for table in catalog.listed_tables()
+        if table.schema != SCHEMA
     ]
 
 
@@ -162,7 +162,9 @@ def system_tables() -> list[Relation]:
     for full_name in registry.system_tables():
         schema, _, name = full_name.partition(".")
         columns = LISTS[name].columns if name in LISTS else ()
-        found.append(Relation(schema, name, "system table", [Column(one.name, one.type) for one in columns]))
+        found.append(
+            Relation(schema, name, "system table", [Column(column.name, column.type) for column in columns])
+        )
     return found
 
 
@@ -219,7 +221,7 @@ def _read_relations(query: Query, kind: str, condition: str) -> list[Relation]:
 def _relations(kind: str, rows: Iterable[Row]) -> list[Relation]:
     """Build relations from rows of schema, name, column names and column types."""
     return [
-        Relation(schema, name, kind, [Column(*one) for one in zip(names, types, strict=True)])
+        Relation(schema, name, kind, [Column(*pair) for pair in zip(names, types, strict=True)])
         for schema, name, names, types in rows
     ]
 

@@ -80,7 +80,8 @@ def sources_at(
         if group.start < 0 or _word(part, 0) in _FIRST_OF_A_QUERY:
             found.append(_sources(part, ctes, lookup))
         group = next(
-            (one for one in group.items if isinstance(one, _Group) and one.start < offset <= one.end), None
+            (item for item in group.items if isinstance(item, _Group) and item.start < offset <= item.end),
+            None,
         )
     return [source for level in reversed(found) for source in level], ctes
 
@@ -236,22 +237,22 @@ def _columns_of(group: _Group, ctes: Mapping[str, Source], lookup: Lookup) -> tu
     if select is None:
         return everything
     return tuple(
-        column for one in _select_list(items[select + 1 :]) for column in _columns_selected(one, sources)
+        column for entry in _select_list(items[select + 1 :]) for column in _columns_selected(entry, sources)
     )
 
 
 def _select_list(items: Sequence[Lexeme | _Group]) -> Iterator[list[Lexeme | _Group]]:
     """Yield the expressions of a select list."""
-    one: list[Lexeme | _Group] = []
+    entry: list[Lexeme | _Group] = []
     for index, item in enumerate(items):
         if _word(items, index) in ("FROM", *_END_OF_TABLES):
             break
         if _symbol(items, index) == ",":
-            yield one
-            one = []
+            yield entry
+            entry = []
         else:
-            one.append(item)
-    yield one
+            entry.append(item)
+    yield entry
 
 
 def _columns_selected(one: Sequence[Lexeme | _Group], sources: Sequence[Source]) -> Iterator[Column]:

@@ -126,12 +126,12 @@ def _running(now: Sample, lines: int, columns: int) -> RenderableType:
     for _ in range(2 if wide else 0):
         grid.add_column(no_wrap=True, overflow="ellipsis", max_width=columns // 4)
     grid.add_column(no_wrap=True, overflow="ellipsis", ratio=1)
-    for one in now.running[:lines]:
-        cells: list[RenderableType] = [f"{max(one.age_s, 0):,.1f} s"]
+    for statement in now.running[:lines]:
+        cells: list[RenderableType] = [f"{max(statement.age_s, 0):,.1f} s"]
         if wide:
-            who = f"{one.node} {one.session}" + (f" {one.user}" if one.user else "")
-            cells += [show_controls(who), Text(one.state, _STATES.get(one.state, "green"))]
-        grid.add_row(*cells, show_controls(" ".join(one.statement.split())))
+            who = f"{statement.node} {statement.session}" + (f" {statement.user}" if statement.user else "")
+            cells += [show_controls(who), Text(statement.state, _STATES.get(statement.state, "green"))]
+        grid.add_row(*cells, show_controls(" ".join(statement.statement.split())))
     return grid
 
 

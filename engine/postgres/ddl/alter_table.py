@@ -233,7 +233,7 @@ def _parse_add_column(text: str, reader: Reader, start: int, column: str, edits:
         else:
             continue
         edits.append(Edit(lexemes[at].start, lexemes[at + constraint.count(" ")].end, ""))
-    if numbering is not None and all(one.startswith("ADD UNIQUE") for one in later):
+    if numbering is not None and all(action.startswith("ADD UNIQUE") for action in later):
         later.insert(0, f"ALTER {quoted} SET NOT NULL")
     return _Action(composed_of(text, edits), column, adds=True, numbering=numbering, after=tuple(later))
 

@@ -83,7 +83,8 @@ class CreateTable(Statement):
             part: f" DEFAULT nextval({quote_string(name)}) NOT NULL" for part, name in sequences.items()
         }
         composed = composed_of(
-            self._sql, (Edit(one.start, one.end, one.type + defaults.get(one, "")) for one in self._parts)
+            self._sql,
+            (Edit(part.start, part.end, part.type + defaults.get(part, "")) for part in self._parts),
         )
         with in_statement(composed):
             return self._state.run(composed.sql)

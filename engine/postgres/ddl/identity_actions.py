@@ -82,7 +82,9 @@ def drop_unused(state: PostgresClient, sequence: Sequence) -> None:
     gateway = state.session.context.gateway
     state.session.catch_up()
     drawn = (
-        one for table in gateway.catalog.listed_tables() for one in column_sequences(gateway, table).values()
+        used
+        for table in gateway.catalog.listed_tables()
+        for used in column_sequences(gateway, table).values()
     )
-    if all(one.key != sequence.key for one in drawn):
+    if all(used.key != sequence.key for used in drawn):
         drop_sequence(state, sequence)

@@ -90,7 +90,9 @@ class CreateIndex(Statement):
             ).fetchall()
         }
         return next(
-            one for number in count() if fold(one := f"{self._index.stem}{number or ''}") not in taken
+            candidate
+            for number in count()
+            if fold(candidate := f"{self._index.stem}{number or ''}") not in taken
         )
 
 

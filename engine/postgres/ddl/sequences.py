@@ -119,8 +119,8 @@ def _dependent_columns(state: PostgresClient, sequence: Sequence) -> list[tuple[
     return [
         (table, column)
         for table in gateway.catalog.listed_tables()
-        for column, one in column_sequences(gateway, table).items()
-        if one.key == sequence.key
+        for column, used in column_sequences(gateway, table).items()
+        if used.key == sequence.key
     ]
 
 

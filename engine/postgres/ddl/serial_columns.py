@@ -57,7 +57,7 @@ def identity_at(lexemes: list[Lexeme], index: int) -> SerialSpec | None:
     """Parse the GENERATED … AS IDENTITY clause at `index`, or return None."""
     for identity in _IDENTITIES:
         after = index + len(identity)
-        if [one.upper for one in lexemes[index:after]] == identity:
+        if [lexeme.upper for lexeme in lexemes[index:after]] == identity:
             return replace(_identity(lexemes, index, after), identity=" ".join(identity[1:-2]))
     return None
 
@@ -95,7 +95,9 @@ def make_sequence(
     state.session.catch_up()
     names = ((*schema, f"{last}_{column}_seq{number or ''}") for number in count())
     free = (
-        one for one in names if sequence_named(context, one) is None and table_named(context, one) is None
+        candidate
+        for candidate in names
+        if sequence_named(context, candidate) is None and table_named(context, candidate) is None
     )
     name = ".".join(map(quote_identifier, engine_name_of(state, numbering.sequence or next(free))))
     state.run(f"CREATE SEQUENCE {name} {numbering.options}")

@@ -173,7 +173,14 @@ def _is_missing(state: PostgresClient, name: str) -> bool:
 def _definition(state: PostgresClient, name: str) -> str:
     """Return the DDL of the user-defined type `name`, or an empty string if there is none."""
     definitions = state.session.context.gateway.catalog.definitions
-    return next((one.sql for one in definitions if one.kind == "TYPE" and fold(one.name) == name), "")
+    return next(
+        (
+            definition.sql
+            for definition in definitions
+            if definition.kind == "TYPE" and fold(definition.name) == name
+        ),
+        "",
+    )
 
 
 def _warning(message: str, detail: str) -> Notice:

@@ -175,7 +175,7 @@ def _type(lexemes: list[Lexeme], start: int, last: int) -> tuple[str, int]:
     start += 2 if start + 2 < last and lexemes[start + 1].text == "." else 0
     end = _end_of_type(lexemes, start + 1, last)
     words = " ".join(
-        fold(one.identifier) for one in lexemes[start:end] if one.kind in (Kind.WORD, Kind.QUOTED)
+        fold(lexeme.identifier) for lexeme in lexemes[start:end] if lexeme.kind in (Kind.WORD, Kind.QUOTED)
     )
     if end + 1 < last and lexemes[end].text == "[" and lexemes[end + 1].text == "]":
         end += 2

@@ -29,8 +29,8 @@ def is_column(lexemes: list[Lexeme], first: int, last: int) -> bool:
     """Return whether the span is just a name, which may be qualified."""
     names, dots = lexemes[first:last:2], lexemes[first + 1 : last : 2]
     return (last - first) % 2 == 1 and (
-        all(one.kind in (Kind.WORD, Kind.QUOTED) for one in names)
-        and all(one.text == "." for one in dots)
+        all(lexeme.kind in (Kind.WORD, Kind.QUOTED) for lexeme in names)
+        and all(lexeme.text == "." for lexeme in dots)
         and lexemes[first].upper
         not in ("NULL", "TRUE", "FALSE", "CURRENT_DATE", "CURRENT_TIMESTAMP", "DEFAULT")
     )
@@ -71,7 +71,7 @@ def end_of_primary(lexemes: list[Lexeme], start: int) -> int:
             index = closing(lexemes, index) + 1
         elif text == "." or lexemes[index].upper == "COLLATE":
             index += 2
-        elif [one.upper for one in lexemes[index : index + 3]] == ["AT", "TIME", "ZONE"]:
+        elif [lexeme.upper for lexeme in lexemes[index : index + 3]] == ["AT", "TIME", "ZONE"]:
             index = end_of_primary(lexemes, index + 3)
         else:
             return index
@@ -88,7 +88,7 @@ def end_of_type(lexemes: list[Lexeme], start: int) -> int:
             (
                 more
                 for more in _TYPE_CONTINUATIONS
-                if tuple(one.upper for one in lexemes[index : index + len(more)]) == more
+                if tuple(lexeme.upper for lexeme in lexemes[index : index + len(more)]) == more
             ),
             (),
         )

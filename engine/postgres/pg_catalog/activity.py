@@ -89,12 +89,12 @@ def _lock_rows(gateway: Gateway) -> Iterator[Row]:
 def _prepared_rows(gateway: Gateway) -> Iterator[Row]:
     """Yield the prepared transactions stored in the shards, so that a replica without their locks lists them too."""
     if gateway.catalog.prepares:
-        for one in gateway.transactions.prepared.stored(gateway.instance):
+        for head in gateway.transactions.prepared.stored(gateway.instance):
             yield (
-                int(one.transaction[:16], 16),
-                public_name(one.name),
-                _utc_datetime(one.at),
-                one.owner.user or SYSTEM_ROLE,
+                int(head.transaction[:16], 16),
+                public_name(head.name),
+                _utc_datetime(head.at),
+                head.owner.user or SYSTEM_ROLE,
             )
 
 

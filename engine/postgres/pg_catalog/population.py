@@ -191,9 +191,9 @@ def _materialized(gateway: Gateway) -> static.Columns:
     return static.columns(
         "view_schema:VARCHAR view_name:VARCHAR query:VARCHAR is_populated:BOOLEAN",
         [
-            (*key, one.query, one.is_populated)
-            for key, one in gateway.catalog.options.items()
-            if one.query or one.is_incremental
+            (*key, options.query, options.is_populated)
+            for key, options in gateway.catalog.options.items()
+            if options.query or options.is_incremental
         ],
     )
 

@@ -94,12 +94,15 @@ def _row_and_column_security(access: Access) -> dict[str, Columns]:
     return {
         "source_row_security": columns(
             f"{table} is_enabled:BOOLEAN is_forced:BOOLEAN options:VARCHAR[]",
-            [(*key[1:], one.is_enabled, one.is_forced, _view_options(one)) for key, one in secured],
+            [
+                (*key[1:], security.is_enabled, security.is_forced, _view_options(security))
+                for key, security in secured
+            ],
         ),
         "source_policies": columns(
             f"{table} oid:UINTEGER policy:VARCHAR command:VARCHAR letter:VARCHAR is_permissive:BOOLEAN"
             " roles:VARCHAR[] role_oids:UINTEGER[] qual:VARCHAR with_check:VARCHAR",
-            [(*key[1:], *_policy(key, policy)) for key, one in secured for policy in one.policies],
+            [(*key[1:], *_policy(key, policy)) for key, security in secured for policy in security.policies],
         ),
         "source_column_grants": columns(
             f"{table} column_name:VARCHAR role:VARCHAR privileges:VARCHAR[] letters:VARCHAR members:VARCHAR[]",
@@ -138,7 +141,7 @@ def _column_grants(access: Access) -> Iterator[Row]:
     """Yield a row per column and grantee, with its privileges, its ACL item and the roles that can use them."""
     for (kind, schema, name), granted in access.grants.items():
         for role, privileges in granted.items() if kind.startswith(COLUMN) else ():
-            members = [one for one in access.roles if role in access.effective_roles(one)]
+            members = [member for member in access.roles if role in access.effective_roles(member)]
             item = _acl_item(access, (RELATION, schema, name), role, privileges)
             yield schema, name, kind.removeprefix(COLUMN), role, sorted(map(str, privileges)), item, members
 

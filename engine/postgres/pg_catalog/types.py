@@ -67,8 +67,10 @@ _SCALARS = (
     PgType(JSONB, "jsonb", 3807, -1, "U"),
 )
 _VECTORS = (PgType(INT2VECTOR, "int2vector", 1006, -1, "A"), PgType(OIDVECTOR, "oidvector", 1013, -1, "A"))
-_ARRAYS = tuple(PgType(one.array_oid, f"_{one.name}", 0, -1, "A", one.oid) for one in _SCALARS)
-_BY_OID = {one.oid: one for one in _SCALARS + _ARRAYS + _VECTORS}
+_ARRAYS = tuple(
+    PgType(pg_type.array_oid, f"_{pg_type.name}", 0, -1, "A", pg_type.oid) for pg_type in _SCALARS
+)
+_BY_OID = {pg_type.oid: pg_type for pg_type in _SCALARS + _ARRAYS + _VECTORS}
 
 _FROM_DUCKDB = {
     "BOOLEAN": BOOL,
@@ -157,7 +159,7 @@ _TO_DUCKDB = {
     JSONB: "JSON",
 }
 
-_BY_NAME = {one.name: one for one in _SCALARS}
+_BY_NAME = {pg_type.name: pg_type for pg_type in _SCALARS}
 _DECLARED = re.compile(rf"({'|'.join(_BY_NAME)})(?:\(([\d,]+)\))?(\[\])?")
 _DECIMAL = re.compile(r"DECIMAL\((\d+),(\d+)\)(?:\[\d*\])*$")
 _LAST_DIMENSION = re.compile(r"^(.*)\[(\d*)\]$", re.DOTALL)

@@ -46,7 +46,7 @@ class SetConfig(Statement):
         if self.query:
             given = self._state.run(self.query, parameters).fetchall()
         else:
-            given = [tuple(text_of(one[0]) for call in self._calls for one in call.arguments)]
+            given = [tuple(text_of(argument[0]) for call in self._calls for argument in call.arguments)]
         rows = [
             tuple(self._run(call, [next(values) for _ in call.arguments]) for call in self._calls)
             for values in map(iter, given)
@@ -76,14 +76,18 @@ def find_set_config(state: ConfiguredClient, sql: str) -> Statement | None:
     calls = [call for call in found if call is not None]
     if not calls or len(calls) != len(found):
         return None
-    arguments = [one for call in calls for one in call.arguments]
-    is_constant = end == reader.end and all(len(one) == 1 and _is_constant(one[0]) for one in arguments)
+    arguments = [argument for call in calls for argument in call.arguments]
+    is_constant = end == reader.end and all(
+        len(argument) == 1 and _is_constant(argument[0]) for argument in arguments
+    )
     if all(call.function == "current_setting" for call in calls) and (
         end < reader.end
         or (is_constant and not all(state.settings.knows(text_of(call.arguments[0][0])) for call in calls))
     ):
         return None  # The engine answers it, with the types of DuckDB's settings.
-    listed = ", ".join(f"CAST({sql[one[0].start : one[-1].end]} AS VARCHAR)" for one in arguments)
+    listed = ", ".join(
+        f"CAST({sql[argument[0].start : argument[-1].end]} AS VARCHAR)" for argument in arguments
+    )
     rest = sql[reader.lexemes[end].start :] if end < reader.end else ""
     return SetConfig(state, calls, "" if is_constant else f"SELECT {listed} {rest}")
 
@@ -107,6 +111,6 @@ def _call(reader: Reader, start: int, end: int) -> _Call | None:
     alias = reader.lexemes[closing + 1 + (reader.word(closing + 1) == "AS") : end]
     if len(arguments) not in ((3,) if function == "set_config" else (1, 2)) or not all(arguments):
         return None
-    if len(alias) > 1 or any(one.kind not in (Kind.WORD, Kind.QUOTED) for one in alias):
+    if len(alias) > 1 or any(lexeme.kind not in (Kind.WORD, Kind.QUOTED) for lexeme in alias):
         return None
     return _Call(function, arguments, alias[0].identifier if alias else function)

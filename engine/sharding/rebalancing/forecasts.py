@@ -27,7 +27,9 @@ def forecasts(state: State) -> list[Advice]:
     """Return warnings of disks that will fill up and shards that will exceed a limit, the most urgent first."""
     return [
         advice
-        for _, advice in sorted((*_disk_forecasts(state), *_shard_forecasts(state)), key=lambda one: one[0])
+        for _, advice in sorted(
+            (*_disk_forecasts(state), *_shard_forecasts(state)), key=lambda forecast: forecast[0]
+        )
     ]
 
 

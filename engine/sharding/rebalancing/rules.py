@@ -35,6 +35,8 @@ def advise(state: State) -> list[Advice]:
 
 def drain_would_move(state: State, node: str, group: Group) -> bool:
     """Return whether the advice would move a group off a node if that node were drained."""
-    nodes = tuple(replace(one, is_drained=True) if one.name == node else one for one in state.nodes)
+    nodes = tuple(
+        replace(member, is_drained=True) if member.name == node else member for member in state.nodes
+    )
     state = replace(state, nodes=nodes)
     return group.name in spare_groups(state) or can_be_replaced(state, group)

@@ -31,7 +31,7 @@ class AdviceScheduler:
 
     def choose(self, advised: Sequence[Advice], now_s: float, interval_s: float) -> Advice | None:
         """Return the first automatic advice that is due, or None. `advised` must be all current advice."""
-        busy = (one.about for one in advised if one.kind is Kind.BUSY)
+        busy = (advice.about for advice in advised if advice.kind is Kind.BUSY)
         self._busy_since_s = {about: self._busy_since_s.get(about, now_s) for about in busy}
         self._moved_at_s = {
             table: at_s
@@ -41,7 +41,8 @@ class AdviceScheduler:
         still = set(map(_identity, advised))
         self._tried = {identity: tried for identity, tried in self._tried.items() if identity in still}
         return next(
-            (one for one in advised if one.is_automatic and self._is_due(one, now_s, interval_s)), None
+            (advice for advice in advised if advice.is_automatic and self._is_due(advice, now_s, interval_s)),
+            None,
         )
 
     def followed(self, advice: Advice, now_s: float) -> None:

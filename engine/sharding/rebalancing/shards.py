@@ -48,11 +48,11 @@ def advise_shards(state: State) -> Iterator[Advice]:
     """Yield advice for each shard that exceeds a limit: the busiest first, then the largest."""
     limits = state.limits
     shards = [(table, shard) for table in state.tables if table.kind != "reference" for shard in table.shards]
-    for table, shard in sorted(shards, key=lambda one: -one[1].load):
+    for table, shard in sorted(shards, key=lambda pair: -pair[1].load):
         if shard.load > limits.shard_load:
             why = f"{load_text(shard.load)}, {shard.writes / shard.load:.0%} of them writes"
             yield _advice(state, Kind.BUSY, table, shard, f"{why}; the limit is {limits.shard_load:,.0f}")
-    for table, shard in sorted(shards, key=lambda one: -one[1].bytes):
+    for table, shard in sorted(shards, key=lambda pair: -pair[1].bytes):
         if shard.bytes > limits.shard_bytes:
             why = f"{size_text(shard.bytes)}; the limit is {size_text(limits.shard_bytes)}"
             yield _advice(state, Kind.LARGE, table, shard, why)
@@ -79,7 +79,7 @@ def _advice(state: State, kind: Kind, table: Table, shard: Shard, why: str) -> A
 def _local_table_remedy(kind: Kind, table: Table, shard: Shard) -> _Remedy:
     """Return advice for a busy or large shard of a non-distributed table: split it, reshard, or a manual remedy."""
     count, is_busy = len(table.shards), kind is Kind.BUSY
-    amounts = [one.load if is_busy else one.bytes for one in table.shards]
+    amounts = [sibling.load if is_busy else sibling.bytes for sibling in table.shards]
     is_skewed = amounts[shard.number] > _SKEW_FACTOR * sum(amounts) / count
     after = count + 1 if table.kind == "range" else 2 * count
     if is_busy and (step := _hotspot_remedy(table, shard)) is not None:
@@ -122,7 +122,8 @@ def _distributed_table_remedy(state: State, kind: Kind, table: Table, shard: Sha
     metric_of = state.load_in if kind is Kind.BUSY else state.bytes_in
     here = metric_of(shard.group)
     for target in sorted(
-        _target_groups(state, table, shard), key=lambda one: _target_rank(state, one, metric_of(one.name))
+        _target_groups(state, table, shard),
+        key=lambda group: _target_rank(state, group, metric_of(group.name)),
     ):
         there = metric_of(target.name)
         options = [

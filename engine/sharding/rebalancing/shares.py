@@ -50,14 +50,14 @@ def advise_spare_groups(state: State) -> Iterator[Advice]:
         twin, about = spare[group.name], f"group {group.name}"
         why = "all its nodes are leaving" if twin is None else f"{twin.name} is on the same nodes"
         targets = [other for other in state.groups if other.name not in spare] if twin is None else [twin]
-        can_move = all(one.primary is not None for one in (group, *targets))
+        can_move = all(participant.primary is not None for participant in (group, *targets))
         for table in state.tables_in(group):
             shard = table.shards[table.groups.index(group.name)]
             statement = f"REBALANCE {table.name}"
             if twin is not None:
                 statement = f"MOVE SHARD {shard.number} OF {table.name} TO GROUP {quoted_name(twin.name)}"
-            what = f"move its {size_text(shard.bytes)} of {table.name} to {', '.join(one.name for one in targets)}"
-            fits = all(state.has_disk_space(one, shard.bytes // len(targets)) for one in targets)
+            what = f"move its {size_text(shard.bytes)} of {table.name} to {', '.join(other.name for other in targets)}"
+            fits = all(state.has_disk_space(target, shard.bytes // len(targets)) for target in targets)
             reason = why if fits else f"{why}; the target disks do not have enough space yet"
             is_automatic = can_move and fits and not table.is_changing
             yield Advice(Kind.SPARE, about, what, reason, statement, is_automatic, table.name)

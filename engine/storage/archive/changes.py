@@ -120,7 +120,11 @@ class Commit:
 
     def operations(self) -> Iterator[tuple[int, Operation]]:
         """Iterate over the commit's (shard, operation) pairs. Raises errors.Error."""
-        return ((shard, one) for shard in sorted(self.shards) for one in self.parts.operations_on(shard))
+        return (
+            (shard, operation)
+            for shard in sorted(self.shards)
+            for operation in self.parts.operations_on(shard)
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -205,11 +209,11 @@ class Changes:
             self._unread_segments = deque(self._timeline.segments(self.position))
         else:
             self._unread_segments = deque(self._timeline.newer_than(self._newest))
-        self._newest = max(self._unread_segments, key=lambda one: one.name, default=self._newest)
+        self._newest = max(self._unread_segments, key=lambda segment: segment.name, default=self._newest)
 
     def _check_no_gap(self) -> None:
         """Raise LogDamagedError if WAL is missing between `position` and the next listed segment."""
-        following = next((one for one in self._unread_segments if one.last > self.position), None)
+        following = next((segment for segment in self._unread_segments if segment.last > self.position), None)
         if following is None or following.after <= self.position:
             return
         time_us = max(self.until_us, self._time_us)

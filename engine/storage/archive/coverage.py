@@ -22,12 +22,14 @@ class Coverage:
         """Return a copy whose archived WAL ranges include `segments`, merging the ranges that touch."""
         added = [*segments] if self.tip is None else [self.tip, *segments]
         spans: list[tuple[int, int]] = []
-        for after, last in sorted([*self.spans, *((one.after, one.last) for one in added)]):
+        for after, last in sorted([*self.spans, *((segment.after, segment.last) for segment in added)]):
             if spans and after <= spans[-1][1]:
                 spans[-1] = spans[-1][0], max(spans[-1][1], last)
             else:
                 spans.append((after, last))
-        return Coverage(tuple(spans), max(added, key=lambda one: (one.last, one.until_us), default=None))
+        return Coverage(
+            tuple(spans), max(added, key=lambda segment: (segment.last, segment.until_us), default=None)
+        )
 
     @property
     def last(self) -> int:

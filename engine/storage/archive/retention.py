@@ -103,7 +103,11 @@ def _expire_log(timeline: Timeline, start: int, end_us: int) -> None:
 
     Times are compared too, because on an idle database all segments end at the backup's `start`.
     """
-    before = [one for one in _segments(timeline, end_us) if one.last <= start and one.until_us < end_us]
+    before = [
+        segment
+        for segment in _segments(timeline, end_us)
+        if segment.last <= start and segment.until_us < end_us
+    ]
     # The last segment is kept as evidence that the WAL reaches `start`.
     timeline.objects.delete(map(timeline.key, before[:-1]))
 

@@ -34,7 +34,7 @@ class Spool:
         self._lock = threading.Lock()
         try:
             files = list(self.path.iterdir()) if self.path.exists() else []
-            found = {one: file.stat().st_size for file in files if (one := Segment.named(file.name))}
+            found = {segment: file.stat().st_size for file in files if (segment := Segment.named(file.name))}
         except OSError as error:
             raise file_error(error, f'cannot read "{self.path}"') from None
         self._sizes = dict(sorted(found.items()))

@@ -190,11 +190,11 @@ class Timeline:
         hours = self.objects.names(f"{self.name}/{LOG}")
 
         def begins(hour: str) -> int:
-            return min((one.after for one in self._list_segments([hour])), default=0)
+            return min((segment.after for segment in self._list_segments([hour])), default=0)
 
         # Include one more hour: an old primary's segment may have a later time than the new primary's overlapping one.
         first = max(bisect_right(hours, after, key=begins) - 2, 0) if after and len(hours) > 2 else 0
-        return sorted(one for one in self._list_segments(hours[first:]) if one.last >= after)
+        return sorted(segment for segment in self._list_segments(hours[first:]) if segment.last >= after)
 
     def newer_than(self, known: Segment) -> list[Segment]:
         """Return the segments with a later time than `known`, ordered by position. This suits polling."""

@@ -262,8 +262,8 @@ def _date_interpretations(text: str) -> dict[str, tuple[int, int, int]]:
 def _ambiguous_date_orders(texts: Sequence[str]) -> list[str]:
     """Return which of "day", "month" and "year" could come first in all these dates, or [] if unambiguous."""
     readings = [_date_interpretations(text) for text in texts]
-    common = [first for first in _ORDERS if readings and all(first in one for one in readings)]
-    matters = any(len({one[first] for first in common}) > 1 for one in readings)
+    common = [first for first in _ORDERS if readings and all(first in reading for reading in readings)]
+    matters = any(len({reading[first] for first in common}) > 1 for reading in readings)
     return common if matters else []
 
 
@@ -278,12 +278,14 @@ def _date_order_notice(
         if found is None or len({readings[first] for first in common}) == 1:
             continue
         read = (value.year % 100, value.month, value.day)
-        taken = next((one for one in common if (readings[one][0] % 100, *readings[one][1:]) == read), None)
+        taken = next(
+            (order for order in common if (readings[order][0] % 100, *readings[order][1:]) == read), None
+        )
         if taken is None:
             return None
-        others = [one for one in common if readings[one] != readings[taken]]
+        others = [order for order in common if readings[order] != readings[taken]]
         option = "dateformat" if columns[at].type == "DATE" else "timestampformat"
-        taken_format, *formats = (f"'{_format(found, one)}'" for one in (taken, *others))
+        taken_format, *formats = (f"'{_format(found, order)}'" for order in (taken, *others))
         return Notice(
             f'column "{columns[at].name}": {text.strip()} is read with the {taken} first, as {value.isoformat()[:10]};'
             f" all its dates could have the {' or the '.join(others)} first",

@@ -91,7 +91,7 @@ class BlankLines:
             stop = min(start + _PIECE_BYTES, end)
             if self.is_everywhere or not start or _has_indented_line(data, start, stop, newline):
                 found = pattern.finditer(data, start, min(stop + HEAD_BYTES, end))
-                yield from (one.span(1) for one in found if one.start() < stop)
+                yield from (match.span(1) for match in found if match.start() < stop)
 
     def _trailing(self, data: FileBytes) -> list[_Span]:
         """Return the byte ranges of the lines at the file's end that have only spaces or separators."""

@@ -74,8 +74,8 @@ def parse_json_grid(sample: Sample) -> Grid | None:
         return None
     keys = list(first[0])
     rows, later = (
-        [[_text(one[key]) for key in keys] for one in objects if one.keys() == first[0].keys()]
-        for objects in (first, [one for some in others for one in some])
+        [[_text(record[key]) for key in keys] for record in objects if record.keys() == first[0].keys()]
+        for objects in (first, [item for some in others for item in some])
     )
     return Grid(",", (), [keys, *rows], later)
 

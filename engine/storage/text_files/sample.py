@@ -73,7 +73,7 @@ def matching_files(name: str, ending: str) -> list[Path]:
     if not has_magic(name):
         return [path]
     found = glob(str(path), recursive=True, include_hidden=True)  # noqa: PTH207  (it may be absolute)
-    files = [Path(one) for one in sorted(found) if not Path(one).is_dir()]
+    files = [Path(name) for name in sorted(found) if not Path(name).is_dir()]
     return files or [path]  # Brackets may be part of a name.
 
 

@@ -108,7 +108,7 @@ def live_rows(
 
 def rowid_condition(ranges: Sequence[range]) -> str:
     """Return the condition that a row's rowid is in one of some ranges."""
-    return " OR ".join(f"(rowid >= {one.start} AND rowid < {one.stop})" for one in ranges)
+    return " OR ".join(f"(rowid >= {span.start} AND rowid < {span.stop})" for span in ranges)
 
 
 def _starts(connection: duck.Connection, table: ShardTable, sizes: Sequence[int]) -> list[int]:

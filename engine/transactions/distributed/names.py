@@ -18,7 +18,7 @@ PREFIX = "duckraft."
 def name_for(transaction: str, decider: str, others: Sequence[str], user_name: str | None) -> str:
     """Build a prepared transaction's name. `user_name` comes from PREPARE TRANSACTION, and is None for COMMIT."""
     separator, fields = (";", others) if user_name is None else (":", [user_name, *others])
-    encoded = [quote(one).replace(".", "%2E") for one in fields]
+    encoded = [quote(field).replace(".", "%2E") for field in fields]
     return f"{PREFIX}{separator.join([transaction, *encoded])}.{decider}"
 
 

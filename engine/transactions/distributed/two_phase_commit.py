@@ -79,7 +79,7 @@ def commit_batch(
     decider, *others = sorted(groups)
     name = name_for(transaction, decider, others, None) if others else ""
     counts = yield Parallel(
-        [Stage(one, name, one == decider) for one in (decider, *others)], returns_errors=True
+        [Stage(group, name, group == decider) for group in (decider, *others)], returns_errors=True
     )
     if any(isinstance(count, Error) for count in counts) or not is_in_time():
         yield from _undo(name, decider, others)
@@ -187,7 +187,10 @@ def _finish(name: str, others: Sequence[str], *, commits: bool = True) -> Steps[
     """Commit or roll back the prepared parts, and return the groups in which that failed."""
     unfinished: list[str] = []
     # The metadata group is last, because readers wait there for DDL.
-    for groups in ([one for one in others if one != HOME], [one for one in others if one == HOME]):
+    for groups in (
+        [group for group in others if group != HOME],
+        [group for group in others if group == HOME],
+    ):
         answers = yield Parallel([End(group, name, commits) for group in groups], returns_errors=True)
         unfinished += [
             group for group, answer in zip(groups, answers, strict=True) if isinstance(answer, Error)

@@ -32,26 +32,30 @@ def running(snapshot: Snapshot, *, may_operate: bool = True) -> Html:
         and session.statement_at is not None
         and not is_alert_session(session.application, session.address)
     ]
-    busy.sort(key=lambda one: (one[1].state == "queued", one[1].statement_at or one[1].opened_at))
+    busy.sort(key=lambda pair: (pair[1].state == "queued", pair[1].statement_at or pair[1].opened_at))
     if not busy:
         return element("p", "No running statements.", class_="none")
     waits = {
-        (node, one.session): one
+        (node, transaction.session): transaction
         for node, all_ in snapshot.transactions.items()
-        for one in all_
-        if one.waits_for
+        for transaction in all_
+        if transaction.waits_for
     }
     entries = [
-        _session(snapshot, node, one, waits.get((node, one.session)), may_operate=may_operate)
-        for node, one in busy[:_MAX_ENTRIES]
+        _session(snapshot, node, session, waits.get((node, session.session)), may_operate=may_operate)
+        for node, session in busy[:_MAX_ENTRIES]
     ]
-    queue = _queue([one for _, one in busy], snapshot.taken_at)
+    queue = _queue([session for _, session in busy], snapshot.taken_at)
     return join((queue, element("ul", *entries, class_="entries"), _more(len(busy))))
 
 
 def _queue(sessions: Sequence[SessionInfo], now: float) -> Html | None:
     """Render how many statements admission control has queued and the longest wait, or return None for none."""
-    waits_s = [since(one.statement_at, now) for one in sessions if one.state == "queued" and one.statement_at]
+    waits_s = [
+        since(session.statement_at, now)
+        for session in sessions
+        if session.state == "queued" and session.statement_at
+    ]
     if not waits_s:
         return None
     return element(
@@ -136,15 +140,15 @@ def locks(snapshot: Snapshot) -> Html:
 
 def _trees(node: str, found: Sequence[TransactionInfo], now: float) -> list[Html]:
     """Render the wait trees of one node. Deadlock cycles are omitted, since they are resolved at once."""
-    transactions = {one.transaction or one.session: one for one in found}
+    transactions = {transaction.transaction or transaction.session: transaction for transaction in found}
     waiting: dict[str, list[str]] = defaultdict(list)
-    for name, one in transactions.items():
-        if one.blocked_by:
-            waiting[one.blocked_by[0]].append(name)  # A waiter is listed only under its first blocker.
+    for name, entry in transactions.items():
+        if entry.blocked_by:
+            waiting[entry.blocked_by[0]].append(name)  # A waiter is listed only under its first blocker.
 
     def branch(name: str, depth: int) -> Html:
         below = waiting.get(name, []) if depth < _MAX_DEPTH else []
-        branches = [branch(one, depth + 1) for one in below[:_MAX_ENTRIES]]
+        branches = [branch(waiter, depth + 1) for waiter in below[:_MAX_ENTRIES]]
         about = _owner(name, node, transactions.get(name), now)
         return element("li", about, element("ul", *branches) if branches else None, _more(len(below)))
 

@@ -164,11 +164,18 @@ def configuration(snapshot: Snapshot) -> Html:
     """Render the versions, listeners and cluster settings."""
     version = snapshot.version or {}
     listeners = [
-        (f"{one['protocol']} {one['address']}", f"{one['connections']:,}", f"{one['accepted']:,}", one["tls"])
-        for one in snapshot.stats
+        (
+            f"{listener['protocol']} {listener['address']}",
+            f"{listener['connections']:,}",
+            f"{listener['accepted']:,}",
+            listener["tls"],
+        )
+        for listener in snapshot.stats
     ]
-    changed = [one for one in snapshot.cluster_settings if one["value"] != one["default_value"]]
-    others = [one for one in snapshot.cluster_settings if one not in changed]
+    changed = [
+        setting for setting in snapshot.cluster_settings if setting["value"] != setting["default_value"]
+    ]
+    others = [setting for setting in snapshot.cluster_settings if setting not in changed]
     title = f"{count(len(others), 'cluster setting')} with default values"
     return join(
         (
@@ -184,5 +191,5 @@ def configuration(snapshot: Snapshot) -> Html:
 
 def _settings(found: Sequence[Record]) -> Html:
     """Render cluster settings as a table of names, values and descriptions."""
-    rows = [(one["name"], one["value"], one["description"]) for one in found]
+    rows = [(setting["name"], setting["value"], setting["description"]) for setting in found]
     return table(("Cluster setting", "Value", "Description"), rows, "settings")

@@ -19,8 +19,8 @@ def nodes(snapshot: Snapshot) -> Html:
         class_="nodes",
     )
     groups = [
-        (one["group_name"], _members(one, snapshot.group_replicas), one["primary_node"] or "none")
-        for one in snapshot.groups
+        (group["group_name"], _members(group, snapshot.group_replicas), group["primary_node"] or "none")
+        for group in snapshot.groups
     ]
     return join(
         (cards, table(("Replication group", "Nodes", "Primary"), groups, "groups") if groups else None)
@@ -30,7 +30,9 @@ def nodes(snapshot: Snapshot) -> Html:
 def _members(group: Record, replicas: Sequence[Record]) -> str:
     """Return a group's nodes as comma-separated text, each with any problems in parentheses."""
     problems = {
-        one["node"]: _replica_problems(one) for one in replicas if one["group_name"] == group["group_name"]
+        replica["node"]: _replica_problems(replica)
+        for replica in replicas
+        if replica["group_name"] == group["group_name"]
     }
     problems |= {node: "unreachable" for node in group["nodes"] if node not in group["present_nodes"]}
     return ", ".join(f"{node} ({problems[node]})" if problems.get(node) else node for node in group["nodes"])

@@ -62,7 +62,7 @@ def _findings(snapshot: Snapshot) -> Html:
     return join(
         (
             element("h1", count(len(found), "problem"), class_=worst, aria_live="polite"),
-            element("ul", *(_finding(one, snapshot.taken_at) for one in found), class_="findings"),
+            element("ul", *(_finding(finding, snapshot.taken_at) for finding in found), class_="findings"),
         )
     )
 

@@ -47,7 +47,7 @@ def _render_value(name: str, value: Any) -> list[Child]:
     if isinstance(value, dict):
         return [element("ul", *_branches(value))]
     if isinstance(value, list) and value and isinstance(value[0], dict):
-        return [element("ul", *(element("li", element("ul", *_branches(one))) for one in value))]
+        return [element("ul", *(element("li", element("ul", *_branches(item))) for item in value))]
     if isinstance(value, list):
         return [", ".join(map(str, value))]
     return [element("pre", str(value)) if name == "sql" else str(value)]

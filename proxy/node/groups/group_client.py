@@ -100,8 +100,10 @@ class GroupClient:
             if time.monotonic() > self._members_expire_s:
                 self.fetch_status()
                 self._members_expire_s = time.monotonic() + _MEMBERS_TTL_S
-        found = (one for one in self._known.values() if one.is_present and not self._is_silent(one))
-        return sorted(found, key=lambda one: not one.is_primary)
+        found = (
+            member for member in self._known.values() if member.is_present and not self._is_silent(member)
+        )
+        return sorted(found, key=lambda member: not member.is_primary)
 
     def is_complete(self) -> bool:
         """Return whether every node of the group has a live voting member, refreshing a cached negative answer."""
@@ -111,7 +113,9 @@ class GroupClient:
 
     def _has_all(self, members: Iterable[MemberStatus]) -> bool:
         """Return whether every node of the group has a live member among these."""
-        return {node_of_member(one.name) for one in members if one.is_present}.issuperset(self.group.nodes)
+        return {node_of_member(member.name) for member in members if member.is_present}.issuperset(
+            self.group.nodes
+        )
 
     def execute(self, *statements: str) -> list[Row]:
         """Run statements on the primary as a superuser, and return the rows of the last. Raises errors.Error."""
@@ -167,10 +171,10 @@ class GroupClient:
                 statuses = fetch_member_status(self._links, address, _ASK_S) or statuses
             except Error:
                 continue
-            for one in statuses:
-                self._links.learn(one.number, one.address)
-            self._known = {one.address: one for one in statuses}
-            self._primary = next((one for one in statuses if one.is_primary), None)
+            for member in statuses:
+                self._links.learn(member.number, member.address)
+            self._known = {member.address: member for member in statuses}
+            self._primary = next((member for member in statuses if member.is_primary), None)
             if self._primary is not None:
                 self._primary_expires_s = time.monotonic() + _PRIMARY_TTL_S
                 return statuses
@@ -180,28 +184,28 @@ class GroupClient:
     def stopped_by_disks(self) -> Sequence[str]:
         """Return the members with full disks if that leaves the group without a quorum, or else []."""
         members = list(self._known.values())
-        full = [one.name for one in members if one.is_full]
+        full = [member.name for member in members if member.is_full]
         return full if 2 * len(full) >= len(members) else []
 
     def without_quorum_s(self) -> float:
         """Return the seconds since a majority of the group's members was last heard from, or 0 if unknown."""
         heard_s = sorted(
-            (self._links.last_heard_s(one.number) or 0.0 for one in self._known.values()), reverse=True
+            (self._links.last_heard_s(member.number) or 0.0 for member in self._known.values()), reverse=True
         )
         last_s = heard_s[len(heard_s) // 2] if heard_s else 0.0
         return time.monotonic() - last_s if last_s else 0.0
 
     def tick(self) -> None:
         """Abort the sessions on a silent node once another node is the primary, so that they stop waiting."""
-        used = [one for one in self._known.values() if self._sessions.has_open_sessions(one.number)]
+        used = [member for member in self._known.values() if self._sessions.has_open_sessions(member.number)]
         self._links.watch(bool(used) or time.monotonic() < self._last_used_s + _IDLE_PING_S)
         silent = list(filter(self._is_silent, used))
         if not silent:
             return
         self.fetch_status()
-        for one in silent:
-            if self._primary is not None and self._primary.number != one.number:
-                self._sessions.give_up(one.number)
+        for status in silent:
+            if self._primary is not None and self._primary.number != status.number:
+                self._sessions.give_up(status.number)
 
     def _mark_used(self) -> None:
         """Record that the group is in use, so that its members are pinged for at least `_IDLE_PING_S`."""

@@ -136,7 +136,7 @@ class NodeGroups:
         """Drain these nodes' members of a replication group, and remove them from it. Raises errors.Error."""
         group_client = self._client_for(self._find(group))
         group_client.release(
-            [one.name for one in group_client.fetch_status() if node_of_member(one.name) in nodes]
+            [member.name for member in group_client.fetch_status() if node_of_member(member.name) in nodes]
         )
 
     def open_session(self, group: str, client: Client, timeout_s: float) -> GroupSession:
@@ -173,7 +173,7 @@ class NodeGroups:
 
     def replicas(self, group: str) -> Sequence[str]:
         """Return the nodes that can serve a group's reads, its primary first. Raises ProgrammingError (42704)."""
-        return [node_of_member(one.name) for one in self._client_for(self._find(group)).present()]
+        return [node_of_member(member.name) for member in self._client_for(self._find(group)).present()]
 
     def open_reader(self, group: str, node: str, client: Client) -> GroupSession:
         """Open a read session on a group's replica. Raises ProgrammingError (42704) or OperationalError (57P03)."""
@@ -205,7 +205,7 @@ class NodeGroups:
                 raise OperationalError("this node is shutting down", sqlstate="57P03", retryable=True)
             if group.id not in self._clients:
                 # The caller's record may be older than the addresses that `_update_groups` has given the other clients.
-                latest = next((one for one in self._known.groups if one.id == group.id), group)
+                latest = next((known for known in self._known.groups if known.id == group.id), group)
                 self._clients[group.id] = GroupClient(
                     self._me, self._credentials, latest, lambda: self.on_loss()
                 )
@@ -245,7 +245,7 @@ class NodeGroups:
     def _state(self, group: Group) -> GroupState:
         """Return a group's nodes, its primary and its live nodes, as its members report them."""
         members = self._client_for(group).fetch_status() if group.is_founded else ()
-        present = {node_of_member(one.name) for one in members if one.is_present}
-        primary = next((node_of_member(one.name) for one in members if one.is_primary), None)
+        present = {node_of_member(member.name) for member in members if member.is_present}
+        primary = next((node_of_member(member.name) for member in members if member.is_primary), None)
         live_nodes = tuple(node for node in group.nodes if node in present)
         return GroupState(group.name, group.nodes, primary, live_nodes, group.is_formed)

@@ -114,7 +114,7 @@ class GroupMaintenance:
     def _form_groups(self) -> None:
         """Form new groups if the cluster has more active nodes than replicas. Raises errors.Error."""
         replicas = replicas_of(self._home.settings().get("replicas", ALL_NODES))
-        zones = {one.name: one.zone for one in self._home.members() if one.state is MemberState.ACTIVE}
+        zones = {node.name: node.zone for node in self._home.members() if node.state is MemberState.ACTIVE}
         if replicas is None or len(zones) <= replicas or self._formed == (zones, replicas):
             return
         self._stable_nodes = zones, self._stable_nodes[1] + 1 if self._stable_nodes[0] == zones else 0
@@ -139,15 +139,18 @@ class GroupMaintenance:
         if before != self._last_statuses:
             return
         primary_counts = Counter(
-            node_of_member(one.name) for _, members in statuses for one in members if one.is_primary
+            node_of_member(member.name) for _, members in statuses for member in members if member.is_primary
         )
-        drained = {one.name for one in self._home.members() if one.state is MemberState.DRAINING}
+        drained = {node.name for node in self._home.members() if node.state is MemberState.DRAINING}
         for guest, members in statuses:
             most = max(
-                (primary_counts[node_of_member(one.name)] for one in members if one.is_primary), default=0
+                (primary_counts[node_of_member(member.name)] for member in members if member.is_primary),
+                default=0,
             )
             candidates = [
-                one.name for one in members if one.is_present and node_of_member(one.name) not in drained
+                member.name
+                for member in members
+                if member.is_present and node_of_member(member.name) not in drained
             ]
             idlest = min(candidates, key=lambda name: primary_counts[node_of_member(name)], default="")
             if candidates and most > primary_counts[node_of_member(idlest)] + 1:
@@ -159,11 +162,11 @@ class GroupMaintenance:
 
         A group without an active node is not drained. Failures, as for a member yet to join, are retried next round.
         """
-        members = [one for one in self._home.members() if one.name in guest.group.nodes]
-        has_active = any(one.state is MemberState.ACTIVE for one in members)
-        for one in members:
-            name = member_name(one.name, one.number)
-            is_drained = has_active and one.state is MemberState.DRAINING
+        members = [member for member in self._home.members() if member.name in guest.group.nodes]
+        has_active = any(member.state is MemberState.ACTIVE for member in members)
+        for node in members:
+            name = member_name(node.name, node.number)
+            is_drained = has_active and node.state is MemberState.DRAINING
             if self._drained.get((guest.group.id, name)) != is_drained:
                 self._drained.pop((guest.group.id, name), None)  # A failed call may still take effect.
                 with suppress(Error):
@@ -191,13 +194,21 @@ class GroupMaintenance:
     def _remove_replaced_members(self, guest: GroupClient) -> None:
         """Remove a group's members whose replacements of the same name are live. Raises errors.Error."""
         members, group = self._home.members(), guest.group
-        state = [(one.name, one.number) for one in members], group.nodes
+        state = [(member.name, member.number) for member in members], group.nodes
         if self._settled.get(group.id) == state:
             return
         statuses = guest.fetch_status()
-        present = {one.name for one in statuses if one.is_present}
-        names = {one.name: member_name(one.name, one.number) for one in members if one.name in group.nodes}
-        replaced = [one.name for one in statuses if names.get(node_of_member(one.name), one.name) != one.name]
-        guest.release(one for one in replaced if names[node_of_member(one)] in present)
+        present = {status.name for status in statuses if status.is_present}
+        names = {
+            member.name: member_name(member.name, member.number)
+            for member in members
+            if member.name in group.nodes
+        }
+        replaced = [
+            status.name
+            for status in statuses
+            if names.get(node_of_member(status.name), status.name) != status.name
+        ]
+        guest.release(name for name in replaced if names[node_of_member(name)] in present)
         if statuses and present.issuperset(names.values()):
             self._settled[group.id] = state

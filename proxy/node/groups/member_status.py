@@ -65,10 +65,10 @@ class StatusService:
             )
             for member in duties.state.members
         ]
-        fields = [asdict(one) for one in statuses]
+        fields = [asdict(status) for status in statuses]
         if request != _WITH_DISKS:
-            for one in fields:
-                del one["is_full"]
+            for entry in fields:
+                del entry["is_full"]
         yield json.dumps(fields).encode()
 
 

@@ -70,13 +70,13 @@ class GroupRecovery:
         The primary then polls faster for a while. Call this after a suspected failure or this node's promotion.
         """
         self._eager_until_s = time.monotonic() + _EAGER_S
-        for one in self._recovering:
-            one.wake()
+        for task in self._recovering:
+            task.wake()
 
     def close(self) -> None:
         """Stop the threads and close their sessions. This is idempotent."""
-        for one in (*self._recovering, self._deadlocks):
-            one.close()
+        for task in (*self._recovering, self._deadlocks):
+            task.close()
         for session in self._sessions:
             session.close()
 
@@ -84,8 +84,8 @@ class GroupRecovery:
         """Resolve abandoned prepared transactions in all groups, and periodically purge old commit decisions."""
         now_s = time.monotonic()
         is_eager = is_primary(context) and now_s < self._eager_until_s
-        for one in self._recovering:
-            one.interval_s = _EAGER_INTERVAL_S if is_eager else INTERVAL_S
+        for task in self._recovering:
+            task.interval_s = _EAGER_INTERVAL_S if is_eager else INTERVAL_S
         if now_s < self._polled_at_s + _REPLICA_INTERVAL_S and not is_primary(context):
             return
         self._polled_at_s, groups = now_s, groups_of(context.session)

@@ -119,5 +119,7 @@ class RestorePlacement:
         """Return the zone of each live, active node, by node name."""
         nodes = cluster_of(self._database.gateway).nodes()
         return {
-            one.name: one.zone for one in nodes if one.is_present and one.state == MemberState.ACTIVE.value
+            node.name: node.zone
+            for node in nodes
+            if node.is_present and node.state == MemberState.ACTIVE.value
         }

@@ -33,7 +33,9 @@ class CsvReader(LineReader):
         """These are the numbers of the skipped lines."""
         self.first_row_of_nulls = 0
         """This is the line of the first row of only separators, or 0. That row may have been skipped."""
-        quote, escape, delimiter = (re.escape(one) for one in (self._quote, self._escape, self._delimiter))
+        quote, escape, delimiter = (
+            re.escape(character) for character in (self._quote, self._escape, self._delimiter)
+        )
         doubled = escape + b"[" + quote + escape + b"]"
         lone = b"" if escape == quote else b"|" + escape + b"(?!" + quote + b")"
         inside = b"(?>" + doubled + b"|[^" + quote + escape + b"]++" + lone + b")*+"

@@ -198,7 +198,10 @@ class LineReader:
         names = [column_name(index) for index in range(len(self._columns))]
         try:
             rows = self.arrow(block, names)
-            arrays = [one.chunk(0) if one.num_chunks == 1 else one.combine_chunks() for one in rows.columns]
+            arrays = [
+                column.chunk(0) if column.num_chunks == 1 else column.combine_chunks()
+                for column in rows.columns
+            ]
             if has_backslash:
                 arrays = [self.unescaped(array) for array in arrays]
         except (pa.ArrowInvalid, ValueError):

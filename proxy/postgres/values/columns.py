@@ -148,8 +148,8 @@ def _timestamp_texts(array: pa.Array) -> pa.Array:
     known = pc.dictionary_encode(utc_offsets)
     suffixes = binary_array(
         [
-            temporal.offset_text((one or 0) // _PER_SECOND[array.type.unit]).encode()
-            for one in known.dictionary.to_pylist()
+            temporal.offset_text((offset or 0) // _PER_SECOND[array.type.unit]).encode()
+            for offset in known.dictionary.to_pylist()
         ]
     )
     text = pc.cast(_timestamp_texts(clock), pa.large_binary())
@@ -231,14 +231,14 @@ def values_of(array: pa.Array, kind: str) -> list[Any]:
     """
     arrow_type = array.type
     if kind == "VARIANT":  # A VARIANT arrives as JSON text.
-        return [None if one is None else json.loads(one, parse_float=Decimal) for one in array.to_pylist()]
+        return [None if text is None else json.loads(text, parse_float=Decimal) for text in array.to_pylist()]
     for fits, read in _READERS:
         if fits(arrow_type):
             return read(array, kind)
     # Only inside a struct, where `kind` is unknown, is a BIGNUM recognized by its Arrow type.
     stored = _STORED.get("BIGNUM" if isinstance(array, pa.ExtensionArray) and not kind else kind)
     if stored is not None:
-        return [None if one is None else stored(one) for one in _storage_values(array)]
+        return [None if value is None else stored(value) for value in _storage_values(array)]
     values: list[Any] = array.to_pylist()
     return values
 
@@ -261,9 +261,10 @@ def _timestamp_values(array: pa.Array, _: str) -> list[Any]:
     unit = array.type.unit
     numbers = array.view(pa.int64()).to_pylist()
     if zone is None:
-        return [None if one is None else _in_micros(one, unit) for one in numbers]
+        return [None if number is None else _in_micros(number, unit) for number in numbers]
     return [
-        None if one is None else temporal.timestamptz_text(_in_micros(one, unit), zone) for one in numbers
+        None if number is None else temporal.timestamptz_text(_in_micros(number, unit), zone)
+        for number in numbers
     ]
 
 
@@ -279,13 +280,14 @@ def _time_values(array: pa.Array, _: str) -> list[Any]:
     numbers: list[Any] = pc.cast(array, pa.int64()).to_pylist()
     if array.type.unit != "ns":
         return numbers
-    return [None if one is None else one // 1000 for one in numbers]
+    return [None if number is None else number // 1000 for number in numbers]
 
 
 def _interval_values(array: pa.Array, _: str) -> list[Any]:
     """Convert an Arrow interval column to a list of (months, days, microseconds)."""
     return [
-        None if one is None else (one.months, one.days, one.nanoseconds // 1000) for one in array.to_pylist()
+        None if interval is None else (interval.months, interval.days, interval.nanoseconds // 1000)
+        for interval in array.to_pylist()
     ]
 
 
@@ -358,7 +360,7 @@ def _for_json(array: pa.Array) -> list[Any]:
     oid = next((oid for fits, oid in _TEXT_OIDS if fits(arrow_type)), None)
     if oid is None:
         return values
-    return [None if one is None else TEXT[oid](one).decode() for one in values]
+    return [None if value is None else TEXT[oid](value).decode() for value in values]
 
 
 def _bignum(data: bytes) -> int:

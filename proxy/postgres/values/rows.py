@@ -59,7 +59,7 @@ def wants_arrow(columns: Sequence[Column]) -> bool | Sequence[str]:
 
     Return the type to cast each column to ("" for none), or False if Arrow is not needed or not possible.
     """
-    return any(_INEXACT_AS_VALUES.search(one.type) for one in columns) and takes_arrow(columns)
+    return any(_INEXACT_AS_VALUES.search(column.type) for column in columns) and takes_arrow(columns)
 
 
 def takes_arrow(columns: Sequence[Column]) -> bool | Sequence[str]:
@@ -104,7 +104,7 @@ class RowEncoder:
         declared = (column.declared for column in columns)
         self._encoders = tuple(map(encoder, self._kinds, self._formats, declared))
         self._count = struct.pack("!H", min(len(columns), MAX_COLUMNS))
-        self.encoding = json.dumps([[(one.type, one.declared) for one in columns], formats])
+        self.encoding = json.dumps([[(column.type, column.declared) for column in columns], formats])
         """Another node makes an equal encoder from this text."""
 
     @staticmethod
@@ -112,7 +112,7 @@ class RowEncoder:
     def of_encoding(encoding: str) -> tuple[list[str], RowEncoder]:
         """Return the column types of an `encoding`, and its encoder."""
         columns, formats = json.loads(encoding)
-        return [kind for kind, _ in columns], RowEncoder([Column("", *one) for one in columns], formats)
+        return [kind for kind, _ in columns], RowEncoder([Column("", *column) for column in columns], formats)
 
     def rows(self, rows: Sequence[Sequence[Any]]) -> bytes:
         """Encode rows of Python values as DataRow messages. Raises DataError for an unrepresentable value."""

@@ -73,7 +73,9 @@ def _encode_chunks(arrays: Sequence[pa.Array], types: Sequence[LogicalType], ver
     chunks = []
     for start in range(0, count, CHUNK_ROWS):
         stop = min(start + CHUNK_ROWS, count)
-        chunks.append(_chunk(stop - start, [head, *(piece for one in vectors for piece in one(start, stop))]))
+        chunks.append(
+            _chunk(stop - start, [head, *(piece for vector in vectors for piece in vector(start, stop))])
+        )
     return chunks
 
 

@@ -17,12 +17,16 @@ from .layouts import LAYOUTS, VERSIONS
 from .messages import Header, Kind, Message, Request, Response, SendDataRequest
 from .serial import END, Bytes, Reader, field, text, unsigned
 
-_BY_CLASS = {(version, one.message): one for version, layouts in LAYOUTS.items() for one in layouts}
+_BY_CLASS = {(version, layout.message): layout for version, layouts in LAYOUTS.items() for layout in layouts}
 _REQUESTS = {
-    (version, one.kind): one for (version, kind), one in _BY_CLASS.items() if kind in get_args(Request)
+    (version, layout.kind): layout
+    for (version, kind), layout in _BY_CLASS.items()
+    if kind in get_args(Request)
 }
 _RESPONSES = {
-    (version, one.kind): one for (version, kind), one in _BY_CLASS.items() if kind in get_args(Response)
+    (version, layout.kind): layout
+    for (version, kind), layout in _BY_CLASS.items()
+    if kind in get_args(Response)
 }
 
 
@@ -43,12 +47,12 @@ def pieces_of(
         pieces += field(2), text(connection_id)
     pieces += field(3), *INDEX.write(client_query_id), END
     trailing = []
-    for one in layout.fields:
-        value = getattr(message, one.name)
+    for spec in layout.fields:
+        value = getattr(message, spec.name)
         # An index of 0 differs from an unset index.
-        if one.is_always or (value is not None if one.form is INDEX else value):
-            pieces += field(one.number), *one.form.write(value)
-            if one.form is TRAILING_CHUNKS:
+        if spec.is_always or (value is not None if spec.form is INDEX else value):
+            pieces += field(spec.number), *spec.form.write(value)
+            if spec.form is TRAILING_CHUNKS:
                 trailing = [chunk.data for chunk in value]
     return [*pieces, END, *trailing]
 
@@ -101,15 +105,15 @@ def _read_body(reader: Reader, layout: Layout) -> Message:
     of = layout.message.__name__
     values: dict[str, Any] = {}
     trailing = None
-    for one in layout.fields:
-        if one.is_always:
-            reader.expect(one.number, of)
-        elif not reader.has(one.number):
-            values[one.name] = one.form.default
+    for spec in layout.fields:
+        if spec.is_always:
+            reader.expect(spec.number, of)
+        elif not reader.has(spec.number):
+            values[spec.name] = spec.form.default
             continue
-        values[one.name] = one.form.read(reader)
-        if one.form is TRAILING_CHUNKS:
-            trailing = one.name
+        values[spec.name] = spec.form.read(reader)
+        if spec.form is TRAILING_CHUNKS:
+            trailing = spec.name
     reader.end(of)
     if trailing is not None:
         if values[trailing] > reader.left:

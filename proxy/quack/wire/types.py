@@ -73,7 +73,7 @@ JSON = "JSON"
 _MAX_ARRAY_SIZE = 100_000
 _MAX_DIGITS = 38
 _SPELLED_OUT = {Id.TIMESTAMPTZ: "TIMESTAMP WITH TIME ZONE", Id.TIMETZ: "TIME WITH TIME ZONE"}
-_BY_NAME = {_SPELLED_OUT.get(one, one.name): one for one in Id}
+_BY_NAME = {_SPELLED_OUT.get(type_id, type_id.name): type_id for type_id in Id}
 
 
 @dataclass(frozen=True, slots=True)
@@ -254,7 +254,7 @@ def type_for_version(kind: LogicalType, version: int, *, is_stored: bool = False
     if kind.id is Id.TUPLE:
         kind = replace(kind, id=Id.STRUCT, names=element_names(kind) if is_stored else kind.names)
     return replace(
-        kind, children=tuple(type_for_version(one, version, is_stored=is_stored) for one in kind.children)
+        kind, children=tuple(type_for_version(child, version, is_stored=is_stored) for child in kind.children)
     )
 
 

@@ -55,7 +55,7 @@ def array_of(values: Sequence[Any], kind: LogicalType) -> pa.Array:
         return _nested(values, kind)
     if (convert := _AS_BYTES.get(kind.id)) is not None:
         return pa.array(
-            [None if one is None else convert(one) for one in values], arrow_type(kind).storage_type
+            [None if value is None else convert(value) for value in values], arrow_type(kind).storage_type
         )
     return engine_array(
         list(values), _AS_EXPORTED.get(kind.id, arrow_type(kind)), Column("of a result", kind.sql)
@@ -67,8 +67,8 @@ def _nested(values: Sequence[Any], kind: LogicalType) -> pa.Array:
     valid = np.array([value is not None for value in values])
     if kind.id in LISTS:
         lists = [() if value is None else _entries(value, kind) for value in values]
-        child = array_of([element for one in lists for element in one], kind.child)
-        offsets = offsets_of(np.array([len(one) for one in lists]))
+        child = array_of([element for items in lists for element in items], kind.child)
+        offsets = offsets_of(np.array([len(items) for items in lists]))
         return build_array(pa.large_list(child.type), len(values), valid, [offsets], [child])
     nulls = (None,) * (kind.size or len(kind.children))
     rows = [

@@ -236,7 +236,7 @@ def _primitive(kind: int, data: Reader) -> bytes:
         number = _number(data.take(_decimal_bytes(digits)), signed=True)
         if not scale <= digits <= 38 or abs(number) >= 10**digits:
             raise malformed("a decimal in a VARIANT has too many digits")
-        parquet_type = next(one for one, size in _P_DECIMAL_BYTES.items() if size >= _decimal_bytes(digits))
+        parquet_type = next(code for code, size in _P_DECIMAL_BYTES.items() if size >= _decimal_bytes(digits))
         return bytes([parquet_type << 2, scale]) + number.to_bytes(
             _P_DECIMAL_BYTES[parquet_type], "little", signed=True
         )

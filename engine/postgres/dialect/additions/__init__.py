@@ -114,7 +114,7 @@ def translated(
     verb = first_word(sql)
     if verb in ("CREATE", "ALTER") and leading(sql, 2)[-1].upper == "POLICY":
         return sql  # Each of its conditions is translated as a query.
-    if verb in ("CREATE", "ALTER") and any(one.upper == "TABLE" for one in leading(sql, 6)):
+    if verb in ("CREATE", "ALTER") and any(lexeme.upper == "TABLE" for lexeme in leading(sql, 6)):
         sql = qualify_postgresql_types(sql)
     if verb == "PREPARE":
         from .typed_prepare import with_casts
@@ -214,7 +214,8 @@ def _rewritten(context: Context, sql: str) -> str:
             database,
             context.settings.search_path,
             lambda name: any(
-                one.kind == "TYPE" and fold(one.name) == name for one in gateway.catalog.definitions
+                definition.kind == "TYPE" and fold(definition.name) == name
+                for definition in gateway.catalog.definitions
             ),
             context.client.user or "duckraft",
             partial(tables.table_named, context),

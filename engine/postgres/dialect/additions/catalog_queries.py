@@ -241,13 +241,13 @@ def _name(lexemes: list[Lexeme], index: int, context: RewriteContext) -> Generat
 
 def _user(lexemes: list[Lexeme], index: int, context: RewriteContext) -> str:
     """Return the SQL for `current_user` or `session_user`. Stored definitions evaluate it on each use."""
-    is_session, head = lexemes[index].upper == "SESSION_USER", {one.upper for one in lexemes[:5]}
+    is_session, head = lexemes[index].upper == "SESSION_USER", {lexeme.upper for lexeme in lexemes[:5]}
     is_body = (
         "CREATE" in head
         and not head.isdisjoint(("VIEW", "MACRO", "FUNCTION", "TRIGGER"))
         and "MATERIALIZED" not in head
     )
-    before = next((one.upper for one in reversed(lexemes[:index]) if one.text != "("), "")
+    before = next((lexeme.upper for lexeme in reversed(lexemes[:index]) if lexeme.text != "("), "")
     if is_body or lexemes[0].upper == "PREPARE" or before == "DEFAULT":
         return f"coalesce(getvariable('{SESSION_USER if is_session else CURRENT_USER}'), 'duckraft')"
     return quote_string((is_session and context.session_user) or context.user)

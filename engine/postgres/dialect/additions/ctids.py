@@ -172,7 +172,7 @@ def _edits(sql: str, lexemes: list[Lexeme], index: int, rows: _CtidBuilder) -> I
         return
     if follows == "IN" and (closing := matching_parenthesis(lexemes, index + 2)) is not None:
         listed = [_literal(lexemes, place) for place in range(index + 3, closing, 2)]
-        numbers = [one[0] for one in listed if one is not None]
+        numbers = [entry[0] for entry in listed if entry is not None]
         if numbers and len(numbers) == len(listed):
             yield Edit(start, lexemes[closing].end, rows.filter_sql(numbers))
             return

@@ -147,7 +147,7 @@ def alias_after(lexemes: list[Lexeme], closing: int) -> int | None:
 def multi_unnest_edits(lexemes: list[Lexeme], index: int, closing: int) -> Iterator[Edit]:
     """Rewrite a multi-argument `unnest` as parallel columns, with row numbers for WITH ORDINALITY."""
     between = commas(lexemes, index + 1, closing)
-    if [one.upper for one in lexemes[closing + 1 : closing + 3]] == ["WITH", "ORDINALITY"]:
+    if [lexeme.upper for lexeme in lexemes[closing + 1 : closing + 3]] == ["WITH", "ORDINALITY"]:
         # The arrays are named in a subquery, so that each is translated and evaluated once.
         names = [f"__array{number}" for number in range(len(between) + 1)]
         columns = ", ".join(f"unnest({name})" for name in names)

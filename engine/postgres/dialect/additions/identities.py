@@ -70,10 +70,16 @@ def _strip_overriding(sql: str) -> tuple[str, str]:
 
 def _identities(context: Context, table: Table) -> dict[str, str]:
     """Return ALWAYS or BY DEFAULT for each identity column, by folded name."""
-    if not any(one.identity and one.owner == table.key for one in context.gateway.catalog.sequences):
+    if not any(
+        sequence.identity and sequence.owner == table.key for sequence in context.gateway.catalog.sequences
+    ):
         return {}
     found = column_sequences(context.gateway, table)
-    return {column: one.identity for column, one in found.items() if one.identity and one.owner == table.key}
+    return {
+        column: sequence.identity
+        for column, sequence in found.items()
+        if sequence.identity and sequence.owner == table.key
+    }
 
 
 def _inserted(parts: InsertParts, table: Table) -> Iterator[tuple[str, Piece]]:

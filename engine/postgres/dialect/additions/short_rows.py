@@ -78,7 +78,7 @@ def _query_width(context: Context, sql: str, found: re.Match[str], translate: Ca
     if reader.word(0) == "SELECT" and reader.word(2) != "ON":
         ends = (at for at in range(reader.end) if reader.depths[at] < 0 or _ends_query(reader, at))
         lexemes = reader.lexemes[: next(ends, reader.end)]
-        if not any(one.text == "*" or one.upper in ("COLUMNS", "UNNEST") for one in lexemes):
+        if not any(lexeme.text == "*" or lexeme.upper in ("COLUMNS", "UNNEST") for lexeme in lexemes):
             return sum(first < last for first, last in select_items(lexemes, 1))
     if (parts := parse_insert(sql)) is None or parts.body_start < found.start():
         return 0

@@ -45,9 +45,11 @@ def with_temporaries(text: str) -> str:
 @cache
 def _queries() -> dict[str, str]:
     """Return the queries that list temporary tables for `information_schema.tables` and `.columns`, by name."""
-    known = {one.oid: one for one in builtin_types()}
+    known = {pg_type.oid: pg_type for pg_type in builtin_types()}
     reported = {kind.partition("(")[0]: known[pg_type(kind).oid] for kind in _TYPES}
-    types = ", ".join(f"('{kind}', '{one.shown}', '{one.name}')" for kind, one in reported.items())
+    types = ", ".join(
+        f"('{kind}', '{pg_type.shown}', '{pg_type.name}')" for kind, pg_type in reported.items()
+    )
     return {
         "tables": f"SELECT {_OF_TABLE}, 'LOCAL TEMPORARY' AS table_type FROM duckdb_tables() WHERE {_TEMPORARY}",
         "columns": f"""

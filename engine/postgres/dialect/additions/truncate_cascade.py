@@ -32,7 +32,9 @@ def with_referring_tables(context: Context, sql: str) -> str:
     end, last = words.lexemes[words.index - 1].end, words.lexemes[-1]
     if last.upper == "CASCADE" and not words.at_end:
         more = _referring(context, [table for table in named if table is not None])
-        listed = "".join(f", {quote_identifier(one.schema)}.{quote_identifier(one.name)}" for one in more)
+        listed = "".join(
+            f", {quote_identifier(table.schema)}.{quote_identifier(table.name)}" for table in more
+        )
         edits += [Edit(end, end, listed), Edit(last.start, last.end, "")]
     return edited(sql, edits) if edits else sql
 

@@ -270,7 +270,7 @@ def _round(statement: Statement, _: int, spans: list[tuple[int, int]]) -> str | 
     names = [lexeme for lexeme in lexemes[first:last] if lexeme.text != "."]
     if (
         last > first
-        and all(one.kind in (Kind.WORD, Kind.QUOTED) for one in names)
+        and all(lexeme.kind in (Kind.WORD, Kind.QUOTED) for lexeme in names)
         and len(names) * 2 - 1 == last - first
     ):
         is_half = f"abs({value} - trunc({value})) = 0.5 AND trunc({value}) % 2 = 0"

@@ -80,7 +80,8 @@ def _as_list(statement: Statement, index: int, end: int) -> Iterator[Edit]:
         return
     last = closing(lexemes, begin + 1)
     is_whole = all(
-        one.kind in (Kind.WORD, Kind.QUOTED) or one.text in (")", "::", "[", "]") for one in lexemes[last:end]
+        lexeme.kind in (Kind.WORD, Kind.QUOTED) or lexeme.text in (")", "::", "[", "]")
+        for lexeme in lexemes[last:end]
     )
     if is_whole and last > begin + 2 and end < len(lexemes):
         yield Edit(lexemes[index - 1].start, lexemes[begin + 1].end, operator)

@@ -25,12 +25,12 @@ def as_array(operand: Operand, kind: str) -> Operand:
 
 def _array_type(call: Call) -> str:
     """Return the DuckDB type of the call's first array operand."""
-    return next(one.type or "" for one in call.operands if one.family is Family.ARRAY)
+    return next(operand.type or "" for operand in call.operands if operand.family is Family.ARRAY)
 
 
 def compare(call: Call) -> str:
     """Return SQL for an array comparison or `&&`, with untyped operands such as '{1,2}' cast to the array's type."""
-    return call.with_operands([as_array(one, _array_type(call)) for one in call.operands])
+    return call.with_operands([as_array(operand, _array_type(call)) for operand in call.operands])
 
 
 def quantified(call: Call) -> str | None:
@@ -43,8 +43,11 @@ def quantified(call: Call) -> str | None:
 
 def concatenate(call: Call) -> str:
     """Translate `||` of two arrays, or of an array and an element."""
-    left, right = (as_array(one, _array_type(call)) if one.type == UNTYPED else one for one in call.operands)
-    depths = [(one.type or "").count("[") for one in (left, right)]
+    left, right = (
+        as_array(operand, _array_type(call)) if operand.type == UNTYPED else operand
+        for operand in call.operands
+    )
+    depths = [(operand.type or "").count("[") for operand in (left, right)]
     if depths[0] > depths[1]:
         return f"list_append({left.sql}, {right.sql})"
     if depths[0] < depths[1]:
@@ -54,7 +57,7 @@ def concatenate(call: Call) -> str:
 
 def contains(call: Call) -> str:
     """Return SQL for the array containment tests `@>` and `<@`, in which a NULL element is never contained."""
-    operands = [as_array(one, _array_type(call)) for one in call.operands]
+    operands = [as_array(operand, _array_type(call)) for operand in call.operands]
     whole, part = ("{0}", "{1}") if call.operator == "@>" else ("{1}", "{0}")
     answer = f"list_has_all({whole}, {part}) AND list_position({part}, NULL) IS NULL"
     return call.let(operands, f"if({whole} IS NULL, NULL, {answer})".format)

@@ -131,15 +131,15 @@ class Call:
         """Return the expression that `write` builds from the operands' SQL, evaluating each operand once."""
         inline = write(
             *(
-                one.sql if one.literal is not None and one.sql[0] == "'" else f"({one.sql})"
-                for one in operands
+                operand.sql if operand.literal is not None and operand.sql[0] == "'" else f"({operand.sql})"
+                for operand in operands
             )
         )
         # DuckDB does not report the type of a parameter inside a lambda.
-        hides_parameter = "lambda" in inline and any(one.has_parameter for one in operands)
-        if self.is_stored or (all(one.is_simple for one in operands) and not hides_parameter):
+        hides_parameter = "lambda" in inline and any(operand.has_parameter for operand in operands)
+        if self.is_stored or (all(operand.is_simple for operand in operands) and not hides_parameter):
             return f"({inline})"
-        fields = ", ".join(f"'v{number}': ({one.sql})" for number, one in enumerate(operands))
+        fields = ", ".join(f"'v{number}': ({operand.sql})" for number, operand in enumerate(operands))
         body = write(*(f"{name}.v{number}" for number in range(len(operands))))
         return f"({bind(f'{{{fields}}}', name, body)})"
 

@@ -18,7 +18,7 @@ _WITHIN_HOUR = "('hour', 'minute', 'second', 'milliseconds', 'microseconds')"
 
 def add(call: Call) -> str:
     """Translate date and time `+`: an untyped literal is an interval, and days are added before hours."""
-    left, right = (_typed_addend(one, other) for one, other in (call.operands, call.operands[::-1]))
+    left, right = (_typed_addend(operand, other) for operand, other in (call.operands, call.operands[::-1]))
     if left.type == "INTERVAL" and right.type == TIMESTAMPTZ:
         return _shifted(call, right, "+", left) or call.with_operands((left, right))
     return _shifted(call, left, "+", right) or call.with_operands((left, right))
@@ -71,7 +71,7 @@ def _shifted(call: Call, timestamp: Operand, sign: str, interval: Operand) -> st
 
 def scale(call: Call) -> str | None:
     """Translate `*` and `/` of an interval, so that division by zero fails. Return None if there is no interval."""
-    left, right = (one.cast("DOUBLE") if one.is_untyped else one for one in call.operands)
+    left, right = (operand.cast("DOUBLE") if operand.is_untyped else operand for operand in call.operands)
     if "INTERVAL" not in (left.type, right.type):
         return None
     if call.operator == "*":

@@ -18,12 +18,12 @@ def unify(call: Call) -> str:
 
     Raises errors.Error, for example for a literal that is not a label.
     """
-    kind = next(one.type or "" for one in call.operands if one.family is Family.ENUM)
-    _check_labels(call, kind, (one.literal for one in call.operands if one.is_untyped))
+    kind = next(operand.type or "" for operand in call.operands if operand.family is Family.ENUM)
+    _check_labels(call, kind, (operand.literal for operand in call.operands if operand.is_untyped))
     if (
         call.operator == "BETWEEN"
         and call.operands[0].is_untyped
-        and any(one.is_untyped for one in call.operands[1:])
+        and any(operand.is_untyped for operand in call.operands[1:])
     ):
         # PostgreSQL compares the two untyped operands as text, which is hardly intended.
         raise NotSupportedError(
@@ -33,7 +33,7 @@ def unify(call: Call) -> str:
         )
     if call.operator in _EQUALITIES:  # Equality works on text, and the planner can route by a plain literal.
         return call.with_operands(call.operands)
-    return call.with_operands([_typed(one, kind) for one in call.operands])
+    return call.with_operands([_typed(operand, kind) for operand in call.operands])
 
 
 def quantified(call: Call) -> str | None:

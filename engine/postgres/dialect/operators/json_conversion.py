@@ -18,8 +18,8 @@ def convert_arguments(call: Call) -> str:
     """Return a JSON-building call with its bytes, times, floats and rows converted to print as in PostgreSQL."""
     has_keys = call.operator.endswith(_WITH_KEYS)
     operands = [
-        one.written(_argument(call, one, is_key=has_keys and at % 2 == 0) or one.sql)
-        for at, one in enumerate(call.operands)
+        operand.written(_argument(call, operand, is_key=has_keys and at % 2 == 0) or operand.sql)
+        for at, operand in enumerate(call.operands)
     ]
     return call.with_operands(operands)
 
@@ -73,7 +73,9 @@ def _row(call: Call, row: str, kind: Type, depth: int) -> str | None:
     """
     numbers = range(1, len(kind.parts) + 1)
     names = kind.names or [f"f{number}" for number in numbers]
-    fields = [f"{row}.{quote_identifier(one)}" for one in kind.names] or [f"{row}[{one}]" for one in numbers]
+    fields = [f"{row}.{quote_identifier(name)}" for name in kind.names] or [
+        f"{row}[{number}]" for number in numbers
+    ]
     converted = [_converted(call, *field, depth) for field in zip(fields, kind.parts, strict=True)]
     if kind.names and not any(converted):
         return None

@@ -34,7 +34,7 @@ def _document(operand: Operand) -> Operand:
     """Return the operand as JSON using the cheapest SQL, for uses where formatting does not matter."""
     if operand.extraction is not None:
         return operand.written(
-            operand.extraction.write(*(f"({one.sql})" for one in operand.extraction.inputs))
+            operand.extraction.write(*(f"({source.sql})" for source in operand.extraction.inputs))
         )
     return operand.cast("JSON") if operand.is_untyped else operand
 
@@ -116,7 +116,7 @@ def _extracted(call: Call, document: Operand, step: Extraction, *, as_text: bool
     if call.is_postgresql and not call.is_stored:
         sql = call.let(whole.inputs, spelled)
     else:
-        sql = plain(*(f"({one.sql})" for one in whole.inputs))
+        sql = plain(*(f"({source.sql})" for source in whole.inputs))
     return Operand(sql, "VARCHAR" if as_text else "JSON", "" if as_text else declared, extraction=whole)
 
 
@@ -214,13 +214,15 @@ def has_key(call: Call) -> Operand | None:
     keys = keys.cast("VARCHAR") if call.operator == "?" else as_array(keys, "VARCHAR[]")
     function = _KEY_TEST_FUNCTIONS[call.operator]
     return _strict_predicate(
-        call, (_document(document), keys), lambda one, asked: f"{function}({json_values.keys(one)}, {asked})"
+        call,
+        (_document(document), keys),
+        lambda value, asked: f"{function}({json_values.keys(value)}, {asked})",
     )
 
 
 def contains(call: Call) -> Operand:
     """Translate the `jsonb` containment tests `@>` and `<@`, specializing the SQL if one side is a known value."""
-    known = [_constant_json(one) for one in call.operands][:: 1 if call.operator == "@>" else -1]
+    known = [_constant_json(operand) for operand in call.operands][:: 1 if call.operator == "@>" else -1]
 
     def write(*names: str) -> str:
         whole, part = names if call.operator == "@>" else names[::-1]
@@ -230,7 +232,7 @@ def contains(call: Call) -> Operand:
             json_values.known_contains(known[0][0], part) if known[0] else json_values.contains(whole, part)
         )
 
-    return _strict_predicate(call, [_document(one) for one in call.operands], write)
+    return _strict_predicate(call, [_document(operand) for operand in call.operands], write)
 
 
 def _constant_json(operand: Operand) -> list[Any]:
@@ -247,22 +249,22 @@ def compare(call: Call) -> Operand | str | None:
     if not all(map(_is_document, call.operands)):
         return None
     value, *others = call.operands
-    if value.is_untyped and any(one.is_untyped for one in others):
+    if value.is_untyped and any(operand.is_untyped for operand in others):
         # PostgreSQL compares the two untyped operands as text, which is hardly intended.
         raise NotSupportedError(
             f"{call.operator} with an untyped value on both sides and jsonb is not supported",
             position=call.position,
             hint="Cast the value to jsonb.",
         )
-    operands = [_document(one) for one in call.operands]
+    operands = [_document(operand) for operand in call.operands]
     if call.operator in ("<", "<=", ">", ">="):
         return _strict_predicate(
             call, operands, lambda left, right: json_values.compared(left, call.operator, right)
         )
     if call.operator == "BETWEEN":
-        keys = [one.written(call.let([one], _strict(json_values.sort_key))) for one in operands]
+        keys = [operand.written(call.let([operand], _strict(json_values.sort_key))) for operand in operands]
         return call.with_operands(keys)
-    return call.with_operands([one.written(json_values.normalized(one.sql)) for one in operands])
+    return call.with_operands([operand.written(json_values.normalized(operand.sql)) for operand in operands])
 
 
 def sort_key(call: Call) -> str:
@@ -281,10 +283,13 @@ def _modify_document(
     `write` gets the documents, with numbers encoded as strings, and then `others`. A NULL input gives NULL.
     """
     operands = [
-        *(one.written(one.protected or protect_numbers(one.cast("JSON").sql)) for one in documents),
+        *(
+            document.written(document.protected or protect_numbers(document.cast("JSON").sql))
+            for document in documents
+        ),
         *others,
     ]
-    changed = call.let([replace(one, is_simple=False) for one in operands], _strict(write))
+    changed = call.let([replace(operand, is_simple=False) for operand in operands], _strict(write))
     return Operand(f"CAST({as_jsonb(changed)} AS JSON)", "JSON", "jsonb", protected=changed)
 
 
@@ -295,10 +300,12 @@ def _elements(value: str) -> str:
 
 def concatenate(call: Call) -> Operand | None:
     """Translate `||` to merge two JSON objects, or else join as arrays. Return None unless both are documents."""
-    if not all(one.family is Family.JSON or one.type == UNTYPED for one in call.operands):
+    if not all(operand.family is Family.JSON or operand.type == UNTYPED for operand in call.operands):
         return None
-    is_jsonb = any(one.declared == "jsonb" for one in call.operands)
-    if not is_jsonb and any(one.literal is not None and not _constant_json(one) for one in call.operands):
+    is_jsonb = any(operand.declared == "jsonb" for operand in call.operands)
+    if not is_jsonb and any(
+        operand.literal is not None and not _constant_json(operand) for operand in call.operands
+    ):
         return None
 
     def write(left: str, right: str) -> str:

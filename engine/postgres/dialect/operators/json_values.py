@@ -72,7 +72,11 @@ def contains_known(whole: str, part: Any) -> str:
 
 def known_contains(whole: Any, part: str) -> str:
     """Return SQL that tests whether the Python value `whole` contains the JSON expression `part`."""
-    scalars = [one for one in whole if not isinstance(one, dict | list)] if isinstance(whole, list) else []
+    scalars = (
+        [element for element in whole if not isinstance(element, dict | list)]
+        if isinstance(whole, list)
+        else []
+    )
     return f"({' OR '.join(_known_has(form, part, 0) for form in (whole, *scalars))}) IS TRUE"
 
 
@@ -89,8 +93,10 @@ def _has_known(whole: str, part: Any, level: int) -> str:
         return f"({' AND '.join([_has_json_type(whole, 'OBJECT'), *inner])})"
     if not isinstance(part, list):
         return _equals(whole, part)
-    one = f"jsonb_{level}"
-    inner = [f"{_count(_elements(whole), one, _has_known(one, value, level + 1))} > 0" for value in part]
+    element = f"jsonb_{level}"
+    inner = [
+        f"{_count(_elements(whole), element, _has_known(element, value, level + 1))} > 0" for value in part
+    ]
     return f"({' AND '.join([_has_json_type(whole, 'ARRAY'), *inner])})"
 
 
@@ -105,9 +111,9 @@ def _known_has(whole: Any, part: str, level: int) -> str:
         return f"({' AND '.join([_has_json_type(part, 'OBJECT'), names, *inner])})"
     if not isinstance(whole, list):
         return _equals(part, whole)
-    one = f"jsonb_{level}"
-    is_there = " OR ".join(_known_has(value, one, level + 1) for value in whole) or "false"
-    return f"({_has_json_type(part, 'ARRAY')} AND {_count(_elements(part), one, f'({is_there}) IS NOT TRUE')} = 0)"
+    element = f"jsonb_{level}"
+    is_there = " OR ".join(_known_has(value, element, level + 1) for value in whole) or "false"
+    return f"({_has_json_type(part, 'ARRAY')} AND {_count(_elements(part), element, f'({is_there}) IS NOT TRUE')} = 0)"
 
 
 def _contains_to_depth(whole: str, part: str, depth: int) -> str:

@@ -203,7 +203,9 @@ def shape_of(context: Context, sql: str, types: Mapping[str, str]) -> Shape:
         return Shape(lambda _: None)
     found = fingerprint(sql)
     text = " ".join(map(blanked, significant(sql))) if found is None else found[0]
-    numbers = () if found is None else tuple(number_class(one) for one in found[1] if one[0] != "'")
+    numbers = (
+        () if found is None else tuple(number_class(literal) for literal in found[1] if literal[0] != "'")
+    )
     key = (
         text,
         numbers,
@@ -245,9 +247,9 @@ class Names:
     @cached_property
     def _may_name_non_tables(self) -> bool:
         """Return whether the statement may name a view, a type, a macro or a temporary object."""
-        definitions = (one for one in self._catalog.definitions if one.kind != "SCHEMA")
+        definitions = (definition for definition in self._catalog.definitions if definition.kind != "SCHEMA")
         return _may_name_session_objects(self._context, self._sql) or any(
-            fold(one.name) in self._named for one in definitions
+            fold(definition.name) in self._named for definition in definitions
         )
 
     @property
@@ -263,8 +265,8 @@ class Names:
             return set(Family)
         folded = fold(self._sql)
         hinted = {family for family, hint in _HINTS.items() if hint.search(folded)}
-        kinds = {one.type for table in self._tables for one in table.columns}
-        return hinted | {family_of(one) for kind in kinds for one in (kind, kind.removesuffix("[]"))}
+        kinds = {column.type for table in self._tables for column in table.columns}
+        return hinted | {family_of(name) for kind in kinds for name in (kind, kind.removesuffix("[]"))}
 
     def column(self, qualifier: str, name: str) -> Operand:
         """Return a column's type, declared type and key membership, as far as the catalog alone makes them certain.
@@ -296,7 +298,11 @@ class Names:
     @cached_property
     def _has_hidden_columns(self) -> bool:
         """Return whether the statement may read a view or the like, whose columns could have any name."""
-        views = (fold(one.name) for one in self._catalog.definitions if one.kind in ("VIEW", "MACRO TABLE"))
+        views = (
+            fold(definition.name)
+            for definition in self._catalog.definitions
+            if definition.kind in ("VIEW", "MACRO TABLE")
+        )
         functions = (
             node
             for node in self._expressions.nodes
@@ -320,7 +326,9 @@ class Names:
             name = fold(table.name)
             if name in self._context.temporaries.names or name in self._aliases[1]:
                 continue
-            keys = {fold(key) for key in (*table.primary_key, *(one.name for one in table.strategy.key))}
+            keys = {
+                fold(key) for key in (*table.primary_key, *(column.name for column in table.strategy.key))
+            }
             for qualifier in {"", name, *(alias for word, alias in pairwise(words) if word == name)}:
                 for column in table.columns:
                     entry = (column, fold(column.name) in keys)

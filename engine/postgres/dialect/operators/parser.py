@@ -119,7 +119,7 @@ class Expressions:
                 columns.add(name)
             if is_cte or (is_alias and (self.word(before) == ")" or node.operator != "NAME")):
                 queries.add(name)
-                columns.update(fold(self.lexemes[one.first].identifier) for one in node.operands)
+                columns.update(fold(self.lexemes[operand.first].identifier) for operand in node.operands)
         return columns, queries
 
     def _ends_operand(self, index: int) -> bool:
@@ -185,7 +185,7 @@ class Expressions:
 
         `others` are children that are not operands.
         """
-        children = sorted([*operands, *others], key=lambda one: one.first) if others else operands
+        children = sorted([*operands, *others], key=lambda child: child.first) if others else operands
         self.nodes.append(Node(operator, first, last, operands, children, detail))
         return self.nodes[-1]
 
@@ -278,7 +278,7 @@ class Expressions:
             return self._node("CAST", node.first, last, [node], " ".join(self.words[at + 1 : last]))
         if word == "[" and at in self._groups:
             closing, inner = self._groups[at]
-            covered = {index for one in inner for index in range(one.first, one.last)}
+            covered = {index for child in inner for index in range(child.first, child.last)}
             between = "".join(self.words[index] for index in range(at, closing + 1) if index not in covered)
             return self._node("[]", node.first, closing + 1, [node, *inner], between)
         if word in (".", "COLLATE") and at + 1 < len(self.words):

@@ -247,7 +247,7 @@ class _Statement:
 
     def _translated(self, node: Node) -> Operand:
         """Translate one node whose children are done, by a rule if one applies, and record whether it changed."""
-        operands = tuple(self._done[one] for one in node.operands)
+        operands = tuple(self._done[operand] for operand in node.operands)
         plain = self._as_written(node, operands)
         has_rules = node.operator in RULES and not self._is_macro(node.operator)
         result = self._apply_rules(node, operands) if has_rules else None
@@ -290,7 +290,7 @@ class _Statement:
         if node.operator == "NAME":
             *_, qualifier, name = (
                 "",
-                *(one.identifier for one in self._expressions.lexemes[node.first : node.last : 2]),
+                *(lexeme.identifier for lexeme in self._expressions.lexemes[node.first : node.last : 2]),
             )
             return replace(self.names.column(qualifier, name), sql=text)
         whole = Operand(
@@ -298,8 +298,8 @@ class _Statement:
             declared="json" if _RETURNS_JSON.fullmatch(node.operator) else "",
             is_simple=node.operator in _REPEATABLE
             and node.operands == node.children
-            and all(one.is_simple for one in operands),
-            has_parameter=any(self._done[one].has_parameter for one in node.children),
+            and all(operand.is_simple for operand in operands),
+            has_parameter=any(self._done[child].has_parameter for child in node.children),
             may_be_text=_may_be_text(node, operands),
         )
         match node.operator, operands:
@@ -361,9 +361,9 @@ class _Statement:
         if any(rule.families or rule.needs_types for rule in rules):
             call = replace(call, operands=tuple(map(self._typed, node.operands)))
             to_probe = {
-                key: one.sql
-                for key, one in zip(map(self._key, node.operands), call.operands, strict=True)
-                if one.type is None
+                key: operand.sql
+                for key, operand in zip(map(self._key, node.operands), call.operands, strict=True)
+                if operand.type is None
             }
             if to_probe:
                 self.probed += to_probe
@@ -396,8 +396,8 @@ class _Statement:
             return False
         if self._is_incremental_view and rule.rewrite not in IN_INCREMENTAL_VIEWS:
             return False
-        is_seen = any(one.family in rule.families for one in call.operands)
-        is_open = any(one.type is None for one in call.operands)
+        is_seen = any(operand.family in rule.families for operand in call.operands)
+        is_open = any(operand.type is None for operand in call.operands)
         return not rule.families or is_seen or (is_open and not self.names.families.isdisjoint(rule.families))
 
     def _typed(self, node: Node) -> Operand:

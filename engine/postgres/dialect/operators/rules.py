@@ -43,13 +43,13 @@ def _compare_rows(call: Call) -> str:
     operands = list(call.operands)
     for index in range(count):
         left, right = operands[index], operands[count + index]
-        for one, other, at in ((left, right, index), (right, left, count + index)):
-            if one.is_untyped and other.family is Family.ENUM:
-                operands[at] = one.cast(other.type or "")
+        for operand, other, at in ((left, right, index), (right, left, count + index)):
+            if operand.is_untyped and other.family is Family.ENUM:
+                operands[at] = operand.cast(other.type or "")
     pairs = [f"{{{index}}} %s {{{count + index}}}" for index in range(count)]
     if call.detail in ("=", "<>", "!="):
         joined = (" AND " if call.detail == "=" else " OR ").join(pair % call.detail for pair in pairs)
-        return f"({joined.format(*(f'({one.sql})' for one in operands))})"
+        return f"({joined.format(*(f'({operand.sql})' for operand in operands))})"
     template = pairs[-1] % call.detail
     for pair in reversed(pairs[:-1]):
         template = f"{pair % call.detail[0]} OR ({pair % '='} AND ({template}))"
@@ -73,7 +73,7 @@ def _extract_path(call: Call) -> Operand | None:
     if len(call.operands) < 2:
         return None
     document, *steps = call.operands
-    path = Operand(f"[{', '.join(one.cast('VARCHAR').sql for one in steps)}]", "VARCHAR[]")
+    path = Operand(f"[{', '.join(step.cast('VARCHAR').sql for step in steps)}]", "VARCHAR[]")
     operator = "#>>" if call.operator.endswith("_text()") else "#>"
     return json_operators.extract(replace(call, operator=operator, operands=(document, path)))
 
@@ -84,34 +84,43 @@ def _cast_numeric_parameter(call: Call) -> str | None:
     The cast adds decimals. It is therefore omitted in queries, which would show them, and in products that would
     overflow.
     """
-    if call.operator in "*/" and any((one.type or "").startswith("DECIMAL(38") for one in call.operands):
+    if call.operator in "*/" and any(
+        (operand.type or "").startswith("DECIMAL(38") for operand in call.operands
+    ):
         return None
-    return call.with_operands([one.cast("numeric") if one.type == UNTYPED else one for one in call.operands])
+    return call.with_operands(
+        [operand.cast("numeric") if operand.type == UNTYPED else operand for operand in call.operands]
+    )
 
 
 def _writes_untyped_parameter(call: Call) -> bool:
     """Return whether a call is in DML and has an untyped parameter as an operand."""
-    return call.is_write and any(one.type == UNTYPED and one.has_parameter for one in call.operands)
+    return call.is_write and any(
+        operand.type == UNTYPED and operand.has_parameter for operand in call.operands
+    )
 
 
 def _has_untyped(call: Call) -> bool:
     """Return whether an operand is a string literal or parameter that takes its type from the context."""
-    return any(one.is_untyped and (one.literal is not None or one.has_parameter) for one in call.operands)
+    return any(
+        operand.is_untyped and (operand.literal is not None or operand.has_parameter)
+        for operand in call.operands
+    )
 
 
 def _has_no_number(call: Call) -> bool:
     """Return whether no operand is already known to be an INTEGER or DECIMAL, as number literals are."""
-    return not any(one.type in ("INTEGER", "DECIMAL") for one in call.operands)
+    return not any(operand.type in ("INTEGER", "DECIMAL") for operand in call.operands)
 
 
 def _may_be_negative(call: Call) -> bool:
     """Return whether any subscript is something other than an unsigned integer literal."""
-    return not all(one.type == "INTEGER" and one.sql.isdecimal() for one in call.operands[1:])
+    return not all(operand.type == "INTEGER" and operand.sql.isdecimal() for operand in call.operands[1:])
 
 
 def _is_declared(name: str) -> Callable[[Call], bool]:
     """Return a predicate that tests whether a call has an operand declared as the PostgreSQL type `name`."""
-    return lambda call: any(one.declared.startswith(name) for one in call.operands)
+    return lambda call: any(operand.declared.startswith(name) for operand in call.operands)
 
 
 def _orders_literal(call: Call) -> bool:
@@ -127,13 +136,14 @@ def _orders_literal(call: Call) -> bool:
 
 def _has_extraction(call: Call) -> bool:
     """Return whether any operand is a value read from a JSON document, as by `->`."""
-    return any(one.extraction is not None for one in call.operands)
+    return any(operand.extraction is not None for operand in call.operands)
 
 
 def _compares_as_jsonb(call: Call) -> bool:
     """Return whether to compare as `jsonb`. In DuckDB's dialect, that requires a cast to `jsonb`."""
     is_cast = any(
-        one.type == "JSON" and one.declared == "jsonb" and one.extraction is None for one in call.operands
+        operand.type == "JSON" and operand.declared == "jsonb" and operand.extraction is None
+        for operand in call.operands
     )
     return _has_no_number(call) and (call.is_postgresql or is_cast)
 

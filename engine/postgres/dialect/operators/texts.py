@@ -92,13 +92,15 @@ def cast(call: Call) -> Operand | None:
 
 def concatenate(call: Call) -> Operand | str:
     """Translate `||`: bytes stay bytes, and other operands are converted to text as in PostgreSQL."""
-    if all(one.family is Family.BYTEA or one.is_untyped for one in call.operands):
-        is_bytes = any(one.family is Family.BYTEA for one in call.operands)
-        operands = [one.cast("bytea") if is_bytes and one.is_untyped else one for one in call.operands]
+    if all(operand.family is Family.BYTEA or operand.is_untyped for operand in call.operands):
+        is_bytes = any(operand.family is Family.BYTEA for operand in call.operands)
+        operands = [
+            operand.cast("bytea") if is_bytes and operand.is_untyped else operand for operand in call.operands
+        ]
         return Operand(call.with_operands(operands), "BLOB" if is_bytes else "VARCHAR")
-    if any(one.type == UNKNOWN for one in call.operands):
+    if any(operand.type == UNKNOWN for operand in call.operands):
         return call.with_operands(call.operands)
-    return Operand(call.with_operands([as_text(call, one) for one in call.operands]), "VARCHAR")
+    return Operand(call.with_operands([as_text(call, operand) for operand in call.operands]), "VARCHAR")
 
 
 def compare_padded(call: Call) -> str:
@@ -106,15 +108,18 @@ def compare_padded(call: Call) -> str:
 
     An equality on a key column is left alone unless a literal is shorter than n, so that it can still be routed.
     """
-    column = next(one for one in call.operands if one.family is Family.CHAR)
+    column = next(operand for operand in call.operands if operand.family is Family.CHAR)
     is_full = all(
-        one.literal is None or len(one.literal.rstrip(" ")) >= _length(column) for one in call.operands
+        operand.literal is None or len(operand.literal.rstrip(" ")) >= _length(column)
+        for operand in call.operands
     )
     if column.is_key and call.operator in ("=", "IN") and is_full:
         return call.with_operands(call.operands)  # A trimmed key could be neither routed nor looked up.
     trimmed = [
-        one.written(f"rtrim({one.sql}, ' ')") if one.family is Family.CHAR or one.is_untyped else one
-        for one in call.operands
+        operand.written(f"rtrim({operand.sql}, ' ')")
+        if operand.family is Family.CHAR or operand.is_untyped
+        else operand
+        for operand in call.operands
     ]
     return call.with_operands(trimmed)
 
@@ -126,9 +131,9 @@ def _length(operand: Operand) -> int:
 
 def compare_extracted(call: Call) -> str:
     """Return SQL for an equality of `->>` text with literals, without PostgreSQL-style JSON printing where safe."""
-    others = [one for one in call.operands if one.extraction is None]
-    if others and all(_WORD.fullmatch(one.literal or "") for one in others):
-        return call.with_operands([json_operators.unformatted(one) for one in call.operands])
+    others = [operand for operand in call.operands if operand.extraction is None]
+    if others and all(_WORD.fullmatch(operand.literal or "") for operand in others):
+        return call.with_operands([json_operators.unformatted(operand) for operand in call.operands])
     return call.with_operands(call.operands)
 
 
