@@ -1,4 +1,4 @@
-"""This module is the engine's entry point: it opens a database, on disk or in memory, and creates its sessions."""
+"""A database is the engine's entry point: it is opened on disk or in memory, and creates sessions."""
 
 from __future__ import annotations
 

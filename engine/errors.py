@@ -1,4 +1,4 @@
-"""This module defines duckraft's errors, and the notices of statements that succeed.
+"""duckraft reports failures as errors, while statements that succeed may send notices.
 
 Each error carries an SQLSTATE, and optionally a hint, a detail and a position in the statement. The classes follow
 DB-API 2.0 (PEP 249), so that Python programs can catch the standard names.

@@ -1,4 +1,4 @@
-"""This module keeps a forked child from using database objects whose threads and locks remain in the parent.
+"""A forked child is prevented from using database objects whose threads and locks remain in the parent.
 
 Objects that belong to one process register with `guard_against_fork` when they are created. In a forked child, any use
 of such an object raises InterfaceError. Closing it, leaving its `with` block or dropping it does nothing, so the

@@ -1,4 +1,4 @@
-"""This module cancels running statements, on request or at their deadline.
+"""Running statements are canceled on request or at their deadline.
 
 A `Running` represents a statement from its start until its last row is read, which may span several calls of its
 session.

@@ -1,4 +1,4 @@
-"""This module builds dataclasses, regular expressions, loggers and interfaces on first use, not at import time.
+"""Dataclasses, regular expressions, loggers and interfaces are built on first use, not at import time.
 
 `dataclasses` compiles six methods for each class, which takes as long as loading three modules; a pattern takes about
 as long as one. A program uses few of the hundreds that it loads.

@@ -1,4 +1,4 @@
-"""This module restarts a database's DuckDB instance in place, by running crash recovery.
+"""A database's DuckDB instance is restarted in place by running crash recovery.
 
 The old instance is closed without writing anything. The new one attaches the shard files, replays the WAL and gets the
 global settings again. Sessions, the catalog, prepared transactions and cluster membership survive. Open transactions

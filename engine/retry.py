@@ -1,4 +1,4 @@
-"""This module provides the loop with which a thread polls or retries. Canceling the thread's statement ends it.
+"""The retry loop lets a thread poll or retry. Canceling the thread's statement ends the loop.
 
 There is always one attempt, even with a timeout of zero. Protocol logic has no clock, and does not use this module.
 """

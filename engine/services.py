@@ -1,4 +1,4 @@
-"""This module owns the background services of a database: jobs, resharding, subscriptions and the archive.
+"""A database's background services are jobs, resharding, subscriptions and the archive.
 
 Each is imported and created on first use, since most databases need none of them.
 """

@@ -1,4 +1,4 @@
-"""This module opens a single-process database: it creates a new one, or upgrades and recovers an existing one."""
+"""Startup opens a single-process database: it creates a new one, or upgrades and recovers an existing one."""
 
 from __future__ import annotations
 

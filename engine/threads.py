@@ -1,4 +1,4 @@
-"""This module creates and starts threads in one step.
+"""Threads are created and started in one step.
 
 The system can refuse a thread if there are too many, or if there is no memory for its stack. The caller then gets a
 duckraft error, and never holds an unstarted thread that it might later try to join.

@@ -1,4 +1,4 @@
-"""This module defines the small value types that all parts of the engine exchange."""
+"""All parts of the engine exchange a common set of small value types."""
 
 from __future__ import annotations
 

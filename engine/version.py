@@ -1,3 +1,3 @@
-"""This module defines duckraft's version for packaging, the shell and the node handshake."""
+"""duckraft's version is used by packaging, the shell and the node handshake."""
 
 __version__ = "0.1.0"

@@ -1,4 +1,4 @@
-"""This module lists the keywords and settings whose values may be shown in statements that can contain secrets.
+"""The allowlist has the keywords and settings whose values may be shown in statements that can contain secrets.
 
 Anything not listed is masked, so there is no need to know every secret option or its misspellings.
 """

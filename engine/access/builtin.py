@@ -1,4 +1,4 @@
-"""This module lists the DuckDB functions, relations and settings that remote users may use, by required privilege.
+"""The DuckDB functions, relations and settings that remote users may use are listed by required privilege.
 
 Anything not listed as harmless needs a privilege or a superuser. Scalar functions are the exception: DuckDB has too
 many to list, and all but a few are harmless.

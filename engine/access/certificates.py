@@ -1,4 +1,4 @@
-"""This module describes the certificates that a process presents or trusts, as loaded by `proxy/tls.py`."""
+"""The certificates that a process presents or trusts are described as `proxy/tls.py` loaded them."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module converts roles, grants and owners to and from JSON for the catalog file.
+"""Roles, grants and owners are converted to and from JSON for the catalog file.
 
 `access_from_json(access_to_json(a)) == a` always holds. Malformed input raises ValueError, KeyError or TypeError, which
 the catalog's codec reports as corruption.

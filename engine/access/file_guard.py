@@ -1,4 +1,4 @@
-"""This module blocks file reads on a DuckDB connection, as a second defense after the privilege check.
+"""The file guard blocks file reads on a DuckDB connection, as a second defense after the privilege check.
 
 DuckDB turns a name that is not a relation, such as `notes.csv`, into a call of the matching reader function, which it
 looks up on the connection's search path. A restricted connection has a schema on its path that shadows all reader

@@ -1,4 +1,4 @@
-"""This module checks a server's authentication setup before it starts listening."""
+"""A server's authentication setup is checked before the server starts listening."""
 
 from __future__ import annotations
 

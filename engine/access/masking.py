@@ -1,4 +1,4 @@
-"""This module masks passwords and keys in statement texts before they are shown or logged.
+"""Passwords and keys are masked in statement texts before those are shown or logged.
 
 In a statement that may contain a secret (SET, ATTACH, CREATE USER or SECRET, COPY options and the like), only words,
 names and values that are known to be safe are shown. Everything else becomes `'***'`, even if it is misspelled,

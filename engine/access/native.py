@@ -1,4 +1,4 @@
-"""This module lists the names that a fresh DuckDB instance defines. `access/builtin.py` says which are harmless."""
+"""Native names are those that a fresh DuckDB instance defines. `access/builtin.py` says which are harmless."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module replaces passwords with verifiers in statements that are sent over the network."""
+"""Passwords are replaced with verifiers in statements that are sent over the network."""
 
 from __future__ import annotations
 

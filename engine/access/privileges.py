@@ -1,4 +1,4 @@
-"""This module defines the system and table privileges that a role can have."""
+"""A role can have system privileges and table privileges."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module keeps the released names of the classes in `privileges.py` importable."""
+"""The classes in `privileges.py` remain importable under their released names."""
 
 from .privileges import Privilege as Right
 from .privileges import TablePrivilege as TableRight

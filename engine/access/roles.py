@@ -1,4 +1,4 @@
-"""This module defines roles and their privileges as values stored in the catalog.
+"""Roles and their privileges are values stored in the catalog.
 
 `Access` is immutable, so every change returns a copy. Role names are case-insensitive. An owner has all privileges on
 its object, and an object without an owner belongs to the superusers.

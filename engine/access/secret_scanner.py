@@ -1,4 +1,4 @@
-"""This module finds the parts of an SQL text that may be secrets.
+"""The secret scanner finds the parts of an SQL text that may be secrets.
 
 Each word is classified by what precedes it, so a value is recognized even without quotes. If quotes or semicolons are
 missing, it errs toward hiding too much: a value that ends in the middle of a word hides the text after it, and a

@@ -1,4 +1,4 @@
-"""This module parses role DDL, GRANT, REVOKE and OWNER TO.
+"""The access control parser reads role DDL, GRANT, REVOKE and OWNER TO.
 
     CREATE USER|ROLE [IF NOT EXISTS] name [WITH] [PASSWORD 'text'|NULL] [[NO]LOGIN] [[NO]SUPERUSER]
         [CONNECTION LIMIT n] [STATEMENT LIMIT 'duration'|NULL] [VALID UNTIL 'time'] [IN ROLE name, …]

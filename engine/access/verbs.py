@@ -1,6 +1,6 @@
-"""This module classifies statements for masking by their first words, even if those are misspelled.
+"""Masking classifies statements by their first words, even if those are misspelled.
 
-When in doubt, it assumes that a statement may contain secrets.
+When in doubt, masking assumes that a statement may contain secrets.
 """
 
 from __future__ import annotations

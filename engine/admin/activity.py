@@ -1,4 +1,4 @@
-"""This module lists sessions, transactions and locks, and cancels or terminates them.
+"""The activity API lists sessions, transactions and locks, and cancels or terminates them.
 
 The results match the system tables of the same names. No method waits for its target to stop.
 """

@@ -1,4 +1,4 @@
-"""This module provides the cluster to the admin APIs that require one."""
+"""Admin APIs that require a cluster obtain it through a shared lookup."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module defines the types for admin commands and their invocations."""
+"""Admin commands and their invocations are described by shared types."""
 
 from __future__ import annotations
 

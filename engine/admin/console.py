@@ -1,4 +1,4 @@
-"""This module implements the virtual database `admin`, which, as in pgbouncer, accepts only admin statements.
+"""The virtual database `admin` accepts only admin statements, as in pgbouncer.
 
 User tables can be neither read nor written there. `SHOW DATABASES` has its admin meaning instead of DuckDB's. `proxy`
 decides which sessions are in this database, and `access` defines the privileges.

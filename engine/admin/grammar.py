@@ -1,4 +1,4 @@
-"""This module parses admin commands with the same notation that HELP shows.
+"""Admin commands are parsed with the same notation that HELP shows.
 
     KILL SESSION 'session'                          capitals are keywords; a quoted name is a string
     SHOW SHARD OF table FOR VALUES (value [, …])    a name is an identifier; `value [, …]` are expressions

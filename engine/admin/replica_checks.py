@@ -1,4 +1,4 @@
-"""This module compares replicas with their primary, for the database and for its replication groups.
+"""Replicas are compared with their primary, for the database and for its replication groups.
 
 A check compares the nodes' data at one log position, while writes continue. Each group has its own log and primary, so
 the groups check themselves in parallel, and a group without a primary blocks no other. `measurements/checksums.py`

@@ -1,4 +1,4 @@
-"""This module performs rolling restarts, which also upgrade a cluster: each node restarts into the installed version.
+"""A rolling restart also upgrades a cluster: each node restarts into the installed version.
 
 A node is restarted only when every replica of the metadata group and of each replication group has just answered a
 strong read, so no group lacks more than one replica. One rolling restart runs at a time. It leaves no state, so it can

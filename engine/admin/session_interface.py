@@ -1,4 +1,4 @@
-"""This module declares the session interface that the admin API needs. Higher layers implement it."""
+"""The admin API depends on a session interface that higher layers implement."""
 
 from __future__ import annotations
 

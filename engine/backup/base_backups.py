@@ -1,4 +1,4 @@
-"""This module copies shard files to the archive as base backups, and fetches them back.
+"""Shard files are copied to the archive as base backups, and fetched back from it.
 
 A shard file changes only at checkpoints. A backup therefore writes a checkpoint and defers further ones while it copies
 the file; commits continue. DuckDB does not move blocks, so pieces that the previous backup has are not uploaded again.

@@ -1,4 +1,4 @@
-"""This module restores a database, its cluster settings and all its groups to one point in time.
+"""A database, its cluster settings and all its groups are restored to one point in time.
 
 No commit is timestamped before its causes (`duckraft.proxy.node.clock_propagation`), so the result is a state that a
 crash of all nodes could have left. A time is rejected if a group that has tables does not cover it. The cluster outline

@@ -1,4 +1,4 @@
-"""This module summarizes archived commits, to help users find a recovery target.
+"""Summaries of archived commits help users find a recovery target.
 
 A summary has only verbs and table names, because the rest of a statement may contain any value.
 """

@@ -1,4 +1,4 @@
-"""This module detects whether an archived WAL has diverged from the database's own history.
+"""An archived WAL is checked for divergence from the database's own history.
 
 A data directory that was replaced by an older copy reuses positions that the archive already has for other commits. A
 restore would mix the two histories, so `archiver.py` starts a new timeline.

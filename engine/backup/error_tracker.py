@@ -1,4 +1,4 @@
-"""This module tracks the errors of background threads that retry on their own."""
+"""The error tracker records the errors of background threads that retry on their own."""
 
 from __future__ import annotations
 

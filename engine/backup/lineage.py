@@ -1,4 +1,4 @@
-"""This module determines which timelines of an archive a running database may read.
+"""A running database's lineage determines which timelines of an archive it may read.
 
 Several databases may share a location, and a restored copy has the identity of its original. Another database's
 timelines are never exposed, and a time that two earlier timelines cover is rejected as ambiguous.

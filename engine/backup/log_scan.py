@@ -1,4 +1,4 @@
-"""This module reads part of an archived WAL for inspection rather than replay.
+"""A log scan reads part of an archived WAL for inspection rather than replay.
 
 Gaps are skipped, but corruption raises an error. A transaction that was open at the start lacks its first operations.
 """

@@ -1,4 +1,4 @@
-"""This module stores a cluster's outline and locates its groups' archives within a timeline.
+"""A cluster's outline and its groups' archives are stored within a timeline.
 
     <timeline>/cluster/<time>      the outline from that time on (`consensus/coordination/outline.py`)
     <timeline>/groups/<id>/        the archive of a group, laid out like any other

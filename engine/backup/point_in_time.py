@@ -1,4 +1,4 @@
-"""This module performs point-in-time recovery of one database from its archive into a new directory.
+"""Point-in-time recovery restores one database from its archive into a new directory.
 
 The result has every commit acknowledged before the target, and none that began after it. A target that the archive does
 not cover is rejected, never approximated. The directory becomes a complete database or stays empty. Archiving is off in

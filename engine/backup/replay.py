@@ -1,4 +1,4 @@
-"""This module replays an archived WAL onto the files of a base backup, in a separate directory.
+"""An archived WAL is replayed onto the files of a base backup, in a separate directory.
 
 Each commit is applied exactly once per shard, since the backup records each file's position. From the end of the backup
 onward, the result is always a state that a crash could have left.

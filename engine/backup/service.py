@@ -1,4 +1,4 @@
-"""This module implements the `Backups` service, which the archive statements call.
+"""The `Backups` service does the work of the archive statements.
 
 One restore runs at a time, to bound memory and disk use. `archiver.py` maintains the archive. Callers check privileges
 and ensure that this node is the primary.

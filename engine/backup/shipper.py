@@ -1,4 +1,4 @@
-"""This module ships the WAL: one thread spools segments to the local disk, and another uploads them.
+"""The WAL shipper has one thread that spools segments to the local disk, and another that uploads them.
 
 No commit waits for either thread, and the first never waits for the store. `relay.py` decides what is spooled and sent.
 """

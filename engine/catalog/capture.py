@@ -1,4 +1,4 @@
-"""This module determines which tables have their old and new rows captured.
+"""The catalog determines which tables have their old and new rows captured.
 
 - Rows are captured in the WAL for subscribers if `ArchiveSettings.capture` names the table.
 - Rows are appended to a *delta table* while an incremental view has one for the table. The link is the delta table's

@@ -1,4 +1,4 @@
-"""This module tracks the current catalog and the last saved one, which is ahead while shards apply DDL.
+"""The current catalog is tracked along with the last saved one, which is ahead while shards apply DDL.
 
 Multi-shard DDL is saved before the first shard commits it. Until it is concluded, the saved catalog says how to finish
 it (`Catalog.pending`), while statements still use the old one:

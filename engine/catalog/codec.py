@@ -1,4 +1,4 @@
-"""This module converts the catalog to and from JSON, for the catalog file and for other nodes.
+"""The catalog is converted to and from JSON, for the catalog file and for other nodes.
 
 `catalog_from_json(catalog_to_json(c)) == c` always holds. Decoding validates everything: a missing, mistyped or unknown
 value raises only MalformedCatalogError. Fields that earlier formats lacked may be missing. Dataclasses are encoded by

@@ -1,4 +1,4 @@
-"""This module derives a sharding strategy and placements from the clauses of CREATE TABLE.
+"""A table's sharding strategy and placements are derived from the clauses of CREATE TABLE.
 
 The resulting table can always be loaded and routed. Invalid clauses are rejected with a reason and a position. The
 caller's DuckDB evaluates values in the clauses, with the key column's type. `commands/ddl/tables.py` creates the table.

@@ -1,4 +1,4 @@
-"""This module presents distributed tables to the planner and executor, with each replication group as one shard."""
+"""The planner and executor see each replication group of a distributed table as one shard."""
 
 from __future__ import annotations
 

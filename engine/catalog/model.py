@@ -1,4 +1,4 @@
-"""This module defines the catalog's values: tables, shards, other schema objects, sequences and comments.
+"""The catalog holds tables, shards, other schema objects, sequences and comments as values.
 
 A `Catalog` is immutable. Its `with_*` and `without_*` methods return a copy, with a higher version if the change can
 affect a plan, so one number validates a cached plan. Names are case-insensitive, as in DuckDB.

@@ -1,4 +1,4 @@
-"""This module defines the immutable objects of a catalog, such as tables with their keys, views and sequences."""
+"""Catalog objects, such as tables with their keys, views and sequences, are immutable."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module defines the catalog's resharding state: the tasks that move rows, and the shadows that receive them.
+"""The catalog's resharding state consists of the tasks that move rows and the shadows that receive them.
 
 Tasks belong to the metadata group. A shadow is a second copy of a table, with the same name but in other files. It is
 in the metadata group, or in a replication group whose own catalog then lists it. The switch swaps table and shadow.

@@ -1,4 +1,4 @@
-"""This module stores the catalog as one JSON file, which is replaced atomically.
+"""The catalog is stored as one JSON file, which is replaced atomically.
 
     {"checksum": "sha256:…", "format": 5, "catalog": {…}}
 

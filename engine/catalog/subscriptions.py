@@ -1,4 +1,4 @@
-"""This module defines the catalog's records of subscriptions to PostgreSQL, and of the tables that they mirror.
+"""The catalog records subscriptions to PostgreSQL, and the tables that they mirror.
 
 A subscription's position must commit with its rows, and is therefore stored in a table (`cdc/mirror/origins.py`).
 """

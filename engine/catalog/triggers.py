@@ -1,4 +1,4 @@
-"""This module reads and updates the triggers that the catalog stores among its definitions.
+"""The catalog stores triggers among its definitions, where they are read and updated.
 
 Triggers are derived from the catalog alone. A trigger whose table or dependency is gone is ignored, though a crash may
 have left its definition. `commands/ddl/triggers.py` creates and drops triggers, and `executor/dml/triggers.py` fires

@@ -1,4 +1,4 @@
-"""This module finds what a transaction's uncommitted DDL has changed, from its undo information (`model.Uncommitted`).
+"""A transaction's undo information (`model.Uncommitted`) shows what its uncommitted DDL has changed.
 
 DDL takes effect immediately, as it does outside a transaction. The catalog saves the undo information along with it, so
 that it survives a crash or failover. `commands/ddl/transactional/` maintains it and performs the rollback.

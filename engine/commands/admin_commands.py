@@ -1,4 +1,4 @@
-"""This module parses admin commands with the registry's grammars, and runs them by the Python API's methods."""
+"""Admin commands are parsed with the registry's grammars, and run through the Python API's methods."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module finds the queries whose result depends only on their text, parameters, settings and table rows.
+"""A query is cacheable if its result depends only on its text, parameters, settings and table rows.
 
 Every node of DuckDB's syntax tree must be on an allowlist, also in the views, macros and generated columns that the
 query uses. The outcome is valid for all texts that differ only in literals. `result_cache.py` handles session state

@@ -1,4 +1,4 @@
-"""This module checks where and by whom CREATE DATABASE and DROP DATABASE may be run.
+"""CREATE DATABASE and DROP DATABASE are subject to checks on where and by whom they are run.
 
 `gateway/services/databases.py` creates and removes databases, and `executor/privileges` checks the DEFINE privilege.
 """

@@ -1,4 +1,4 @@
-"""This module determines a statement's parameter types and result columns without running it.
+"""A statement's parameter types and result columns are determined without running it.
 
 A parameter has the type that its context requires. If that is ambiguous, it has its declared type or, failing that, the
 first of a few candidates that DuckDB accepts. Such a parameter is cast in the returned SQL, so that the description

@@ -1,4 +1,4 @@
-"""This module implements EXPLAIN, EXPLAIN ANALYZE and EXPLAIN ROUTE.
+"""EXPLAIN, EXPLAIN ANALYZE and EXPLAIN ROUTE show how a statement is executed.
 
 Without ANALYZE, nothing is run. With it, a query runs and its rows are discarded, and a write takes effect, as in
 PostgreSQL.

@@ -1,4 +1,4 @@
-"""This module lets an embedded session read the host program's frames in place, as temporary views."""
+"""An embedded session reads the host program's frames in place, as temporary views."""
 
 from __future__ import annotations
 

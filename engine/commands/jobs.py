@@ -1,4 +1,4 @@
-"""This module runs the primary's background jobs: TTL deletes, and refreshes and compactions of materialized views.
+"""The primary runs background jobs: TTL deletes, and refreshes and compactions of materialized views.
 
 A job runs ordinary statements, and only for committed table options. A TTL or a refresh has the privileges of its
 table's owner. A job keeps no state, so the next primary simply begins again. The jobs of one kind take turns in a

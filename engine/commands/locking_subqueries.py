@@ -1,4 +1,4 @@
-"""This module implements FOR UPDATE and FOR SHARE in a subquery or a WITH clause, as job queues use them.
+"""FOR UPDATE and FOR SHARE work in a subquery or a WITH clause, as job queues use them.
 
     UPDATE jobs SET … WHERE id = (SELECT id FROM jobs … LIMIT 1 FOR UPDATE SKIP LOCKED)
 

@@ -1,4 +1,4 @@
-"""This module implements LOCK and UNLOCK RESOURCE, LOCK TABLE, and `SELECT pg_advisory_lock(…)`.
+"""Explicit locks are managed by LOCK and UNLOCK RESOURCE, LOCK TABLE, and `SELECT pg_advisory_lock(…)`.
 
 An advisory lock is a name or a number that programs agree on; it locks no data. It belongs to the session until it is
 unlocked or the session ends, or to the transaction (`pg_advisory_xact_lock`) until that ends. A lock with a TTL belongs

@@ -1,4 +1,4 @@
-"""This module answers queries from the result cache, and fills it.
+"""Queries are answered from the result cache, and their results fill it.
 
 An entry records the write count that each of its shards had *before* the query began. While these counts, the schema
 and the settings are unchanged, nothing has committed since, and the query would read the same rows. Writers therefore

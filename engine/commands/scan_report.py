@@ -1,4 +1,4 @@
-"""This module writes the EXPLAIN ANALYZE lines that compare the scanned and matched rows of each large table."""
+"""EXPLAIN ANALYZE has lines that compare the scanned and matched rows of each large table."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module runs SET, RESET, USE, PRAGMA, INSTALL, LOAD and SHOW, for duckraft's settings and for DuckDB's."""
+"""SET, RESET, USE, PRAGMA, INSTALL, LOAD and SHOW cover both duckraft's settings and DuckDB's."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module runs BEGIN, COMMIT, ROLLBACK, savepoints, SET TRANSACTION, SET CONSTRAINTS, HOLD and two-phase commands.
+"""BEGIN, COMMIT, ROLLBACK, savepoints, SET TRANSACTION/CONSTRAINTS, HOLD and 2PC commands control transactions.
 
 `parser/transaction.py` parses them. `gateway/connections/transactions.py` and
 `gateway/connections/prepared_transactions.py` implement the transactions, and `dispatch/execution.py` rejects

@@ -1,4 +1,4 @@
-"""This module runs TRUNCATE, and restarts the tables' sequences for RESTART IDENTITY."""
+"""TRUNCATE empties tables, and restarts their sequences if RESTART IDENTITY is given."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module deletes a batch of expired rows, and first adds them to the table's rollups.
+"""A TTL delete removes a batch of expired rows, after adding them to the table's rollups.
 
 It runs in the job's transaction, so a row is always either in its table or in all the rollups.
 """

@@ -1,4 +1,4 @@
-"""This module runs utility statements: SHOW, COPY TO, ATTACH, prepared statements and maintenance."""
+"""The utility statements are SHOW, COPY TO, ATTACH, prepared statements and maintenance."""
 
 from __future__ import annotations
 

@@ -1,1 +1,1 @@
-"""This package defines the admin commands, with one module per family."""
+"""Admin commands are defined in one module per family."""

@@ -1,4 +1,4 @@
-"""This module registers the role and privilege statements for HELP and the reference.
+"""The role and privilege statements are registered for HELP and the reference.
 
 `access/statements.py` parses them, and `commands/ddl/roles.py` executes them.
 """

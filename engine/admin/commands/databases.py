@@ -1,4 +1,4 @@
-"""This module registers CREATE DATABASE and DROP DATABASE for HELP and the reference.
+"""CREATE DATABASE and DROP DATABASE are registered for HELP and the reference.
 
 `parser/databases.py` parses them, and `commands/databases.py` executes them.
 """

@@ -1,4 +1,4 @@
-"""This module defines the command that resets statement statistics."""
+"""An admin command resets the statement statistics."""
 
 from __future__ import annotations
 

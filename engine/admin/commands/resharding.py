@@ -1,4 +1,4 @@
-"""This module registers the resharding statements for HELP and the reference.
+"""The resharding statements are registered for HELP and the reference.
 
 `parser/resharding.py` parses them, and `cluster/resharding` executes them.
 """

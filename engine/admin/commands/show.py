@@ -1,4 +1,4 @@
-"""This module registers `SHOW x [WHERE …] [ORDER BY …] [LIMIT …]` for the system tables and their aliases.
+"""`SHOW x [WHERE …] [ORDER BY …] [LIMIT …]` is registered for the system tables and their aliases.
 
 `commands/utility.py` runs these commands as queries.
 """

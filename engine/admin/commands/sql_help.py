@@ -1,4 +1,4 @@
-"""This module registers statements that are not of the kind ADMIN, for HELP and the reference.
+"""Statements that are not of the kind ADMIN are registered for HELP and the reference.
 
 The `parser` package parses them, and the `commands` package executes them.
 """

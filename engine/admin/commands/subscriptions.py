@@ -1,4 +1,4 @@
-"""This module implements CREATE, ALTER and DROP SUBSCRIPTION, in PostgreSQL's syntax.
+"""CREATE, ALTER and DROP SUBSCRIPTION follow PostgreSQL's syntax.
 
 They require a superuser, because a connection string can reach any host and name the server's files and credentials.
 They call `gateway/services/subscriptions.py`, and `cluster/forwarding` routes them to the primary.

@@ -1,4 +1,4 @@
-"""This module finds the tables, shards and keys that sampled statements have accessed.
+"""Sampled statements are analyzed to find the tables, shards and keys that they accessed.
 
 Each statement shape is parsed once per catalog version. No text causes an error: anything not understood is omitted, or
 counts toward all shards of its table. Tables accessed through views or EXECUTE are not seen.

@@ -1,4 +1,4 @@
-"""This module computes checksums of a database at a consistent snapshot, for comparing replicas.
+"""A database's checksums are computed at a consistent snapshot, for comparing replicas.
 
 Taking the snapshot is fast and is ordered with the commits. The checksums cost about two microseconds per row, and can
 be computed in another thread while commits continue. Two databases that have applied the same log up to the snapshot

@@ -1,7 +1,7 @@
-"""This module collects the state of each replication group's replicas from the group's primary.
+"""The state of each replication group's replicas is collected from the group's primary.
 
-It waits at most a second, and omits groups that do not answer. `gateway/services/groups.py` knows which groups exist
-and which nodes should host them.
+Collection waits at most a second, and omits groups that do not answer. `gateway/services/groups.py` knows which groups
+exist and which nodes should host them.
 """
 
 from __future__ import annotations

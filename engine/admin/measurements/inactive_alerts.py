@@ -1,4 +1,4 @@
-"""This module finds the built-in alerts that can be ruled out without running their queries.
+"""Some built-in alerts can be ruled out without running their queries.
 
 A query on system tables takes a few milliseconds, and a dozen rules are due every second or two, which would cost a
 healthy cluster 5% of a CPU.

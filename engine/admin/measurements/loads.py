@@ -1,4 +1,4 @@
-"""This module computes the load on each shard of a table from the accesses that `accesses.py` finds.
+"""The load on each shard of a table is computed from the accesses that `accesses.py` finds.
 
 A key counts toward the shard that holds it now, so the statistics are correct immediately after a split. An access
 without a key counts toward every shard that it needed.

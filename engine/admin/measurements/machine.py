@@ -1,4 +1,4 @@
-"""This module detects health problems of the host: a disk or memory that is nearly full.
+"""Host health checks detect a disk or memory that is nearly full.
 
 `proxy/node/health.py` detects problems of the database itself.
 """

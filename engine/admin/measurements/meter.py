@@ -1,4 +1,4 @@
-"""This module takes one node's measurements: its clients' table accesses, its disk space and the observed trends.
+"""The meter measures one node: its clients' table accesses, its disk space and the observed trends.
 
 A reading from another version that cannot be decoded is ignored. `Cluster.peer_measurements` fetches readings from
 other nodes, and `survey.py` combines them.

@@ -1,4 +1,4 @@
-"""This module defines the metrics for sessions, transactions, shards, clients and replicas."""
+"""Metrics cover sessions, transactions, shards, clients and replicas."""
 
 from __future__ import annotations
 

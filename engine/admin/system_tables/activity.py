@@ -1,4 +1,4 @@
-"""This module defines `duckraft.transactions`, `duckraft.locks` and `duckraft.deadlocks`."""
+"""`duckraft.transactions`, `duckraft.locks` and `duckraft.deadlocks` report transaction activity."""
 
 from __future__ import annotations
 

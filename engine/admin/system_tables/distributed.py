@@ -1,4 +1,4 @@
-"""This module builds system table rows for distributed tables, treating each replication group as one shard.
+"""System table rows for distributed tables treat each replication group as one shard.
 
 Row counts and sizes are fetched from the groups through `gateway/services/group_queries.py`, and are NULL for a group
 that does not answer.

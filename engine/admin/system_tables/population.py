@@ -1,4 +1,4 @@
-"""This module populates the system tables that a statement reads.
+"""System tables are populated on demand.
 
 They are ordinary in-memory tables of the gateway, refilled just before a statement reads them, so they can be filtered,
 sorted and joined with anything. Functions could not be described without running them. `shards.py` and `registry.py`

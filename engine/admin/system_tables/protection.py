@@ -1,4 +1,4 @@
-"""This module protects the system schema and the attached shard databases from users' statements."""
+"""The system schema and the attached shard databases are protected from users' statements."""
 
 from __future__ import annotations
 

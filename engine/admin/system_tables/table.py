@@ -1,4 +1,4 @@
-"""This module defines the types that describe a system table."""
+"""All system tables are described with the same types."""
 
 from __future__ import annotations
 

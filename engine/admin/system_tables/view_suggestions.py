@@ -1,4 +1,4 @@
-"""This module defines `duckraft.view_suggestions`, whose rows come from `commands/incremental_views/suggestions.py`."""
+"""`duckraft.view_suggestions` gets its rows from `commands/incremental_views/suggestions.py`."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module applies a source's changes as the standby's own commits and catalogs.
+"""A standby applies its source's changes as its own commits and catalogs.
 
 The standby's logs and replicas therefore need no special handling. Each commit updates the replay position in the
 reference shard (`gateway/shards/standby_position.py`), each catalog stores its own, and the later of the two counts. A

@@ -1,4 +1,4 @@
-"""This module creates a standby: a restored directory whose catalog records its source and replay position.
+"""A standby is created as a restored directory whose catalog records its source and replay position.
 
 The directory either becomes a standby atomically or stays empty. `point_in_time.py` restores it, and `standby.py`
 starts replay when it is opened.

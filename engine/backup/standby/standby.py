@@ -1,4 +1,4 @@
-"""This module runs a standby's replay thread, and promotes the standby.
+"""A standby runs a replay thread, and can be promoted.
 
 Replay runs on the standby's primary. All its state is in the database, so the next primary can continue. Failures are
 retried, and `status` reports them meanwhile. Nothing from the source is applied after promotion. Only a promotion that

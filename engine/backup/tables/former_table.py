@@ -1,4 +1,4 @@
-"""This module describes a table in a restored database, and generates the SQL to recreate it under any name.
+"""The description of a table in a restored database yields the SQL to recreate it under any name.
 
 `table_restore.py` checks that the name is free and runs the statements.
 """

@@ -1,4 +1,4 @@
-"""This module traces a table's privileges and sequences after the point in time to which it is restored.
+"""A table's privileges and sequences are traced past the point in time to which it is restored.
 
 A privilege is restored only if the role had it then, and still has it or had it when the table was dropped. A restore
 therefore never undoes a REVOKE. Roles are tracked by identity, so renames do not matter.

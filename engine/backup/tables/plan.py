@@ -1,4 +1,4 @@
-"""This module plans how to recreate a past table in the current database, and reports what cannot be restored.
+"""A restore plan says how to recreate a past table in the current database, and what cannot be restored.
 
 Existing objects are never changed. A sequence is shared only with the tables that shared it before, and only if it has
 not been restarted; otherwise the table gets a new one at the furthest value ever reached. Under another name, the table

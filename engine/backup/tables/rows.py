@@ -1,4 +1,4 @@
-"""This module copies a restored table's rows into the running database.
+"""A restored table's rows are copied into the running database.
 
 All values are preserved exactly, and memory use is bounded. The rows travel as Arrow if that is lossless for their
 types, and otherwise through a DuckDB file.

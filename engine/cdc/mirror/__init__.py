@@ -1,4 +1,4 @@
-"""This package mirrors PostgreSQL tables by logical replication with `pgoutput`. Start with `worker.py`.
+"""PostgreSQL tables are mirrored by logical replication with `pgoutput`. Start with `worker.py`.
 
 One worker per subscription runs on the primary. It writes through ordinary sessions, so it is the same on local and
 distributed tables. Four rules make it exact:

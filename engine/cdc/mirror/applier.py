@@ -1,4 +1,4 @@
-"""This module writes copied rows and net changes to a mirrored table, in the session's open transaction.
+"""The applier writes copied rows and net changes to a mirrored table, in the session's open transaction.
 
 It uses few statements, and prefers upserts and DELETE by a key list, which run on the shards. An UPDATE or DELETE with
 a join is a last resort: it is computed at the gateway, which has to copy the table once the transaction has written it.

@@ -1,4 +1,4 @@
-"""This module applies a subscription's stream in batches, and confirms its slot."""
+"""The apply loop applies a subscription's stream in batches, and confirms its slot."""
 
 from __future__ import annotations
 

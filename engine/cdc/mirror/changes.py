@@ -1,4 +1,4 @@
-"""This module reduces a table's row changes to their net effect, so that a frequently changed row is written once.
+"""A table's row changes are reduced to their net effect, so that a frequently changed row is written once.
 
 Applying a `NetChanges` in the order of its fields has the same result as applying the individual changes.
 """

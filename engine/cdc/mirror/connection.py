@@ -1,4 +1,4 @@
-"""This module connects to PostgreSQL through psycopg's libpq binding, since its DB-API cannot stream a slot.
+"""The PostgreSQL client uses psycopg's libpq binding, since psycopg's DB-API cannot stream a slot.
 
 Once connected, it calls `check` frequently during every wait. Values arrive as text in fixed formats, whatever the
 source's defaults are. No error contains the password.

@@ -1,4 +1,4 @@
-"""This module ensures that the publisher's WAL continues what the mirror has applied."""
+"""The continuity check ensures that the publisher's WAL continues what the mirror has applied."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module copies the stale tables of a subscription, while the stream goes on for the others.
+"""A subscription's stale tables are copied while the stream continues for the others.
 
 All tables of a copy get their rows in one transaction, as of one LSN, so readers never see a part of a copy.
 

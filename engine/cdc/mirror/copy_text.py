@@ -1,4 +1,4 @@
-"""This module parses the text format of PostgreSQL's COPY into Arrow string columns."""
+"""The text format of PostgreSQL's COPY is parsed into Arrow string columns."""
 
 from __future__ import annotations
 

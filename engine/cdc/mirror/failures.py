@@ -1,4 +1,4 @@
-"""This module identifies the errors that stop a table or subscription. All other errors are retried forever."""
+"""Only certain errors stop a table or subscription. All other errors are retried forever."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module compares the publisher's catalog with a subscription's tables, and follows the differences.
+"""A subscription's tables are compared with the publisher's catalog, and migrated to match it.
 
 The stream carries no DDL, and the catalog may be ahead of it. That is harmless: a column that is added early has the
 value that old rows will have, and any other change makes its table stale until a copy of a later snapshot.

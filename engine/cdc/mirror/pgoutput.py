@@ -1,4 +1,4 @@
-"""This module decodes PostgreSQL's replication stream with the `pgoutput` plugin, protocol version 1.
+"""The decoder reads PostgreSQL's replication stream from the `pgoutput` plugin, protocol version 1.
 
 That version sends a transaction only after its commit, in one piece; the source spills large ones to its own disk.
 """

@@ -1,4 +1,4 @@
-"""This module tracks how far a subscription lags its source. One thread updates the lag, and any may read it.
+"""A subscription's lag behind its source is updated by one thread, and may be read by any.
 
 The lag is the age, by the source's clock, of the latest time up to which everything is applied. That is the time of the
 last applied commit, or of the last sampled WAL position that has been reached, whichever is later.

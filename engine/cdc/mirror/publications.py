@@ -1,4 +1,4 @@
-"""This module reads which tables a publisher publishes, and their definitions. Its functions raise errors.Error.
+"""The mirror asks a publisher for its published tables and their definitions. All functions raise errors.Error.
 
 It reads the catalog tables themselves. `pg_publication_tables` and `pg_partition_tree` lock each table, so they would
 wait for a long migration and fail after a concurrent DROP.

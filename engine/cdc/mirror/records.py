@@ -1,4 +1,4 @@
-"""This module reads and updates the subscriptions in the current catalog. All functions raise errors.Error."""
+"""Subscriptions are read and updated in the current catalog. All functions raise errors.Error."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module creates and alters the local tables for published ones. All its functions raise errors.Error."""
+"""Local tables are created and altered to match published ones. All functions raise errors.Error."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module implements the subscription statements, and runs a worker for each subscription on the primary.
+"""The subscription service executes the subscription statements, and runs a worker per subscription on the primary.
 
 The catalog has a subscription from before its slot is created until after it is dropped, so no crash leaves an orphaned
 slot. A worker never runs while its subscription is being changed.

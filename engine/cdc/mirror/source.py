@@ -1,6 +1,6 @@
-"""This module accesses a subscription's source: its replication slots, table copies and change stream.
+"""A subscription's source provides its replication slots, table copies and change stream.
 
-It modifies nothing on the source except slots. All functions raise errors.Error.
+Nothing on the source is modified except slots. All functions raise errors.Error.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""This module maps PostgreSQL's types to DuckDB's, and converts the text in which copies and changes arrive.
+"""PostgreSQL's types are mapped to DuckDB's, and the text in which copies and changes arrive is converted.
 
 A type without an exact counterpart is stored as text. If the user has chosen a type, values are cast as by an INSERT. A
 value that its column cannot hold becomes the nearest value or NULL, which `losses` reports.

@@ -1,4 +1,4 @@
-"""This module defines the feeds that subscriptions read, and detects when DDL makes a table's shards unreliable."""
+"""Subscriptions read from feeds, which must detect when DDL makes a table's shards unreliable."""
 
 from __future__ import annotations
 

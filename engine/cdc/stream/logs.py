@@ -1,4 +1,4 @@
-"""This module merges the archived logs of a database and its replication groups into one order.
+"""The archived logs of a database and its replication groups are merged into one order.
 
 Commit times respect causality, even between nodes (`proxy/node/clock_propagation.py`). A distributed transaction is
 ordered by its decision, which comes after everything it waited for and before everything that waited for it. Its other

@@ -1,4 +1,4 @@
-"""This module generates the SQL that turns added and removed rows into a subscriber's changes.
+"""Generated SQL turns added and removed rows into a subscriber's changes.
 
 Rows are buffered with the number of their commit and a sign. Rows that a commit both added and removed cancel out, and
 a removed and an added row with the same primary key form an update.

@@ -1,4 +1,4 @@
-"""This module replays operations on the private copy, and captures the rows that they add and remove.
+"""Operations are replayed on the private copy, to capture the rows that they add and remove.
 
 `decoder.py` decides which tables are captured, and when.
 """

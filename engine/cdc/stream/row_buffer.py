@@ -1,4 +1,4 @@
-"""This module buffers one table's old and new rows in a temporary table, as input for `net_changes.py`."""
+"""A table's old and new rows are buffered in a temporary table, as input for `net_changes.py`."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module reads a cluster's tables as of a time, from a point-in-time restore in the scratch directory."""
+"""A cluster's tables are read as of a given time, from a point-in-time restore in the scratch directory."""
 
 from __future__ import annotations
 

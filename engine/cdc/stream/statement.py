@@ -1,4 +1,4 @@
-"""This module starts a SUBSCRIBE: it resolves the tables, and the start and end positions in the archive."""
+"""SUBSCRIBE begins by resolving its tables, and its start and end positions in the archive."""
 
 from __future__ import annotations
 

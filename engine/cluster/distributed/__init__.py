@@ -1,4 +1,4 @@
-"""This package runs statements on distributed tables, whose shards are replication groups.
+"""The distributed layer runs statements on distributed tables, whose shards are replication groups.
 
 Each group (`gateway/services/groups.py`) is a separate cluster, whose nodes are child processes of the metadata group's
 nodes. Separate processes avoid Python's global interpreter lock, and groups reuse the Raft, replication and failover

@@ -1,4 +1,4 @@
-"""This module runs a statement that uses distributed tables, on the node that coordinates it.
+"""A statement that uses distributed tables runs on the node that coordinates it.
 
 Queries are handled in this package. Writes, locks and DDL go to the common executor (`executor/dml`, `commands/ddl`),
 for which this module provides a transaction that commits in the groups. A statement that was planned with an outdated

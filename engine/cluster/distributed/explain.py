@@ -1,6 +1,6 @@
-"""This module implements EXPLAIN, EXPLAIN ANALYZE and EXPLAIN ROUTE for queries on distributed tables.
+"""EXPLAIN, EXPLAIN ANALYZE and EXPLAIN ROUTE also cover queries on distributed tables.
 
-It shows the plan that would run (`queries/query_execution.py`), with each group as one shard, and runs nothing without
+They show the plan that would run (`queries/query_execution.py`), with each group as one shard, and run nothing without
 ANALYZE. `planner/explain.py` formats the plan. To see how a group executes its part, run EXPLAIN in that group.
 """
 

@@ -1,4 +1,4 @@
-"""This module finds the tables that a write or locking statement may use, also through constraints and triggers.
+"""A footprint lists the tables that a write or locking statement may use, also through constraints and triggers.
 
 The result is conservative: in doubt, a table is included.
 """

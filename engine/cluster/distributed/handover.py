@@ -1,4 +1,4 @@
-"""This module hands the coordination of an open transaction over to the metadata group's primary.
+"""A handover moves the coordination of an open transaction to the metadata group's primary.
 
 DDL, triggers, sequences and local tables need the primary. A transaction can have only one session in each group, since
 two would wait for each other. So the session on the primary adopts the open sessions, and runs all later statements.

@@ -1,4 +1,4 @@
-"""This module implements the participant for distributed tables, which forwards each call to replication groups.
+"""The participant for distributed tables forwards each call to replication groups.
 
 A shard is one group. All copies of a reference table are one shard, which is written everywhere and read anywhere.
 Groups are locked in the order of their names. Only a group that has written rows, or locked some on request, takes part

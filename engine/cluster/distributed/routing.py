@@ -1,4 +1,4 @@
-"""This module decides which node coordinates a statement on distributed tables.
+"""Routing decides which node coordinates a statement on distributed tables.
 
 Normally the client's own node does, so that queries and writes scale out. The metadata group's primary coordinates DDL
 and statements that write or lock local tables, fire triggers, or use sequences whose values cannot be prefetched.

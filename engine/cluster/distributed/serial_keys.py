@@ -1,4 +1,4 @@
-"""This module draws the serial keys of a write to a distributed table, so that the client's node can coordinate it.
+"""Serial keys are drawn ahead of a write to a distributed table, so that the client's node can coordinate it.
 
 The values come from a query, which reaches the metadata group's primary and reserves them before a group commits them.
 """

@@ -1,4 +1,4 @@
-"""This module restores, in the receiver's SQL, the collations that rows lose when they are sent as Arrow."""
+"""The receiver's SQL restores the collations that rows lose when they are sent as Arrow."""
 
 from __future__ import annotations
 

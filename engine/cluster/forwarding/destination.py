@@ -1,4 +1,4 @@
-"""This module decides where a statement runs when its session is on a replica.
+"""When a session is on a replica, a destination is chosen for each of its statements.
 
 Any statement that changes shared state runs on the primary. A read stays on this node, unless it uses rowid, or a
 transaction that may write has to see its own rows.

@@ -1,4 +1,4 @@
-"""This module runs a cluster node's statements locally, or forwards them to the primary.
+"""A cluster node runs statements locally, or forwards them to the primary.
 
 The primary runs everything locally. A replica runs reads once it has caught up as far as they require. It forwards
 writes, and the whole of any transaction that may write. The session looks the same either way: a forwarded transaction

@@ -1,4 +1,4 @@
-"""This module handles statements on a lagging replica, for example during a large load.
+"""Statements get special handling on a replica that lags, for example during a large load.
 
 A statement that reads no table rows waits only for DDL. A query that the primary can also answer need not wait for this
 node. `forwarding.py` forwards it, and `executor/remote/read_consistency.py` limits the waits.

@@ -1,4 +1,4 @@
-"""This module ships rows that only this node has to the primary, for a forwarded statement.
+"""Rows that only this node has are shipped to the primary for a forwarded statement.
 
 Client-supplied rows (`INPUT_ROWS`) are supplied to the primary in the same way. Temporary tables are copied under the
 same names, so that the SQL keeps its meaning, and dropped afterwards. Rows are sent as Arrow, or as text if Arrow would

@@ -1,4 +1,4 @@
-"""This module splits a statement that is fed by a query, so that each part can run on the node with its data.
+"""A statement that is fed by a query is split, so that each part can run on the node with its data.
 
 `INSERT … SELECT`, `CREATE TABLE … AS` and `COPY … FROM` a file become a query and a remainder that reads the query's
 rows as the table `storage.rows.INPUT_ROWS`. A file is therefore read on the client's node, whichever node is the

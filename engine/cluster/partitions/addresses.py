@@ -1,4 +1,4 @@
-"""This module estimates the address at which a session's client can reach each node's line protocol."""
+"""The address at which a session's client can reach each node's line protocol is estimated."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module lets a sink's rows bypass its node: writers stage them at their owners, and each group inserts its own.
+"""A sink's rows can bypass its node: writers stage them at their owners, and each group inserts its own.
 
 The groups insert in the transaction of the sink's session, so the commit stays atomic. They do so only if the table
 still has the layout by which the rows were split, and needs nothing that only a coordinator can do. Otherwise the sink

@@ -1,4 +1,4 @@
-"""This module keeps a sink's rows in the replication group that will store them. It runs in the group's process.
+"""A sink's rows are staged in the replication group that will store them, by the group's own process.
 
 To insert them, the coordinator uploads their file names in place of rows. The statement is thus an ordinary load, with
 the usual locks and schema checks. `direct_sinks.py` is the coordinator's side.

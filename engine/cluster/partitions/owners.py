@@ -1,4 +1,4 @@
-"""This module tells a client which node owns each shard key, so that it can send statements there directly.
+"""A client can look up which node owns each shard key, so that it can send statements there directly.
 
 A key's *owner* is the node that runs the primary of its replication group. Any node can coordinate any statement, so an
 outdated route only costs time. A result could differ only through the state of the session, of which `state_digest`

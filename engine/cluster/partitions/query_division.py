@@ -1,4 +1,4 @@
-"""This module divides a query into partitions: one per shard if each can answer it alone, or else a single one.
+"""A query is divided into partitions: one per shard if each can answer it alone, or else a single one.
 
 Together, the partitions contain exactly the rows that the query would return now in this session. They require the same
 privileges as the query. `snapshot_holders.py` holds the snapshots, and `reader.py` reads the partitions.

@@ -1,4 +1,4 @@
-"""This module reads a partition from a local snapshot, from a snapshot in a group, or from a file.
+"""A partition is read from a local snapshot, from a snapshot in a group, or from a file.
 
 Whatever their source, the rows arrive as Arrow, with the types that DuckDB's own client exports.
 """

@@ -1,4 +1,4 @@
-"""This module lets a session share shard snapshots and row files with other sessions of the same user.
+"""The registry lets a session share shard snapshots and row files with other sessions of the same user.
 
 An entry can be found only by that user and by its unguessable name. It ends with the session that published it.
 """

@@ -1,4 +1,4 @@
-"""This module makes nodes hold mutually consistent snapshots for the partitions of a query.
+"""Nodes hold mutually consistent snapshots for the partitions of a query.
 
 Each node that stores a shard takes a snapshot of it while commits are paused, as for a distributed query
 (`transactions/distributed/consistent_snapshot.py`). It holds the snapshot until the requesting session ends. A node

@@ -1,4 +1,4 @@
-"""This module holds snapshots of local shards, on which any session of their user can run one query repeatedly.
+"""Snapshots of local shards are held so that any session of their user can run one query on them repeatedly.
 
 A snapshot is a DuckDB transaction, which connections cannot share and which an error or an interrupt ends. So each
 shard has several identical ones, for concurrent readers and for retries. Regardless of later commits and DDL, every

@@ -1,4 +1,4 @@
-"""This module executes the partition statements (`parser/partitions.py`), which `dbapi` and other nodes send."""
+"""The partition statements (`parser/partitions.py`) are executed for `dbapi` and for other nodes."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module decides how many replicas, beyond the quorum, must have a commit before it is acknowledged.
+"""The ack policy decides how many replicas, beyond the quorum, must have a commit before it is acknowledged.
 
 The cluster has a replication mode, which each table may override. A commit that changes several tables uses the
 strictest of their modes. `journal.py` waits for the quorum, which all but asynchronous commits need.

@@ -1,4 +1,4 @@
-"""This module implements read barriers, by which a read sees every commit that was acknowledged before it began.
+"""Read barriers ensure that a read sees every commit that was acknowledged before it began.
 
 The leader supplies the index that a read must wait for (ReadIndex). Reads that arrive while a request is in flight
 share the next one. On the primary, a reply also grants a short lease: followers that have just heard from their leader

@@ -1,4 +1,4 @@
-"""This module creates a node's files, either empty for a new cluster or as a base backup of a running node.
+"""A node's files are created either empty, for a new cluster, or as a base backup of a running node.
 
     {"index": …, "term": …, "membership": …, "files": [[name, bytes], …]}    a line of JSON, then the files' content
 

@@ -1,4 +1,4 @@
-"""This module bootstraps a cluster's first node from an embedded database, such as a restored one.
+"""A cluster's first node can be bootstrapped from an embedded database, such as a restored one.
 
 The shard files record their positions in a WAL that the node does not have. The Raft log therefore starts after the
 highest position, so that no entry is mistaken for one already applied.

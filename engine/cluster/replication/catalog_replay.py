@@ -1,4 +1,4 @@
-"""This module applies a catalog from another node, and updates what local sessions see.
+"""Catalog replay applies a catalog from another node, and updates what local sessions see.
 
 After `apply_catalog`, the gateway has exactly the tables, views, macros, types, schemas, sequences and comments of the
 new catalog. A replica never allocates sequence values. `replay.py` applies the shards' contents from the same Raft log.

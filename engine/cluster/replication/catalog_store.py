@@ -1,4 +1,4 @@
-"""This module stores a node's catalog. Each change is committed to the Raft log before it reaches the file.
+"""A node's catalog store commits each change to the Raft log before the change reaches the file.
 
 When `save` returns, the change is committed in the cluster and durable on this node. `catalog/store.py` writes the
 file, and `replica.py` passes other nodes' changes to `keep`.

@@ -1,4 +1,4 @@
-"""This module computes a node's checksums. A Raft log entry starts a run, whose result is requested later.
+"""A node computes its checksums in runs. A Raft log entry starts a run, whose result is requested later.
 
 `begin` takes its snapshot at once and never fails the replay. Runs execute one at a time in a worker thread. A result
 may be requested before its run has begun on this node. `Cluster.checksums` writes the entry and queries the nodes.

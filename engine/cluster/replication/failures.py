@@ -1,4 +1,4 @@
-"""This module defines the errors of a node that is not the primary, or cannot follow the Raft log."""
+"""Replication errors report that a node is not the primary, or cannot follow the Raft log."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module is a node's interface to the Raft log. It tracks what is committed, and which thread applies it.
+"""The journal is a node's interface to the Raft log. It tracks what is committed, and which thread applies it.
 
 On the primary, a session appends a record, waits for its commit, and applies it from its open DuckDB transaction. It
 can learn the outcome even after a failover. `take` hands all other committed records to the replay.

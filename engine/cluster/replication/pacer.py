@@ -1,4 +1,4 @@
-"""This module pauses replay on a replica without readers, since DuckDB applies many small commits about as fast as one.
+"""Replay pauses on a replica without readers, since DuckDB applies many small commits about as fast as one.
 
 A reader that waits for the replica ends the pause, and prevents new ones for a while. Pausing affects only the
 staleness of weak reads, because the commits are in the Raft log. `replay.py` does the replay.

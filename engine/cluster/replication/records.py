@@ -1,4 +1,4 @@
-"""This module encodes and decodes the records of the Raft log.
+"""The records of the Raft log are encoded in a binary format.
 
     kind (1 byte), length of the transaction's name (1 byte), the name, then by kind:
     COMMIT      for each shard that the transaction changed: number (4 bytes), length (8 bytes), operations

@@ -1,4 +1,4 @@
-"""This module recovers a node's shards from its Raft log after a restart of DuckDB.
+"""A node's shards are recovered from its Raft log after a restart of DuckDB.
 
 Each shard is restored to the last commit that was visible before. The replica then continues from there, so the node
 keeps its role and its position in the log.

@@ -1,4 +1,4 @@
-"""This module applies other nodes' commits to this node's shards, in log order.
+"""Replay applies other nodes' commits to this node's shards, in log order.
 
 A batch of commits becomes one DuckDB transaction per shard, and all become visible together inside the commit gate. A
 reader therefore never sees part of a transaction, or a commit without its predecessors.

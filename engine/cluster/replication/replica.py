@@ -1,4 +1,4 @@
-"""This module runs a node's replica of the database, and promotes it when the node becomes the Raft leader.
+"""A node runs a replica of the database, which is promoted when the node becomes the Raft leader.
 
 One thread replays commits and changes roles; another writes checkpoints and compacts the log. A new primary finishes
 its predecessor's interrupted work. A deposed primary aborts its write transactions and continues as a replica, with all

@@ -1,4 +1,4 @@
-"""This module adapts the Raft log to the WAL interface of `storage_engine/commit_log.py`.
+"""The shard log adapts the Raft log to the WAL interface of `storage_engine/commit_log.py`.
 
 `journal.py` manages the log, and `replica.py` decides when to compact it.
 """

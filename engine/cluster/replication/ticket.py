@@ -1,4 +1,4 @@
-"""This module defines the state that the journal shares with a session that waits for its record."""
+"""A ticket is the state that the journal shares with a session that waits for its record."""
 
 from __future__ import annotations
 

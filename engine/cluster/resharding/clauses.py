@@ -1,4 +1,4 @@
-"""This module computes the layout that the sharding clauses of ALTER TABLE request. Unspecified parts are kept.
+"""The sharding clauses of ALTER TABLE determine the requested layout. Unspecified parts are kept.
 
 A layout that cannot preserve every key and constraint of its tables is rejected with the reason.
 `commands/ddl/shape.py` interprets the clauses, and `planner.py` checks that every row has a shard.

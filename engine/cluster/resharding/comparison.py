@@ -1,4 +1,4 @@
-"""This module finds differences between tables and their shadows by comparing per-bucket digests.
+"""Differences between tables and their shadows are found by comparing per-bucket digests.
 
 Each site computes the digests of its own rows (`site/routes.py`), and `protocol/rules.py` repairs the differences.
 """

@@ -1,4 +1,4 @@
-"""This module switches to the new layout: it records the decision, applies it at all sites, and concludes it.
+"""The cutover switches to the new layout: it records the decision, applies it at all sites, and concludes it.
 
 A single change of the metadata group's catalog is the decision. If nothing else remains to be done, that change also
 concludes the switch. `protocol/rules.py` determines when to decide, and `site/` does each site's part.

@@ -1,4 +1,4 @@
-"""This module has helpers for layouts. A layout assigns rows to *places*, which are local shards or groups."""
+"""A layout assigns rows to *places*, which are local shards or groups."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module runs one attempt of a task: it backfills the shadows and performs the steps of the protocol.
+"""The mover runs one attempt of a task: it backfills the shadows and performs the steps of the protocol.
 
 While clients are active and a site's machine has little idle CPU, the copy is throttled to `SHARE` of one CPU. While it
 holds a fence, it neither sleeps nor checks for pause or cancel requests.

@@ -1,4 +1,4 @@
-"""This module derives layouts by small edits: changing range bounds, or moving directory entries or parts.
+"""Layouts are derived by small edits: changing range bounds, or moving directory entries or parts.
 
 A *part* is what a strategy calls a shard. In a local table it is one shard, whereas a group can hold any number of
 parts. As few parts as possible change their group. Nothing here queries a database.

@@ -1,4 +1,4 @@
-"""This module plans a layout change: which rows move, which shards stay in place, and how long it will take.
+"""The plan of a layout change says which rows move, which shards stay in place, and how long it will take.
 
 A shard or group is retained (`RetainedShard`) if it receives no rows and loses only a few, which are deleted during the
 switch while statements wait. All others are rewritten. The plan is based on the current rows. If a later row does not

@@ -1,4 +1,4 @@
-"""This module runs a task's first stage, which plans it and creates the shadows, and its last, which drops them.
+"""A task's first stage plans it and creates the shadows, and its last stage drops them.
 
 Co-located tables share their files. A shadow cannot be in the same file as its table, so a table whose target files are
 its current ones makes a *detour* through other files.

@@ -1,4 +1,4 @@
-"""This module runs `CREATE OR REPLACE TABLE t SHARD BY … AS FROM t` as an online resharding task.
+"""`CREATE OR REPLACE TABLE t SHARD BY … AS FROM t` runs as an online resharding task.
 
 As with any CREATE TABLE AS, the new table has the columns and rows, but no keys, defaults or indexes.
 `statement_timeout` and `lock_timeout` cancel the statement and leave the table unchanged.

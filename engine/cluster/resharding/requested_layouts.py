@@ -1,4 +1,4 @@
-"""This module computes the target layouts of REBALANCE and of statements that name shards, bounds or entries.
+"""Target layouts are computed for REBALANCE and for statements that name shards, bounds or entries.
 
 Shards are numbered as in SHOW SHARDS: for a distributed table, each group is one shard. `clauses.py` handles the
 clauses of ALTER TABLE, and `parts.py` edits the layouts.

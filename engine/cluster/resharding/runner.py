@@ -1,4 +1,4 @@
-"""This module runs each resharding task in a thread of its own, on the metadata group's primary.
+"""Each resharding task runs in a thread of its own, on the metadata group's primary.
 
 All task state is in the catalog, so the next primary resumes it. One task copies at a time, oldest first, except that
 CREATE OR REPLACE does not wait for other tables. A task always ends, unless it is paused or a group that it needs stays

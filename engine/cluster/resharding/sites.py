@@ -1,4 +1,4 @@
-"""This module sends requests to a task's *sites*: the metadata group and the groups that take part.
+"""A task sends requests to its *sites*: the metadata group and the groups that take part.
 
 A request that may have arrived is never retried. `site/requests.py` serves the requests.
 """

@@ -1,4 +1,4 @@
-"""This module executes the statements that start and control resharding tasks.
+"""The resharding statements start and control resharding tasks.
 
 A statement that waits sends its NOWAIT form to the primary, and then polls the catalog on its client's node. It
 therefore survives a failover, as its task does. If it is canceled or loses its client, the task keeps running. An

@@ -1,4 +1,4 @@
-"""This module registers resharding tasks in the metadata group's catalog, and changes their state.
+"""Resharding tasks are registered, and their state is updated, in the metadata group's catalog.
 
 Every change is made to the current catalog under its lock, so a task cannot be both canceled and decided. `runner.py`
 does the tasks' work.

@@ -1,4 +1,4 @@
-"""This module runs ALTER TABLE … ADD PRIMARY KEY on a table without a shard key, and reshards it by that key.
+"""ALTER TABLE … ADD PRIMARY KEY on a table without a shard key reshards the table by the new key.
 
 The table becomes what CREATE TABLE would have made it: sharded by the hash of the primary key, so that each shard can
 enforce the key and lookups can be routed. The new table is built alongside the old one (`tables.py`), so the change is

@@ -1,4 +1,4 @@
-"""This module adds a unique key to an indexed table as a unique index, since DuckDB refuses the constraint there.
+"""A unique key is added to an indexed table as a unique index, since DuckDB refuses the constraint there.
 
     ADD [COLUMN] name type … [CONSTRAINT c] UNIQUE
     ADD [CONSTRAINT c] UNIQUE (name, …)

@@ -1,4 +1,4 @@
-"""This module runs ALTER TABLE and ALTER VIEW, applying the user's SQL to all shards of a table or to none.
+"""ALTER TABLE and ALTER VIEW run the user's SQL, which applies to all shards of a table or to none.
 
 The shards stay identical after an error or a crash, and the shard key and the unique keys that rely on it stay valid.
 `shard_changes.py` makes the change atomic, `index_detachment.py` handles indexed tables, and `sequences.py` runs ALTER

@@ -1,4 +1,4 @@
-"""This module applies ALTER TABLE to the keys that duckraft enforces.
+"""ALTER TABLE also applies to the keys that duckraft enforces.
 
     ADD [CONSTRAINT c] FOREIGN KEY | UNIQUE | PRIMARY KEY …      DROP CONSTRAINT [IF EXISTS] c [CASCADE]
     ADD [COLUMN] name type REFERENCES | UNIQUE | PRIMARY KEY …   RENAME CONSTRAINT c TO d

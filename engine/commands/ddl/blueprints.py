@@ -1,4 +1,4 @@
-"""This module captures everything that is needed to recreate a table, empty, in another file or database.
+"""A blueprint captures everything that is needed to recreate a table, empty, in another file or database.
 
 Keys, constraints, defaults, collations, indexes and comments are as DuckDB has them on the table's shards.
 """

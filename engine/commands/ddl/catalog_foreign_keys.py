@@ -1,4 +1,4 @@
-"""This module adds, updates and removes the catalog's foreign keys, which duckraft enforces itself.
+"""The foreign keys that duckraft enforces itself are added, updated and removed in the catalog.
 
 DuckDB's own foreign keys see only one file, block updates of referenced rows, and cannot be deferred. So the shards'
 tables are created without them. In every catalog returned here, the referenced tables and columns exist and are unique.

@@ -1,4 +1,4 @@
-"""This module runs ALTER TABLE … ADD COLUMN with a default that uses a sequence or the clock.
+"""ALTER TABLE … ADD COLUMN backfills a column whose default uses a sequence or the clock.
 
 A shard cannot draw from a sequence, and each shard would read the clock at a different time. So the column is added
 without its default, filled by an UPDATE, and then given the default. Likewise, ALTER … TYPE … USING evaluates a

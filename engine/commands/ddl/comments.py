@@ -1,4 +1,4 @@
-"""This module runs COMMENT ON.
+"""COMMENT ON sets the comment of a schema object.
 
 Comments on tables, columns and legacy indexes are stored in the shards, and all others in the catalog.
 `gateway/views.py` reapplies the catalog's comments when the database opens.

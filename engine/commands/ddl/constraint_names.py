@@ -1,4 +1,4 @@
-"""This module tracks user-given constraint names, which DuckDB discards, by their position in the table."""
+"""User-given constraint names, which DuckDB discards, are tracked by their position in the table."""
 
 from __future__ import annotations
 

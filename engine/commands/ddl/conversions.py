@@ -1,4 +1,4 @@
-"""This module keeps deleted rows from failing an ALTER COLUMN … TYPE.
+"""Deleted rows must not make ALTER COLUMN … TYPE fail.
 
 DuckDB also converts the deleted rows that no checkpoint has removed yet. Whether the statement fails would then depend
 on the timing of checkpoints, and could differ between a primary and its replicas. So the live rows are checked first,

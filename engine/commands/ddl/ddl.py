@@ -1,4 +1,4 @@
-"""This module dispatches each DDL statement to the module that runs it.
+"""Each DDL statement is dispatched to the module that runs it.
 
 A statement that fails leaves the catalog, the shards and the gateway unchanged.
 """

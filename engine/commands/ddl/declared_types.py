@@ -1,4 +1,4 @@
-"""This module preserves the declared types of columns, which only the catalog stores, across DDL."""
+"""The declared types of columns, which only the catalog stores, are preserved across DDL."""
 
 from __future__ import annotations
 

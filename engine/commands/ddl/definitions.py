@@ -1,4 +1,4 @@
-"""This module runs DDL statements one at a time, in autocommit mode or within the session's transaction."""
+"""DDL statements run one at a time, in autocommit mode or within the session's transaction."""
 
 from __future__ import annotations
 

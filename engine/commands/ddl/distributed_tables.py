@@ -1,4 +1,4 @@
-"""This module is the catalog's side of DDL on distributed tables. `cluster/distributed` handles the groups."""
+"""DDL on distributed tables is recorded in the catalog. `cluster/distributed` handles the groups."""
 
 from __future__ import annotations
 

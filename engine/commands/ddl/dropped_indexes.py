@@ -1,4 +1,4 @@
-"""This module drops on all shards an index that rejected a row during one shard's WAL replay.
+"""An index that rejected a row during one shard's WAL replay is dropped on all shards.
 
 Earlier releases could log a row without checking expression indexes first. The client was told that the row is
 committed, so it stays. The index can be recreated once its expression succeeds for every row.

@@ -1,4 +1,4 @@
-"""This module finds the foreign keys that prevent dropping a table, a column or a unique key.
+"""Foreign keys can prevent dropping a table, a column or a unique key.
 
 Tables created before catalog format 10 may have foreign keys that DuckDB enforces inside each shard.
 `catalog_foreign_keys.py` creates foreign keys.

@@ -1,4 +1,4 @@
-"""This module drops and recreates a table's indexes around an ALTER that DuckDB refuses because of them.
+"""A table's indexes are dropped and recreated around an ALTER that DuckDB refuses because of them.
 
 All of this is one atomic change of the shards (`shard_changes.py`), so the table is never seen without its indexes. If
 DuckDB still refuses, the table is rebuilt (`table_rebuild.py`). `alter.py` supplies the alteration.

@@ -1,4 +1,4 @@
-"""This module rebuilds expression indexes when a user-defined macro or type that they use is redefined.
+"""Expression indexes are rebuilt when a user-defined macro or type that they use is redefined.
 
 DuckDB finds a deleted row's index entry by evaluating the current expression. If that differs from the one that built
 the entry, a DELETE brings down the whole instance, and does so again on every WAL replay. A catalog index stores no

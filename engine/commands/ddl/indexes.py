@@ -1,4 +1,4 @@
-"""This module runs CREATE INDEX and DROP INDEX. For a table with bare shards, they change only the catalog.
+"""CREATE INDEX and DROP INDEX change only the catalog if the table has bare shards.
 
 A legacy table has a DuckDB index on each shard (`shard_changes.py`). DuckDB has no partial indexes, and sees only one
 shard. So there the index of a global key covers all rows and is not unique, and the catalog records the key.

@@ -1,4 +1,4 @@
-"""This module creates views, macros, types and schemas at the gateway, and saves their SQL for the next startup.
+"""Views, macros, types and schemas are created at the gateway, and their SQL is saved for the next startup.
 
 The catalog and the gateway change together or not at all.
 """

@@ -1,4 +1,4 @@
-"""This module runs the statements that configure row-level security. All its functions raise errors.Error.
+"""Policy statements configure row-level security. All functions raise errors.Error.
 
 A policy is stored in DuckDB's SQL with qualified names, so that it means the same in every session.
 """

@@ -1,4 +1,4 @@
-"""This module undoes or finishes interrupted DDL when a database opens, and then creates the gateway's objects.
+"""When a database opens, recovery undoes or finishes interrupted DDL, and then creates the gateway's objects.
 
 Afterwards each table's schema is as before or as after the interrupted statement. So are its rows, if the statement
 affected one table as a whole. A standby leaves its source's unfinished DDL alone, since the rest may still arrive.

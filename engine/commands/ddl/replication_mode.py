@@ -1,4 +1,4 @@
-"""This module sets a table's replication mode, for CREATE TABLE and ALTER TABLE … SET REPLICATION.
+"""A table's replication mode is set by CREATE TABLE and ALTER TABLE … SET REPLICATION.
 
 `cluster/replication/ack_policy.py` applies the mode to commits.
 """

@@ -1,4 +1,4 @@
-"""This module runs CREATE, ALTER and DROP of users and roles, GRANT, REVOKE, and OWNER TO.
+"""Access control DDL consists of CREATE, ALTER and DROP of users and roles, GRANT, REVOKE, and OWNER TO.
 
 Each statement is atomic, and applies to the next statement of every session. A role with MANAGE USERS can neither grant
 a system privilege that it lacks nor change a role that has one.

@@ -1,4 +1,4 @@
-"""This module runs DROP SCHEMA.
+"""DROP SCHEMA removes a schema.
 
 CASCADE drops the contents in the same catalog change, so after a crash the schema is either intact or entirely gone.
 """

@@ -1,4 +1,4 @@
-"""This module implements the ALTER SEQUENCE options that DuckDB lacks, by recreating the sequence at its position.
+"""The ALTER SEQUENCE options that DuckDB lacks work by recreating the sequence at its position.
 
     ALTER SEQUENCE s RESTART [WITH n] | START [WITH] n | INCREMENT [BY] n | [NO] MINVALUE [n] | [NO] MAXVALUE [n]
         | [NO] CYCLE | CACHE n | AS type

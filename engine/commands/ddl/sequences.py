@@ -1,4 +1,4 @@
-"""This module runs CREATE, DROP and ALTER SEQUENCE. Each is a DuckDB sequence at the gateway plus a catalog entry.
+"""CREATE, DROP and ALTER SEQUENCE manage sequences. Each is a DuckDB sequence at the gateway plus a catalog entry.
 
 A sequence cannot be dropped before a table that uses or owns it. `gateway/sequence_blocks.py` tracks its position, and
 `executor/dml/insert.py` evaluates the defaults that use it.

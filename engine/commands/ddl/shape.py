@@ -1,4 +1,4 @@
-"""This module derives a new table's columns, keys and sharding strategy from its CREATE TABLE."""
+"""A new table's columns, keys and sharding strategy are derived from its CREATE TABLE."""
 
 from __future__ import annotations
 

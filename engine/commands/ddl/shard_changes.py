@@ -1,4 +1,4 @@
-"""This module applies DDL to several shards atomically, even across a crash.
+"""DDL is applied to several shards atomically, even across a crash.
 
 The statements run in a transaction on each shard. Before the first of these commits, the new catalog is written to the
 catalog file, with the statements as its `pending` change. Each shard records the change's number in its transaction, so

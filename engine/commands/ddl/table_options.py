@@ -1,4 +1,4 @@
-"""This module runs `ALTER TABLE … SET (name = value, …)` and `RESET (name, …)`, which change only the catalog.
+"""`ALTER TABLE … SET (name = value, …)` and `RESET (name, …)` change only the catalog.
 
 The caller holds the write lock. All functions raise errors.Error. `materialized_views.py` and `jobs.py` act on the
 options.

@@ -1,4 +1,4 @@
-"""This module implements ALTERs that DuckDB refuses, by recreating the table on each shard and copying its rows.
+"""A rebuild performs ALTERs that DuckDB refuses, by recreating the table on each shard and copying its rows.
 
     DROP [COLUMN] name             if it, or a later column, has an index or a constraint
     ALTER [COLUMN] name TYPE …     likewise

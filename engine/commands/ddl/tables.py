@@ -1,4 +1,4 @@
-"""This module runs CREATE TABLE, CREATE OR REPLACE TABLE and DROP TABLE.
+"""Tables are created and removed by CREATE TABLE, CREATE OR REPLACE TABLE and DROP TABLE.
 
 A table is created in steps that a crash may interrupt anywhere: it enters the catalog as CREATING, its shards are
 created and filled, and it becomes READY. Dropping goes the other way. A replacement is built under a temporary name

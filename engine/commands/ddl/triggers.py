@@ -1,4 +1,4 @@
-"""This module runs CREATE TRIGGER and DROP TRIGGER, and applies the effects of other DDL on triggers.
+"""Triggers are managed by CREATE TRIGGER and DROP TRIGGER, and updated when other DDL affects them.
 
 DuckDB validates a new trigger on a schema-only copy of the database with the existing triggers, and reports its
 dependencies. No shard has the trigger, so WAL replay cannot fire it. A dependency cannot be dropped, replaced or

@@ -1,4 +1,4 @@
-"""This module validates new unique keys and adds them to a table in the catalog.
+"""New unique keys are validated and added to their table in the catalog.
 
 In a legacy table these are only the global keys, and a global unique index is an ordinary one on the shards. A key is
 accepted only if DuckDB would accept it for an unsharded table, and if it means the same in all sessions.

@@ -1,4 +1,4 @@
-"""This module inlines user-defined types in statements on distributed tables.
+"""User-defined types are inlined in statements on distributed tables.
 
     CAST(m AS mood)    becomes    CAST(m AS ENUM('sad', 'ok'))
 

@@ -1,4 +1,4 @@
-"""This module logs the values of a column that an ALTER fills non-deterministically, as by `random()` or `now()`.
+"""A column's values are logged when an ALTER fills it non-deterministically, as with `random()` or `now()`.
 
 The statement runs unchanged, and is followed in the WAL by an UPDATE of every row with the values that it produced.
 `shard_changes.py` runs and records both.

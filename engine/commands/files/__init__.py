@@ -1,1 +1,1 @@
-"""This package runs statements that read and write files: export, import, Parquet, and irregular CSV and JSON."""
+"""File statements read and write files: export, import, Parquet, and irregular CSV and JSON."""

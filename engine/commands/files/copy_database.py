@@ -1,4 +1,4 @@
-"""This module runs COPY FROM DATABASE between this database and an attached one, copying all or nothing."""
+"""COPY FROM DATABASE copies all or nothing between this database and an attached one."""
 
 from __future__ import annotations
 

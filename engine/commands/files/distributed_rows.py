@@ -1,4 +1,4 @@
-"""This module streams the rows of distributed tables to DuckDB, for statements that read the whole database.
+"""The rows of distributed tables are streamed to DuckDB, for statements that read the whole database.
 
 All tables are read from one consistent snapshot (`cluster/distributed/transactions/consistent_snapshots.py`). The rows
 pass through this node without being stored.

@@ -1,4 +1,4 @@
-"""This module runs EXPORT DATABASE, and dispatches IMPORT DATABASE and COPY FROM DATABASE to their modules.
+"""EXPORT DATABASE runs here, while IMPORT DATABASE and COPY FROM DATABASE are dispatched to their modules.
 
 An export is a directory in DuckDB's own format, which any DuckDB can import: `schema.sql`, `load.sql`, and one file per
 table. Each table's sharding is a comment after its columns in `schema.sql`, which only duckraft reads. Tables with

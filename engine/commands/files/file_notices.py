@@ -1,4 +1,4 @@
-"""This module sends notices about what DuckDB has to guess in the CSV and JSON files that a statement reads.
+"""Notices report what DuckDB has to guess in the CSV and JSON files that a statement reads.
 
 Inputs that cannot be read twice, such as pipes and remote files, are not inspected. `storage/text_files` detects the
 guesses.

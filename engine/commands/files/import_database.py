@@ -1,4 +1,4 @@
-"""This module runs IMPORT DATABASE, which imports all of an export (`export_database.py`) or nothing.
+"""IMPORT DATABASE imports all of an export (`export_database.py`) or nothing.
 
 Exports of plain DuckDB are accepted too, and their tables get the default sharding. A failed import drops what it has
 created, and reports the failing statement and its file. Distributed tables are distributed again if this database has

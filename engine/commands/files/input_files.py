@@ -1,4 +1,4 @@
-"""This module lets statements read the irregular CSV and JSON files that people save.
+"""Statements can read the irregular CSV and JSON files that people save.
 
 A file with a byte order mark, a trailing Ctrl-Z or another declared encoding is replaced by a clean copy, which lasts
 at most until the next copy is made or the session ends. An undeclared encoding other than UTF-8 is refused. Guesses are

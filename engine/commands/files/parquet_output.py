@@ -1,4 +1,4 @@
-"""This module makes COPY … TO a Parquet file lossless, so that COPY … FROM reads the same values back.
+"""COPY … TO a Parquet file is made lossless, so that COPY … FROM reads the same values back.
 
 DuckDB writes a HUGEINT as a DOUBLE, an INTERVAL without its microseconds and a time without its offset. A column is
 written that way if none of its values changes, and otherwise as text, with a notice.

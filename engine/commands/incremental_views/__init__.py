@@ -1,4 +1,4 @@
-"""This package implements incremental materialized views.
+"""A materialized view can be maintained incrementally.
 
 Such a view is an ordinary view, so it always means its query. Stored rows only make reading it faster. What is stored
 is a *core*: the joins, filters, groups and partial aggregates of one SELECT (`definition.py`). A view has one or more

@@ -1,4 +1,4 @@
-"""This module decides how each aggregate is stored, and writes the SQL that computes it from the stored rows.
+"""Each aggregate gets a stored form, and SQL that computes it from the stored rows.
 
 In order of preference, an aggregate needs only the keys; counts, sums and extremes; DuckDB's state of it; or a count
 for each of its values. The last works for all.

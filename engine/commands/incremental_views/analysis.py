@@ -1,4 +1,4 @@
-"""This module finds the cores of a view.
+"""A view is analyzed to find its cores.
 
 A rewritten query has the names and types of the original. A view that cannot be maintained is refused by name (0A000).
 """

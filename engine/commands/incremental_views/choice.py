@@ -1,4 +1,4 @@
-"""This module chooses, for one execution of a query that names no view, the match that saves the most, or none."""
+"""Each execution of a query that names no view uses the match that saves the most, or none."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module collects what a SELECT needs stored, or looks that up in an existing core.
+"""The core builder collects what a SELECT needs stored, or looks that up in an existing core.
 
 Defining a view and answering a query from one thus take the same steps. What cannot be stored or found is refused
 (0A000).

@@ -1,4 +1,4 @@
-"""This module estimates how much work a view saves a query, in units of one row that is scanned and aggregated.
+"""The work that a view saves a query is estimated in units of one row that is scanned and aggregated.
 
 The statistics come from the view's state, which knows the rows of each tenant and of each time. A *tenant*
 is a value of the table's first sort column, or else of its shard key. No estimate can change a result.

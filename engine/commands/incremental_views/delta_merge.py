@@ -1,4 +1,4 @@
-"""This module writes the SQL that combines the state of a core with its deltas.
+"""Generated SQL combines the state of a core with its deltas.
 
 Deltas are rows of tables, so joins happen here. With T' for a table now, and T = T' - Δ for what the state has of it:
 

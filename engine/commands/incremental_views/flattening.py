@@ -1,4 +1,4 @@
-"""This module reduces the FROM and WHERE of a SELECT to a list of tables and conditions, and resolves its names.
+"""Flattening reduces the FROM and WHERE of a SELECT to a list of tables and conditions, and resolves its names.
 
 Subqueries that only filter, project and join are merged in. A resolved column is `"table #n"."column"`, whatever the
 query calls it, so the expressions of two queries can be compared. Anything else is refused (0A000).

@@ -1,4 +1,4 @@
-"""This module replaces the views and CTEs of a query by subqueries, and gives each table its schema.
+"""Inlining replaces the views and CTEs of a query with subqueries, and qualifies each table with its schema.
 
 The result means the same in any session with equal settings. Macros, volatile functions and relations outside the
 database would break that, and are refused (0A000).

@@ -1,4 +1,4 @@
-"""This module builds the tables of incremental views, compacts their deltas, and drops obsolete tables.
+"""Maintenance builds the tables of incremental views, compacts their deltas, and drops obsolete tables.
 
 It runs ordinary statements in a superuser's session on the primary. A co-located state is computed by each
 replication group alone, so no rows move and no transaction spans groups. Each step can be interrupted, repeated, or run

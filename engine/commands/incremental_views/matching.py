@@ -1,4 +1,4 @@
-"""This module finds the SELECTs of a query that existing cores can answer, and says why the others cannot.
+"""Matching finds the SELECTs of a query that existing cores can answer, and reports why the others do not match.
 
 A match holds for all values of its `Template`. The rewritten query has the names and types of the original.
 """

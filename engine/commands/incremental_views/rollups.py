@@ -1,4 +1,4 @@
-"""This module defines views that keep counting the rows which a TTL has deleted.
+"""A view can keep counting the rows that a TTL has deleted.
 
 Such a view is made of ordinary objects. For each core there is a *rollup table*, to which the TTL job adds the partial
 aggregates of the rows that it deletes (`ttl.py`). The view is redefined to merge that table with the same

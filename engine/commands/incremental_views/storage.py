@@ -1,4 +1,4 @@
-"""This module names the tables that store the cores of incremental views.
+"""The cores of incremental views are stored in tables with generated names.
 
 The names are digests of a core, its sort key, its tables' versions, and the settings that it is evaluated with. The
 state's also covers the versions of the delta tables, and is given to it only when it is complete. If a table of that

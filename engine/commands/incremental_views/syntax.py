@@ -1,4 +1,4 @@
-"""This module reads, searches and writes DuckDB's syntax trees, so each part means what it means in its query.
+"""DuckDB's own syntax trees are read, searched and written, so each part keeps the meaning it has in its query.
 
 Trees are never changed in place, and may therefore share nodes.
 """

@@ -1,4 +1,4 @@
-"""This module finds what a query's match with views does not depend on: the values that its WHERE clauses compare."""
+"""A template omits what a query's match with views does not depend on: the values that its WHERE clauses compare."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
-"""This package enforces row-level security by rewriting statements, before they are planned or routed.
+"""Row-level security is enforced by rewriting statements before they are planned or routed.
 
-Start with `enforcement.py`. It rests on two rules:
+Start with `enforcement.py`. The design rests on two rules:
 
 - No expression of the user is evaluated for a hidden row, unless it can neither fail nor have an effect
   (`leakproof.py`).

@@ -1,4 +1,4 @@
-"""This module finds the alias of a table in a statement, and the WHERE clause that filters its rows."""
+"""A statement is searched for a table's alias, and for the WHERE clause that filters the table's rows."""
 
 from __future__ import annotations
 

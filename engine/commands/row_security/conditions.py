@@ -1,4 +1,4 @@
-"""This module combines a role's policies into conditions, as PostgreSQL does, and supplies their session values.
+"""A role's policies are combined into conditions, as in PostgreSQL, and supplied with their session values.
 
 Session values become parameters, so that all tenants share one text and one plan. In `tenant = f(session value)` the
 whole right side does, which lets the planner route and prune by it.

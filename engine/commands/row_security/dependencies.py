@@ -1,4 +1,4 @@
-"""This module refuses DDL that would break a policy, or let another object take the place of one that it uses."""
+"""DDL is refused if it would break a policy, or let another object replace one that a policy uses."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module turns a statement of a restricted role into one that honors its policies, and runs that.
+"""A restricted role's statement is rewritten to honor the role's policies, and then run.
 
 A rewrite is cached by its text, role and catalog version. It contains no session value: those are bound for each run.
 """

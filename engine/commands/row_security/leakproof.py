@@ -1,4 +1,4 @@
-"""This module recognizes the conditions that may be evaluated for hidden rows, so that they can route and prune.
+"""Leakproof conditions may be evaluated for hidden rows, so they can be used for routing and pruning.
 
 A leakproof condition compares a column to constants of its own kind. With another kind, DuckDB might convert the column
 and quote a value in its error. An invalid constant would fail only if a row reaches it, and so reveal that row.

@@ -1,4 +1,4 @@
-"""This module adds the conditions of policies to the text of a statement.
+"""The rewriter adds the conditions of policies to the text of a statement.
 
 A statement on one table gets them in its own WHERE clause, so that it keeps all fast paths:
 

@@ -1,4 +1,4 @@
-"""This module decides which conditions the rows of a write must meet, and when they need no check."""
+"""Policies determine which conditions the rows of a write must meet, and when the rows need no check."""
 
 from __future__ import annotations
 

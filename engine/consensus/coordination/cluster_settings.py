@@ -1,4 +1,4 @@
-"""This module reads the values of a cluster's settings, which `engine/settings.py` defines.
+"""The values of a cluster's settings are read according to their definitions in `engine/settings.py`.
 
 Every node understands what `checked` has accepted, in combination with the other values. `configuration.py` stores
 them.

@@ -1,4 +1,4 @@
-"""This module translates `Store` writes into commands (`commands.py`), for the stores that are built on them.
+"""`Store` writes are translated into commands (`commands.py`), for the stores that are built on them.
 
 `local_store.py` and `raft_store.py` apply the commands and implement reads.
 """

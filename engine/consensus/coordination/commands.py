@@ -1,4 +1,4 @@
-"""This module serializes key space commands for the log, and their results for answering retries.
+"""Key space commands are serialized for the log, and their results for answering retries.
 
 The format is a JSON array that begins with the kind. Bytes are stored as strings of the code points 0 to 255. Values
 round-trip exactly, and every process encodes them to the same bytes.

@@ -1,4 +1,4 @@
-"""This module stores a cluster's configuration: named text settings, with a version that counts the changes.
+"""A cluster's configuration is stored as named text settings, with a version that counts the changes.
 
 Each setting is a key. Every change also writes a counter key, whose `version` is that of the configuration. A reader
 always gets the configuration as of one version. A change that names the version it is based on succeeds only if that is

@@ -1,4 +1,4 @@
-"""This module keeps a copy of an external store's keys in a local file, for use while the store is unreachable.
+"""A copy of an external store's keys is kept in a local file, for use while the store is unreachable.
 
 Reads that may be stale are answered from the copy immediately, even by a process that starts without the store. The
 copy is always a consistent state of the store. If the store loses the cluster's keys or is restored from a backup, the

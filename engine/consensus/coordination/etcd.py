@@ -1,4 +1,4 @@
-"""This module implements the coordination store (`store.py`) on etcd 3.4 or later, for sites that already run it.
+"""The coordination store (`store.py`) can be backed by etcd 3.4 or later, for sites that already run it.
 
 All keys are under a namespace, so that several clusters and other programs can share one etcd. TTLs are whole seconds,
 and etcd enforces a minimum of about its election timeout.

@@ -1,4 +1,4 @@
-"""This module calls an etcd cluster's JSON gateway over HTTP/1.1, failing over between its endpoints.
+"""The etcd client calls a cluster's JSON gateway over HTTP/1.1, failing over between its endpoints.
 
 A call goes to the endpoint that answered last. An endpoint that is unreachable or has no leader is skipped, until one
 answers or the call times out; after a long outage, calls give up sooner. A write is retried only if it certainly had no

@@ -1,4 +1,4 @@
-"""This module parses the responses of etcd's JSON gateway: results, errors and streams.
+"""The responses of etcd's JSON gateway are parsed into results, errors and streams.
 
 `etcd_gateway.py` chooses the endpoint, and `etcd.py` and `etcd_watch.py` interpret the results.
 """

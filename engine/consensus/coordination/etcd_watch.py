@@ -1,4 +1,4 @@
-"""This module implements etcd watches. Each is a stream of changes that its own thread reads ahead.
+"""An etcd watch is a stream of changes that its own thread reads ahead.
 
 A stream stays open while its endpoint responds, even if idle: to start a new one, etcd would have to scan all unrelated
 changes since the last watched one. etcd reports its progress periodically, and the next stream starts there.

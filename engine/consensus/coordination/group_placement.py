@@ -1,4 +1,4 @@
-"""This module chooses the nodes of replication groups when the user does not specify them.
+"""The nodes of a replication group are chosen automatically when the user does not specify them.
 
 A group spans as many zones as possible, even if the nodes of a small zone then store more than the rest. A node with an
 unknown zone counts as a zone of its own. No two new groups have the same first node, which is the initial primary.

@@ -1,4 +1,4 @@
-"""This module records the replication groups, their nodes, and the addresses on which those listen.
+"""The coordination store records the replication groups, their nodes, and the addresses on which those listen.
 
 Each group is a cluster of its own, whose nodes run on nodes of this cluster.
 

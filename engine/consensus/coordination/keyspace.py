@@ -1,4 +1,4 @@
-"""This module is the deterministic state machine of the built-in coordination stores.
+"""The key space is the deterministic state machine of the built-in coordination stores.
 
 `raft_store.py` replicates it with Raft, and `local_store.py` has a private instance.
 

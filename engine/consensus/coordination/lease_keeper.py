@@ -1,4 +1,4 @@
-"""This module renews a lease from a background thread. A node attaches everything that it owns to such a lease.
+"""A lease is renewed from a background thread. A node attaches everything that it owns to such a lease.
 
 While `is_alive()` is true, the lease exists in the store, so no other client owns what is attached to it. By this
 process's own clock, it turns false before the store expires the lease, even if the store is unreachable. It never turns

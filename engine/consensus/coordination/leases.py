@@ -1,4 +1,4 @@
-"""This module expires leases by a clock that commands advance, so all replicas do so at the same log position.
+"""Leases expire by a clock that commands advance, so all replicas expire them at the same log position.
 
 A *keeper* (the leader) measures time and proposes numbered ticks. A tick carries the time from when the keeper saw its
 previous tick applied until it proposed this one. Keepers also have numbers, which grow with the term. A keeper that

@@ -1,4 +1,4 @@
-"""This module is the coordination store of a single-process database: a key space in memory.
+"""The coordination store of a single-process database is a key space in memory.
 
 It gives all guarantees of `store.py` except durability. It uses the process's clock, and expires leases on access.
 """

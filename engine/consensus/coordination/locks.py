@@ -1,5 +1,4 @@
-"""This module implements locks with a TTL. They are in the coordination store, and so outlive sessions, nodes and
-failovers.
+"""Locks with a TTL are kept in the coordination store, and so outlive sessions, nodes and failovers.
 
 Acquiring a lock yields a fencing *token* that is higher than those of all earlier owners, so the protected resource can
 reject a stale owner. The token also identifies the lock for renewal and release, from anywhere. It is no secret, since

@@ -1,4 +1,4 @@
-"""This module records the members of a cluster, and which of them are alive.
+"""The coordination store records the members of a cluster, and which of them are alive.
 
 A member's record stays while its node is down, until the member is removed. Presence is a separate key under the node's
 lease, so it disappears with the node.

@@ -1,4 +1,4 @@
-"""This module follows a value that is stored in several keys of the coordination store.
+"""A mirror follows a value that is stored in several keys of the coordination store.
 
 `value` always reflects a single revision, which only grows. It eventually catches up, even if the store compacts its
 history.

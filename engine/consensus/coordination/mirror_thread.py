@@ -1,4 +1,4 @@
-"""This module keeps a mirror up to date in a thread, and reports its changes to a callback.
+"""A thread keeps a mirror up to date, and reports its changes to a callback.
 
 The callback gets the initial value, and the latest value after changes, however long the store was unavailable in
 between.

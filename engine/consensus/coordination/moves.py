@@ -1,4 +1,4 @@
-"""This module records the automatic replica move that is in progress.
+"""An automatic replica move is recorded while it is in progress.
 
 During a move the group has both its old and its new nodes, and only this record says which are to stay.
 `duckraft.proxy.node.balancer` performs the move. All functions raise StoreUnavailableError.

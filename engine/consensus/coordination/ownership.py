@@ -1,4 +1,4 @@
-"""This module records which cluster owns a store's keys, in case several use the same keys by mistake.
+"""A store records which cluster owns its keys, in case several clusters use the same keys by mistake.
 
 Keys belong to one cluster permanently. A founder that is interrupted gets the same cluster ID on its next attempt.
 Correctly configured clusters are separated by the store's namespace.

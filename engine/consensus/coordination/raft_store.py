@@ -1,4 +1,4 @@
-"""This module is a cluster's built-in coordination store: a Raft-replicated key space, usable from any node.
+"""A cluster's built-in coordination store is a Raft-replicated key space, usable from any node.
 
 Writes are proposed with a session and a sequence number (`sessions.py`), so a retried proposal takes effect once. Reads
 wait until the local key space has applied everything that was committed when they began (ReadIndex). Watches and stale

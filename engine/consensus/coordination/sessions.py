@@ -1,4 +1,4 @@
-"""This module deduplicates retried commands by caching the results of each client's recent commands.
+"""Retried commands are deduplicated by caching the results of each client's recent commands.
 
 A client opens a session and numbers its commands. Each command acknowledges all results below some number, which are
 then dropped. A command with a cached result is not executed again, and an older one is a delayed message that no client

@@ -1,4 +1,4 @@
-"""This module defines the interface of the coordination store, which has etcd's semantics.
+"""The interface of the coordination store has etcd's semantics.
 
 A store holds a few thousand small values under byte keys. Each transaction that writes anything creates a new, higher
 *revision*. A key's `mod_revision` is the revision of its last write, which compare-and-swap tests. A *lease* is a TTL

@@ -1,4 +1,4 @@
-"""This module makes a key space thread-safe, and lets threads wait for its changes.
+"""A watchable key space is thread-safe, and lets threads wait for its changes.
 
 Each method is atomic. A watch misses nothing, even if a snapshot replaces the key space. It raises an error if it lags
 beyond the retained history. `raft_store.py` ensures that reads are up to date.

@@ -1,4 +1,4 @@
-"""This module encodes Raft messages and entries: a version, a kind, fixed fields, then variable-length data.
+"""Raft messages and entries are encoded as a version, a kind, fixed fields, then variable-length data.
 
 All numbers are little-endian. A message is
 

@@ -1,4 +1,4 @@
-"""This module is one Raft server as a pure state machine.
+"""The Raft core is one server as a pure state machine.
 
 It consumes messages and ticks, and produces entries to persist, messages and committed commands. It has no clock,
 socket, disk, thread or random source of its own. Its driver runs this loop:

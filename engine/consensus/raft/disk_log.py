@@ -1,4 +1,4 @@
-"""This module persists a Raft server's hard state, log and latest snapshot.
+"""A Raft server's hard state, log and latest snapshot are persisted on disk.
 
     log/                  sequential records, in the segment format of the WAL (`storage/log.py`)
     <index>.snapshot      the snapshot that the last snapshot record names (`snapshot_file.py`)

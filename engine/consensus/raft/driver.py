@@ -1,4 +1,4 @@
-"""This module runs a Raft server: one thread drives the core, and persists state before it replies.
+"""The driver runs a Raft server: one thread drives the core, and persists state before it replies.
 
     driver = Driver(1, storage, application, transport)
     driver.start()                        # the transport calls driver.receive(message) for incoming messages

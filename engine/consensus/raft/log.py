@@ -1,4 +1,4 @@
-"""This module holds a server's in-memory Raft log, and tracks how far it is durable and committed.
+"""A server's in-memory Raft log tracks how far it is durable and committed.
 
 A coordination store is small, so all uncompacted entries stay in memory. The disk is read only at startup.
 

@@ -1,4 +1,4 @@
-"""This module defines Raft membership: voters, learners, quorums and membership changes.
+"""Raft membership covers voters, learners, quorums and membership changes.
 
 Only one server is changed at a time, so that any quorum before a change overlaps any quorum after it (Ongaro's
 dissertation, section 4.1). New servers begin as learners, which get the log but have no vote (4.2.1). `leader.py`

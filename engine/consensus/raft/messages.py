@@ -1,4 +1,4 @@
-"""This module defines Raft's messages and persistent state as immutable values.
+"""Raft's messages and persistent state are immutable values.
 
 Names follow Figure 2 of the Raft paper and Ongaro's dissertation, to which the section numbers refer. Server IDs,
 indexes and terms start at 1, and 0 means "before the first". `core.py` and the roles interpret the values, and

@@ -1,4 +1,4 @@
-"""This module replicates a small in-memory state machine, and accepts its commands on any server.
+"""Raft nodes replicate a small in-memory state machine, and accept its commands on any server.
 
     node = Node(1, storage, machine, transport)
     node.start()                                   # the transport calls node.receive(message) for each message

@@ -1,4 +1,4 @@
-"""This module tracks the callers that wait for a proposal's result or for a read barrier.
+"""Callers wait on futures for a proposal's result or for a read barrier.
 
 Each future completes exactly once, with a result or StoreUnavailableError. Only the thread of `node.py` uses this
 module.

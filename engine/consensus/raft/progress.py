@@ -1,4 +1,4 @@
-"""This module tracks a follower's log for the leader, and limits what is sent (sections 3.5 and 10.2.1).
+"""The leader tracks each follower's log, and limits what it sends (sections 3.5 and 10.2.1).
 
     PROBE      where the logs diverge is unknown, so one message is sent at a time
     REPLICATE  entries are pipelined, up to a window of messages and bytes

@@ -1,4 +1,4 @@
-"""This module queues reads until the leader has confirmed its leadership (ReadIndex, section 6.4).
+"""Reads are queued until the leader has confirmed its leadership (ReadIndex, section 6.4).
 
 A read may be served at the commit index as of its arrival, once a quorum has answered a later heartbeat. That proves
 that no other server had committed more. Reads that arrive together share a round of heartbeats. No clock is trusted,

@@ -1,4 +1,4 @@
-"""This module stores a Raft snapshot as one checksummed file, which is written atomically.
+"""A Raft snapshot is stored as one checksummed file, which is written atomically.
 
     8 bytes magic, u32 format, u32 CRC-32 of all that follows,
     u64 index, u64 term, u32 length of the membership, the membership, the data

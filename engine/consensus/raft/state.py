@@ -1,4 +1,4 @@
-"""This module holds the state that all Raft roles share: the log, term, vote and outgoing messages.
+"""All Raft roles share the same state: the log, term, vote and outgoing messages.
 
 The roles are in `follower.py`, `candidate.py` and `leader.py`, and `core.py` switches between them.
 """

@@ -1,4 +1,4 @@
-"""This module sends requests to several groups in parallel, with one thread for each."""
+"""A fan-out sends requests to several groups in parallel, with one thread for each."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module receives a large load in a replication group, running the INSERT while rows are still arriving.
+"""A replication group that receives a large load runs the INSERT while rows are still arriving.
 
 At most a few batches wait in memory, and none on disk. The statement reads all rows or fails, so it never mistakes an
 aborted stream for a complete one. When `finish` or `abort` returns, the session is free again.

@@ -1,4 +1,4 @@
-"""This module sends the input rows of a write from the coordinator to the groups that store a shard.
+"""The coordinator sends the input rows of a write to the groups that store a shard.
 
 If the rows cannot all be sent, no group keeps any, and its session is ready for the next statement. The receiver is in
 `load_stream.py`, and `remote.py` manages the transaction.

@@ -1,4 +1,4 @@
-"""This module treats the metadata group, with its catalog and local tables, as a transaction participant.
+"""The metadata group, with its catalog and local tables, acts as a transaction participant.
 
 Its part of a distributed transaction is the session's own transaction, on this node or on the primary. Other protocol
 steps (`transactions/distributed/steps.py`) run on the primary in a separate session with all privileges.

@@ -1,4 +1,4 @@
-"""This module chooses the node of a group that serves a query outside a transaction in that group.
+"""Replica selection decides which node of a group serves a query outside a transaction in that group.
 
 - A single-group query may use a replica unless consistency is `strong`. The session sticks to one node, which is its
   own if that hosts the group.

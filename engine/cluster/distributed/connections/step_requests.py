@@ -1,4 +1,4 @@
-"""This module turns the steps of two-phase commit and of consistent snapshots into requests to the groups.
+"""The steps of two-phase commit and of consistent snapshots become requests to the groups.
 
     group_decisions    id VARCHAR PRIMARY KEY    the name under which other groups have prepared the transaction
                        is_committed BOOLEAN      false if the transaction was aborted

@@ -1,1 +1,1 @@
-"""This package creates, alters and drops distributed tables."""
+"""Distributed DDL creates, alters and drops distributed tables."""

@@ -1,4 +1,4 @@
-"""This module copies a distributed table's definition from its groups into the catalog."""
+"""A distributed table's definition is copied from its groups into the catalog."""
 
 from __future__ import annotations
 

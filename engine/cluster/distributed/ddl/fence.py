@@ -1,4 +1,4 @@
-"""This module fences off the writers of distributed tables while their constraints or triggers change.
+"""Writers are fenced off from distributed tables while the tables' constraints or triggers change.
 
 Only the metadata group's catalog stores these objects, yet any node may write using a stale copy of it. So such DDL is
 a transaction that locks the tables in their groups, and bumps the version of the tables and then of each group's

@@ -1,4 +1,4 @@
-"""This module applies DDL on existing distributed tables in their groups, on behalf of `commands/ddl`."""
+"""DDL on existing distributed tables is applied in their groups, on behalf of `commands/ddl`."""
 
 from __future__ import annotations
 

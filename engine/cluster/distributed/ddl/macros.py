@@ -1,4 +1,4 @@
-"""This module copies to the groups the macros used in their defaults, constraints, generated columns and indexes.
+"""Groups receive copies of the macros used in their defaults, constraints, generated columns and indexes.
 
 A group gets a macro before the first DDL that calls it. When such a macro is replaced or dropped, each of its tables
 has a pending change until its groups agree with the catalog. A copy that no table calls any more is never used, since

@@ -1,4 +1,4 @@
-"""This module chooses the replication groups that store a new table.
+"""Placement chooses the replication groups that store a new table.
 
 They are the groups named in CREATE TABLE, the groups of the named nodes, or those of the co-located table. The default
 is all groups if the cluster replicates a shard to only some of its nodes. Each named node stores a part of the table:

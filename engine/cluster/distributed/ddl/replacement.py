@@ -1,4 +1,4 @@
-"""This module swaps in a distributed table that replaces another one.
+"""A new distributed table is swapped in for the one that it replaces.
 
 `tables.py` has created and filled the new table under a temporary name (`staging_name`). The replacement is decided
 when the catalog lists the new table instead of the old one, with a pending change. Each group then drops the old table

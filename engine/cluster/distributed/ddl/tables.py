@@ -1,4 +1,4 @@
-"""This module creates distributed tables: CREATE TABLE … ON GROUPS (a, b) or ON NODES (n1, n2).
+"""CREATE TABLE … ON GROUPS (a, b) or ON NODES (n1, n2) creates a distributed table.
 
 Each group gets a table of the same name, sharded by the same key over the group's own shards. The catalog lists the
 table only when all its groups have it, with its rows. Until then, a table that it replaces is unchanged.

@@ -1,4 +1,4 @@
-"""This module makes DDL on a distributed table part of the session's transaction.
+"""DDL on a distributed table becomes part of the session's transaction.
 
 The transaction is open in the table's groups. Each of them can roll back its part like any database
 (`commands/ddl/transactional/`), as can the metadata group with the catalog, and two-phase commit makes them agree. DDL

@@ -1,1 +1,1 @@
-"""This package resolves names in statements on distributed tables."""
+"""Name resolution finds the objects that statements on distributed tables refer to."""

@@ -1,4 +1,4 @@
-"""This module finds the distributed tables that a statement refers to."""
+"""A statement's names are resolved to find the distributed tables that it refers to."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module adds the affected tables and shards to the error about an unreachable group.
+"""The error about an unreachable group is extended with the affected tables and shards.
 
 `gateway/services/groups.py` detects the failure and names the group.
 """

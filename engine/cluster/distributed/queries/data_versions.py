@@ -1,4 +1,4 @@
-"""This module tells the result cache whether the groups that a query reads have changed, in one parallel round trip."""
+"""The result cache checks in one parallel round trip whether the groups that a query reads have changed."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module shuffles and broadcasts a query's rows into temporary relations in the groups that read them.
+"""Exchanges shuffle and broadcast a query's rows into temporary relations in the groups that read them.
 
 The source groups partition and buffer the rows (`shuffle_source.py`), and each destination fetches its part. Only rows
 of local tables pass through this process. Rows move one batch at a time, no faster than a group can store them, and

@@ -1,4 +1,4 @@
-"""This module presents replication groups to the planner as shards, and caches the plans.
+"""Replication groups are presented to the planner as shards, and the resulting plans are cached.
 
 A plan reports whether it also reads local data, so that `query_execution.py` can read everything from one snapshot.
 """

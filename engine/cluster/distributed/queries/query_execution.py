@@ -1,4 +1,4 @@
-"""This module runs a distributed query: each group executes its fragments, and this process merges the results.
+"""In a distributed query, each group executes its fragments, and this process merges the results.
 
 Local tables are sent to the groups if that moves less data. All other inputs are joined with the groups' rows here.
 Outside a transaction, a query is retried if a node is lost before it has produced rows.

@@ -1,4 +1,4 @@
-"""This module stores the rows of a distributed query for INSERT … SELECT, CREATE TABLE … AS and COPY … TO.
+"""Query sinks store the rows of a distributed query for INSERT … SELECT, CREATE TABLE … AS and COPY … TO.
 
 `forwarding/source_queries.py` splits the statement into its query and the rest. Both may need the session's connection,
 so the query's rows are buffered until the rest reads them as the table `storage.rows.INPUT_ROWS`. Large results spill

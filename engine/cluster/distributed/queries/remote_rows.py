@@ -1,4 +1,4 @@
-"""This module fetches rows of distributed tables for a statement on the coordinator's own DuckDB connection.
+"""Rows of distributed tables are fetched for statements that run on the coordinator's own DuckDB connection.
 
 The query of an INSERT, and each subquery that can run by itself, runs first as a distributed query:
 

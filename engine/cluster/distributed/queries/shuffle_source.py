@@ -1,4 +1,4 @@
-"""This module is the source side of a shuffle, which partitions a fragment's rows for other groups to fetch.
+"""The source side of a shuffle partitions a fragment's rows for other groups to fetch.
 
 `exchanges.py` requests the shuffle, and `gateway/results/shuffle_output.py` buffers the rows.
 """

@@ -1,4 +1,4 @@
-"""This module fetches table sizes and samples from the groups when a plan needs them."""
+"""Table sizes and samples are fetched from the groups when a plan needs them."""
 
 from __future__ import annotations
 

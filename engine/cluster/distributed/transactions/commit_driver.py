@@ -1,4 +1,4 @@
-"""This module commits transactions that are open in several groups, and resolves abandoned ones.
+"""The commit driver commits transactions that are open in several groups, and resolves abandoned ones.
 
 All groups commit or none does, including the metadata group (`connections/metadata_group.py`). The protocol is in
 `transactions/distributed/two_phase_commit.py`, and `connections/step_requests.py` sends its requests.

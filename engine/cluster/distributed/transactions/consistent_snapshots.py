@@ -1,4 +1,4 @@
-"""This module takes the snapshot with which a statement reads the groups and the metadata group.
+"""A statement takes a snapshot with which it reads the groups and the metadata group.
 
 - READ COMMITTED: each query gets a consistent snapshot when it begins. Once the transaction has written to a group, its
   queries read in its own sessions, which take their snapshots while separate sessions pause commits.

@@ -1,4 +1,4 @@
-"""This module detects deadlocks that span groups, including the metadata group, so that no group sees the cycle.
+"""Deadlocks are detected across groups, including the metadata group, where no single group sees the cycle.
 
 Each group reports its wait-for graph. A session there is attributed to its coordinating session by its application name
 (`label`). A node aborts only its own sessions, and only it knows which of them can be retried. So the nodes choose

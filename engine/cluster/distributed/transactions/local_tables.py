@@ -1,4 +1,4 @@
-"""This module supports queries that read local tables together with distributed ones.
+"""A query can read local tables together with distributed ones.
 
 Local tables are read through the views of the session's gateway connection. The transaction's own writes are
 substituted from its writers or, if it runs on a remote primary, from copies of the tables fetched from there. Both

@@ -1,4 +1,4 @@
-"""This module sends a change batch to all its groups at once, and commits it with one more request to each.
+"""A change batch is sent to all its groups at once, and committed with one more request to each.
 
 Groups that lock in parallel could deadlock, so none waits long for a lock. If any group fails for any reason, all are
 rolled back, and the caller writes them in the order of their names, which also finds the error to report.

@@ -1,4 +1,4 @@
-"""This module lets autocommit batches that wait at one coordinator share a commit.
+"""Autocommit batches that wait at one coordinator can share a commit.
 
 A batch waits briefly for the previous commit of its kind. Those that arrive meanwhile join it if their keys are
 disjoint, and its thread commits them all. A batch that finds no commit in progress does not wait.

@@ -1,4 +1,4 @@
-"""This module controls a transaction that is open in groups, from its first statement to its end or failure.
+"""A transaction that is open in groups is managed from its first statement to its end or failure.
 
 Savepoints are the same in all groups. A transaction that can only be rolled back holds no locks anywhere.
 `commit_driver.py` runs the commit, and `connections/metadata_group.py` runs these statements in the metadata group.

@@ -1,4 +1,4 @@
-"""This module is the protocol that synchronizes shadows with their tables and swaps them in.
+"""The resharding protocol synchronizes shadows with their tables and swaps them in.
 
     claim → catch_up → switch → finish
 

@@ -1,4 +1,4 @@
-"""This module defines the steps that a resharding task requests from the databases between which rows move.
+"""A resharding task requests steps from the databases between which rows move.
 
 A *site* is such a database: a replication group, or HOME. In addition to the live tables it has their *shadows*, in
 which the new layout is built. The functions of `rules.py` are generators that yield a step, and receive its answer or

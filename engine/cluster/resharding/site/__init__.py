@@ -1,1 +1,1 @@
-"""This package is the part of a resharding task that runs at one site: the metadata group or a replication group."""
+"""Part of a resharding task runs at each site, which is the metadata group or a replication group."""

@@ -1,4 +1,4 @@
-"""This module reads rows from a site's tables and writes them to its shadows, in batches by destination shard.
+"""Rows are read from a site's tables and written to its shadows, in batches by destination shard.
 
 A batch (`Piece`) preserves every value exactly. Writes are logged as values and never use DuckDB's hash function, which
 may differ between versions. `routes.py` selects the rows, and `requests.py` validates the requests.

@@ -1,4 +1,4 @@
-"""This module builds SQL conditions that match exactly the rows with given shard keys.
+"""Generated SQL conditions match exactly the rows with given shard keys.
 
 The keys are in the canonical form that locks use.
 """

@@ -1,4 +1,4 @@
-"""This module validates and serves a task's requests at a site: `RESHARD STEP ?`, with serialized values.
+"""A site validates and serves a task's requests: `RESHARD STEP ?`, with serialized values.
 
     request     name of a `Site` method, task, epoch, arguments…
     response    result, CPU seconds used, whether clients are active, idle share of the CPU

@@ -1,4 +1,4 @@
-"""This module generates the SQL that finds which of a site's rows must move, and where to.
+"""Generated SQL finds which of a site's rows must move, and where to.
 
 A *place* is a local shard or a group of the new layout. A group shards its rows again, so a row's *cell* is its place
 times the shards per place, plus its shard there.

@@ -1,4 +1,4 @@
-"""This module creates shadows, swaps them with their tables, and drops them.
+"""A site creates shadows, swaps them with their tables, and drops them.
 
 A shadow has its table's name, in other files. So its indexes keep their names, its foreign keys find their parents, and
 the switch renames nothing: it is a single catalog change.

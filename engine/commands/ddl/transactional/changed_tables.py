@@ -1,4 +1,4 @@
-"""This module determines which tables a DDL statement changes in place, and whether they lose data.
+"""A DDL statement is analyzed to find which tables it changes in place, and whether they lose data.
 
 `statements.py` detects dropped and replaced tables from the catalog instead.
 """

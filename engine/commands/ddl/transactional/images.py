@@ -1,4 +1,4 @@
-"""This module takes before-images of tables, from which a transaction's DDL can be rolled back.
+"""Before-images of tables allow a transaction's DDL to be rolled back.
 
 An image is a blueprint plus, once the table is about to lose rows or values, a copy of its rows on each shard. Taking
 an image fails if the table could not be restored from it. A copy exists on the shards before the catalog refers to it,

@@ -1,4 +1,4 @@
-"""This module commits or undoes a transaction's DDL when the transaction ends.
+"""A transaction's DDL is committed or undone when the transaction ends.
 
 COMMIT writes the transaction's id to the reference shard, together with its last rows, which decides the outcome.
 Everything else follows from that and from the catalog, so any session can do it, or resume it after an interruption.

@@ -1,4 +1,4 @@
-"""This module makes one DDL statement part of the session's transaction.
+"""A DDL statement can run as part of the session's transaction.
 
 The undo information is saved in the catalog before anything changes on a shard or in the catalog. The statement itself
 runs as it does outside a transaction.

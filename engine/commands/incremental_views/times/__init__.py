@@ -1,4 +1,4 @@
-"""This package answers any time range, zone and coarser grain from a view whose rows are grouped by time buckets.
+"""A view whose rows are grouped by time buckets can answer any time range, zone and coarser grain.
 
 A stored group stands for its rows as if they all had the time at which their bucket starts. That is exact if every
 expression of the time is constant within the bucket, which `expressions.py` proves once for a query. The proof has

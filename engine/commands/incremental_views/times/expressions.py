@@ -1,4 +1,4 @@
-"""This module proves that a query's expressions of a time are constant within each bucket of a view.
+"""A query's time expressions must be proven constant within each bucket of a view.
 
 A *shifted time* is the time itself, in another zone, or plus an interval. If each shift moves buckets onto buckets, a
 coarser step function of it is constant within them. A comparison with a limit is so in all but the limit's bucket.

@@ -1,4 +1,4 @@
-"""This module proves that an expression of a time has one value for each bucket of that time.
+"""Some expressions of a time can be proven to have one value for each bucket of that time.
 
 A month can be computed from the hour, for example, and `ts >= DATE '2026-01-01'` can be decided by the day.
 """

@@ -1,4 +1,4 @@
-"""This module finds a time zone's offsets from 1970 to 2100, and the times at which they do not fit a view's buckets.
+"""Zone analysis finds a time zone's offsets from 1970 to 2100, and when they do not fit a view's buckets.
 
 It asks DuckDB, whose rules may differ from those of the operating system. It relies on one fact: in these years, no
 zone has two transitions within a day.
