@@ -5,5 +5,5 @@ and `distributed/` coordinates those on distributed tables. `resharding/` moves 
 parallel readers and writers. On a primary, the check whether to forward a statement costs one or two microseconds.
 
 Start with `distributed/coordinator.py`.
-The package may import `commands` and the layers below.
+It may import `commands` and the layers below.
 """

@@ -9,5 +9,5 @@ Background jobs and incremental views, which run such statements, are here too, 
   they pass to the reader (`gateway/results/cached_result.py`), so large results still stream.
 
 Start with `ddl/definitions.py` or `transactions.py`.
-The package may import `executor` and the layers below.
+It may import `executor` and the layers below.
 """
