@@ -1,4 +1,4 @@
-"""A real browser without a window: Debian's Chromium, driven by Playwright."""
+"""Browser tests drive Debian's headless Chromium with Playwright."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ PATIENCE_MS = 60_000
 
 @contextmanager
 def browsing() -> Iterator[Browser]:
-    """A browser that is closed at the end. The test is skipped where there is none."""
+    """Yield a browser and close it afterwards, or skip the test if none is installed."""
     path = program("chromium")
     from playwright.sync_api import expect, sync_playwright
 

@@ -1,4 +1,4 @@
-"""What all tests share: tiers, configurations, workers, settings of hypothesis, second tries, `--rewrite`."""
+"""All tests share the tiers, configurations, workers, Hypothesis settings, retries and `--rewrite`."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ HAS_SECOND_TRY = os.environ.get("DUCKRAFT_SECOND_TRY") == "1"
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Have pytest-cov pause in some folders, and mark what depends on the speed of the machine."""
+    """Disable coverage in some directories, and mark the tests that depend on the machine's speed."""
     for item in items:
         place = item.path.relative_to(Path(__file__).parent)
         if place.parts[0] in UNMEASURED:
@@ -70,7 +70,7 @@ _FAILED = pytest.StashKey[bool]()
 
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_call(item):
-    """Record a failure, and keep its traceback for the report of the second try."""
+    """Record a failure, and keep its traceback for the retry's report."""
     item.stash[_FAILED] = False
     try:
         return (yield)
@@ -83,7 +83,7 @@ def pytest_runtest_call(item):
 
 @pytest.hookimpl(trylast=True)
 def pytest_runtest_teardown(item):
-    """Give a second try new fixtures for its module: a shared cluster still has what the first try created."""
+    """Give a retry new module fixtures, since a shared cluster still has what the first attempt created."""
     if item.stash.get(_FAILED, False):
         for definitions in item._fixtureinfo.name2fixturedefs.values():
             if definitions[-1].scope == "module":
@@ -91,7 +91,7 @@ def pytest_runtest_teardown(item):
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    """`--rewrite`: golden scripts take what the code prints now."""
+    """Add `--rewrite`, which updates golden files with the current output."""
     parser.addoption(
         "--rewrite", action="store_true", help="write the present output into the golden scripts"
     )
@@ -99,7 +99,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 @pytest.fixture
 def rewrite(request: pytest.FixtureRequest) -> bool:
-    """Whether golden scripts are to be written anew."""
+    """Return whether golden files are to be rewritten."""
     return bool(request.config.getoption("--rewrite"))
 
 

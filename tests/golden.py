@@ -1,12 +1,12 @@
-"""Golden scripts: files of cases, each a command, a line of `---` and the output that it must print.
+"""A golden file holds cases, each with a command, a line of `---` and the expected output.
 
     # A comment explains the cases below it.
     explain select * from t where k = 1
     ---
     Route: one shard answers the statement as it is
 
-Cases are parted by an empty line. `pytest --rewrite` writes what the commands print now into the files; read the
-difference before you commit it.
+Cases are separated by an empty line. `pytest --rewrite` writes the current output into the files; review the diff
+before you commit it.
 """
 
 from __future__ import annotations
@@ -20,19 +20,19 @@ RULE = "---"
 
 @dataclass(frozen=True, slots=True)
 class Case:
-    """One case: the comment lines above it, its command and the output it must have."""
+    """A case has leading comment lines, a command and its expected output."""
 
     comment: str
     command: str
     output: str
 
     def text(self) -> str:
-        """The case as it stands in a file."""
+        """Format the case as it appears in a file."""
         return "\n".join(part for part in (self.comment, self.command, RULE, self.output) if part) + "\n"
 
 
 def read_cases(path: Path) -> list[Case]:
-    """All cases of a file."""
+    """Return all cases of a file."""
     return [_parse(block) for block in path.read_text().split("\n\n") if block.strip()]
 
 

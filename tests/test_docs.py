@@ -1,10 +1,10 @@
-"""The pages of docs/, done as they stand there.
+"""The examples in docs/ run as written.
 
-Wherever a page is below docs/, its `sql` blocks run in order, in a fresh database in memory and an empty folder. A
-`text` block behind one is what it prints. A statement under the comment `-- refused: SQLSTATE` must fail with that
-SQLSTATE, any other must not. Where the output changed on purpose, `DUCKRAFT_REWRITE_DOCS=1 pytest tests/test_docs.py`
-writes it into the pages. The tutorial has a test of its own (`tests/shell/test_interpreter.py`), since it shows
-commands of the shell.
+The `sql` blocks of each page under docs/ run in order, in a new in-memory database and an empty directory. A `text`
+block after one is its expected output. A statement under the comment `-- refused: SQLSTATE` must fail with that
+SQLSTATE, and any other must succeed. After an intended change, `DUCKRAFT_REWRITE_DOCS=1 pytest tests/test_docs.py`
+updates the output in the pages. The tutorial has its own test (`tests/shell/test_interpreter.py`), since it shows shell
+commands.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ _REFUSED = re.compile(r"^-- refused: (\w{5})$", re.MULTILINE)
 
 
 def page_named(name: str) -> Path:
-    """The one page with this file name, in whatever folder."""
+    """Return the only page with this file name, in any directory."""
     (found,) = [page for page in PAGES.values() if page.name == name]
     return found
 
@@ -53,7 +53,7 @@ WITH_SQL = [
 
 @pytest.fixture
 def shell(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Interpreter]:
-    """The shell on a new database in memory, in an empty folder."""
+    """Provide a shell on a new in-memory database, in an empty directory."""
     monkeypatch.chdir(tmp_path)
     settings = Settings()
     settings.quiet = True
@@ -64,7 +64,7 @@ def shell(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Interpret
 
 
 def outcome(shell: Interpreter, statement: str, capsys: pytest.CaptureFixture[str]) -> tuple[str, str]:
-    """What a statement prints, and the SQLSTATE of its error, or nothing."""
+    """Return a statement's output, and the SQLSTATE of its error, if any."""
     try:
         shell.run_text(f"{statement};")
     except StopScript:
@@ -88,8 +88,8 @@ def run_block(shell: Interpreter, block: str, capsys: pytest.CaptureFixture[str]
     return "".join(printed)
 
 
-def as_it_runs(page: str, shell: Interpreter, capsys: pytest.CaptureFixture[str]) -> str:
-    """The page with what its blocks of SQL print now."""
+def with_current_output(page: str, shell: Interpreter, capsys: pytest.CaptureFixture[str]) -> str:
+    """Return the page with the current output of its SQL blocks."""
     printed = ""
 
     def renewed(block: re.Match[str]) -> str:
@@ -105,12 +105,12 @@ def as_it_runs(page: str, shell: Interpreter, capsys: pytest.CaptureFixture[str]
 
 @pytest.mark.quick_cases(3)
 @pytest.mark.parametrize("name", WITH_SQL)
-def test_the_sql_of_a_page_does_what_the_page_says(
+def test_sql_examples_produce_the_documented_output(
     name: str, shell: Interpreter, capsys: pytest.CaptureFixture[str]
 ) -> None:
     page = PAGES[name]
     written = page.read_text()
-    runs = as_it_runs(written, shell, capsys)
+    runs = with_current_output(written, shell, capsys)
     if os.environ.get(REWRITE):
         page.write_text(runs)
     assert runs.splitlines() == written.splitlines()
@@ -125,7 +125,7 @@ def test_the_sql_of_a_page_does_what_the_page_says(
         "-- refused: 42703\nSELECT nosuch; SELECT nosuch",
     ],
 )
-def test_a_block_that_does_something_else_is_found(
+def test_an_incorrect_example_is_detected(
     block: str, shell: Interpreter, capsys: pytest.CaptureFixture[str]
 ) -> None:
     with pytest.raises(AssertionError):
@@ -133,7 +133,7 @@ def test_a_block_that_does_something_else_is_found(
 
 
 @pytest.mark.slow
-def test_the_python_of_the_reference_runs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_python_examples_in_the_reference_run(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
     blocks = re.findall(r"^```python\n(.*?)^```$", PYTHON_PAGE.read_text(), re.MULTILINE | re.DOTALL)
     assert blocks
@@ -141,7 +141,7 @@ def test_the_python_of_the_reference_runs(tmp_path: Path, monkeypatch: pytest.Mo
         exec(compile(block, PYTHON_PAGE.name, "exec"), {})
 
 
-def test_the_reference_of_errors_names_every_class_with_its_sqlstate() -> None:
+def test_the_error_reference_lists_every_class_with_its_sqlstate() -> None:
     classes = [
         found
         for found in vars(errors).values()
@@ -151,7 +151,7 @@ def test_the_reference_of_errors_names_every_class_with_its_sqlstate() -> None:
     assert sorted(rows) == sorted((found.__name__, found.sqlstate) for found in classes)
 
 
-def test_the_reference_of_errors_lists_the_sqlstates_that_are_given() -> None:
+def test_the_error_reference_lists_the_sqlstates_in_use() -> None:
     tops = ("engine", "proxy", "shell")
     sources = [path.read_text() for top in tops for path in (ROOT / top).rglob("*.py")]
     used = re.compile(r'"((?=[0-9A-Z]*\d)[0-9A-Z]{5})"')
@@ -167,7 +167,7 @@ def test_the_reference_lists_every_setting_with_its_default() -> None:
     ] == []
 
 
-def test_modules_and_functions_that_the_architecture_names_are_there() -> None:
+def test_modules_and_functions_named_in_the_architecture_docs_exist() -> None:
     page = ARCHITECTURE.read_text()
     modules = set(re.findall(r"`((?:engine|shell|tests)/[\w/]+(?:\.py|/))`", page))
     assert len(modules) > 20

@@ -1,4 +1,4 @@
-"""What the README shows, done as it stands there. Its marked commands are run by `.ci/run`."""
+"""The README's examples run as written. Its marked commands are run by `.ci/run`."""
 
 from __future__ import annotations
 
@@ -13,14 +13,14 @@ README = (ROOT / "README.md").read_text()
 
 
 def run(folder: Path, *command: str) -> str:
-    """What a command prints that is run in `folder`; duckraft need not be installed."""
+    """Run a command in `folder`, and return its output. duckraft need not be installed."""
     environment = {**os.environ, "PYTHONPATH": str(ROOT / "tests" / "_importroot")}
     done = subprocess.run(command, cwd=folder, env=environment, capture_output=True, text=True, timeout=60)
     assert done.returncode == 0, done.stderr
     return done.stdout
 
 
-def test_the_first_commands_and_then_the_python_run_on_one_database(tmp_path: Path) -> None:
+def test_the_shell_and_python_examples_run_on_the_same_database(tmp_path: Path) -> None:
     (first,) = re.findall(
         r"^```sh\n(duckraft shop <<.*?)^```\n\n```text\n(.*?)^```$", README, re.MULTILINE | re.DOTALL
     )

@@ -1,4 +1,4 @@
-"""The style of the repository, checked like any other behaviour.
+"""The repository's style rules are tested like any other behaviour.
 
 Each rule is a function from a file to its offences, so that the tests at the end can show that it finds some.
 """
@@ -109,10 +109,10 @@ SUPPORT = (
 
 @dataclass(frozen=True)
 class Outline:
-    """What the rules ask about the syntax of a Python file. The trees of all files would be a million objects to keep.
+    """An outline has the facts that the rules need about a Python file. All syntax trees would be a million objects.
 
-    imports: (line, level, module) of each; level 0 is absolute, `from . import x` has level 1 and module ``.
-    functions: (line, name, number of lines) of each. prints: the lines that call print().
+    `imports` has each import's (line, level, module). Level 0 is absolute, and `from . import x` has level 1 and an
+    empty module. `functions` has each function's (line, name, line count), and `prints` the lines that call print().
     """
 
     has_docstring: bool
@@ -123,7 +123,7 @@ class Outline:
 
 
 def outline(text: str) -> Outline:
-    """Read Python."""
+    """Parse Python source, and return its outline."""
     tree = ast.parse(text)
     has_tests = any(isinstance(node, ast.FunctionDef) and node.name.startswith("test_") for node in tree.body)
     found = Outline(bool(ast.get_docstring(tree)), has_tests, [], [], [])
@@ -143,7 +143,7 @@ def outline(text: str) -> Outline:
 
 @dataclass(frozen=True)
 class File:
-    """A text file of the repository. path: from the root, with slashes."""
+    """A `File` is a text file of the repository. `path` is relative to the root, with forward slashes."""
 
     path: str
     text: str
@@ -154,7 +154,7 @@ class File:
 
     @property
     def package(self) -> str:
-        """The top folder it is in."""
+        """Return the file's top-level directory."""
         return self.place.parts[0]
 
     @cached_property
@@ -162,7 +162,7 @@ class File:
         return outline(self.text)
 
     def lines_with(self, pattern: str) -> Iterator[str]:
-        """`path:line: text` for each line in which `pattern` is found."""
+        """Yield `path:line: text` for each line that matches `pattern`."""
         for number, line in enumerate(self.text.splitlines(), start=1):
             if re.search(pattern, line):
                 yield f"{self.path}:{number}: {line.strip()}"
@@ -172,7 +172,7 @@ Rule = Callable[[File], Iterator[str]]
 
 
 def all_files() -> list[File]:
-    """Every text file, but not what tools made."""
+    """List all text files, except those that tools have generated."""
 
     def walk(folder: Path) -> Iterator[Path]:
         for path in sorted(folder.iterdir()):
@@ -197,7 +197,7 @@ PAGES = [file for file in FILES if file.place.suffix == ".md"]
 
 
 def bad_imports(file: File) -> Iterator[str]:
-    """Imports that load a second copy, leave their package by dots, or come back to it by its full name."""
+    """Find imports that load a second copy, leave their package relatively, or name their own package absolutely."""
     for line, level, module in file.outline.imports:
         where = f"{file.path}:{line}"
         parts = module.split(".")
@@ -226,7 +226,7 @@ def needs_whole_client(file: File) -> Iterator[str]:
 
 
 def reads_a_statement_again(file: File) -> Iterator[str]:
-    """Behind the session a statement is a value, which knows what it is. Two parsers have a single caller."""
+    """Below the session layer, a statement is an already classified value. Two parsers have a single caller."""
     if file.path.startswith(
         tuple(
             f"engine/{name}/"
@@ -265,7 +265,7 @@ def too_long(file: File) -> Iterator[str]:
 
 
 def names_no_module(file: File) -> Iterator[str]:
-    """Modules that a text names are there: beside the file, or below a folder that it is in."""
+    """A module that a text names must exist in the file's directory, or under one of its ancestors."""
     for number, line in enumerate(file.text.splitlines(), start=1):
         for name in re.findall(r"`([\w/]+\.py)`", line):
             if not any((ROOT / folder / name).is_file() for folder in file.place.parents):
@@ -289,12 +289,12 @@ def prints(file: File) -> Iterator[str]:
 
 
 def machine_paths(file: File) -> Iterator[str]:
-    """Paths that exist on one machine only."""
+    """Find paths that exist on only one machine."""
     yield from file.lines_with(r"(?<![\w.~$}/*:-])/(?:work|root|home|Users)(?:/\w|\b(?![\w/]))")
 
 
 def unqualified_catalog(file: File) -> Iterator[str]:
-    """SQL of our own asks DuckDB's catalog by its full name: in a session the short one shows the user's tables."""
+    """Internal SQL must qualify DuckDB's catalog, since in a session the short name shows the user's tables."""
     # These ask for the user's tables on purpose.
     shows_users = file.place.stem in {
         "user_catalog",
@@ -344,7 +344,7 @@ def misplaced_test(file: File) -> Iterator[str]:
 
 
 def broken_links(file: File) -> Iterator[str]:
-    """Links in a page, to files and to headings, that lead nowhere."""
+    """Find a page's broken links to files and headings."""
     prose = re.sub(r"^```.*?^```", "", file.text, flags=re.DOTALL | re.MULTILINE)
     for target in re.findall(r"\]\(([^)\s]+)\)", prose):
         if re.match(r"[a-z]+:", target):
@@ -358,7 +358,7 @@ def broken_links(file: File) -> Iterator[str]:
 
 
 def headings(text: str) -> set[str]:
-    """The anchors of a page's headings, as GitHub names them."""
+    """Return the anchors of a page's headings, as GitHub names them."""
     found = re.findall(r"^#+ +(.+?) *$", text, flags=re.MULTILINE)
     return {re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-") for heading in found}
 
@@ -448,7 +448,7 @@ def test_the_rule_finds_an_offence(rule: Rule, path: str, text: str) -> None:
         ),
     ],
 )
-def test_the_rule_lets_the_right_thing_pass(rule: Rule, path: str, text: str) -> None:
+def test_the_rule_accepts_valid_input(rule: Rule, path: str, text: str) -> None:
     assert list(rule(File(path, text))) == []
 
 
@@ -468,7 +468,7 @@ def test_every_package_is_typed_and_every_folder_of_sources_is_a_package() -> No
     assert [folder for folder in sorted(folders) if not (folder / "__init__.py").is_file()] == []
 
 
-def test_the_engine_has_few_packages_of_bounded_size_that_introduce_themselves() -> None:
+def test_engine_packages_are_few_bounded_in_size_and_documented() -> None:
     packages = list(ROOT.glob("engine/*/__init__.py"))
     assert len(packages) <= PACKAGES_MAX
     for package in packages:
@@ -477,8 +477,8 @@ def test_the_engine_has_few_packages_of_bounded_size_that_introduce_themselves()
         assert re.search(r"(?s)Start with.*It may import", package.read_text()), package
 
 
-def test_imports_never_go_in_a_circle() -> None:
-    """Nor do late ones, or those for types alone: what two modules need belongs below both."""
+def test_there_are_no_import_cycles() -> None:
+    """This includes deferred and type-only imports. Code that two modules need belongs in a layer below both."""
     graph = grimp.build_graph("duckraft", cache_dir=None)
     imported = {module: graph.find_modules_directly_imported_by(module) for module in graph.modules}
     TopologicalSorter(imported).prepare()

@@ -36,7 +36,7 @@ def test_matrix(number): ...
 
 
 def outcomes(folder: Path, *arguments: str) -> dict[str, str]:
-    """Of the tests of SUITE that run."""
+    """Return the outcomes of the tests in SUITE that run."""
     (folder / "test_suite.py").write_text(SUITE)
     paths = os.pathsep.join([str(ROOT), str(ROOT / "tests" / "_importroot")])
     done = subprocess.run(

@@ -1,4 +1,4 @@
-"""The two tiers of the suite, and the option `--tier` that selects one.
+"""The suite has two tiers, and the option `--tier` selects one.
 
     @pytest.mark.slow              # a real program, a cluster of processes, a long run of faults
     @pytest.mark.quick             # an exception in a slow file or folder
@@ -6,8 +6,8 @@
 
 `--sample N` thins out the large matrices of the slow tier, with other cases for each `--randomly-seed`.
 
-Promises: every test is in exactly one tier, and a test of the quick tier fails if it asks for an external program.
-A sample has every test function in each of its configurations, and every case of `SLOW_FOLDERS`.
+Every test is in exactly one tier, and a test of the quick tier fails if it asks for an external program. A sample has
+every test function in each of its configurations, and every case of `SLOW_FOLDERS`.
 """
 
 from __future__ import annotations
@@ -89,7 +89,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 
 
 def outside_sample(items: list[pytest.Item], one_in: int, seed: int) -> set[pytest.Item]:
-    """The cases that a sample omits. Every worker finds the same ones."""
+    """Return the cases that a sample omits, which are the same on every worker."""
     matrices: dict[tuple[str, object], list[pytest.Item]] = defaultdict(list)
     for item in sorted(items, key=lambda item: item.nodeid):
         if is_slow(item) and not item.nodeid.startswith(SLOW_FOLDERS):
@@ -102,7 +102,7 @@ def outside_sample(items: list[pytest.Item], one_in: int, seed: int) -> set[pyte
 
 
 def is_slow(item: pytest.Item) -> bool:
-    """The mark that is closest to the test decides."""
+    """Return whether a test is slow, according to its closest mark."""
     return next((mark.name for mark in item.iter_markers() if mark.name in (QUICK, SLOW)), QUICK) == SLOW
 
 

@@ -1,4 +1,4 @@
-"""How tests are divided among the workers of pytest-xdist.
+"""Tests are distributed among pytest-xdist workers by file.
 
 A file's tests run on one worker, since they share databases and servers. So do all tests of `tests/cluster`: two
 clusters at a time would starve each other until their nodes time out.
@@ -47,7 +47,7 @@ def pytest_xdist_make_scheduler(config: pytest.Config, log: object) -> LoadFileS
 
 
 def pytest_xdist_auto_num_workers(config: pytest.Config) -> int:
-    """One for each CPU, and one more for the slow tier, whose tests often wait. None for a single file."""
+    """Use one worker per CPU, one more for the slow tier, whose tests often wait, and none for a single file."""
     files = {argument.partition("::")[0] for argument in config.args}
     if len(files) == 1 and files.pop().endswith(".py"):
         return 0

@@ -78,7 +78,7 @@ _iterations = click.option("--iterations", default=5000, show_default=True, type
 
 @click.group()
 def main() -> None:
-    """Measure the sharded database beside one plain DuckDB."""
+    """Benchmark duckraft against plain DuckDB."""
 
 
 main.add_command(analytics.tpcds)
@@ -110,7 +110,7 @@ main.add_command(analytics.dashboard)
 @click.option("--write", is_flag=True, help="Put the figures into docs/performance.md.")
 @click.option("--verbose", is_flag=True, help="Show what each benchmark prints.")
 def report(names: tuple[str, ...], before: str | None, write: bool, verbose: bool) -> None:
-    """The main figures beside their goals; exit 1 if one cannot be measured."""
+    """Compare the main results with their goals; exit 1 if one cannot be measured."""
     raise SystemExit(0 if report_run.run(names or list(ROWS), before, write=write, verbose=verbose) else 1)
 
 
@@ -121,7 +121,7 @@ def report(names: tuple[str, ...], before: str | None, write: bool, verbose: boo
 @options.threads
 @options.runs
 def snowflake(names: tuple[str, ...], scale: float, shards: int, threads: int, runs: int) -> None:
-    """Analytical queries on a snowflake schema: a ratio for each query and over all."""
+    """Time analytical queries on a snowflake schema, with a ratio per query and overall."""
     raise SystemExit(0 if snowflake_run.run(scale, shards, threads, runs, names).agreed else 1)
 
 
@@ -131,7 +131,7 @@ def snowflake(names: tuple[str, ...], scale: float, shards: int, threads: int, r
 @options.shards
 @options.threads
 def memory_command(works: tuple[str, ...], rows: int, shards: int, threads: int) -> None:
-    """The least memory_limit for a sort, a join, a grouping and a load."""
+    """Find the lowest memory_limit for a sort, a join, a grouping and a load."""
     memory.run(rows, shards, threads, works or list(memory.WORKLOADS))
 
 
@@ -179,7 +179,7 @@ def tpch(
     check: bool,
     folder: Path | None,
 ) -> None:
-    """TPC-H queries 1–22: a ratio for each query and over all."""
+    """Time TPC-H queries 1–22, with a ratio per query and overall."""
     files = folder or data.default_folder(scale)
     if nodes is None:
         fine = tpch_run.run(scale, shards, threads, runs, queries, check, files).agreed
@@ -208,7 +208,7 @@ def load_command(scale: float, shards: int, threads: int, runs: int, folder: Pat
 @options.runs
 @_iterations
 def keys_command(shards: int, rows: int, runs: int, iterations: int) -> None:
-    """What unique and foreign keys over shards cost: loads, single inserts, look-ups."""
+    """Measure the cost of cross-shard unique and foreign keys for loads, inserts and lookups."""
     keys.run(shards, rows, runs, iterations)
 
 
@@ -216,7 +216,7 @@ def keys_command(shards: int, rows: int, runs: int, iterations: int) -> None:
 @options.shards
 @_iterations
 def route_command(shards: int, iterations: int) -> None:
-    """Plan the selection of one row."""
+    """Time the planning of a point read."""
     route.run(shards, iterations)
 
 
@@ -225,7 +225,7 @@ def route_command(shards: int, iterations: int) -> None:
 @click.option("--rows", default=5_000_000, show_default=True, type=click.IntRange(min=1))
 @click.option("--runs", default=15, show_default=True, type=click.IntRange(min=1))
 def cache_command(shards: int, rows: int, runs: int) -> None:
-    """Ask with and without the result cache; run a query by its first plan and by the one it has learned."""
+    """Time queries with and without the result cache, and with their first and their learned plans."""
     cache.run(shards, rows, runs)
 
 
@@ -256,7 +256,7 @@ def start_command(runs: int) -> None:
 @click.argument("cases", nargs=-1, type=click.Choice(list(output.CASES)))
 @options.runs
 def output_command(cases: tuple[str, ...], runs: int) -> None:
-    """Print 110,000 rows, beside DuckDB's shell."""
+    """Print 110,000 rows, compared with DuckDB's shell."""
     times = output.run(runs, cases or list(output.CASES)).values()
     raise SystemExit(0 if all(ours <= one * output.MAX_CPU_RATIO for one, ours in times) else 1)
 
@@ -266,7 +266,7 @@ def output_command(cases: tuple[str, ...], runs: int) -> None:
 @click.option("--runs", default=5, show_default=True, type=click.IntRange(min=1))
 @click.pass_context
 def shell_command(context: click.Context, tables: int, runs: int) -> None:
-    """The interactive shell: its first prompt, and from a key to its echo."""
+    """Measure the interactive shell's startup time and keystroke latency."""
     context.exit(0 if shell.run(tables, runs) else 1)
 
 
@@ -277,7 +277,7 @@ def shell_command(context: click.Context, tables: int, runs: int) -> None:
 @options.threads
 @options.runs
 def wide_command(few: int, many: int, rows: int, threads: int, runs: int) -> None:
-    """The same rows in few shards and in many."""
+    """Compare few shards with many, for the same rows."""
     wide.run(few, many, rows, threads, runs)
 
 
@@ -322,7 +322,7 @@ def stream_command(context: click.Context, shards: int, rows: int, memory_limit:
 @click.option("--rows", default=1_000_000, show_default=True, type=click.IntRange(min=1))
 @click.pass_context
 def frames_command(context: click.Context, shards: int, runs: int, rows: int) -> None:
-    """Rows to pandas and Arrow, and a frame in a join, beside DuckDB."""
+    """Time exports to pandas and Arrow, and a join with a DataFrame, compared with DuckDB."""
     if not frames.run(rows, shards, runs):
         context.exit(1)
 
@@ -339,7 +339,7 @@ def frames_command(context: click.Context, shards: int, runs: int, rows: int) ->
 def wire_command(
     context: click.Context, runs: int, seconds: float, idle: int, crowd: int, minute: bool
 ) -> None:
-    """Clients of PostgreSQL's protocol: rows by key, many rows, idle connections, a crowd."""
+    """Measure point reads, large results, and idle and busy connections over PostgreSQL's protocol."""
     context.exit(0 if wire.run(runs, seconds, idle, crowd, minute) else 1)
 
 
@@ -379,7 +379,7 @@ def pgbench_command(
     modes: tuple[str, ...],
     runs: int,
 ) -> None:
-    """pgbench's TPC-B-like transactions, beside PostgreSQL."""
+    """Run pgbench's TPC-B-like transactions, compared with PostgreSQL."""
     context.exit(0 if pgbench.run(scale, shards, clients, seconds, runs, modes) else 1)
 
 
@@ -393,7 +393,7 @@ def pgbench_command(
 def overhead_command(
     context: click.Context, scale: float, shards: int, threads: int, runs: int, turns: int
 ) -> None:
-    """What monitoring costs: with it on and off."""
+    """Measure the overhead of monitoring."""
     context.exit(0 if overhead.run(scale, shards, threads, runs, turns) else 1)
 
 
@@ -402,7 +402,7 @@ def overhead_command(
 @click.option("--shapes", default=100_000, show_default=True, type=click.IntRange(min=1))
 @click.pass_context
 def soak_command(context: click.Context, statements: int, shapes: int) -> None:
-    """Count the statements of a day: memory must stay flat."""
+    """Check that the monitor's memory stays flat over a simulated day of statements."""
     context.exit(0 if overhead.soak(statements, shapes) else 1)
 
 
@@ -410,7 +410,7 @@ def soak_command(context: click.Context, statements: int, shapes: int) -> None:
 @_iterations
 @click.option("--busy", is_flag=True, help="The other node computes in Python meanwhile.")
 def nodes_command(iterations: int, busy: bool) -> None:
-    """The way between two nodes: short and long messages, requests."""
+    """Measure the transport between two nodes with short messages, large messages and requests."""
     nodes.run(iterations, busy)
 
 
@@ -429,7 +429,7 @@ def nodes_command(iterations: int, busy: bool) -> None:
 def failover_command(
     context: click.Context, rounds: int, count: int | None, fault: str, clients: int, mode: str, etcd: bool
 ) -> None:
-    """Let the primary of three nodes fail, again and again."""
+    """Measure write downtime while the primary of three nodes fails repeatedly."""
     if count is None:
         context.exit(0 if failover.run(rounds, Fault(fault), clients, mode, over_etcd=etcd) else 1)
     if etcd or fault not in PROCESS_FAULTS:
@@ -448,7 +448,7 @@ def failover_command(
 def flood_command(
     context: click.Context, megabytes: int, clients: int, tls: bool, failure_timeout: str | None
 ) -> None:
-    """Load a lot into a cluster of three nodes that others use."""
+    """Bulk load into a three-node cluster while other clients use it."""
     context.exit(0 if flood.run(megabytes, clients, tls=tls, failure_timeout=failure_timeout) else 1)
 
 
@@ -457,7 +457,7 @@ def flood_command(
 @click.option("--kill", "kills", is_flag=True, help="Kill the primary; without, FAILOVER.")
 @click.pass_context
 def reads_command(context: click.Context, rounds: int, kills: bool) -> None:
-    """Give three nodes another primary again and again, while clients only read."""
+    """Fail over a three-node cluster repeatedly under read-only clients."""
     context.exit(0 if reads.run(rounds, kills=kills) else 1)
 
 
@@ -466,7 +466,7 @@ def reads_command(context: click.Context, rounds: int, kills: bool) -> None:
 @options.runs
 @click.pass_context
 def partitions_command(context: click.Context, rows: int, runs: int) -> None:
-    """Ray reads four shards from three nodes, while rows go from shard to shard."""
+    """Read four shards from three nodes with Ray, while rows move between shards."""
     context.exit(0 if partitions.run(rows, runs) else 1)
 
 
@@ -476,7 +476,7 @@ def partitions_command(context: click.Context, rows: int, runs: int) -> None:
 @options.runs
 @click.pass_context
 def spread_command(context: click.Context, rows: int, nodes: int, runs: int) -> None:
-    """Queries that one node reads, and that several read together."""
+    """Compare scans on one node with parallel scans on several."""
     context.exit(0 if spread.run(rows, nodes, runs) else 1)
 
 
@@ -515,7 +515,7 @@ def hot_command(context: click.Context, rows: int, count: int, replicas: int, se
 def larger_command(
     context: click.Context, megabytes: int, disk: int, count: int, of: int, replicas: int
 ) -> None:
-    """Keep a table that no node has room for."""
+    """Store a table that is larger than any node's disk."""
     context.exit(0 if larger.run(megabytes, disk, count, of, replicas) else 1)
 
 
@@ -524,7 +524,7 @@ def larger_command(
 @options.shards
 @click.option("--runs", default=3, show_default=True, type=click.IntRange(min=1), help="Runs of each side.")
 def tools_command(names: tuple[str, ...], shards: int, runs: int) -> None:
-    """Django, SQLAlchemy, Alembic, dbt and pandas, beside PostgreSQL."""
+    """Time Django, SQLAlchemy, Alembic, dbt and pandas, compared with PostgreSQL."""
     tools.run(names or list(tools.TOOLS), shards, runs)
 
 
@@ -550,7 +550,7 @@ def reshard_command(
 @click.option("--runs", default=21, show_default=True, type=click.IntRange(min=1), help="Of each read.")
 @click.pass_context
 def quack_command(context: click.Context, shards: int, rows: int, runs: int) -> None:
-    """A real DuckDB 1.5.5 reads and inserts rows by Quack, beside DuckDB's own server."""
+    """Read and insert rows from DuckDB 1.5.5 over Quack, compared with DuckDB's own server."""
     context.exit(0 if quack.run(shards, rows, runs) else 1)
 
 
@@ -581,7 +581,7 @@ def consistent_command(context: click.Context, rows: int) -> None:
 def archive_command(
     context: click.Context, parts: tuple[str, ...], runs: int, seconds: float, megabytes: int, rounds: int
 ) -> None:
-    """What an archive costs writes, how long backups and restores take, and what is lost with all nodes."""
+    """Measure archiving overhead, backup and restore times, and data loss when all nodes are destroyed."""
     context.exit(0 if archive_run.run(parts or archive_run.PARTS, runs, seconds, megabytes, rounds) else 1)
 
 

@@ -64,7 +64,7 @@ def _run(workload: Workload, runs: int, keep: Path | None, load_only: bool = Fal
 @click.option("--load-only", is_flag=True, help="Time the load on one server and on --nodes; run no queries.")
 @_shared_options
 def tpcds(scale: float, queries: tuple[int, ...], folder: Path | None, **shared: Any) -> None:
-    """TPC-DS queries 1–99: times and bytes moved; exit 1 if a query fails or its answer differs."""
+    """Measure time and traffic of TPC-DS queries 1–99; exit 1 if a query fails or its result differs."""
     _run(tpcds_data.workload(scale, queries, folder), **shared)
 
 
@@ -75,6 +75,6 @@ def tpcds(scale: float, queries: tuple[int, ...], folder: Path | None, **shared:
 )
 @_shared_options
 def dashboard(names: tuple[str, ...], scale: float, **shared: Any) -> None:
-    """30 dashboard queries on orders and events: times, bytes moved and the coordinator's memory."""
+    """Measure time, traffic and coordinator memory of 30 dashboard queries on orders and events."""
     queries = {name: QUERIES[name] for name in names or QUERIES}
     _run(replace(dashboard_data.workload(scale), queries=queries), **shared)

@@ -1,4 +1,4 @@
-"""This module checks whether two databases returned the same result for a query.
+"""A query's results from two databases are compared for equality.
 
 Column names, row counts and all values are compared. Floating-point values may have a relative error of 1e-9, since
 they depend on the order of summation. Rows are compared as a multiset, but the ORDER BY columns must be in the same

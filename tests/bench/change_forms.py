@@ -1,4 +1,4 @@
-"""This module generates the forms of write that the benchmark `changes` measures, and runs them in producers.
+"""Producers generate and run the forms of write that the benchmark `changes` measures.
 
 Each producer is a process with its own keys, so no two producers write the same row. The first half of the initial
 rows is updated at random, the next four tenths are deleted, and the last tenth contains the recent rows.

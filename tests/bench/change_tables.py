@@ -1,4 +1,4 @@
-"""This module creates, loads and checks the table `orders`, which the benchmark `changes` writes.
+"""The benchmark `changes` writes the table `orders`, which is created, loaded and checked here.
 
 The `plain` table has bare types. The `usual` table has `jsonb`, lengths, defaults, a CHECK, a foreign key and, in
 duckraft, an incremental view. Every row is derived from its number, by the same rule in SQL and in Python.

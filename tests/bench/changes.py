@@ -142,7 +142,7 @@ def _exit_on(faults):
 @click.option("--postgresql/--no-postgresql", default=True, show_default=True, help="Measure PostgreSQL too.")
 @click.pass_context
 def changes(context, layouts, tables, forms, keys, rows, seconds, dsn, postgresql):
-    """Each form of keyed write from four producers, beside PostgreSQL.
+    """Time each form of keyed write from four producers, compared with PostgreSQL.
 
     --layout, --table, --form and --key can be repeated. Replicas have the goals of a server. The exit status is 1 if
     a statement fails, or a row count or the view is wrong.

@@ -1,4 +1,4 @@
-"""This module times a workload's queries alternately on duckraft and on DuckDB, and compares their results.
+"""A workload's queries are timed alternately on duckraft and on DuckDB, and their results are compared.
 
 An untimed first run of each query warms up both sides and supplies the results. On replication groups, network traffic
 and the coordinator's peak memory are measured too. A query that fails is reported and left out of the totals.

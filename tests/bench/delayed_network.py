@@ -1,4 +1,4 @@
-"""This module runs each node of a cluster in a network namespace, and delays the packets between them.
+"""Each node of a cluster runs in a network namespace, and the packets between nodes are delayed.
 
 Not every kernel has netem, so each namespace has a TUN device, and a thread routes their packets. The calling thread
 moves to a namespace of its own for good, whose packets are not delayed. All this needs root and iproute2.

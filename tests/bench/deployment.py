@@ -1,4 +1,4 @@
-"""This module opens plain DuckDB and duckraft, embedded or on replication groups, and loads a workload into each.
+"""A workload is loaded into plain DuckDB and into duckraft, embedded or on replication groups.
 
 Each database has its own directory, named after the workload and the layout. A directory whose load completed is
 reused; any other is loaded again.

@@ -203,6 +203,6 @@ def run(layout, seconds, sessions, limit):
 )
 @click.option("--memory-limit", default="200MB", show_default=True, help="Of each node.")
 def exhaustion(layouts, seconds, sessions, memory_limit):
-    """Run transfers and inserts beside queries that run out of memory: on a server, three replicas or two groups."""
+    """Run transfers and inserts while other queries run out of memory, on a server, three replicas or two groups."""
     for layout in layouts or LAYOUTS:
         click.echo("\n".join(run(layout, seconds, sessions, memory_limit)))

@@ -78,7 +78,7 @@ def _measure(open_connection, on, rows, producers, batch_rows, seconds):
 @click.option("--batch-rows", default=2000, show_default=True, type=click.IntRange(min=1))
 @click.option("--seconds", default=20.0, show_default=True, help="For each contender.")
 def ingest(layouts, rows, producers, batch_rows, seconds):
-    """COPY batches with random UUID keys from several producers, beside PostgreSQL."""
+    """COPY batches with random UUID keys from several producers, compared with PostgreSQL."""
     workload = rows, producers, batch_rows, seconds
     with running_server() as server:
         theirs, update_ms = _measure(lambda: psycopg.connect(server.address, autocommit=True), "", *workload)

@@ -147,7 +147,7 @@ def jobs():
 @click.option("--seconds", default=600, show_default=True)
 @click.option("--seed", default=0, show_default=True)
 def ddl(layout, seconds, seed):
-    """Run random DDL beside readers, writers, a TTL and two incremental views."""
+    """Run random DDL concurrently with readers, writers, a TTL and two incremental views."""
     with deployed(layout, "2GB") as (cluster, on), connect(cluster) as connection:
         _create(connection, on, 30, _VIEWS)
         clients = _Clients(cluster, seed)
@@ -180,7 +180,7 @@ def ddl(layout, seconds, seed):
 @click.option("--batch-rows", default=20_000, show_default=True)
 @click.option("--view/--no-view", default=True, show_default=True, help="Whether the table has a rollup.")
 def ttl(layout, seconds, rows_per_s, batch_rows, view):
-    """COPY rows at a steady rate into a table with a TTL of one minute, beside updates and dashboards."""
+    """COPY rows at a steady rate into a table with a one-minute TTL, during updates and dashboard queries."""
     with deployed(layout, "2GB") as (cluster, on), connect(cluster) as connection:
         _create(connection, on, _JOB_GOAL_S, ["by_tenant"] * view)
         clients = _Clients(cluster, 0, batch_rows)

@@ -26,7 +26,7 @@ _key = click.option("--key", "kind", default="uuid", show_default=True, type=cli
 
 @click.group()
 def large():
-    """Keyed tables larger than memory. Exits with 1 at the first statement that fails."""
+    """Benchmark keyed tables larger than memory; exit 1 at the first statement that fails."""
 
 
 @contextmanager
@@ -141,7 +141,7 @@ def grow(layout, kind, sizes, memory_limit):
 @_key
 @click.option("--rows", default=10_000_000, show_default=True)
 def load_command(layout, kind, rows):
-    """The time and disk space of a bulk load with a key, relative to one without."""
+    """Compare the time and disk space of a bulk load with and without a key."""
     costs = []
     for is_keyed in (False, True):
         with (
@@ -199,7 +199,7 @@ def _catalog_costs(cluster, connection, on, rounds):
     "--rows", default=TABLE_ROWS, show_default=True, type=click.IntRange(min=0), help="Of each table."
 )
 def tables(count, rounds, rows):
-    """Many small keyed tables in little memory, compared with ten. This needs psql."""
+    """Compare many small keyed tables with ten, under a low memory limit. This needs psql."""
     filled = 0
     with (
         deployed("server", TABLES_MEMORY_LIMIT) as (cluster, on),

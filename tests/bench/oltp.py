@@ -192,7 +192,7 @@ def _distribute(address, keys):
 @click.option("--runs", default=3, show_default=True, help="Their medians are reported.")
 @click.option("--memory-limit", default="4GB", show_default=True, help="The row cache gets an eighth.")
 def oltp(workloads, deployments, scale, seconds, runs, memory_limit):
-    """pgbench and sysbench: duckraft's rate divided by PostgreSQL's."""
+    """Run pgbench and sysbench, and print duckraft's throughput relative to PostgreSQL's."""
     if not (shutil.which("pgbench") and shutil.which("sysbench") and postgresql.is_installed()):
         raise click.ClickException(f"{MISSING}; and `apt install sysbench`")
     workloads = workloads or list(WORKLOADS)

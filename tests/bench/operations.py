@@ -206,7 +206,7 @@ def _pss_mb(process):
 )
 @click.option("--keep", is_flag=True, help="Keep the data and logs.")
 def operations(parts, sizes, megabytes, minutes, pause, keep):
-    """Errors and waits of clients during routine operations; exit 1 if a goal is missed."""
+    """Measure client errors and latency during routine operations; exit 1 if a goal is missed."""
     root = Path(tempfile.mkdtemp(prefix="duckraft-operations-"))
     events = [part for part in parts or PARTS if part != "idle"]
     met = [

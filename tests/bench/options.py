@@ -1,4 +1,4 @@
-"""This module defines the command-line options that several benchmarks share."""
+"""Several benchmarks share these command-line options."""
 
 from __future__ import annotations
 

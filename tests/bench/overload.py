@@ -201,5 +201,5 @@ def run(layouts=tuple(NODES), seconds=8.0):
     "--seconds", default=8.0, show_default=True, type=click.FloatRange(min=1), help="Of the overload."
 )
 def overload_command(layouts, seconds):
-    """Point writes, logins, probes and dashboards on a node that has far more scans than threads."""
+    """Time point writes, logins, probes and dashboards on a node that has far more scans than threads."""
     run(layouts or tuple(NODES), seconds)

@@ -50,7 +50,7 @@ def _best_ms(run):
 @click.command("planners")
 @click.option("--shards", default=4, show_default=True)
 def planners_command(shards):
-    """The time to plan the dashboard queries on local tables, from their syntax and from DuckDB's bound plan."""
+    """Time planning the dashboard queries on local tables, from their syntax and from DuckDB's bound plan."""
     with Database.open(shards=shards) as database, database.session() as session:
         data.workload(0.01).load_sharded(session.execute)
         pairs = []

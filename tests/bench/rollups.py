@@ -33,7 +33,7 @@ _DAILY = (
 
 @click.group()
 def rollups():
-    """Views that answer any time range in any zone."""
+    """Benchmark views that answer queries for any time range in any time zone."""
 
 
 @contextmanager
@@ -88,7 +88,7 @@ def answers(layout, queries, seed):
 @click.option("--runs", default=5, show_default=True)
 @click.option("--keep", type=click.Path(exists=True), help="Keep the database in this folder, or reuse it.")
 def speed(rows, tenants, runs, keep):
-    """Time the daily totals of any 30 days on the view and on the table, beside 1,000 upserted rows a second."""
+    """Time the daily totals of any 30 days on the view and on the table, under 1,000 upserted rows a second."""
     with (
         deployed("server", "4GB", keep) as (cluster, _),
         connect(cluster) as reader,

@@ -1,4 +1,4 @@
-"""This module runs `duckraft serve` as a subprocess, and reports its memory use and open file descriptors."""
+"""`ServerProcess` wraps a `duckraft serve` subprocess, and reports its memory use and open file descriptors."""
 
 from __future__ import annotations
 

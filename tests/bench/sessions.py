@@ -1,4 +1,4 @@
-"""This module runs many sessions concurrently, one per thread, and measures their throughput and latencies."""
+"""Sessions run concurrently, one per thread, while their throughput and latencies are measured."""
 
 from __future__ import annotations
 

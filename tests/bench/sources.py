@@ -42,7 +42,7 @@ _JSON = '{{"tenant":{},"id":{},"created":"{}","status":"{}","amount":{},"details
 
 @click.group()
 def sources():
-    """Kafka sources and the HTTP API."""
+    """Benchmark Kafka sources and the HTTP API."""
 
 
 @contextmanager
@@ -75,7 +75,7 @@ def create_source(cluster, topic, envelope):
     )
 
 
-def _strike(cluster, fault, rng):
+def _inject_fault(cluster, fault, rng):
     """Cause a fault, and wait until all nodes are back."""
     victim = rng.choice(list(cluster.nodes.values()))
     if fault == "kill":
@@ -162,7 +162,7 @@ def _run_faults(way, layout, messages, faults):
             if way == "kafka":  # The fault must meet readers at work.
                 wait_for(ask, f"SELECT ({_COMMITTED}) > {before}", [(True,)], 0.2, _PATIENCE_S)
             time.sleep(rng.uniform(0, 0.5 if way == "kafka" else 2))
-            _strike(cluster, fault, rng)
+            _inject_fault(cluster, fault, rng)
             sent.result()
         if way == "kafka":
             wait_for(ask, _COMMITTED, [(sum(events.offsets),)], 0.5, _PATIENCE_S)

@@ -106,7 +106,7 @@ def dashboards(database):
     "--files", "lists_files", is_flag=True, help="List the files, in the order of their first call."
 )
 def path_command(lists_files):
-    """The calls of a warm dashboard, and the files and parsers that a new text of a known shape passes through."""
+    """Count a warm dashboard's calls, and the files and parsers that new SQL of a known shape passes through."""
     with Database.open() as database:
         for name, run in dashboards(database).items():
             for _ in range(_WARM_UP_RUNS):

@@ -36,7 +36,7 @@ def _apply(tables, transaction):
 @click.option("--scale", default=10, show_default=True)
 @click.option("--seconds", default=60, show_default=True)
 def subscribe(nodes, scale, seconds):
-    """One server, or two groups. The consumer is this process, on the same cores."""
+    """Benchmark SUBSCRIBE on one server or two groups. The consumer is this process, on the same cores."""
     with cluster_of(int(nodes)) as operator, ThreadPoolExecutor(1) as pool:
         place = operator.cluster["n1"].place
         address = f"postgresql://test@{place.postgres}/postgres?sslmode=disable"

@@ -360,7 +360,7 @@ def _checkpoint(layout, events):
 @click.option("--tenants", default=2000, show_default=True)
 @click.option("--seconds", default=12.0, show_default=True, help="For each scenario.")
 def tenants_command(parts, layouts, rows, tenants, seconds):
-    """Dashboards of many tenants on a sorted table. Growth and aging are measured on a server."""
+    """Benchmark multi-tenant dashboards on a sorted table. Growth and aging are measured on a server."""
     parts = set(parts or PARTS)
     with ExitStack() as stack:
         theirs = stack.enter_context(_postgresql(rows, tenants)) if "throughput" in parts else None

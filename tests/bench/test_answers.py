@@ -1,4 +1,4 @@
-"""The benchmark's comparison of answers finds what is wrong, and only that."""
+"""The benchmarks' result comparison detects wrong results without false positives."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ def test_floating_point_values_may_differ_in_the_last_digits_only() -> None:
     ],
     ids=["name", "row missing", "row twice", "type", "null"],
 )
-def test_a_wrong_answer_is_found(got: Answer) -> None:
+def test_a_wrong_result_is_detected(got: Answer) -> None:
     assert difference(ANSWER, got) is not None
 
 

@@ -1,4 +1,4 @@
-"""The benchmark of failovers, in short."""
+"""A short run of the failover benchmark loses no acknowledged write."""
 
 from __future__ import annotations
 

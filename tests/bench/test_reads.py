@@ -1,4 +1,4 @@
-"""The benchmark of reads, in short."""
+"""A short run of the read benchmark has no client errors."""
 
 from __future__ import annotations
 

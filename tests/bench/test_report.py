@@ -1,4 +1,4 @@
-"""The report judges figures, goes on after a failure, and rewrites only what it has measured."""
+"""The report checks results against goals, continues after a failure, and rewrites only the measured rows."""
 
 from __future__ import annotations
 
@@ -21,11 +21,13 @@ from .report.rows import ROWS, Measurement
         ("route", Measurement(30, ""), Measurement(25, ""), "worse"),
     ],
 )
-def test_a_figure_is_judged(name: str, now: Measurement, before: Measurement | None, expected: str) -> None:
+def test_the_verdict_on_a_benchmark_result(
+    name: str, now: Measurement, before: Measurement | None, expected: str
+) -> None:
     assert run.verdict(ROWS[name], now, before) == expected
 
 
-def test_a_row_is_written_in_the_place_of_the_one_before(tmp_path: Path) -> None:
+def test_a_new_result_replaces_the_previous_row(tmp_path: Path) -> None:
     file = tmp_path / "performance.md"
     file.write_text((run.ROOT / "docs" / "performance.md").read_text())
     for name in reversed(ROWS):
@@ -37,7 +39,7 @@ def test_a_row_is_written_in_the_place_of_the_one_before(tmp_path: Path) -> None
 
 
 @pytest.mark.slow
-def test_another_product_is_measured_and_its_failure_ends_nothing(
+def test_a_failure_on_the_earlier_revision_does_not_stop_the_report(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     package = tmp_path / "tests" / "_importroot" / "duckraft"

@@ -1,4 +1,4 @@
-"""How many sessions at once are measured."""
+"""`run_concurrently` runs sessions in parallel, and records their latencies."""
 
 from __future__ import annotations
 
@@ -33,6 +33,6 @@ def test_sessions_stop_when_their_time_is_over() -> None:
     assert crowd.seconds >= 0.02
 
 
-def test_what_a_session_raises_is_raised() -> None:
+def test_an_exception_in_a_session_is_propagated() -> None:
     with pytest.raises(ZeroDivisionError):
         run_concurrently([lambda: None, lambda: 1 // 0], 2)

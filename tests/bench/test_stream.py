@@ -1,4 +1,4 @@
-"""Reading a large result: the benchmark reads what is there, and tells when a process needs too much memory."""
+"""The streaming benchmark reads all rows of a large result, and reports excessive memory use."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from tests.bench import stream
 pytestmark = pytest.mark.slow
 
 
-def test_every_way_reads_all_rows_in_a_process_of_its_own(
+def test_each_interface_reads_all_rows_in_a_subprocess(
     capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(stream, "READINGS", stream.READINGS[1:])
@@ -19,7 +19,7 @@ def test_every_way_reads_all_rows_in_a_process_of_its_own(
     assert ways == [("sorted", "session"), ("sorted", "dbapi")]
 
 
-def test_too_much_memory_and_wrong_rows_are_told(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_excessive_memory_use_and_wrong_rows_are_reported(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(stream, "read_in_subprocess", lambda *_: stream.ReadStats(10, 45, 1.0, 0.1, 601.0))
     assert not stream.run(rows=10, shards=1, memory_limit="100MB", most_mb=600)
     with pytest.raises(RuntimeError, match="not the rows of the table"):

@@ -1,4 +1,4 @@
-"""All 22 queries of TPC-H give plain DuckDB's answers, however many shards there are, on groups of nodes or not."""
+"""All 22 TPC-H queries match plain DuckDB for any shard count, with or without replication groups."""
 
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ def session(request: pytest.FixtureRequest, files: Path) -> Iterator[Session]:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("number", data.QUERY_NUMBERS)
-def test_the_sharded_database_answers_as_plain_duckdb(
+def test_tpch_results_match_plain_duckdb(
     number: int, plain: duckdb.DuckDBPyConnection, session: Session
 ) -> None:
     sql = data.query(number)

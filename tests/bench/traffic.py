@@ -1,4 +1,4 @@
-"""This module measures the network traffic between a cluster's nodes from the system's counters (`ss`)."""
+"""Network traffic between a cluster's nodes is measured from the system's counters (`ss`)."""
 
 from __future__ import annotations
 

@@ -36,7 +36,7 @@ _UNAVAILABLE = ("08", "40", "55P03", "57P")
 
 @click.group()
 def views():
-    """Incremental materialized views."""
+    """Benchmark incremental materialized views."""
 
 
 @views.command("random")
@@ -45,7 +45,7 @@ def views():
 @click.option("--nodes", type=click.Choice(["2", "4"]), help="On two groups; otherwise embedded.")
 @click.option("--seed", default=0, show_default=True)
 def random_command(count, changes, nodes, seed):
-    """Generated views under random changes and SIGKILLs, five at a time. Fails at the first that differs."""
+    """Check generated views, five at a time, under random writes and SIGKILLs. Stop at the first mismatch."""
     seeds = range(seed, seed + count // _VIEWS_AT_ONCE)
     place, counts = (
         _on_groups(int(nodes), seeds, changes // len(seeds))
@@ -289,7 +289,7 @@ def _writing(database, first, clients=2, each=10):
 @views.command()
 @click.option("--runs", default=7, show_default=True)
 def writes(runs):
-    """Point writes, batches and loads in turn: with three views, beside them, and in a database without views."""
+    """Time point writes, batches and loads on a table with three views, on another table, and without any views."""
     with (
         tempfile.TemporaryDirectory() as folder,
         Database.open(Path(folder, "plain")) as plain,

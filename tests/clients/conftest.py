@@ -1,4 +1,4 @@
-"""This module provides a server for real clients: `duckraft serve` in a subprocess, with an in-memory database.
+"""Real clients connect to a `duckraft serve` subprocess with an in-memory database.
 
 DUCKRAFT_CLIENTS_AT=host:port points the tests at another server, such as PostgreSQL itself (user `ada`, database
 `duckraft`), to confirm that they expect no more than it provides.

@@ -1,4 +1,4 @@
-"""This module runs the recipes of docs/partitions.md verbatim, in an isolated network namespace.
+"""The recipes of docs/partitions.md run verbatim, in an isolated network namespace.
 
 Ray and Spark listen on many ports and probe for cloud services. In the namespace they find only loopback.
 """

@@ -1,4 +1,4 @@
-"""This module runs the JavaScript clients in `node/`, with the packages of its lock file.
+"""The JavaScript clients in `node/` run with the packages of that directory's lock file.
 
 The first test that needs the packages installs them. They are reinstalled when the lock file changes.
 """

@@ -1,4 +1,4 @@
-"""This module finds and runs the programs and packages that tests of real clients need."""
+"""Tests of real clients need external programs and packages, which are located and run here."""
 
 from __future__ import annotations
 

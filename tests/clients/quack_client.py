@@ -1,4 +1,4 @@
-"""This module runs a real DuckDB 1.5.5 with its Quack extension in a subprocess.
+"""The Quack client is a real DuckDB 1.5.5 with its Quack extension, in a subprocess.
 
 It needs a separate environment with the packages of `quack-requirements.txt`, whose interpreter DUCKRAFT_QUACK_PYTHON
 names. DuckDB loads the extensions only because they are officially signed, and installs none automatically.

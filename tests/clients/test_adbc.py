@@ -1,4 +1,4 @@
-"""ADBC's driver for PostgreSQL, and the libraries that read and write frames by a connection."""
+"""ADBC's PostgreSQL driver works, as do the libraries that read and write DataFrames through a connection."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ def connection(server: Server, request: pytest.FixtureRequest) -> Iterator[Any]:
         yield connected
 
 
-def test_rows_come_back_as_they_were_ingested(connection: Any) -> None:
+def test_ingested_rows_round_trip(connection: Any) -> None:
     with connection.cursor() as cursor:
         assert cursor.adbc_ingest("ingested", ROWS[:1], mode="replace") == 1
         assert cursor.adbc_ingest("ingested", ROWS[1:], mode="append") == 1
@@ -63,7 +63,7 @@ def test_tables_are_listed_with_columns_and_keys(connection: Any) -> None:
     assert [key["constraint_column_names"] for key in table["table_constraints"]] == [["id"]]
 
 
-def test_polars_writes_and_reads_by_a_uri(server: Server) -> None:
+def test_polars_writes_and_reads_through_a_uri(server: Server) -> None:
     polars, _ = package("polars"), package("adbc_driver_postgresql")
     frame = polars.DataFrame(ROWS)
     assert frame.write_database("of_polars", uri(server), engine="adbc", if_table_exists="replace") == 2
@@ -71,7 +71,7 @@ def test_polars_writes_and_reads_by_a_uri(server: Server) -> None:
     assert polars.read_database_uri(query, uri(server), engine="adbc").equals(frame)
 
 
-def test_polars_and_pandas_read_by_a_connection_of_ours(server: Server) -> None:
+def test_polars_and_pandas_read_through_a_duckraft_connection(server: Server) -> None:
     query = "SELECT range AS id, 'x' AS name FROM range(2)"
     with duckraft.connect(server.url) as connection:
         assert package("polars").read_database(query, connection).rows() == [(0, "x"), (1, "x")]

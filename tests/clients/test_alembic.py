@@ -1,4 +1,4 @@
-"""Alembic, which compares a program's tables with those of the database: types, lengths and defaults are the same."""
+"""Alembic finds the same types, lengths and defaults in the database as in the application's tables."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ sa = pytest.importorskip("sqlalchemy")
 postgresql = pytest.importorskip("sqlalchemy.dialects.postgresql")
 
 
-def test_there_is_nothing_to_change(server: Server) -> None:
+def test_alembic_detects_no_schema_changes(server: Server) -> None:
     autogenerate, migration = package("alembic.autogenerate"), package("alembic.migration")
     metadata: Any = sa.MetaData()
     types = {

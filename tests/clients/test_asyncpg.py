@@ -1,4 +1,4 @@
-"""asyncpg: everything prepared, everything binary."""
+"""asyncpg works with prepared statements and the binary format throughout."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ def run(server: Server, body: Callable[[Any], Awaitable[None]]) -> None:
 
 
 @pytest.mark.parametrize(("kind", "value"), VALUES, ids=[kind for kind, _ in VALUES])
-def test_values_go_there_and_back(server: Server, kind: str, value: object) -> None:
+def test_values_round_trip(server: Server, kind: str, value: object) -> None:
     async def body(connection: Any) -> None:
         assert await connection.fetchval(f"SELECT CAST($1 AS {kind})", value) == value
         assert await connection.fetchval(f"SELECT CAST($1 AS {kind})", None) is None
@@ -87,7 +87,7 @@ def test_copy(server: Server) -> None:
     run(server, body)
 
 
-def test_a_statement_that_nobody_waits_for_any_more_is_cancelled(server: Server) -> None:
+def test_an_abandoned_statement_is_cancelled(server: Server) -> None:
     running = "SELECT count(*) FROM pg_stat_activity WHERE query LIKE 'SELECT 7%' AND state = 'active'"
 
     async def body(connection: Any) -> None:

@@ -1,4 +1,4 @@
-"""The tests of ORMs and other tools, with every table distributed over two replication groups."""
+"""The tests of ORMs and other tools also pass with every table distributed over two replication groups."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from duckraft.proxy.lines.connection import LinesConnection
 from duckraft.proxy.postgres.connection import PostgresConnection
 from tests.clients import test_tools
 from tests.clients.programs import Server
-from tests.clients.test_alembic import test_there_is_nothing_to_change
+from tests.clients.test_alembic import test_alembic_detects_no_schema_changes
 from tests.clients.test_django import test_migrations_and_objects
 from tests.clients.test_django_project import test_a_project_migrates_and_works
 from tests.clients.test_dlt import test_a_pipeline_loads_in_each_write_disposition
@@ -30,16 +30,16 @@ __all__ = [
     "test_a_pipeline_loads_in_each_write_disposition",
     "test_a_project_migrates_and_works",
     "test_a_schema_is_read_queried_and_mutated",
+    "test_alembic_detects_no_schema_changes",
     "test_migrations_and_client",
     "test_migrations_and_objects",
     "test_reflection_and_objects",
-    "test_there_is_nothing_to_change",
 ]
 
 
 @pytest.fixture
 def server(monkeypatch: pytest.MonkeyPatch) -> Iterator[Server]:
-    """A server in this process. Each of its databases has groups of its own, and never a local table."""
+    """Yield an in-process server. Each of its databases has its own groups, and no local tables."""
     homes: list[Catalogs] = []
     local, distributed = set(), set()
     open_beside, adopt = Database.open_beside, Catalogs.adopt

@@ -1,4 +1,4 @@
-"""Django with its own PostgreSQL backend: the migrations of its applications, and objects that refer to each other."""
+"""Django's PostgreSQL backend runs its applications' migrations, and stores related objects."""
 
 from __future__ import annotations
 

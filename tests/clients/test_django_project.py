@@ -1,4 +1,4 @@
-"""Django with the settings that the documentation shows: migrations of a small project, parents with children."""
+"""With the documented settings, Django migrates a small project and stores parent and child rows."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Drizzle: drizzle-kit makes tables and finds nothing to change in them, drizzle-orm uses them."""
+"""drizzle-kit creates tables and then detects no schema changes, and drizzle-orm uses the tables."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from tests.clients.javascript import run_javascript
 from tests.clients.programs import Server
 
 
-def test_tables_are_made_read_back_and_used(server: Server) -> None:
+def test_tables_are_created_introspected_and_used(server: Server) -> None:
     found = json.loads(run_javascript("drizzle.js", server))
     assert "No changes detected" in found["again"]
     for column in (

@@ -1,7 +1,7 @@
-"""DuckDB's postgres extension: another DuckDB attaches the server, reads, writes and defines there.
+"""Another DuckDB attaches the server through its postgres extension, and runs queries, DML and DDL.
 
-It needs a DuckDB of the version that the extension was built for, so both are in a virtual environment of their own,
-which is made when the test runs.
+The extension needs the DuckDB version that it was built for, so the test installs both in a separate virtual
+environment.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ for statement in sys.stdin.read().split(";"):
 
 @pytest.fixture(scope="module")
 def python(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """An interpreter that has them; the test is skipped where they cannot be installed."""
+    """Return an interpreter with DuckDB and the extension, or skip the test if they cannot be installed."""
     directory = tmp_path_factory.mktemp("duckdb")
     subprocess.run([sys.executable, "-m", "venv", "--without-pip", str(directory)], check=True, timeout=120)
     found = directory / "bin" / "python"
@@ -43,7 +43,7 @@ def python(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 def _run(python: Path, server: Server, script: str) -> list[str]:
-    """The rows of each statement."""
+    """Return the rows of each statement."""
     address = f"host={server.host} port={server.port} user={USER} dbname={DATABASE}"
     command = [str(python), "-c", _PROGRAM, address]
     done = subprocess.run(
@@ -56,7 +56,7 @@ def _run(python: Path, server: Server, script: str) -> list[str]:
 @pytest.mark.parametrize(
     "key", ["id INTEGER PRIMARY KEY", "id BIGINT PRIMARY KEY", "id VARCHAR PRIMARY KEY", "id INTEGER"]
 )
-def test_another_duckdb_reads_writes_and_defines(python: Path, server: Server, key: str) -> None:
+def test_another_duckdb_runs_queries_dml_and_ddl(python: Path, server: Server, key: str) -> None:
     script = f"""
         DROP TABLE IF EXISTS p.kilns;
         CREATE TABLE p.kilns ({key}, name VARCHAR, heat DOUBLE);

@@ -1,4 +1,4 @@
-"""duckraft's own client over the line protocol: DB-API's compliance suite, and SQLAlchemy."""
+"""duckraft's line protocol client passes the DB-API compliance suite, and works with SQLAlchemy."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ registry.register("duckraft", DuckraftDialect.__module__, DuckraftDialect.__name
 
 
 class TestCompliance(dbapi20.DatabaseAPI20Test):  # type: ignore[misc]  # The suite is not typed.
-    """The public suite, on one database for all its tests."""
+    """The public compliance suite runs all its tests on one database."""
 
     driver = SimpleNamespace(**{**vars(dbapi), "connect": duckraft.connect})
 
@@ -27,12 +27,12 @@ class TestCompliance(dbapi20.DatabaseAPI20Test):  # type: ignore[misc]  # The su
         self.connect_args = (server.url,)
 
     def test_nextset(self) -> None:
-        """A statement has one result: the optional method is not there."""
+        """A statement has one result, so this optional method is not implemented."""
         with self._connect() as connection, connection.cursor() as cursor:
             assert not hasattr(cursor, "nextset")
 
     def test_setoutputsize(self) -> None:
-        """Columns of any size come whole, whatever was asked for."""
+        """Values are never truncated, whatever output size was requested."""
         with self._connect() as connection, connection.cursor() as cursor:
             cursor.setoutputsize(10, 0)
             cursor.execute("SELECT repeat('x', 1000)")
@@ -69,7 +69,7 @@ def test_sqlalchemy(server: Server) -> None:
     engine.dispose()
 
 
-def test_sqlalchemy_encrypts_as_the_url_says(server: Server) -> None:
+def test_sqlalchemy_honors_the_tls_options_of_the_url(server: Server) -> None:
     engine = sa.create_engine(f"{server.url}?sslmode=verify-full")
     with pytest.raises(sa.exc.OperationalError, match="does not support TLS"):
         engine.connect()
@@ -78,7 +78,7 @@ def test_sqlalchemy_encrypts_as_the_url_says(server: Server) -> None:
         engine.connect()
 
 
-def test_a_pool_of_sqlalchemy_replaces_a_session_that_was_ended(server: Server) -> None:
+def test_the_sqlalchemy_pool_replaces_a_terminated_session(server: Server) -> None:
     engine = sa.create_engine(f"{server.url}?application_name=pooled", pool_pre_ping=True)
     engine.connect().close()
     with duckraft.connect(server.url) as other:
@@ -90,7 +90,7 @@ def test_a_pool_of_sqlalchemy_replaces_a_session_that_was_ended(server: Server) 
     engine.dispose()
 
 
-def test_rows_come_as_arrow(server: Server) -> None:
+def test_rows_are_fetched_as_arrow(server: Server) -> None:
     with duckraft.connect(server.url) as connection:
         table = connection.execute("SELECT 1 AS a, 'x' AS b, 1.50 AS c").fetch_arrow_table()
         assert [str(kind) for kind in table.schema.types] == ["int32", "string", "decimal128(3, 2)"]

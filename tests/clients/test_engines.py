@@ -49,7 +49,7 @@ def test_every_recipe_is_run():
 
 
 @pytest.mark.parametrize("engine", MODULES)
-def test_a_recipe(engine, tmp_path):
+def test_a_recipe_copies_the_table(engine, tmp_path):
     if not has_module(MODULES[engine]):
         missing(MODULES[engine])
     if not can_isolate():

@@ -1,4 +1,4 @@
-"""Grafana: what its query builder asks to offer tables and columns, and queries as its macros write them."""
+"""Grafana's query builder can list tables and columns, and the queries that its macros generate work."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ _RANGE = "BETWEEN '2026-01-02T03:00:00Z' AND '2026-01-02T04:59:59.999Z'"
 
 @pytest.fixture(scope="module")
 def connection(server: Server) -> Any:
-    """A connection to a server with measured values."""
+    """Connect to a server that has a table of measurements."""
     psycopg = package("psycopg")
     with psycopg.connect(
         host=server.host, port=server.port, user=USER, dbname=DATABASE, autocommit=True
@@ -35,7 +35,7 @@ def connection(server: Server) -> Any:
         yield connection
 
 
-def test_tables_and_columns_are_offered(connection: Any) -> None:
+def test_tables_and_columns_are_listed(connection: Any) -> None:
     assert connection.execute(
         "SELECT current_setting('server_version_num')::int/100 AS version"
     ).fetchone() == (1500,)
@@ -71,7 +71,7 @@ def test_columns_have_types(connection: Any, table: str) -> None:
 
 
 def test_values_are_grouped_by_time(connection: Any) -> None:
-    """$__timeGroupAlias(taken, '1h') and $__timeFilter(taken)."""
+    """The query is the expansion of $__timeGroupAlias(taken, '1h') and $__timeFilter(taken)."""
     rows = connection.execute(
         'SELECT floor(extract(epoch from taken)/3600)*3600 AS "time", sensor AS metric, avg(value) AS "value"'
         f" FROM measured WHERE taken {_RANGE} GROUP BY 1, 2 ORDER BY 1, 2"
@@ -84,8 +84,8 @@ def test_values_are_grouped_by_time(connection: Any) -> None:
     ]
 
 
-def test_a_series_over_time(connection: Any) -> None:
-    """$__time(taken), $__timeFrom() and $__timeTo(); $__unixEpochFilter("Epoch") and $__unixEpochGroupAlias."""
+def test_time_series_queries(connection: Any) -> None:
+    """The queries expand $__time, $__timeFrom, $__timeTo, $__unixEpochFilter and $__unixEpochGroupAlias."""
     rows = connection.execute(
         "SELECT taken AS \"time\", value FROM measured WHERE taken >= '2026-01-02T04:00:00.5Z'"
         " AND taken <= '2026-01-02T04:30:00Z' ORDER BY taken"

@@ -1,4 +1,4 @@
-"""JDBC: a small Java program with pgjdbc, as Debian's libpostgresql-jdbc-java has it."""
+"""A small Java program works with pgjdbc from Debian's libpostgresql-jdbc-java."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from tests.clients.programs import DATABASE, USER, Server, environment, missing,
 DRIVER = Path("/usr/share/java/postgresql.jar")
 
 
-def test_a_java_program_gets_what_it_expects(server: Server, tmp_path: Path) -> None:
+def test_a_jdbc_program_gets_the_expected_results(server: Server, tmp_path: Path) -> None:
     if not DRIVER.is_file():
         missing("libpostgresql-jdbc-java")
     source = Path(__file__).with_name("Clients.java")

@@ -1,4 +1,4 @@
-"""ODBC: PostgreSQL's driver by way of unixODBC, with cursors on the server and without."""
+"""PostgreSQL's ODBC driver works through unixODBC, with and without server-side cursors."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ _ROW = (
     ids=["plain", "cursors", "unprepared"],
 )
 def cursor(server: Server, request: pytest.FixtureRequest) -> Iterator[Any]:
-    """Of a connection that commits each statement, with a table of its own."""
+    """Yield a cursor in autocommit mode, with its own table."""
     if _DRIVER is None:
         missing("odbc-postgresql")
     address = (
@@ -47,7 +47,7 @@ def cursor(server: Server, request: pytest.FixtureRequest) -> Iterator[Any]:
     connection.close()
 
 
-def test_values_go_there_and_back(cursor: Any) -> None:
+def test_values_round_trip(cursor: Any) -> None:
     marks = ", ".join("?" * len(_ROW))
     assert cursor.execute(f"INSERT INTO item VALUES ({marks})", *_ROW).rowcount == 1
     assert [tuple(row) for row in cursor.execute("SELECT * FROM item WHERE id = ?", 1)] == [_ROW]
@@ -55,14 +55,14 @@ def test_values_go_there_and_back(cursor: Any) -> None:
     assert cursor.execute("SELECT raw FROM item").fetchval() == b"\x09"
 
 
-def test_rows_come_in_parts(cursor: Any) -> None:
+def test_rows_are_fetched_in_batches(cursor: Any) -> None:
     cursor.executemany("INSERT INTO item (id, name) VALUES (?, ?)", [(n, f"n{n}") for n in range(10)])
     cursor.execute("SELECT id FROM item ORDER BY id")
     parts = [[row.id for row in cursor.fetchmany(4)] for _ in range(3)]
     assert parts == [[0, 1, 2, 3], [4, 5, 6, 7], [8, 9]]
 
 
-def test_the_catalog_is_told(cursor: Any) -> None:
+def test_catalog_functions_list_tables_columns_and_keys(cursor: Any) -> None:
     assert [row.table_name for row in cursor.tables(table="item")] == ["item"]
     columns = [(row.column_name, row.type_name, row.column_size) for row in cursor.columns(table="item")]
     assert columns[:4] == [
@@ -77,7 +77,7 @@ def test_the_catalog_is_told(cursor: Any) -> None:
     ] == [("id", 0)]
 
 
-def test_a_transaction_is_undone_by_its_error(cursor: Any) -> None:
+def test_an_error_rolls_back_the_transaction(cursor: Any) -> None:
     cursor.connection.autocommit = False
     cursor.execute("INSERT INTO item (id, name) VALUES (1, 'a')")
     with pytest.raises(package("pyodbc").IntegrityError):

@@ -1,4 +1,4 @@
-"""pg8000, a client in Python alone."""
+"""The pure-Python driver pg8000 runs statements and transactions."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What pg_dump prints of an application loads through psql with all its rows."""
+"""An application's pg_dump output loads through psql with all its rows."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ COUNTS = f"SELECT {', '.join(f'(SELECT count(*) FROM {name})' for name in RELATI
 
 
 def load(server: Server, script: str) -> list[str]:
-    """The errors that psql reports for a script; it goes on after each."""
+    """Run a script in psql without stopping at errors, and return the errors."""
     return re.findall(r"ERROR:  (.*)", server.psql("-q", "-v", "ON_ERROR_STOP=0", stdin=script).stderr)
 
 

@@ -1,4 +1,4 @@
-"""pgAdmin 4: what its pages are made of, asked in the forms that it uses, as psycopg 3 sends it."""
+"""The queries behind pgAdmin 4's pages work as it sends them through psycopg 3."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from tests.clients.programs import DATABASE, USER, Server, package
 
 @pytest.fixture(scope="module")
 def connection(server: Server) -> Iterator[Any]:
-    """A connection to a server with two tables."""
+    """Connect to a server that has two tables."""
     psycopg = package("psycopg")
     with psycopg.connect(
         host=server.host,
@@ -35,7 +35,7 @@ def connection(server: Server) -> Iterator[Any]:
         yield connection
 
 
-def test_it_prepares_a_session(connection: Any) -> None:
+def test_session_setup_queries(connection: Any) -> None:
     connection.execute(
         "SET DateStyle=ISO; SET client_min_messages=notice; SELECT set_config('bytea_output', 'hex', false)"
         " FROM pg_show_all_settings() WHERE name = 'bytea_output'; SET client_encoding='utf-8';"
@@ -95,7 +95,7 @@ def test_the_tree_shows_schemas_tables_and_columns(connection: Any) -> None:
     ]
 
 
-def test_indexes_are_told_from_those_of_keys(connection: Any) -> None:
+def test_plain_indexes_are_distinguished_from_constraint_indexes(connection: Any) -> None:
     rows = connection.execute(
         "SELECT cls.relname AS name FROM pg_catalog.pg_index idx JOIN pg_catalog.pg_class cls ON cls.oid = indexrelid"
         " LEFT JOIN pg_catalog.pg_depend dep ON (dep.classid = cls.tableoid AND dep.objid = cls.oid"

@@ -1,4 +1,4 @@
-"""pgbench: its own tables, selects in both protocols, and a script of transactions."""
+"""pgbench runs selects in both query protocols, and transaction scripts, on its standard tables."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ def _tables(server: Server) -> None:
 
 
 def create_tables(server: Server) -> None:
-    """Those of `pgbench -i`, without what PostgreSQL alone has, such as FILLFACTOR."""
+    """Create the tables of `pgbench -i`, without PostgreSQL-only options such as FILLFACTOR."""
     done = server.psql(
         "-c",
         f"""
@@ -39,7 +39,7 @@ def create_tables(server: Server) -> None:
 
 
 def bench(server: Server, *arguments: str) -> int:
-    """How many transactions were made, of which none failed."""
+    """Run pgbench, assert that no transaction failed, and return the transaction count."""
     command = [program("pgbench"), "-n", "-h", server.host, "-p", str(server.port), "-U", USER]
     done = subprocess.run(
         [*command, *arguments, DATABASE], capture_output=True, text=True, timeout=120, env=environment()
@@ -60,7 +60,7 @@ def test_selects(server: Server, protocol: str) -> None:
 
 
 @pytest.mark.parametrize("protocol", ["simple", "prepared"])
-def test_transactions_of_a_script(server: Server, tmp_path: Path, protocol: str) -> None:
+def test_a_custom_transaction_script(server: Server, tmp_path: Path, protocol: str) -> None:
     script = tmp_path / "move.sql"
     script.write_text(
         rf"""
@@ -82,7 +82,7 @@ def test_transactions_of_a_script(server: Server, tmp_path: Path, protocol: str)
     assert server.rows("SELECT count(*) FROM pgbench_history") == f"{before + 40}\n"
 
 
-def test_its_own_transactions(server: Server) -> None:
+def test_the_builtin_transaction_script(server: Server) -> None:
     assert bench(server, "-s", "1", "-c", "2", "-t", "10", "-b", "tpcb-like@1") == 20
 
 

@@ -1,4 +1,4 @@
-"""pgcli in a terminal of its own: it starts, reads what there is for completion, and runs a query."""
+"""pgcli starts in a pseudo-terminal, loads its completions, and runs a query."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from pathlib import Path
 from tests.clients.programs import DATABASE, USER, Server, Terminal, package
 
 
-def test_it_starts_and_answers(server: Server, tmp_path: Path) -> None:
+def test_pgcli_starts_and_runs_a_query(server: Server, tmp_path: Path) -> None:
     package("pgcli")
     config = tmp_path / "config"
     config.write_text("[main]\nenable_pager = False\nless_chatty = True\n")

@@ -1,4 +1,4 @@
-"""psql, as it is installed: the lists of `\\d…`, `\\copy`, `\\watch`, Ctrl-C."""
+"""The installed psql works with `\\d…`, `\\copy`, `\\watch` and Ctrl-C."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ def _tables(server: Server) -> None:
         (r"\sv old", ["old"]),
     ],
 )
-def test_lists(server: Server, command: str, expected: list[str]) -> None:
+def test_listing_meta_commands(server: Server, command: str, expected: list[str]) -> None:
     done = server.psql("-A", "-c", command)
     assert (done.returncode, done.stderr) == (0, "")
     for text in expected:
@@ -74,11 +74,11 @@ def test_materialized_views(server: Server) -> None:
         server.psql("-c", "DROP MATERIALIZED VIEW answer")
 
 
-def test_d_of_what_is_not_there(server: Server) -> None:
+def test_describing_a_missing_object(server: Server) -> None:
     assert 'Did not find any relation named "nosuch"' in server.psql("-c", r"\d nosuch").stderr
 
 
-def test_copy_both_ways(server: Server, tmp_path: Path) -> None:
+def test_copy_in_and_out(server: Server, tmp_path: Path) -> None:
     out, back = tmp_path / "people.csv", tmp_path / "back.txt"
     assert server.psql("-c", rf"\copy people TO '{out}' (FORMAT csv, HEADER)").stdout == "COPY 3\n"
     assert sorted(out.read_text().splitlines()) == [
@@ -97,14 +97,14 @@ def test_copy_both_ways(server: Server, tmp_path: Path) -> None:
     assert server.rows("SELECT name FROM copied WHERE id = 7") == "x\ty\n"
 
 
-def test_rows_look_as_psql_has_them(server: Server) -> None:
+def test_rows_have_the_usual_psql_format(server: Server) -> None:
     sql = "SELECT true, 1.50, NULL, 'ä', ARRAY[1, 2], CAST(1e300 AS DOUBLE PRECISION)"
     assert server.rows(sql) == "t|1.50||ä|{1,2}|1e+300\n"
     assert "(3 rows)" in server.psql("-c", "SELECT * FROM people").stdout
     assert server.psql("-c", "UPDATE people SET name = name WHERE id < 3").stdout == "UPDATE 2\n"
 
 
-def test_an_error_points_at_its_place_and_a_script_stops(server: Server) -> None:
+def test_an_error_shows_its_position_and_stops_the_script(server: Server) -> None:
     done = server.psql("-c", "SELECT nosuch FROM people")
     assert done.returncode == 1
     assert done.stderr.startswith("ERROR:")
@@ -115,7 +115,7 @@ def test_an_error_points_at_its_place_and_a_script_stops(server: Server) -> None
     assert server.rows("SELECT count(*) FROM pets") == "0\n"
 
 
-def test_watch_runs_again_and_again(server: Server) -> None:
+def test_watch_repeats_the_query(server: Server) -> None:
     with Terminal(_interactive(server)) as terminal:
         terminal.until("=")
         terminal.send("SELECT 40 + 2 AS answer \\watch 0.05\n")
@@ -138,7 +138,7 @@ def _interactive(server: Server) -> list[str]:
     return [program("psql"), "-X", "-h", server.host, "-p", str(server.port), "-U", USER, "-d", DATABASE]
 
 
-def test_copy_tells_what_is_odd_about_a_file(server: Server, tmp_path: Path) -> None:
+def test_copy_reports_a_reordered_header_and_a_wrong_encoding(server: Server, tmp_path: Path) -> None:
     file = tmp_path / "people.csv"
     file.write_text("name,id\nEve,21\n")
     table = "CREATE TABLE loaded (id VARCHAR, name VARCHAR)"

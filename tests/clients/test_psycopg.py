@@ -1,4 +1,4 @@
-"""psycopg 3: text and binary, pipelines, server-side cursors, COPY."""
+"""psycopg 3 works with text and binary formats, pipelines, server-side cursors and COPY."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from tests.proxy.postgresql import private_server
 
 @pytest.fixture
 def connection(server: Server) -> Iterator[Any]:
-    """A connection that commits each statement."""
+    """Yield a connection in autocommit mode."""
     psycopg = package("psycopg")
     with psycopg.connect(
         host=server.host, port=server.port, user=USER, dbname=DATABASE, autocommit=True
@@ -51,7 +51,7 @@ VALUES = [
 
 @pytest.mark.parametrize("binary", [False, True], ids=["text", "binary"])
 @pytest.mark.parametrize(("kind", "value"), VALUES, ids=[kind for kind, _ in VALUES])
-def test_values_go_there_and_back(connection: Any, kind: str, value: object, binary: bool) -> None:
+def test_values_round_trip(connection: Any, kind: str, value: object, binary: bool) -> None:
     cursor = connection.cursor(binary=binary)
     mark = "%b" if binary else "%t"
     assert cursor.execute(f"SELECT CAST({mark} AS {kind}), CAST(NULL AS {kind})", [value]).fetchone() == (
@@ -70,12 +70,12 @@ def test_rows_and_counts(connection: Any) -> None:
     assert [column.name for column in cursor.execute("SELECT k, v FROM t LIMIT 0").description] == ["k", "v"]
 
 
-def test_the_same_statement_is_prepared_in_the_end(connection: Any) -> None:
+def test_a_repeated_statement_is_prepared_automatically(connection: Any) -> None:
     for n in range(20):
         assert connection.execute("SELECT CAST(%s AS INTEGER) + 1", [n], prepare=True).fetchone() == (n + 1,)
 
 
-def test_a_transaction_is_undone_by_its_error(connection: Any) -> None:
+def test_an_error_rolls_back_the_transaction(connection: Any) -> None:
     psycopg = package("psycopg")
 
     def fail(key: int) -> None:
@@ -95,7 +95,7 @@ def test_a_transaction_is_undone_by_its_error(connection: Any) -> None:
         connection.execute("INSERT INTO t VALUES (1, 'again')")
 
 
-def test_a_pipeline_keeps_answers_apart(connection: Any) -> None:
+def test_a_pipeline_returns_separate_results(connection: Any) -> None:
     psycopg = package("psycopg")
     with connection.pipeline():
         cursors = [connection.execute("SELECT CAST(%s AS INTEGER)", [n]) for n in range(50)]
@@ -114,7 +114,7 @@ def test_a_pipeline_keeps_answers_apart(connection: Any) -> None:
     assert connection.execute("SELECT k FROM t").fetchall() == [(1,)]
 
 
-def test_a_cursor_on_the_server_gives_rows_in_parts(connection: Any) -> None:
+def test_a_server_side_cursor_fetches_rows_in_batches(connection: Any) -> None:
     connection.execute("INSERT INTO t SELECT n, 'v' FROM generate_series(1, 1000) AS g(n)")
     with connection.transaction(), connection.cursor("parts") as cursor:
         cursor.execute("SELECT k FROM t ORDER BY k")
@@ -170,7 +170,7 @@ def test_errors_name_the_constraint(connection: Any) -> None:
 
 @pytest.fixture(scope="module")
 def postgresql() -> Iterator[Any]:
-    """A connection to a PostgreSQL server, to compare with."""
+    """Yield a connection to a real PostgreSQL server, for comparison."""
     with (
         private_server(["fsync=off"]) as address,
         package("psycopg").connect(address, autocommit=True) as connection,
@@ -190,7 +190,7 @@ def postgresql() -> Iterator[Any]:
         "UPDATE joined SET raw = raw || {} RETURNING raw",
     ],
 )
-def test_texts_joined_to_bytes_are_bytes_as_in_postgresql(
+def test_concatenating_text_and_bytea_gives_bytea_as_in_postgresql(
     connection: Any, postgresql: Any, query: str
 ) -> None:
     for one in (connection, postgresql):
@@ -208,7 +208,7 @@ def test_texts_joined_to_bytes_are_bytes_as_in_postgresql(
     assert connection.execute(sent, parameters).fetchall() == expected
 
 
-def test_a_transaction_is_prepared_found_again_and_committed(server: Server, connection: Any) -> None:
+def test_a_prepared_transaction_is_recovered_and_committed(server: Server, connection: Any) -> None:
     psycopg = package("psycopg")
     places = {"host": server.host, "port": server.port, "user": USER, "dbname": DATABASE}
     with closing(psycopg.connect(**places)) as preparing:

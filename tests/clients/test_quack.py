@@ -1,4 +1,4 @@
-"""Real clients of Quack: DuckDB 1.5.5 with its extension, and a driver for ADBC."""
+"""Real Quack clients work: DuckDB 1.5.5 with its extension, and an ADBC driver."""
 
 from __future__ import annotations
 
@@ -56,7 +56,7 @@ def _ask(running: RunningServer, sql: str) -> list[tuple[object, ...]]:
         return session.execute(sql).fetchall()
 
 
-def test_duckdb_reads_and_changes_a_sharded_table(duck: RealDuckDB, running: RunningServer) -> None:
+def test_duckdb_reads_and_writes_a_sharded_table(duck: RealDuckDB, running: RunningServer) -> None:
     duck(
         "FROM x.query('CREATE TABLE big (k BIGINT PRIMARY KEY, s VARCHAR) PARTITIONED BY (k) WITH (shards = 3)')"
     )
@@ -79,7 +79,7 @@ def test_duckdb_reads_and_changes_a_sharded_table(duck: RealDuckDB, running: Run
     duck("DROP TABLE x.big")
 
 
-def test_duckdb_defines_in_transactions(duck: RealDuckDB, running: RunningServer) -> None:
+def test_duckdb_runs_transactional_ddl(duck: RealDuckDB, running: RunningServer) -> None:
     duck("CREATE SCHEMA x.made")
     duck("CREATE TABLE x.made.numbers AS SELECT range AS n FROM range(3000)")
     duck("CREATE VIEW x.made.few AS SELECT 7 AS n")
@@ -134,7 +134,7 @@ def test_every_kind_of_table_is_bound_read_and_filled(duck: RealDuckDB) -> None:
     assert duck("FROM x.ranged") == duck("FROM x.stamped") == []
 
 
-def test_all_types_of_the_client_come_back_as_they_were(duck: RealDuckDB) -> None:
+def test_all_client_types_round_trip(duck: RealDuckDB) -> None:
     duck("CREATE TABLE here AS FROM test_all_types()")
     duck("CREATE TABLE x.all_types AS FROM here")
     duck("CREATE TABLE back AS FROM x.all_types")
@@ -143,7 +143,7 @@ def test_all_types_of_the_client_come_back_as_they_were(duck: RealDuckDB) -> Non
     assert duck(texts.format("back")) == duck(texts.format("here"))
 
 
-def test_tables_of_one_name_in_several_schemas_are_told_apart(
+def test_same_named_tables_in_different_schemas_are_distinguished(
     duck: RealDuckDB, running: RunningServer
 ) -> None:
     for sql in (
@@ -173,7 +173,7 @@ def test_the_driver_for_adbc_ingests_reads_and_rolls_back(running: RunningServer
     assert _ask(running, "SELECT count(*) FROM ingested") == [(5000,)]
 
 
-def test_a_server_takes_users_over_tls(tmp_path: Path) -> None:
+def test_a_server_authenticates_users_over_tls(tmp_path: Path) -> None:
     with Database.open(tmp_path / "shop", shards=2) as database, database.session() as session:
         for sql in (
             "CREATE TABLE orders (id INTEGER PRIMARY KEY) SHARD BY HASH (id)",

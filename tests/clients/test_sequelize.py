@@ -1,4 +1,4 @@
-"""Sequelize: `sync()` makes tables and keeps them, models write and read rows."""
+"""Sequelize's `sync()` creates tables and preserves existing ones, and its models write and read rows."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from tests.clients.javascript import run_javascript
 from tests.clients.programs import Server
 
 
-def test_tables_are_kept_and_used(server: Server) -> None:
+def test_sync_preserves_tables_and_models_use_them(server: Server) -> None:
     found = json.loads(run_javascript("sequelize.js", server))
     assert (found["ids"], found["isNew"], found["names"]) == ([2, 3], True, ["Ada", "Bob", "Di"])
     assert found["found"] == [

@@ -1,4 +1,4 @@
-"""SQLAlchemy 2 with its own PostgreSQL dialect over psycopg: reflection and ORM."""
+"""SQLAlchemy 2's reflection and ORM work with its PostgreSQL dialect over psycopg."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Django, SQLAlchemy, Alembic, dbt and pandas with their default settings, each in a database of its own."""
+"""Django, SQLAlchemy, Alembic, dbt and pandas work with their default settings, each in its own database."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""TypeORM, which compares its entities with the tables at each start: rows stay, and there is nothing to change."""
+"""TypeORM's schema synchronization at startup preserves rows, and detects no changes."""
 
 from __future__ import annotations
 

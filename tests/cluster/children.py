@@ -1,4 +1,4 @@
-"""This module reads the children, open files and listening ports of processes from Linux's /proc."""
+"""The children, open files and listening ports of processes are read from Linux's /proc."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module starts nodes that serve the web dashboard."""
+"""Test nodes can be started with the web dashboard enabled."""
 
 from __future__ import annotations
 

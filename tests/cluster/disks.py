@@ -1,4 +1,4 @@
-"""This module gives nodes small disks that a test can fill. Each is a tmpfs in its own mount namespace.
+"""Nodes can have small disks that a test can fill. Each is a tmpfs in its own mount namespace.
 
 A disk outlives the processes that use it, until `close`. The only privilege needed is to create user namespaces.
 `nemesis.py` decides when to fill a disk.

@@ -1,4 +1,4 @@
-"""This module creates a test cluster's replication groups, and finds their processes and primaries.
+"""`Groups` creates a test cluster's replication groups, and finds their processes and primaries.
 
 If the cluster has relays, every group process has one by the time the groups are healthy. A partitioned node is
 therefore also cut off from the groups, both as a member and as a client. `nemesis.py` injects the faults.

@@ -1,4 +1,4 @@
-"""This module repeatedly runs the Hermitage scripts (`tests/isolation/hermitage`) on a cluster whose nodes fail.
+"""The Hermitage scripts (`tests/isolation/hermitage`) run repeatedly on a cluster whose nodes fail.
 
 A client cannot tell there whether a statement waits for a lock or for a primary. Statements are therefore awaited only
 up to the first that another session can block. Each later one is sent after a short timeout. If a statement was merely

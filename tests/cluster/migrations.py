@@ -1,4 +1,4 @@
-"""This module has an application that writes and migrates PostgreSQL tables, and a reader that checks their mirrors.
+"""An application writes and migrates PostgreSQL tables, while a reader checks their mirrors.
 
 Each transaction also stores, in the table `ledger`, a query of the table that it has changed and that query's result. A
 reader that runs the query and reads the ledger in one statement must get that result, or a warning that the table is

@@ -1,4 +1,4 @@
-"""This module runs pgbench on a real PostgreSQL that is mirrored into real nodes, for tests and benchmarks."""
+"""Tests and benchmarks run pgbench on a real PostgreSQL that is mirrored into real nodes."""
 
 from __future__ import annotations
 

@@ -240,7 +240,7 @@ def run(folder: Path, settings: Settings, tell: Report) -> list[str]:
 )
 @click.option("--seed", default=0, show_default=True, help="Of faults and moments.")
 def main(**given: int) -> None:
-    """Restore random moments of a bank whose nodes have failed."""
+    """Restore a bank workload to random points in time after node failures."""
     folder = Path(tempfile.mkdtemp(prefix="duckraft-moments-"))
     violations = run(folder, Settings(**given), click.echo)
     for line in violations[:20]:

@@ -1,4 +1,4 @@
-"""This module injects and heals node faults: kills, pauses, network partitions and full disks.
+"""Node faults can be injected and healed: kills, pauses, network partitions and full disks.
 
 `Nemesis` does so continuously while a workload runs.
 """

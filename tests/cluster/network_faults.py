@@ -1,4 +1,4 @@
-"""This module models network faults, and actions at exact stream positions, between named endpoints.
+"""`NetworkFaults` models faults, and actions at exact stream positions, between named endpoints.
 
 It uses no sockets, clocks or threads. Those are in `links.py`.
 """

@@ -1,4 +1,4 @@
-"""This module runs routine operations on a real cluster, for tests and benchmarks of their impact on clients."""
+"""`Operator` runs routine operations on a real cluster, for tests and benchmarks of their impact on clients."""
 
 from __future__ import annotations
 

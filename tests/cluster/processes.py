@@ -1,4 +1,4 @@
-"""This module runs real nodes, which a test can kill, pause and partition, as processes on free loopback ports.
+"""Real nodes run as processes on free loopback ports, and a test can kill, pause and partition them.
 
 A node has its own directory, and keeps its ports across restarts so that clients can reconnect. All its processes have
 exited when the cluster's block ends, whatever happens, and no other process is touched.

@@ -1,4 +1,4 @@
-"""The alerts of a real cluster: each fires within its time and is resolved after, and a failover repeats nothing."""
+"""A real cluster's alerts fire in time and are later resolved, and a failover does not repeat them."""
 
 from __future__ import annotations
 
@@ -16,15 +16,15 @@ _FIRING = "SELECT name, value FROM duckraft.alerts WHERE state = 'firing' ORDER 
 
 
 def wait_for(asked: Node, sql: str, expected: list[Row]) -> None:
-    """Until a node answers so."""
+    """Wait until a query on a node returns the expected rows."""
     began_s = time.monotonic()
     while (found := asked.ask(sql)) != expected:
         assert time.monotonic() - began_s < WAIT_TIMEOUT_S, found
         time.sleep(0.05)
 
 
-def ended(asked: Node, name: str) -> list[str]:
-    """What happened to an alert, as a node tells it once the last of it is that it was resolved."""
+def resolved_history(asked: Node, name: str) -> list[str]:
+    """Wait until a node reports an alert as resolved, and return the alert's history."""
     began_s = time.monotonic()
     while (events := [event for (event,) in asked.ask(_HISTORY.format(name))])[-1:] != ["resolved"]:
         assert time.monotonic() - began_s < WAIT_TIMEOUT_S, events
@@ -32,12 +32,12 @@ def ended(asked: Node, name: str) -> list[str]:
     return events
 
 
-def repeats_nothing(events: list[str]) -> bool:
-    """Whether an alert fired again only after it was resolved, as it may when a busy machine holds a node up."""
+def has_no_duplicates(events: list[str]) -> bool:
+    """Return whether an alert fired again only after it was resolved, as it may when a busy machine stalls a node."""
     return events == ["fired", "resolved"] * (len(events) // 2)
 
 
-def test_a_stalled_replica_is_told_of_once_by_whoever_is_the_primary(tmp_path: Path) -> None:
+def test_a_stalled_replica_alert_fires_once_across_a_failover(tmp_path: Path) -> None:
     with receiver([200]) as (url, received), Cluster(tmp_path) as cluster:
         primary = cluster.primary()
         stalled, other = (node for node in cluster.nodes.values() if node is not primary)
@@ -61,18 +61,18 @@ def test_a_stalled_replica_is_told_of_once_by_whoever_is_the_primary(tmp_path: P
         assert cluster.primary() is other
         stalled.resume()
         for node in cluster.nodes.values():
-            told = {name: ended(node, name) for name in _NAMES}
-            assert all(repeats_nothing(events) for events in told.values()), told
+            told = {name: resolved_history(node, name) for name in _NAMES}
+            assert all(has_no_duplicates(events) for events in told.values()), told
         sent: dict[str, list[str]] = {name: [] for name in _NAMES}
         while any(events[-1:] != ["resolved"] for events in sent.values()):
             for one in received.get(timeout=WAIT_TIMEOUT_S)["alerts"]:  # Those that wait come together.
                 event = "fired" if one["status"] == "firing" else "resolved"
                 sent[one["labels"]["alertname"]].append(event)
-        assert all(repeats_nothing(events) for events in sent.values()), sent
+        assert all(has_no_duplicates(events) for events in sent.values()), sent
         assert cluster.bugs() == []
 
 
-def test_who_is_left_tells_that_there_is_no_primary_and_expects_no_drained_node(tmp_path: Path) -> None:
+def test_the_last_node_alerts_on_no_primary_and_ignores_a_drained_node(tmp_path: Path) -> None:
     with receiver([200]) as (url, received), Cluster(tmp_path) as cluster:
         primary = cluster.primary()
         drained, left = (node for node in cluster.nodes.values() if node is not primary)
@@ -94,7 +94,7 @@ def test_who_is_left_tells_that_there_is_no_primary_and_expects_no_drained_node(
         downs = "SELECT DISTINCT value FROM duckraft.alert_history WHERE name = 'node_down'"
         wait_for(left, downs, [(primary.name,)])
         primary.start()
-        assert ended(left, "no_primary") == ["fired", "resolved"]
+        assert resolved_history(left, "no_primary") == ["fired", "resolved"]
         wait_for(
             left,
             f"{told.replace('no_primary', 'primary')} ORDER BY happened_at DESC LIMIT 1",

@@ -1,4 +1,4 @@
-"""Statements about the archive by PostgreSQL's protocol on a replica, before and after a failover."""
+"""Archive statements work over PostgreSQL's protocol on a replica, before and after a failover."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from tests.proxy.certificates import make_certificate
 from .processes import Cluster, NodeConfig, node
 
 
-def test_any_node_sets_verifies_and_restores(tmp_path: Path) -> None:
+def test_any_node_configures_verifies_and_restores_the_archive(tmp_path: Path) -> None:
     certificate, key = map(str, make_certificate(tmp_path))
     archive = str(tmp_path / "archive")
 

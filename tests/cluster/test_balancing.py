@@ -1,4 +1,4 @@
-"""Clusters of real nodes that balance themselves while clients use them."""
+"""Clusters of real nodes rebalance themselves while clients use them."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ def test_a_hot_range_is_split_and_moved(tmp_path: Path) -> None:
     assert max(loads) < 0.75 * sum(loads)
 
 
-def test_nodes_that_join_get_a_share_and_give_it_back_before_they_leave(tmp_path: Path) -> None:
+def test_rows_are_rebalanced_when_nodes_join_and_before_they_leave(tmp_path: Path) -> None:
     with Cluster(tmp_path, 4, failure_timeout="3s") as cluster:
         first = cluster["n1"]
         first.ask(f"CREATE TABLE {key_range.COLUMNS} SHARD BY HASH (k)")

@@ -1,4 +1,4 @@
-"""What is found out about a process from outside."""
+"""A process's children and their ports can be found from another process."""
 
 from __future__ import annotations
 

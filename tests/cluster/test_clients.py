@@ -1,4 +1,4 @@
-"""Sessions that lose their connection at an exact place, and what they say of it."""
+"""A session that loses its connection at an exact point reports whether the outcome is known."""
 
 from __future__ import annotations
 
@@ -21,14 +21,14 @@ COMMITTED = b'"COMMIT"'
 
 @pytest.fixture
 def links() -> Iterator[Links]:
-    """Relays, none yet."""
+    """Yield a `Links` without any relays."""
     with Links() as links:
         yield links
 
 
 @pytest.fixture
 def url(links: Links) -> Iterator[str]:
-    """A server with an empty table t, behind a relay."""
+    """Yield the URL of a relay to a server with an empty table `t`."""
     with Database.open() as database, serving(database, LinesConnection) as server:
         database.session().execute("CREATE TABLE t (i INTEGER)")
         yield f"duckraft://test@{links.relay('server', str(server.address))}?sslmode=disable"
@@ -36,7 +36,7 @@ def url(links: Links) -> Iterator[str]:
 
 
 def insert(session: ReconnectingSession) -> Error | None:
-    """A transaction that inserts a row. Returns its error."""
+    """Insert a row in a transaction, and return the error, if any."""
 
     def work() -> None:
         session.execute("INSERT INTO t VALUES (1)")
@@ -75,7 +75,7 @@ def test_a_single_statement_whose_answer_is_lost_has_an_unknown_outcome(links: L
     session.close()
 
 
-def test_the_next_node_is_tried_and_at_last_that_none_answers_is_said(url: str) -> None:
+def test_the_next_node_is_tried_and_an_error_is_raised_if_none_is_reachable(url: str) -> None:
     nobody = "duckraft://test@127.0.0.1:1"
     store = RemoteStore([nobody, url], 30)
     assert [store.connect()("SELECT 1") for _ in range(2)] == [[(1,)]] * 2

@@ -1,4 +1,4 @@
-"""The page of a real node in a real browser, while another node dies."""
+"""A real browser shows a node's dashboard while another node dies."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Constraints, triggers, sequences and DDL on distributed tables, from a node that is not the primary."""
+"""Constraints, triggers, sequences and DDL work on distributed tables from a node that is not the primary."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ def connected(node):
 
 @pytest.fixture
 def run(cluster):
-    """Runs statements in one session on the replica, with empty tables."""
+    """Provide a function that runs statements in one session on the replica. The tables start empty."""
     ((replica,),) = cluster["n1"].ask("SELECT node FROM duckraft.nodes WHERE role <> 'primary'")
     with connected(cluster[replica]) as run:
         run("TRUNCATE parent, child")
@@ -74,7 +74,7 @@ def test_sequences_work_in_any_statement(run):
 
 
 @pytest.mark.parametrize("level", ["READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"])
-def test_a_transaction_goes_on_at_the_primary(run, level):
+def test_a_transaction_is_handed_over_to_the_primary(run, level):
     for end, count in (("ROLLBACK", 0), ("COMMIT", 8)):
         run(f"BEGIN ISOLATION LEVEL {level}")
         run("INSERT INTO parent SELECT range, 'p' || range FROM range(4)")

@@ -1,4 +1,4 @@
-"""DDL on distributed tables that needs a superuser, from a node that is not the primary."""
+"""Superuser DDL on distributed tables works from a node that is not the primary."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Queries over groups in a cluster: rows go from group to group, replicas read, and nodes may be lost."""
+"""Distributed queries shuffle rows between groups, read from replicas, and survive node failures."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ def plain() -> duckdb.DuckDBPyConnection:
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory, plain: duckdb.DuckDBPyConnection) -> Iterator[Cluster]:
-    """n1 keeps no group; g1 survives the loss of a node."""
+    """Yield a cluster in which n1 hosts no group, and g1 survives the loss of a node."""
     with Cluster(tmp_path_factory.mktemp("cluster"), 4) as cluster:
         cluster["n1"].ask("CREATE REPLICATION GROUP g1 ON NODES (n2, n3, n4)")
         cluster["n1"].ask("CREATE REPLICATION GROUP g2 ON NODES (n3)")
@@ -58,7 +58,7 @@ def session(cluster: Cluster):
         yield session
 
 
-def test_rows_go_from_group_to_group_past_the_asking_node(cluster, session, plain) -> None:
+def test_shuffled_rows_bypass_the_coordinator(cluster, session, plain) -> None:
     program("ss")
     sides = {
         process: "asking" if name == "n1" else "others"
@@ -72,7 +72,7 @@ def test_rows_go_from_group_to_group_past_the_asking_node(cluster, session, plai
     assert bytes_between(before, sent(sides)) < ROWS  # Not a byte for each.
 
 
-def test_values_that_arrow_would_change_arrive_as_they_were(session, plain) -> None:
+def test_values_that_arrow_would_alter_are_transferred_intact(session, plain) -> None:
     sql = (
         "SELECT count(o.u), min(o.l), max(o.e), min(union_tag(o.u)), sum(b.v)"
         " FROM odd o JOIN big b ON o.other = b.k"
@@ -82,7 +82,7 @@ def test_values_that_arrow_would_change_arrive_as_they_were(session, plain) -> N
 
 
 @pytest.mark.parametrize("level", ["bounded", "eventual"])
-def test_a_session_finds_its_changes_at_a_replica(session, level) -> None:
+def test_a_session_reads_its_own_writes_on_a_replica(session, level) -> None:
     session.execute("CREATE TABLE IF NOT EXISTS own (k INTEGER) SHARD BY HASH (k) ON GROUPS (g1)")
     session.execute("DELETE FROM own")
     session.execute(f"SET consistency = '{level}'")
@@ -91,7 +91,7 @@ def test_a_session_finds_its_changes_at_a_replica(session, level) -> None:
         assert session.execute("SELECT count(*) FROM own").fetchall() == [(count,)]
 
 
-def test_queries_go_on_while_the_nodes_of_a_group_are_lost_in_turn(cluster, session, plain) -> None:
+def test_queries_continue_while_the_nodes_of_a_group_fail_in_turn(cluster, session, plain) -> None:
     expected = plain.execute(JOIN).fetchall()
     with ThreadPoolExecutor(1) as pool:
         for name in ("n2", "n4"):

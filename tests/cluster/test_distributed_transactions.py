@@ -1,4 +1,4 @@
-"""Transactions that use tables over groups and others, from a node that is not the primary."""
+"""Transactions use both distributed and local tables from a node that is not the primary."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ PAY, GET = "UPDATE till SET cash = cash - 1", "UPDATE accounts SET balance = bal
 
 @pytest.fixture(scope="module")
 def nodes(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    """Three nodes, of which one keeps a group."""
+    """Yield three nodes, one of which hosts a replication group."""
     with Cluster(tmp_path_factory.mktemp("cluster")) as cluster:
         cluster["n1"].ask("CREATE TABLE till (id INTEGER PRIMARY KEY, cash HUGEINT) SHARDS 2")
         cluster["n1"].ask("INSERT INTO till VALUES (1, 0)")
@@ -34,30 +34,30 @@ def nodes(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 
 @pytest.fixture
 def cluster(nodes: Cluster) -> Cluster:
-    """Both have nothing."""
+    """Return the cluster with the balances in both tables reset to 0."""
     nodes["n1"].ask("UPDATE till SET cash = 0")
     nodes["n1"].ask("UPDATE accounts SET balance = 0")
     return nodes
 
 
 def roles(cluster: Cluster) -> tuple[Node, Node]:
-    """The primary, and another node."""
+    """Return the primary and another node."""
     ((primary,),) = cluster["n1"].ask("SELECT node FROM duckraft.nodes WHERE role = 'primary'")
     return cluster[primary], next(node for name, node in cluster.nodes.items() if name != primary)
 
 
 @contextmanager
-def begun(node: Node, level: str = "READ COMMITTED") -> Iterator[RemoteSession]:
+def open_transaction(node: Node, level: str = "READ COMMITTED") -> Iterator[RemoteSession]:
     with connect_remote(node.place.url_for(WAIT_TIMEOUT_S)) as database, database.session() as session:
         session.execute(f"BEGIN ISOLATION LEVEL {level}")
         yield session
 
 
 @pytest.mark.parametrize("level", ["READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"])
-def test_any_node_changes_both_kinds_as_one(cluster: Cluster, level: str) -> None:
+def test_any_node_writes_local_and_distributed_tables_atomically(cluster: Cluster, level: str) -> None:
     for count, node in enumerate(roles(cluster)):
         for end in ("ROLLBACK", "COMMIT"):
-            with begun(node, level) as session:
+            with open_transaction(node, level) as session:
                 assert session.execute(BOTH).fetchall() == [(-count, count)]
                 session.execute(GET)
                 session.execute(PAY)
@@ -69,7 +69,7 @@ def test_any_node_changes_both_kinds_as_one(cluster: Cluster, level: str) -> Non
 
 def test_savepoints_and_snapshots_hold_at_the_primary(cluster: Cluster) -> None:
     _, node = roles(cluster)
-    with begun(node) as session, begun(node, "REPEATABLE READ") as before:
+    with open_transaction(node) as session, open_transaction(node, "REPEATABLE READ") as before:
         before.execute("FROM accounts").fetchall()
         session.execute(GET)
         session.execute("SAVEPOINT s")
@@ -91,7 +91,7 @@ def test_a_prepared_transaction_survives_a_failover_and_ends_on_any_node(cluster
         ["SELECT 1", "UPDATE till SET cash = cash WHERE id IN (SELECT id FROM accounts)"]
     ):
         primary, node = roles(cluster)
-        with begun(node) as session:
+        with open_transaction(node) as session:
             for sql in (first, GET, PAY, "PREPARE TRANSACTION 'pay.1'"):
                 session.execute(sql)
         primary.ask(f"FAILOVER TO {node.name}")
@@ -103,9 +103,9 @@ def test_a_prepared_transaction_survives_a_failover_and_ends_on_any_node(cluster
         assert node.ask(BOTH) == [(-count - 1, count + 1)]
 
 
-def test_a_replica_keeps_to_its_snapshot(cluster: Cluster) -> None:
+def test_a_replica_honors_its_snapshot(cluster: Cluster) -> None:
     primary, node = roles(cluster)
-    with begun(node) as held, begun(node, "REPEATABLE READ") as repeatable:
+    with open_transaction(node) as held, open_transaction(node, "REPEATABLE READ") as repeatable:
         held.execute("HOLD SNAPSHOT")
         repeatable.execute("SAVEPOINT s")
         with pytest.raises(Error, match="no way"):
@@ -121,9 +121,9 @@ def test_a_replica_keeps_to_its_snapshot(cluster: Cluster) -> None:
         assert held.execute(BOTH).fetchall() == [(-2, 1)]
 
 
-def test_a_deadlock_through_the_primary_is_ended(cluster: Cluster) -> None:
+def test_a_deadlock_through_the_primary_is_broken(cluster: Cluster) -> None:
     primary, node = roles(cluster)
-    with begun(primary) as older, begun(node) as younger, ThreadPoolExecutor() as pool:
+    with open_transaction(primary) as older, open_transaction(node) as younger, ThreadPoolExecutor() as pool:
         older.execute(GET)
         younger.execute(PAY)
         waiting = pool.submit(older.execute, PAY)
@@ -137,7 +137,7 @@ def test_a_deadlock_through_the_primary_is_ended(cluster: Cluster) -> None:
 
 def test_nothing_is_committed_when_the_primary_has_changed(cluster: Cluster) -> None:
     primary, node = roles(cluster)
-    with begun(node) as session:
+    with open_transaction(node) as session:
         session.execute(PAY)
         session.execute(GET)
         primary.ask(f"FAILOVER TO {node.name}")
@@ -154,7 +154,7 @@ def test_all_nodes_draw_from_one_sequence(cluster: Cluster) -> None:
     for one in (node, primary):
         one.ask("SELECT count(*) FROM numbered")
         one.ask("INSERT INTO numbered VALUES (nextval('s'), 0)")
-        with begun(one) as session:
+        with open_transaction(one) as session:
             session.execute("INSERT INTO numbered (v) VALUES (1)")
             session.execute("INSERT INTO numbered (v) SELECT 2 FROM range(2)")
             session.execute("COMMIT")
@@ -162,7 +162,7 @@ def test_all_nodes_draw_from_one_sequence(cluster: Cluster) -> None:
     assert sorted(node.ask("SELECT nextval('s') FROM numbered")) == [(number,) for number in range(9, 17)]
 
 
-def test_a_definition_by_a_client_of_postgresql_commits_no_change_in_a_group(cluster: Cluster) -> None:
+def test_ddl_from_a_postgresql_client_does_not_commit_earlier_distributed_writes(cluster: Cluster) -> None:
     for node in roles(cluster):
         with psycopg.connect(f"postgresql://duckraft@{node.place.postgres}/duckraft") as connection:
             connection.execute(GET)
@@ -172,11 +172,11 @@ def test_a_definition_by_a_client_of_postgresql_commits_no_change_in_a_group(clu
         assert node.ask("FROM duckdb_tables() WHERE table_name = 'meanwhile'") == []
 
 
-def test_any_node_defines_tables_of_both_kinds_as_one(cluster: Cluster) -> None:
+def test_any_node_runs_ddl_on_local_and_distributed_tables_atomically(cluster: Cluster) -> None:
     listed = "SELECT count(*) FROM duckdb_columns() WHERE column_name = 'made'"
     for node in roles(cluster):
         for end, count in (("ROLLBACK", 0), ("COMMIT", 3)):
-            with begun(node) as session:
+            with open_transaction(node) as session:
                 for sql in (
                     "ALTER TABLE till ADD COLUMN made INTEGER DEFAULT 1",
                     "CREATE TABLE loans (id INTEGER PRIMARY KEY, made INTEGER) ON GROUPS (g1)",
@@ -193,7 +193,7 @@ def test_any_node_defines_tables_of_both_kinds_as_one(cluster: Cluster) -> None:
         for sql in ("DROP TABLE loans", "ALTER TABLE till DROP made", "ALTER TABLE accounts DROP made"):
             node.ask(sql)
     assert cluster["n2"].ask(BOTH) == [(0, 2)]
-    with begun(roles(cluster)[1]) as session:
+    with open_transaction(roles(cluster)[1]) as session:
         session.execute(GET)
         session.execute("ALTER TABLE accounts ADD COLUMN made INTEGER DEFAULT 5")
         assert session.execute("SELECT balance, made FROM accounts").fetchall() == [(3, 5)]

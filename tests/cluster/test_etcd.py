@@ -1,4 +1,4 @@
-"""A cluster of three whose coordination store is an etcd: both may fail, also together."""
+"""A three-node cluster that uses etcd for coordination survives failures of a node, etcd, or both."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from .processes import WAIT_TIMEOUT_S, Cluster, with_etcd
 from .workloads import audits
 
 
-def test_nothing_acknowledged_is_lost_when_the_primary_is_killed_while_etcd_is_away(tmp_path: Path) -> None:
+def test_no_acknowledged_write_is_lost_when_the_primary_is_killed_while_etcd_is_down(tmp_path: Path) -> None:
     with etcd_cluster(tmp_path, 1) as (etcd,), Cluster(tmp_path, program=with_etcd(etcd.url)) as cluster:
         primary = cluster.primary()
         primary.ask(TABLE)

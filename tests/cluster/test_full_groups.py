@@ -1,4 +1,4 @@
-"""A group whose disks are full says so, and goes on when there is room."""
+"""A group with full disks reports that, and recovers once space is freed."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ _INSERT = "INSERT INTO large SELECT md5(random()::VARCHAR) FROM range(20_000)"
 
 
 @pytest.mark.skipif(not can_mount(), reason="this system does not let us mount")
-def test_changes_are_refused_for_the_disk_and_taken_again(tmp_path: Path) -> None:
+def test_writes_are_rejected_on_full_disks_and_accepted_once_space_is_freed(tmp_path: Path) -> None:
     errors: list[Error] = []
 
     def insert() -> str:

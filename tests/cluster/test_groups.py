@@ -1,4 +1,4 @@
-"""Groups of nodes in a cluster: failures of their processes and of the nodes beside which these run."""
+"""Replication groups survive failures of their processes, and of the nodes that host them."""
 
 from __future__ import annotations
 
@@ -26,17 +26,17 @@ _STEP_S = 0.05
 
 
 class Visitor:
-    """Uses the database of the group that a node keeps, as the nodes of the cluster do. but: other groups."""
+    """A `Visitor` connects to a node's group as the cluster's nodes do, skipping the group of `but`."""
 
     def __init__(self, node: Node, *, but: Visitor | None = None) -> None:
-        folders = [one for one in folders_of(node) if but is None or one.name != but.guest.group.id]
+        folders = [one for one in group_folders(node) if but is None or one.name != but.guest.group.id]
         told = json.loads((folders[0] / "node.json").read_text())
         group = Group("g1", told["cluster"], (), True, told["addresses"])
         credentials = Credentials(node.place.secret.read_bytes().strip())
         self.guest = GroupClient(NodeIdentity("", 99, "visitor", "visitor"), credentials, group)
 
     def ask(self, sql: str) -> list[tuple[object, ...]]:
-        """The rows of a statement, in a session of its own."""
+        """Run a statement in a new session, and return its rows."""
         ends_at = time.monotonic() + WAIT_TIMEOUT_S
         while True:
             session = self.guest.open_session(Client(), 1.0)
@@ -47,19 +47,19 @@ class Visitor:
             time.sleep(_STEP_S)
 
     def primary(self) -> str:
-        """The node beside which the group's primary runs."""
+        """Return the node that hosts the group's primary."""
         self.ask("SELECT 1")
         return next(node_of_member(one.name) for one in self.guest.fetch_status() if one.is_primary)
 
 
-def folders_of(node: Node) -> list[Path]:
-    """Those of its groups."""
+def group_folders(node: Node) -> list[Path]:
+    """Return the directories of a node's groups."""
     return list((node.place.folder / "groups").iterdir())
 
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    """Three nodes that keep a group."""
+    """Yield three nodes that host one replication group."""
     with Cluster(tmp_path_factory.mktemp("cluster")) as cluster:
         cluster["n1"].ask("CREATE REPLICATION GROUP g1 ON NODES (n1, n2, n3)")
         yield cluster
@@ -68,7 +68,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 
 @pytest.fixture
 def visitor(cluster: Cluster) -> Iterator[Visitor]:
-    """Of that group, which has an empty table."""
+    """Yield a client of the replication group, which has an empty table."""
     visitor = Visitor(cluster["n1"])
     visitor.ask("CREATE OR REPLACE TABLE t (a INTEGER PRIMARY KEY)")
     yield visitor
@@ -76,7 +76,7 @@ def visitor(cluster: Cluster) -> Iterator[Visitor]:
 
 
 def process_of_group(node: Node) -> int:
-    """The process that a node runs for its group."""
+    """Return the process that a node runs for its group."""
     (found,) = node.group_processes()
     return found
 
@@ -88,7 +88,7 @@ def has_ended(process: int) -> bool:
         return True
 
 
-def comes_true(condition: Callable[[], bool]) -> bool:
+def eventually(condition: Callable[[], bool]) -> bool:
     ends_at = time.monotonic() + WAIT_TIMEOUT_S
     while not condition():
         if time.monotonic() > ends_at:
@@ -97,40 +97,42 @@ def comes_true(condition: Callable[[], bool]) -> bool:
     return True
 
 
-def present(node: Node) -> list[str]:
-    """The nodes of the group that are there, as a node of the cluster tells."""
+def live_members(node: Node) -> list[str]:
+    """Return the group's live nodes, as a node of the cluster reports them."""
     try:
         return sorted(node.ask("SELECT present_nodes FROM duckraft.groups WHERE group_name = 'g1'")[0][0])
     except Error:
         return []
 
 
-def test_a_group_fails_over_and_comes_back_whatever_fails(cluster: Cluster, visitor: Visitor) -> None:
+def test_a_group_fails_over_and_recovers_after_each_kind_of_failure(
+    cluster: Cluster, visitor: Visitor
+) -> None:
     first = visitor.primary()
     os.kill(process_of_group(cluster[first]), signal.SIGKILL)
     visitor.ask("INSERT INTO t VALUES (1)")
-    assert comes_true(lambda: present(cluster[first]) == ["n1", "n2", "n3"])
+    assert eventually(lambda: live_members(cluster[first]) == ["n1", "n2", "n3"])
 
     second = visitor.primary()
     orphan = process_of_group(cluster[second])
     cluster[second].kill()
     try:
         # It outlives its node by a moment, and would take a statement with it.
-        assert comes_true(lambda: has_ended(orphan))
+        assert eventually(lambda: has_ended(orphan))
         visitor.ask("INSERT INTO t VALUES (2)")
     finally:
         cluster[second].start()  # The other tests need it, and so does a second try of this one.
-    assert comes_true(lambda: present(cluster[second]) == ["n1", "n2", "n3"])
+    assert eventually(lambda: live_members(cluster[second]) == ["n1", "n2", "n3"])
 
     for node in cluster.nodes.values():
         node.kill()
     for node in cluster.nodes.values():
         node.start()
     assert visitor.ask("FROM t ORDER BY a") == [(1,), (2,)]
-    assert comes_true(lambda: present(cluster["n3"]) == ["n1", "n2", "n3"])
+    assert eventually(lambda: live_members(cluster["n3"]) == ["n1", "n2", "n3"])
 
 
-def test_nobody_waits_for_a_primary_that_hangs(cluster: Cluster, visitor: Visitor) -> None:
+def test_a_hung_primary_does_not_block_clients(cluster: Cluster, visitor: Visitor) -> None:
     hanging = process_of_group(cluster[visitor.primary()])
     session = visitor.guest.open_session(Client(), 1.0)
     assert session is not None
@@ -139,7 +141,7 @@ def test_nobody_waits_for_a_primary_that_hangs(cluster: Cluster, visitor: Visito
         with suppress(OperationalError):  # The first statement may be on its way there, and lost with it.
             visitor.ask("CREATE OR REPLACE TABLE other AS SELECT 1 AS a")
         visitor.ask("CREATE OR REPLACE TABLE other AS SELECT 2 AS a")
-        assert comes_true(lambda: visitor.guest.tick() or session.closed)
+        assert eventually(lambda: visitor.guest.tick() or session.closed)
         with pytest.raises(OperationalError, match='the group "g1" is unavailable') as refused:
             session.execute("COMMIT")
         assert (refused.value.sqlstate, refused.value.outcome_known) == ("57P03", True)
@@ -147,7 +149,7 @@ def test_nobody_waits_for_a_primary_that_hangs(cluster: Cluster, visitor: Visito
         os.kill(hanging, signal.SIGCONT)
 
 
-def test_any_node_takes_a_savepoint_before_a_change_over_groups(cluster: Cluster) -> None:
+def test_any_node_takes_a_savepoint_before_a_distributed_write(cluster: Cluster) -> None:
     cluster["n1"].ask("CREATE TABLE spread (a INTEGER PRIMARY KEY) ON GROUPS (g1)")
     for number, node in enumerate(cluster.nodes.values()):
         with connect_remote(node.place.url_for(WAIT_TIMEOUT_S)) as database, database.session() as session:
@@ -167,10 +169,10 @@ def test_a_group_moves_to_another_node_and_is_dropped(cluster: Cluster, visitor:
     other.ask("CREATE TABLE t AS SELECT 7 AS a")
     other.guest.close()
     cluster["n2"].ask("ALTER REPLICATION GROUP g2 ON NODES (n3)")
-    assert comes_true(lambda: len(folders_of(cluster["n1"])) == 1)
+    assert eventually(lambda: len(group_folders(cluster["n1"])) == 1)
     other = Visitor(cluster["n3"], but=visitor)
     assert other.ask("FROM t") == [(7,)]
     other.guest.close()
     cluster["n3"].ask("DROP REPLICATION GROUP g2")
-    assert comes_true(lambda: len(folders_of(cluster["n3"])) == 1)
+    assert eventually(lambda: len(group_folders(cluster["n3"])) == 1)
     assert cluster["n1"].ask("SELECT group_name FROM duckraft.groups") == [("g1",)]

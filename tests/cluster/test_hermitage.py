@@ -1,4 +1,4 @@
-"""The plays of Hermitage see an anomaly where there is one, and call it wrong where its level forbids it."""
+"""The Hermitage runner detects anomalies, and reports those that the isolation level forbids."""
 
 from __future__ import annotations
 
@@ -24,12 +24,12 @@ from .processes import Cluster, alone
         ("INSERT INTO item", "SELECT 1", True),
     ],
 )
-def test_only_who_meets_a_change_or_makes_one_may_wait(other: str, own: str, expected: bool) -> None:
+def test_a_step_may_block_only_if_it_or_another_session_writes(other: str, own: str, expected: bool) -> None:
     assert may_wait([Step("T1", other), Step("T2", own)]) is expected
     assert not may_wait([Step("T2", other), Step("T2", own)])
 
 
-def test_an_anomaly_is_wrong_where_its_level_forbids_it(
+def test_an_anomaly_is_a_violation_if_the_isolation_level_forbids_it(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     with Cluster(tmp_path, 1, alone) as server:

@@ -1,4 +1,4 @@
-"""The inserts: what clients remember, and how an audit compares it with the table."""
+"""Inserting clients record their outcomes, and an audit compares these with the table."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ ACKNOWLEDGED, REFUSED, UNKNOWN = InsertOutcome
 
 @pytest.fixture
 def told() -> Inserts:
-    """Two clients, of which the first was told four things and the second one; never started."""
+    """Return two unstarted clients, the first with four recorded outcomes and the second with one."""
     found = Inserts({"n1": "duckraft://x@127.0.0.1:1", "n2": "duckraft://x@127.0.0.1:2"}, clients=1)
     for client, answers in zip(
         found.clients, ([ACKNOWLEDGED, REFUSED, UNKNOWN, ACKNOWLEDGED], [UNKNOWN]), strict=True
@@ -30,7 +30,9 @@ def told() -> Inserts:
 
 
 @pytest.mark.parametrize("unknown", [[], [(0, 2)], [(0, 2), (1, 0)]])
-def test_what_nobody_knows_may_be_there_or_not(told: Inserts, unknown: list[tuple[int, int]]) -> None:
+def test_an_insert_with_an_unknown_outcome_may_be_present_or_absent(
+    told: Inserts, unknown: list[tuple[int, int]]
+) -> None:
     audit = told.audit([(0, 0), (0, 3), *unknown])
     assert (audit.lost, audit.wrong) == (0, ())
 
@@ -45,14 +47,16 @@ def test_what_nobody_knows_may_be_there_or_not(told: Inserts, unknown: list[tupl
         ([(0, 0), (0, 3), (0, 3)], 0, ["twice: 1 rows are there more than once"]),
     ],
 )
-def test_the_audit_finds_what_is_wrong(
+def test_the_audit_detects_violations(
     told: Inserts, rows: list[tuple[int, int]], lost: int, wrong: list[str]
 ) -> None:
     audit = told.audit(rows)
     assert (audit.lost, list(audit.wrong)) == (lost, wrong)
 
 
-def test_the_first_insert_counts_that_was_sent_after_the_mark_through_these_nodes(told: Inserts) -> None:
+def test_first_acknowledged_counts_only_inserts_after_the_mark_on_the_given_nodes(
+    told: Inserts,
+) -> None:
     assert told.mark() == {0: 4, 1: 1}
     assert told.first_acknowledged({0: 0, 1: 0}, ["n1", "n2"], 1) == 100.0
     assert told.first_acknowledged({0: 1, 1: 0}, ["n1", "n2"], 1) == 103.0
@@ -60,13 +64,17 @@ def test_the_first_insert_counts_that_was_sent_after_the_mark_through_these_node
         told.first_acknowledged({0: 0, 1: 0}, ["n2"], 0.01)
 
 
-def test_waits_and_errors_are_told_of_a_stretch_of_time(told: Inserts) -> None:
+def test_latency_and_errors_are_reported_for_a_time_interval(told: Inserts) -> None:
     assert told.longest_wait_s(100.5, 101.9) == pytest.approx(0.3)
     assert told.longest_wait_s(103.5, 104.0) == 0
-    assert [told.errors(99.0, 100.5), told.errors(100.5, 102.5), told.errors(102.5, 104.0)] == [1, 2, 0]
+    assert [
+        told.errors(99.0, 100.5),
+        told.errors(100.5, 102.5),
+        told.errors(102.5, 104.0),
+    ] == [1, 2, 0]
 
 
-def test_clients_go_on_when_their_server_was_killed(tmp_path: Path) -> None:
+def test_clients_continue_after_their_server_is_killed(tmp_path: Path) -> None:
     with Cluster(tmp_path, 1, alone) as cluster:
         node = cluster["n1"]
         node.ask(inserts.TABLE)

@@ -1,4 +1,4 @@
-"""The relays, between a client and a server that sends back what it gets."""
+"""The relays inject faults between a client and an echo server."""
 
 from __future__ import annotations
 
@@ -21,12 +21,12 @@ LATE_S = 0.1
 
 
 class Echo(socketserver.BaseRequestHandler):
-    """Sends back what it gets. heard: of all connections."""
+    """`Echo` sends back what it receives. `heard` collects the bytes of all connections."""
 
     heard = bytearray()
 
     def handle(self) -> None:
-        """One connection."""
+        """Serve one connection."""
         try:
             while data := self.request.recv(1 << 16):
                 self.heard.extend(data)
@@ -37,20 +37,20 @@ class Echo(socketserver.BaseRequestHandler):
 
 @pytest.fixture
 def heard() -> bytearray:
-    """What has come to the server."""
+    """Return the buffer of bytes that the server has received."""
     return bytearray()
 
 
 @pytest.fixture
 def links() -> Iterator[Links]:
-    """Relays, none yet."""
+    """Yield a `Links` without any relays."""
     with Links() as links:
         yield links
 
 
 @pytest.fixture
 def connect(links: Links, heard: bytearray) -> Iterator[Callable[[], socket.socket]]:
-    """Connects to the server "echo" by a relay."""
+    """Yield a function that connects to the server "echo" through a relay."""
     handler = type("Handler", (Echo,), {"heard": heard})
     connections: list[socket.socket] = []
     with socketserver.ThreadingTCPServer(("127.0.0.1", 0), handler) as server:
@@ -74,7 +74,7 @@ Connect = Callable[[], socket.socket]
 
 
 def receive(connection: socket.socket, size: int) -> bytes:
-    """Exactly so many bytes."""
+    """Receive exactly the given number of bytes."""
     data = b""
     while len(data) < size:
         more = connection.recv(size - len(data))
@@ -83,8 +83,8 @@ def receive(connection: socket.socket, size: int) -> bytes:
     return data
 
 
-def nothing_comes(connection: socket.socket) -> bool:
-    """Whether nothing comes for a while."""
+def stays_silent(connection: socket.socket) -> bool:
+    """Return whether no data arrives for a while."""
     connection.settimeout(LATE_S)
     try:
         connection.recv(1)
@@ -95,7 +95,7 @@ def nothing_comes(connection: socket.socket) -> bool:
     return False
 
 
-def test_everything_arrives_in_order_and_the_end_too(connect: Connect) -> None:
+def test_data_and_eof_arrive_in_order(connect: Connect) -> None:
     data = bytes(range(256)) * 20_000
     connection = connect()
 
@@ -110,7 +110,7 @@ def test_everything_arrives_in_order_and_the_end_too(connect: Connect) -> None:
     sender.join()
 
 
-def test_what_is_cut_off_arrives_when_the_fault_is_over(
+def test_stalled_data_is_delivered_when_the_partition_heals(
     links: Links, connect: Connect, heard: bytearray
 ) -> None:
     connection = connect()
@@ -120,8 +120,8 @@ def test_what_is_cut_off_arrives_when_the_fault_is_over(
     connection.sendall(b"two")
     late = connect()
     late.sendall(b"three")
-    assert nothing_comes(connection)
-    assert nothing_comes(late)
+    assert stays_silent(connection)
+    assert stays_silent(late)
     assert heard == b"one"
     links.heal()
     assert receive(connection, 3) == b"two"
@@ -133,10 +133,10 @@ def test_one_direction_can_be_cut_alone(links: Links, connect: Connect, heard: b
     links.set_fault("echo", CLIENT, Fault(is_held=True))
     connection.sendall(b"heard, not answered")
     until(lambda: heard == b"heard, not answered")
-    assert nothing_comes(connection)
+    assert stays_silent(connection)
 
 
-def test_delay_is_for_each_byte_and_not_for_each_piece(links: Links, connect: Connect) -> None:
+def test_delayed_bytes_arrive_late_and_complete(links: Links, connect: Connect) -> None:
     connection = connect()
     links.set_fault(CLIENT, "echo", Fault(delay_s=LATE_S))
     begun = time.monotonic()
@@ -148,7 +148,7 @@ def test_delay_is_for_each_byte_and_not_for_each_piece(links: Links, connect: Co
     assert receive(connection, 19) == b"x" * 19
 
 
-def test_speed_is_limited(links: Links, connect: Connect) -> None:
+def test_bandwidth_is_limited(links: Links, connect: Connect) -> None:
     connection = connect()
     links.set_fault(CLIENT, "echo", Fault(bytes_per_s=1_000_000))
     begun = time.monotonic()
@@ -159,7 +159,7 @@ def test_speed_is_limited(links: Links, connect: Connect) -> None:
     assert time.monotonic() - begun >= 0.2
 
 
-def test_hanging_up_resets_connections_and_new_ones_can_be_made(links: Links, connect: Connect) -> None:
+def test_terminate_resets_connections_and_still_accepts_new_ones(links: Links, connect: Connect) -> None:
     connection = connect()
     connection.sendall(b"one")
     assert receive(connection, 3) == b"one"
@@ -185,19 +185,19 @@ def test_an_answer_can_be_lost_after_its_request_has_arrived(
     assert heard == b"COMMIT" * 2
 
 
-def test_nothing_follows_what_an_action_has_cut(links: Links, connect: Connect, heard: bytearray) -> None:
+def test_no_bytes_pass_after_a_triggered_partition(links: Links, connect: Connect, heard: bytearray) -> None:
     done = links.after(b"b", 1, links.cut)
     connection = connect()
     connection.sendall(b"abc")
     assert done.wait(30)
     until(lambda: heard == b"ab")
-    assert nothing_comes(connection)
+    assert stays_silent(connection)
     assert heard == b"ab"
     links.heal()
     assert receive(connection, 3) == b"abc"
 
 
-def test_who_connects_to_nobody_is_reset(links: Links) -> None:
+def test_a_connection_is_reset_if_its_target_is_not_listening(links: Links) -> None:
     def reach(address: str) -> None:
         host, _, port = address.rpartition(":")
         with socket.create_connection((host, int(port)), 30) as connection:
@@ -210,7 +210,7 @@ def test_who_connects_to_nobody_is_reset(links: Links) -> None:
             reach(address)
 
 
-def test_connections_that_come_while_the_relays_close_are_closed() -> None:
+def test_connections_accepted_during_shutdown_are_closed() -> None:
     with socket.create_server(("127.0.0.1", 0)) as listener:
         for _ in range(50):
             with Links() as links:

@@ -1,4 +1,4 @@
-"""Locks with a time to live, which no failover ends."""
+"""Locks with a TTL survive a failover."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Materialized views and TTLs of local and distributed tables, through a replica and across a failover."""
+"""Materialized views and TTLs of local and distributed tables work through a replica and across a failover."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ _TOTALS = "SELECT count(*) AS n, max(id) AS last FROM t"
 _INSERT = "INSERT INTO t SELECT range FROM range({}, {})"
 
 
-def test_jobs_go_on_at_the_next_primary(tmp_path):
+def test_background_jobs_continue_on_the_new_primary(tmp_path):
     with operated_cluster(tmp_path, 4, failure_timeout="2s") as operator:
         primary = operator.cluster.primary()
         other = next(one for one in operator.cluster.nodes.values() if one is not primary)

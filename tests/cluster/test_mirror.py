@@ -13,7 +13,7 @@ from .processes import alone, node
 
 
 @pytest.mark.parametrize("nodes", [1, 4], ids=["one server", "two groups"])
-def test_each_transaction_arrives_once_and_whole(tmp_path, nodes):
+def test_each_transaction_is_mirrored_atomically_and_exactly_once(tmp_path, nodes):
     def program(place):
         return [*(alone if nodes == 1 else node)(place), "--allow-files"]
 

@@ -1,4 +1,4 @@
-"""Faults reach the processes and links of groups: only then does a group elect another primary."""
+"""Injected faults reach the processes and links of groups, as the election of a new primary shows."""
 
 from __future__ import annotations
 
@@ -11,16 +11,16 @@ from .nemesis import Fault, heal_fault, inject_fault
 from .processes import Cluster, Node
 
 
-def primary_by(node: Node) -> str | None:
-    """That of the one group, as a node tells."""
+def primary_reported_by(node: Node) -> str | None:
+    """Return the primary of the only group, as a node reports it."""
     return node.ask("SELECT primary_node FROM duckraft.groups")[0][0]
 
 
-def test_groups_begin_at_nodes_that_are_evenly_apart() -> None:
+def test_the_first_nodes_of_groups_are_evenly_spaced() -> None:
     assert group_layout(list("abcdef"), 3, 3) == {"g1": list("abc"), "g2": list("cde"), "g3": list("efa")}
 
 
-def test_a_group_loses_its_primary_by_each_fault(tmp_path: Path) -> None:
+def test_each_fault_causes_a_group_failover(tmp_path: Path) -> None:
     with Cluster(tmp_path, relayed=True) as cluster:
         groups = Groups(cluster, 1)
         for fault, is_alone in ((Fault.CUT, False), (Fault.PAUSE, False), (Fault.KILL, True)):
@@ -30,7 +30,7 @@ def test_a_group_loses_its_primary_by_each_fault(tmp_path: Path) -> None:
             inject_fault(cluster, struck, fault, process)
             try:
                 if process is None:
-                    until(lambda one=other, old=struck.name: primary_by(one) not in (None, old))
+                    until(lambda one=other, old=struck.name: primary_reported_by(one) not in (None, old))
                 else:
                     until(lambda node=struck, old=process: old not in node.group_processes())
             finally:

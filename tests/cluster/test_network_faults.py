@@ -1,4 +1,4 @@
-"""Faults and triggers, without a network."""
+"""Faults and triggers are tested without a network."""
 
 from __future__ import annotations
 
@@ -10,8 +10,8 @@ from .network_faults import ANY, Direction, Fault, NetworkFaults, Trigger
 THERE = Direction("n1", "n2")
 
 
-def flow(ways: NetworkFaults, pieces: list[bytes], log: list[bytes]) -> None:
-    """Let pieces go there, as a relay does. log: what has arrived, for actions to look at."""
+def relay_chunks(ways: NetworkFaults, pieces: list[bytes], log: list[bytes]) -> None:
+    """Forward chunks as a relay does, appending the delivered bytes to `log` for actions to inspect."""
     sent = b""
     for piece in pieces:
         rest = piece
@@ -23,7 +23,7 @@ def flow(ways: NetworkFaults, pieces: list[bytes], log: list[bytes]) -> None:
                 ways.count(trigger, THERE)
 
 
-def test_a_fault_holds_on_its_way_only_and_of_several_the_worst_counts() -> None:
+def test_a_fault_applies_only_to_its_direction_and_the_worst_fault_wins() -> None:
     ways = NetworkFaults()
     ways.faults = {
         Direction("n1", ANY): Fault(delay_s=1.0, bytes_per_s=50.0),
@@ -42,7 +42,7 @@ def test_a_fault_holds_on_its_way_only_and_of_several_the_worst_counts() -> None
     st.integers(1, 4),
     st.booleans(),
 )
-def test_an_action_comes_at_its_place_however_the_stream_is_cut(
+def test_a_trigger_fires_at_its_offset_however_the_stream_is_chunked(
     words: list[bytes], sizes: list[int], count: int, lets_through: bool
 ) -> None:
     text, pieces, at = b"".join(words), [], 0
@@ -60,7 +60,7 @@ def test_an_action_comes_at_its_place_however_the_stream_is_cut(
         Trigger(THERE, b"BEGIN", 1, lambda *_: None, lets_through=True),
         Trigger(THERE.back, b"COMMIT", 1, lambda *_: seen.append(b"the other way"), lets_through=True),
     ]
-    flow(ways, pieces, log)
+    relay_chunks(ways, pieces, log)
     assert b"".join(log) == text
     before = text.split(b"COMMIT")[:count]
     if text.count(b"COMMIT") < count:
@@ -78,12 +78,12 @@ def test_an_action_comes_at_its_place_however_the_stream_is_cut(
         ]
 
 
-def test_two_actions_at_one_place_both_happen() -> None:
+def test_two_triggers_at_the_same_offset_both_fire() -> None:
     ways, done = NetworkFaults(), list[str]()
     ways.triggers = [
         Trigger(THERE, b"ab", 1, lambda *_: done.append("one"), lets_through=True),
         Trigger(THERE, b"b", 1, lambda *_: done.append("other"), lets_through=True),
         Trigger(THERE, b"cd", 1, lambda *_: done.append("third"), lets_through=False),
     ]
-    flow(ways, [b"abcd"], [])
+    relay_chunks(ways, [b"abcd"], [])
     assert done == ["one", "other", "third"]

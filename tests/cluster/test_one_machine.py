@@ -1,4 +1,4 @@
-"""`cluster up --groups`: one port for all nodes, cancel requests at any node, and clients that go to the owners."""
+"""With `cluster up --groups`, all nodes share a port and accept cancel requests, and clients route to shard owners."""
 
 from __future__ import annotations
 
@@ -83,7 +83,7 @@ def session(nodes):
 
 @pytest.fixture
 def loader(nodes):
-    """A connection to the second node, with the empty table `s`."""
+    """Yield a connection to the second node, with the empty table `s`."""
     with duckraft.connect(url(nodes[1])) as connection:
         connection.execute(
             "CREATE OR REPLACE TABLE s (k INTEGER PRIMARY KEY, v VARCHAR DEFAULT 'none') SHARD BY HASH (k)"
@@ -105,7 +105,7 @@ def wait_for_lock(admin):
     assert until(lambda: admin.execute("FROM duckraft.locks WHERE NOT granted").fetchall(), 30)
 
 
-def test_one_port_leads_to_all_nodes_which_divide_the_machine(nodes, admin):
+def test_nodes_share_one_port_and_divide_the_machine_resources(nodes, admin):
     seen = set()
 
     def has_seen_both():
@@ -157,7 +157,7 @@ def test_another_node_passes_on_a_cancel_request_with_the_right_secret(nodes, ad
 
 
 class Login:
-    """A PostgreSQL client that shows its cancel key, which libpq hides."""
+    """This PostgreSQL client exposes its cancel key, which libpq hides."""
 
     def __init__(self, node):
         from scramp import ScramClient
@@ -218,7 +218,7 @@ def test_repeated_statements_go_to_the_owner_of_their_key(nodes, session, admin)
         "SELECT pg_advisory_lock(1)",
     ],
 )
-def test_a_session_with_state_keeps_its_statements(session, sql):
+def test_statements_of_a_stateful_session_are_not_routed_to_owners(session, sql):
     assert direct_keys(session)
     session.execute(sql)
     assert direct_keys(session) == []
@@ -257,7 +257,7 @@ def test_a_statement_that_waits_at_its_owner_can_be_canceled(session, admin):
 
 
 @pytest.mark.parametrize("sql", [READ, WRITE])
-def test_only_a_read_is_repeated_when_its_owner_falls_silent(session, admin, sql):
+def test_only_a_read_is_retried_when_its_owner_stops_responding(session, admin, sql):
     key = direct_keys(session, sql)[:1]
     before = admin.execute(READ, key).fetchall()
     session.set_aside()

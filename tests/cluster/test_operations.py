@@ -1,4 +1,4 @@
-"""Routine operations on real nodes, with and without groups, while a bank's clients use every node."""
+"""Routine operations run on real nodes, with and without groups, while a bank's clients use every node."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ def test_ddl_ends_everywhere_after_a_kill_at_any_step(operator):
     assert bank.wrong() == []
 
 
-def test_what_is_refused_leaves_the_cluster_as_it_was(tmp_path):
+def test_a_rejected_operation_leaves_the_cluster_unchanged(tmp_path):
     with operated_cluster(tmp_path, 3, failure_timeout="2s") as operator:
         operator.ask("FAILOVER TO n1")
         for name in ("n2", "n3"):

@@ -1,4 +1,4 @@
-"""Partitions and sinks in a cluster: one moment on all nodes and in all groups, whoever writes and whoever is lost."""
+"""Partitions and sinks use one consistent snapshot across nodes and groups, despite writes and node failures."""
 
 from __future__ import annotations
 
@@ -37,8 +37,8 @@ def connect(node):
     return duckraft.connect(node.place.url_for(WAIT_TIMEOUT_S))
 
 
-def patiently(run):
-    """What it returns once the cluster has got over what was done to it."""
+def with_retries(run):
+    """Retry a call until the cluster has recovered, and return its result."""
     ends_s = time.monotonic() + WAIT_TIMEOUT_S
     while True:
         try:
@@ -49,10 +49,10 @@ def patiently(run):
 
 
 def from_all_nodes(connection, sql):
-    """Partitions of which three nodes have the first: one that was slow is soon asked again."""
+    """Return partitions whose first is available on all three nodes, retrying if a slow node was left out."""
     ends_s = time.monotonic() + WAIT_TIMEOUT_S
     while True:
-        parts = patiently(lambda: connection.partitions(sql))
+        parts = with_retries(lambda: connection.partitions(sql))
         if len({road.address for road in parts[0]._roads} - {None}) == 3:
             return parts
         parts.close()
@@ -66,14 +66,14 @@ def read(parts):
 
 
 @contextmanager
-def counting_up(node, table):
+def incrementing_rows(node, table):
     """While the block runs, each transaction adds one to all rows."""
     over = threading.Event()
 
     def count():
         with connect(node) as connection:
             while not over.is_set():
-                patiently(lambda: connection.execute(f"UPDATE {table} SET n = n + 1"))
+                with_retries(lambda: connection.execute(f"UPDATE {table} SET n = n + 1"))
 
     thread = threading.Thread(target=count)
     thread.start()
@@ -85,8 +85,8 @@ def counting_up(node, table):
 
 
 @pytest.mark.parametrize("table", PLACES)
-def test_every_node_shows_the_same_moment_while_all_rows_change(cluster, table):
-    with counting_up(cluster["n1"], table):
+def test_all_nodes_read_one_snapshot_during_concurrent_updates(cluster, table):
+    with incrementing_rows(cluster["n1"], table):
         for node in cluster.nodes.values():
             with connect(node) as connection:
                 [(before,)] = connection.execute(f"SELECT min(n) FROM {table}").fetchall()
@@ -112,7 +112,7 @@ def test_the_nodes_share_the_work(cluster):
 
 
 @pytest.mark.parametrize("table", PLACES)
-def test_a_sink_on_any_node(cluster, table):
+def test_a_sink_works_on_any_node(cluster, table):
     for node in cluster.nodes.values():
         with connect(node) as connection, connection.partitions(f"FROM {table}") as parts:
             connection.execute(f"DELETE FROM {table}_copy")
@@ -125,7 +125,7 @@ def test_a_sink_on_any_node(cluster, table):
             assert connection.execute(f"SELECT count(n) FROM {table}_copy").fetchall() == [(ACCOUNTS,)]
 
 
-def test_a_node_that_is_lost_fails_no_part(cluster):
+def test_all_partitions_stay_readable_after_a_node_is_killed(cluster):
     with connect(cluster["n1"]) as connection:
         opened = {table: from_all_nodes(connection, f"FROM {table}") for table in PLACES}
         before = {table: read(parts) for table, parts in opened.items()}
@@ -135,7 +135,7 @@ def test_a_node_that_is_lost_fails_no_part(cluster):
         try:
             for table, parts in opened.items():
                 assert read(parts) == before[table]
-                later = patiently(lambda table=table: connection.partitions(f"FROM {table}"))
+                later = with_retries(lambda table=table: connection.partitions(f"FROM {table}"))
                 assert list(read(later)) == [n + 1 for n in before[table]]
         finally:
             cluster["n3"].start()
@@ -149,7 +149,7 @@ def test_a_node_that_hangs_is_left_out(cluster):
     with connect(cluster["n1"]) as connection:
         hanging.pause()
         try:
-            parts = patiently(lambda: connection.partitions("FROM at_home"))
+            parts = with_retries(lambda: connection.partitions("FROM at_home"))
             assert hanging.name not in {part.node for part in parts}
             assert len(read(parts)) == 1
         finally:

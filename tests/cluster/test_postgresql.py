@@ -1,4 +1,4 @@
-"""What PostgreSQL's tools write, at a node that is not the primary."""
+"""Statements from PostgreSQL tools work on a node that is not the primary."""
 
 from __future__ import annotations
 

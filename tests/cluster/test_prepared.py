@@ -1,4 +1,4 @@
-"""Transactions prepared by name, when the node is killed that keeps their locks."""
+"""Prepared transactions survive a kill of the node that holds their locks."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Real processes: servers without a cluster stand in for nodes where these would make no difference."""
+"""Process control is tested on standalone servers, where cluster nodes would behave the same."""
 
 from __future__ import annotations
 
@@ -15,23 +15,23 @@ from .processes import WAIT_TIMEOUT_S, Cluster, alone, find_bugs
 
 @pytest.fixture
 def cluster(tmp_path: Path) -> Iterator[Cluster]:
-    """One server."""
+    """Yield one standalone server."""
     with Cluster(tmp_path, 1, alone) as cluster:
         yield cluster
 
 
-def is_there(process_id: int) -> bool:
-    """Whether the process has not ended."""
+def is_running(process_id: int) -> bool:
+    """Return whether the process is still running."""
     return Path(f"/proc/{process_id}").exists()
 
 
-def test_a_node_that_was_killed_comes_back_at_its_address_with_its_data(cluster: Cluster) -> None:
+def test_a_killed_node_restarts_with_its_address_and_data(cluster: Cluster) -> None:
     node = cluster["n1"]
     node.ask("CREATE TABLE t AS SELECT 7 AS i")
     first = node.process_id
     assert first is not None
     node.kill()
-    assert not is_there(first)
+    assert not is_running(first)
     with pytest.raises(OperationalError):
         node.ask("FROM t")
     node.start()
@@ -42,7 +42,7 @@ def test_a_node_that_was_killed_comes_back_at_its_address_with_its_data(cluster:
     assert cluster.bugs() == []
 
 
-def test_a_paused_node_answers_when_it_goes_on(cluster: Cluster) -> None:
+def test_a_paused_node_responds_after_it_resumes(cluster: Cluster) -> None:
     node = cluster["n1"]
     with connect_remote(node.place.url_for(WAIT_TIMEOUT_S)) as database, database.session() as session:
         node.pause()
@@ -55,7 +55,7 @@ def test_a_paused_node_answers_when_it_goes_on(cluster: Cluster) -> None:
     node.pause()  # And so it is killed when the test ends.
 
 
-def test_bugs_are_found_in_logs_of_many_lines_and_of_one() -> None:
+def test_bugs_are_found_in_multiline_and_single_line_logs() -> None:
     log = """\
 2026-12-18 INFO duckraft.serve: all is well
 Traceback (most recent call last):

@@ -1,4 +1,4 @@
-"""DuckDBs that are attached to a replica: tables of the home database and over groups, and a primary that is lost."""
+"""DuckDB clients attached to a replica use local and distributed tables, and survive a failover."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ def _port(one: Node) -> int:
     return int(address.rpartition(":")[2])
 
 
-def test_clients_of_a_replica_read_and_change_and_keep_their_sessions_in_a_failover(tmp_path: Path) -> None:
+def test_clients_of_a_replica_read_write_and_keep_their_sessions_across_a_failover(tmp_path: Path) -> None:
     with RealDuckDB() as duck, Cluster(tmp_path, 3, _with_quack, failure_timeout="5s") as cluster:
         primary = cluster.primary()
         replica, other = (one for one in cluster.nodes.values() if one is not primary)

@@ -1,4 +1,4 @@
-"""Queries that several processes read: the same answers, whoever is asked, and whoever is killed meanwhile."""
+"""Queries that scan on several nodes give the same results on any coordinator, even if a node is killed."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ QUERY = "SELECT g, count(*), sum(k), max(name) FROM t GROUP BY g ORDER BY g"
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    """Three nodes with a table `t` of 100000 rows."""
+    """Yield three nodes with a table `t` of 100,000 rows."""
     with Cluster(tmp_path_factory.mktemp("cluster")) as cluster:
         cluster["n1"].ask(
             "CREATE TABLE t SHARD BY HASH (k) AS"
@@ -34,13 +34,13 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 
 
 def explained(session: RemoteSession) -> list[dict[str, Any]]:
-    """The shards that the query reads, and who reads them."""
+    """Return the shards that a query scans, and the nodes that scan them."""
     told = session.execute(f"EXPLAIN (ANALYZE, FORMAT json) {QUERY}").fetchall()[0][0]
     found: list[dict[str, Any]] = json.loads(told)["fragments"][0]["shards"]
     return found
 
 
-def test_every_node_reads_for_the_one_that_was_asked(cluster: Cluster) -> None:
+def test_every_node_scans_for_the_coordinator(cluster: Cluster) -> None:
     for node in cluster.nodes.values():
         with connect_remote(node.place.url_for(WAIT_TIMEOUT_S)) as database, database.session() as session:
             expected = session.execute(QUERY).fetchall()

@@ -14,7 +14,7 @@ from .processes import WAIT_TIMEOUT_S, Cluster
 ROWS = 5_000
 
 
-def test_into_groups_and_back_without_an_error(tmp_path: Path) -> None:
+def test_resharding_into_groups_and_back_causes_no_errors(tmp_path: Path) -> None:
     with Cluster(tmp_path, 2, failure_timeout="10s") as cluster:
         first, second = cluster.nodes.values()
         first.ask("CREATE REPLICATION GROUP east ON NODES (n1)")

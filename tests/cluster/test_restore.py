@@ -45,11 +45,11 @@ def groups_of(node: Node) -> list[Row]:
     )
 
 
-def test_moments_of_a_bank_whose_primary_fails_while_the_store_is_away(tmp_path: Path) -> None:
+def test_point_in_time_recovery_after_a_failover_during_an_archive_outage(tmp_path: Path) -> None:
     assert moments.run(tmp_path, moments.Settings(6, pause_s=1.0), print) == []
 
 
-def test_groups_come_back_as_of_one_moment_on_other_nodes(tmp_path: Path) -> None:
+def test_groups_are_restored_to_a_consistent_snapshot_on_other_nodes(tmp_path: Path) -> None:
     archive, restored = tmp_path / "archive", tmp_path / "restored"
     with cluster_in(tmp_path / "old", 1) as old:
         node = old["n1"]
@@ -66,7 +66,7 @@ def test_groups_come_back_as_of_one_moment_on_other_nodes(tmp_path: Path) -> Non
         node.ask("DELETE FROM t WHERE id = 7")
 
         def has_the_last_commit() -> bool:
-            """One group and the cluster itself are idle, and must say so for the sake of the other."""
+            """One group and the metadata group are idle, and must report that so that the other can be restored."""
             return (
                 min({one.group: one.until_us for one in duckraft.list_backups(archive)}.values()) > before_us
             )
@@ -154,7 +154,7 @@ def test_a_group_that_cannot_archive_shows_in_the_status_and_in_a_restore(tmp_pa
         assert not (tmp_path / "restored").exists()
 
 
-def test_users_grants_alerts_and_settings_come_back_by_the_command_line(tmp_path: Path) -> None:
+def test_the_command_line_restores_users_grants_alerts_and_settings(tmp_path: Path) -> None:
     archive, restored, new = (str(tmp_path / name) for name in ("archive", "restored", "new"))
     with cluster_in(tmp_path / "old", 1) as old:
         for sql in (

@@ -1,4 +1,4 @@
-"""A cluster that follows another one by its archive, loses its primary, and takes the other's place."""
+"""A standby cluster follows its source's archive, survives a failover, and replaces the source."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ _COUNT = "SELECT count(*) FROM events"
 
 
 def _trusting(place: NodeConfig) -> list[str]:
-    """A node whose clients may do what superusers may."""
+    """Return the arguments for a node whose clients have superuser privileges."""
     return [*node(place), "--allow-files"]
 
 
@@ -38,7 +38,7 @@ def until(condition: Callable[[], object]) -> None:
 
 
 def transfer(source: Node, is_over: threading.Event) -> None:
-    """Each transfer leaves an event, and now and then a column comes and goes."""
+    """Run transfers that each record an event, and occasionally add and drop a column."""
     chance = random.Random(1)
     with connect_remote(source.place.url_for(WAIT_TIMEOUT_S)) as database, database.session() as session:
         for number in itertools.takewhile(lambda _: not is_over.wait(0.02), itertools.count()):
@@ -61,8 +61,8 @@ def connect_for(where: Node, wanted: str) -> psycopg.Connection[tuple[object, ..
     )
 
 
-def goes_on(reader: Node) -> None:
-    """Wait until a node shows more transfers, and see that the sum is right meanwhile."""
+def wait_for_progress(reader: Node) -> None:
+    """Wait until a node shows more transfers, checking the sum meanwhile."""
     ((before,),) = reader.ask(_COUNT)
 
     def has_more() -> bool:
@@ -73,7 +73,7 @@ def goes_on(reader: Node) -> None:
     until(has_more)
 
 
-def test_a_standby_follows_across_its_failover_and_takes_over_when_the_source_burns(tmp_path: Path) -> None:
+def test_a_standby_follows_across_its_failover_and_takes_over_when_the_source_is_lost(tmp_path: Path) -> None:
     first, second, seed = tmp_path / "first", tmp_path / "second", tmp_path / "seed"
     first.mkdir()
     second.mkdir()
@@ -97,13 +97,13 @@ def test_a_standby_follows_across_its_failover_and_takes_over_when_the_source_bu
             try:
                 lost = standby.primary()
                 others = [each for each in standby.nodes.values() if each is not lost]
-                goes_on(others[0])
+                wait_for_progress(others[0])
                 with pytest.raises(Error, match="cannot write to a standby"):
                     others[0].ask("DELETE FROM events")
                 lost.kill()
                 standby.primary()
                 for each in others:
-                    goes_on(each)
+                    wait_for_progress(each)
                 lost.start()
             finally:
                 is_over.set()

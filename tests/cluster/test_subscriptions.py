@@ -1,4 +1,4 @@
-"""Subscriptions in a cluster: on the primary and on another node, across a failover."""
+"""Subscriptions work on the primary and on another node, and across a failover."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ def transfer(url, stop):
 
 
 def follow(subscription, accounts, count):
-    """Apply transactions until so many were counted."""
+    """Apply transactions until the counter reaches the given value."""
     ends_s = time.monotonic() + 2 * WAIT_TIMEOUT_S
     while accounts[0] < count:
         assert time.monotonic() < ends_s
@@ -44,7 +44,7 @@ def follow(subscription, accounts, count):
         assert sum(accounts.values()) == accounts[0]
 
 
-def test_each_transaction_comes_once_whichever_node_is_lost(tmp_path):
+def test_each_transaction_is_delivered_once_whichever_node_fails(tmp_path):
     with Cluster(tmp_path, 3, with_files, failure_timeout="3s") as cluster, ExitStack() as stack:
         primary = cluster.primary()
         other, third = (cluster[name] for name in ("n1", "n2", "n3") if name != primary.name)
@@ -78,7 +78,7 @@ def test_each_transaction_comes_once_whichever_node_is_lost(tmp_path):
         assert cluster.bugs() == []
 
 
-def test_distributed_transactions_come_whole_across_a_failover_and_a_move(tmp_path):
+def test_distributed_transactions_are_delivered_atomically_across_a_failover_and_a_move(tmp_path):
     with (
         operated_cluster(tmp_path, 4, with_files, crashes=False, failure_timeout="3s") as operator,
         ExitStack() as stack,

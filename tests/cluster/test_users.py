@@ -1,4 +1,4 @@
-"""Users on all nodes: how many sessions one may have, and that these end with it, wherever they are."""
+"""A user's session limit applies across all nodes, and dropping the user ends its sessions on all of them."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from .processes import WAIT_TIMEOUT_S, Cluster, Node, node
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    """Three nodes with a superuser `ada` and a table."""
+    """Yield three nodes with a superuser `ada` and a table."""
     # Whoever may use files may make the first superuser.
     with Cluster(
         tmp_path_factory.mktemp("cluster"), program=lambda place: [*node(place), "--allow-files"]
@@ -30,7 +30,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 
 
 def connect(where: Node, user: str) -> psycopg.Connection[tuple[object, ...]]:
-    """A client there, once the node knows the user."""
+    """Connect to a node, waiting until it knows the user."""
     host, _, port = where.place.postgres.rpartition(":")
     ends_at = time.monotonic() + WAIT_TIMEOUT_S
     while True:
@@ -44,7 +44,7 @@ def connect(where: Node, user: str) -> psycopg.Connection[tuple[object, ...]]:
         time.sleep(1.0)
 
 
-def test_a_user_has_so_many_sessions_on_all_nodes_together(cluster: Cluster) -> None:
+def test_the_session_limit_of_a_user_applies_across_all_nodes(cluster: Cluster) -> None:
     with ExitStack() as open_ones:
         admin = open_ones.enter_context(connect(cluster["n1"], "ada"))
         admin.execute("CREATE USER bob PASSWORD 'bob' CONNECTION LIMIT 2")

@@ -1,4 +1,4 @@
-"""Short runs of the workloads on a cluster of three, while its nodes are killed, paused and cut off."""
+"""The workloads run briefly on three nodes that are killed, paused and partitioned."""
 
 from __future__ import annotations
 
@@ -23,24 +23,24 @@ FAULTS = tuple(fault for fault in Fault if fault is not Fault.FILL or can_mount(
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    """Three nodes; every workload has tables of its own."""
+    """Yield three nodes. Each workload has its own tables."""
     folder = tmp_path_factory.mktemp("cluster")
     with Cluster(folder, relayed=True, small_disks=Fault.FILL in FAULTS) as cluster:
         yield cluster
 
 
-def wrong_with(workload: str, cluster: Cluster, faults: Sequence[Fault]) -> list[str]:
+def find_violations(workload: str, cluster: Cluster, faults: Sequence[Fault]) -> list[str]:
     stage = WorkloadContext(cluster, Groups(cluster), SECONDS, 1)
     return run(stage, [workload], Nemesis(cluster, stage.groups, faults, 1), print) + cluster.bugs()
 
 
 @pytest.mark.parametrize("workload", sorted(WORKLOADS))
-def test_a_cluster_keeps_its_promises_while_its_nodes_fail(workload: str, cluster: Cluster) -> None:
-    assert wrong_with(workload, cluster, FAULTS) == []
+def test_workload_invariants_hold_while_nodes_fail(workload: str, cluster: Cluster) -> None:
+    assert find_violations(workload, cluster, FAULTS) == []
 
 
 def fill_logs(node: Node) -> Error:
-    """Use up the space that logs have set aside; what ended that."""
+    """Insert until the logs' preallocated space is exhausted, and return the resulting error."""
     deadline = time.monotonic() + WAIT_TIMEOUT_S
     while time.monotonic() < deadline:
         try:
@@ -51,7 +51,7 @@ def fill_logs(node: Node) -> Error:
 
 
 @pytest.mark.skipif(Fault.FILL not in FAULTS, reason="this system does not let us mount")
-def test_changes_are_refused_while_most_disks_are_full_and_reads_and_then_changes_go_on(
+def test_a_majority_of_full_disks_rejects_writes_but_not_reads_until_space_is_freed(
     cluster: Cluster,
 ) -> None:
     node = cluster.primary()
@@ -75,6 +75,6 @@ def test_changes_are_refused_while_most_disks_are_full_and_reads_and_then_change
     assert cluster.bugs() == []
 
 
-def test_a_server_without_a_cluster_keeps_its_promises_while_it_is_killed(tmp_path: Path) -> None:
+def test_workload_invariants_hold_while_a_standalone_server_is_killed(tmp_path: Path) -> None:
     with Cluster(tmp_path, 1, alone) as server:
-        assert wrong_with("bank", server, [Fault.KILL]) == []
+        assert find_violations("bank", server, [Fault.KILL]) == []

@@ -1,4 +1,4 @@
-"""This module defines the workloads that run on a cluster while its nodes fail, and their invariants.
+"""Workloads run on a cluster while its nodes fail, and check their invariants.
 
 Several can run concurrently under the same faults. Each has its own tables, which are distributed over all replication
 groups if there are any.

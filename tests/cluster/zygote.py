@@ -1,4 +1,4 @@
-"""This module forks test nodes from a process that has imported duckraft, which saves two CPU seconds per node.
+"""Test nodes are forked from a zygote process that has imported duckraft, which saves two CPU seconds per node.
 
 The zygote is the nodes' parent, so it reaps them on request. It has no threads, and exits when its standard input
 closes. Benchmarks start real programs instead, as do the tests of the shell and of small disks.

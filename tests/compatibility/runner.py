@@ -1,4 +1,4 @@
-"""This module runs a file of statements on plain DuckDB and on a sharded database, through their Python clients.
+"""A file of statements runs on plain DuckDB and on a sharded database, through their Python clients.
 
 Each line is passed to one `execute` call, and an indented line continues the previous one. There are also:
 

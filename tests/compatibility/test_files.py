@@ -1,4 +1,4 @@
-"""The files in the manner of DuckDB's tests run whole, but for those of which it is said here why not."""
+"""The SQL files in the style of DuckDB's tests pass, except those listed here with a reason."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ NOT_WHOLE = {
 
 @pytest.mark.sql
 @pytest.mark.parametrize("path", [path for path in FILES if not restarts(path)], ids=lambda path: path.stem)
-def test_a_file_runs_whole(path: Path, tmp_path: Path, configuration: Configuration) -> None:
+def test_a_sql_file_passes(path: Path, tmp_path: Path, configuration: Configuration) -> None:
     # Not a shared database: these scripts leave state of every kind, which changed the outcome of later ones.
     with closing(Deployment(configuration)) as deployment:
         check(path, first_difference(path, tmp_path, database=deployment.database))
@@ -31,7 +31,7 @@ def test_a_file_runs_whole(path: Path, tmp_path: Path, configuration: Configurat
 
 @pytest.mark.quick_cases(1)
 @pytest.mark.parametrize("path", list(filter(restarts, FILES)), ids=lambda path: path.stem)
-def test_a_file_with_restarts_runs_whole(path: Path, tmp_path: Path) -> None:
+def test_a_sql_file_with_restarts_passes(path: Path, tmp_path: Path) -> None:
     check(path, first_difference(path, tmp_path))
 
 
@@ -43,12 +43,12 @@ def check(path: Path, found: str | None) -> None:
 
 
 @pytest.mark.parametrize("text", ["FROM nosuch\n", "error: SELECT 1\n"])
-def test_a_file_of_which_duckdb_does_something_else_is_no_result(tmp_path: Path, text: str) -> None:
+def test_a_file_is_invalid_if_duckdb_does_not_behave_as_it_expects(tmp_path: Path, text: str) -> None:
     (tmp_path / "bad.sql").write_text(text)
     with pytest.raises(BadFileError):
         first_difference(tmp_path / "bad.sql", tmp_path)
 
 
-def test_other_rows_are_a_difference(tmp_path: Path) -> None:
+def test_different_rows_are_reported(tmp_path: Path) -> None:
     (tmp_path / "chance.sql").write_text("ok: SELECT uuid()\n# Not this one.\nSELECT\n  uuid()\n")
     assert (first_difference(tmp_path / "chance.sql", tmp_path) or "").startswith("chance.sql:3: ")

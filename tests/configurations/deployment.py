@@ -1,7 +1,7 @@
-"""A database in one of the three configurations, which one test can leave to the next.
+"""A deployment is a database in one of the three configurations, which successive tests can reuse.
 
-Promises: `recycle` returns True only if the catalog, the rows, the sequences and the global settings are as the fill
-left them, or those of a new database. Statistics and caches survive, so a test that inspects them must not share.
+`recycle` returns True only if the catalog, rows, sequences and global settings are as the fill left them, or those of a
+new database. Statistics and caches survive, so a test that inspects them must not share a database.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ _GROUPS = ("g1", "g2")
 
 
 class Configuration(StrEnum):
-    """How a test reaches its tables."""
+    """A configuration determines how a test reaches its tables."""
 
     EMBEDDED = "embedded"
     SERVER = "server"
@@ -45,7 +45,7 @@ class Configuration(StrEnum):
 
 
 class ServedDatabase:
-    """Stands in for a `Database`: its sessions go through a server, and its state can still be inspected."""
+    """This stand-in for a `Database` opens sessions through a server, but its state can still be inspected."""
 
     def __init__(self, engine: Database, url: str) -> None:
         self.gateway = engine.gateway
@@ -57,7 +57,7 @@ class ServedDatabase:
         return self.gateway.catalog
 
     def session(self) -> RemoteSession:
-        """A session that, like an embedded one, has a `name` and stays open until it is closed."""
+        """Open a session that, like an embedded one, has a `name` and stays open until it is closed."""
         database = self._connections.enter_context(connect_remote(self._url))
         session = self._connections.enter_context(database.session())
         members = self.gateway.sessions.members()
@@ -70,7 +70,7 @@ class ServedDatabase:
 
 
 class Deployment:
-    """In memory, until `close`. engine: the database that has the catalog. database: what a test opens sessions on."""
+    """A deployment is in memory until `close`. `engine` has the catalog, and tests open sessions on `database`."""
 
     def __init__(self, configuration: Configuration, fill: Fill | None = None, shards: int = SHARDS) -> None:
         self._fill = fill
@@ -118,7 +118,7 @@ class Deployment:
         self._resources.close()
 
     def _end_sessions(self) -> None:
-        """Close those that a test has opened, which rolls their transactions back and releases their locks."""
+        """Close the sessions that a test has opened, which rolls back their transactions and releases their locks."""
         if isinstance(self.database, ServedDatabase):
             self.database.disconnect()
             until(lambda: not self.engine.gateway.sessions.members())
@@ -130,7 +130,7 @@ class Deployment:
 
 
 def _restart_round_robin(database: Database) -> None:
-    """Its counters outlive tables, and decide which group and which shard get the rows of a table without a key."""
+    """Reset the round-robin counters, which outlive tables and choose the group and shard for rows without a key."""
     database.gateway.round_robin._loads = itertools.count()
     for one in with_groups(database):
         one.gateway.round_robin._counts.clear()
@@ -152,7 +152,7 @@ def _drop_all(session: Session) -> None:
 
 
 def _schema(database: Database) -> tuple[object, ...]:
-    """All that statements can change for later sessions, except rows. The default shards outlive their tables."""
+    """Return all state that statements can change for later sessions, except rows. Default shards outlive tables."""
     gateway, catalog = database.gateway, database.catalog
     extra_shards = tuple(shard for shard in catalog.shards if shard.number >= catalog.default_shards)
     settings = gateway.settings.version, gateway.settings.own, gateway.has_foreign_functions
@@ -160,7 +160,7 @@ def _schema(database: Database) -> tuple[object, ...]:
 
 
 def _has_leftovers(database: Database) -> bool:
-    """Whether DuckDB has a view or a table that the empty catalog does not know, as a faulty statement may leave."""
+    """Return whether a faulty statement has left a view or table in DuckDB that the empty catalog does not list."""
     with database.gateway.internal_connection(about_rows=False) as connection:
         views = duck.rows(
             connection,
@@ -171,7 +171,7 @@ def _has_leftovers(database: Database) -> bool:
 
 
 class _Snapshot:
-    """The state of a database, to find out whether it has changed."""
+    """A snapshot records a database's state, to detect changes."""
 
     def __init__(self, database: Database) -> None:
         self._database = database
@@ -186,7 +186,7 @@ class _Snapshot:
         return writes == self._writes or contents(self._database) == self._rows
 
     def _state(self) -> tuple[object, ...]:
-        """With the catalog's version, which alone tells of a new index."""
+        """Return the state, including the catalog version, which is the only sign of a new index."""
         return _schema(self._database), self._database.catalog.version, self._sequence_values()
 
     def _count_writes(self) -> int:

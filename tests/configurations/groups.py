@@ -1,4 +1,4 @@
-"""Replication groups in the test's process, reached over the protocol that real nodes use between each other.
+"""Replication groups run in the test's process, and are reached over the real inter-node protocol.
 
 Statements, parameters, rows and errors are serialized as in a cluster, and shuffled rows go from group to group. Each
 group has one replica and no Raft log: elections and failover are tested in `tests/cluster`.
@@ -30,7 +30,7 @@ _SILENCE_S = 120.0
 
 
 class LinkedGroups:
-    """Implements `gateway.groups.Groups`. places: the node number and address of each group."""
+    """This implements `gateway.groups.Groups`. `places` has the node number and address of each group."""
 
     def __init__(
         self, databases: dict[str, Database], sessions: NodeSessions, places: dict[str, tuple[int, str]]
@@ -83,7 +83,7 @@ def linked_groups(home: Database, databases: dict[str, Database]) -> Iterator[No
 
 
 def with_groups(database: Database) -> list[Database]:
-    """A database, and those of its linked groups if it has any."""
+    """Return a database together with those of its linked groups, if any."""
     groups = database.gateway.groups
     return [database, *(groups.databases.values() if isinstance(groups, LinkedGroups) else ())]
 
@@ -93,7 +93,7 @@ def _links(number: int) -> Links:
 
 
 def groups_for_every_table(context: Context, made: CreateTable) -> tuple[str, ...]:
-    """Replaces `placement.groups_for`: with linked groups, a CREATE TABLE without a placement gets ON GROUPS (all)."""
+    """Replace `placement.groups_for`: with linked groups, a CREATE TABLE without a placement gets ON GROUPS (all)."""
     groups, clause = context.gateway.groups, made.clause
     if not isinstance(groups, LinkedGroups) or made.temporary or clause.is_placed or clause.colocate_with:
         return placement.groups_for(context, made)

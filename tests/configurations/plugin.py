@@ -1,4 +1,4 @@
-"""Runs each test of SQL behaviour in all three configurations.
+"""Each test of SQL behaviour runs in all three configurations.
 
     pytestmark = pytest.mark.sql                   # the file's tests that use `database` or `session`
     @pytest.mark.sql("embedded", "distributed")    # only in these
@@ -50,7 +50,7 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
 
 
 def configuration_of(item: pytest.Item) -> Configuration | None:
-    """None for a test that is not one of SQL behaviour."""
+    """Return a test's configuration, or None if it does not test SQL behaviour."""
     return item.callspec.params.get("configuration") if hasattr(item, "callspec") else None
 
 
@@ -86,13 +86,13 @@ def _every_table_distributed() -> Iterator[None]:
 
 @pytest.fixture
 def configuration() -> Configuration | None:
-    """None unless the mark `sql` parametrizes it."""
+    """Return None, unless the mark `sql` parametrizes this fixture."""
     return None
 
 
 @pytest.fixture(scope="module")
 def _spare() -> Iterator[dict[tuple[Configuration, Fill | None, int], Deployment]]:
-    """The databases that earlier tests of the file have left."""
+    """Hold the databases that earlier tests of the file have left for reuse."""
     spare = {}
     yield spare
     for deployment in spare.values():
@@ -103,7 +103,7 @@ def _spare() -> Iterator[dict[tuple[Configuration, Fill | None, int], Deployment
 def database_with(
     request: pytest.FixtureRequest, configuration: Configuration | None, _spare: dict
 ) -> Iterator[Callable[..., Database]]:
-    """Gives a database as a function fills it. That runs again only after a test that has changed something."""
+    """Provide a database filled by a given function, which runs again only after a test has changed something."""
     is_internal = request.node.get_closest_marker("internals") is not None
     shared = request.node.get_closest_marker("shared_database")
     with ExitStack() as stack:
@@ -131,11 +131,11 @@ def database_with(
 
 @pytest.fixture
 def database(database_with: Callable[[Fill | None], Database]) -> Database:
-    """An empty database in memory with three shards. Only tests marked `sql` or `shared_database` share one."""
+    """Provide an empty in-memory database with three shards. Only tests marked `sql` or `shared_database` share one."""
     return database_with(None)
 
 
 @pytest.fixture
 def session(database: Database) -> Session:
-    """A session on it."""
+    """Provide a session on `database`."""
     return database.session()

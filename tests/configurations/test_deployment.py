@@ -1,4 +1,4 @@
-"""The configurations are what they claim to be, and no test sees what another has left."""
+"""The configurations work as described, and no state leaks between tests."""
 
 from __future__ import annotations
 
@@ -66,7 +66,7 @@ def test_a_database_is_filled_again_only_after_a_change(configuration: Configura
             assert len(fills) == before + is_change, statements
 
 
-def test_rows_without_a_key_go_where_they_go_in_a_new_database() -> None:
+def test_round_robin_placement_restarts_in_a_recycled_database() -> None:
     placements = []
     with closing(Deployment(Configuration.DISTRIBUTED)) as deployment:
         for _ in range(3):

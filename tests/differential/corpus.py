@@ -1,4 +1,4 @@
-"""This module has the curated data set, and reads the curated queries on it.
+"""The corpus consists of a curated data set, and files of queries on it.
 
 In a query file, each statement ends with a semicolon at the end of a line. A comment that starts with `-- parameters:`
 gives the values for the statement below it, as a Python literal. A top-level ORDER BY must determine the order of all

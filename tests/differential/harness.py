@@ -1,4 +1,4 @@
-"""This module runs a statement on plain DuckDB and on a sharded database, and reports any difference.
+"""The harness runs a statement on plain DuckDB and on a sharded database, and reports any difference.
 
 Column names, types and all values are compared, and row order if the caller says that it is deterministic. Floats have
 a relative tolerance of 1e-9, since they depend on the order of summation, and NaN equals NaN. A statement must fail on

@@ -1,4 +1,4 @@
-"""This module builds the sharding clauses for a data set's tables, for each strategy and for mixtures of them."""
+"""A layout gives a data set's tables their sharding clauses, with one strategy or a mixture."""
 
 from __future__ import annotations
 

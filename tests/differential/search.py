@@ -1,4 +1,4 @@
-"""This module fuzzes queries in rounds, each with one schema, one plain database and a few sharded ones.
+"""Queries are fuzzed in rounds, each with one schema, one plain database and a few sharded ones.
 
 The sharded databases take turns, and each statement is compared on every plan tier that it qualifies for. A mismatch is
 minimized. A second plain database, with its rows inserted in reverse, shows whether the result is deterministic at all.

@@ -1,4 +1,4 @@
-"""This module minimizes a failing statement by removing or replacing parts of its text.
+"""The shrinker minimizes a failing statement by removing or replacing parts of its text.
 
 It uses no grammar. It splits the text into lexemes, and removes bracketed groups, list items, clauses and operands of
 AND. An invalid text fails alike on both databases, and so does not count as a mismatch.

@@ -1,7 +1,7 @@
-"""Changes of data: after each, a sharded database has the rows that one plain DuckDB has.
+"""After each write, a sharded database has the same rows as plain DuckDB.
 
-A change may be refused as not supported; then it must not have changed anything. Whatever else fails on one must fail
-on both, and leave both as they were.
+A write may be rejected as unsupported, and must then have no effect. Any other failure must occur on both databases,
+and leave both unchanged.
 """
 
 from __future__ import annotations
@@ -73,7 +73,7 @@ KEYED = tuple(strategy for strategy in STRATEGIES if strategy != "evenly")
 
 
 class Pair:
-    """A plain and a sharded database that are changed in the same way. refusals: statements that were not supported."""
+    """A `Pair` applies the same writes to a plain and a sharded database. `refusals` has the unsupported ones."""
 
     def __init__(self, plain: duckdb.DuckDBPyConnection, sharded: Sharded, tables: Sequence[str]) -> None:
         self.plain = plain
@@ -82,7 +82,7 @@ class Pair:
         self.refusals: list[str] = []
 
     def change(self, sql: str) -> str | None:
-        """Run a statement on both; a line on what differs, if anything does."""
+        """Run a statement on both databases, and describe any difference in one line."""
         self.plain.execute("BEGIN")
         expected = self._count_or_rows(sql)
         got = self._sharded(sql)
@@ -99,7 +99,7 @@ class Pair:
         return self.compare_tables([table for table in self.tables if table in sql], f"after {sql}")
 
     def compare_tables(self, tables: Sequence[str], when: str) -> str | None:
-        """What differs in the rows of these tables, if anything does."""
+        """Describe any difference in the rows of these tables."""
         for table in tables:
             statement = Statement(f"SELECT * FROM {table}")
             before = run_plain(self.plain, statement)
@@ -109,7 +109,7 @@ class Pair:
         return None
 
     def _count_or_rows(self, sql: str) -> Outcome:
-        """Plain DuckDB's answer; a number of changed rows as duckraft gives it, and nothing for definitions."""
+        """Return plain DuckDB's result, with row counts in duckraft's form, and nothing for DDL."""
         outcome = run_plain(self.plain, Statement(sql))
         if isinstance(outcome, Answer) and outcome.columns == (("Success", "BOOLEAN"),):
             return Answer((), ())
@@ -119,7 +119,7 @@ class Pair:
         return outcome
 
     def _sharded(self, sql: str) -> Outcome | None:
-        """duckraft's answer; None if it does not support the statement."""
+        """Return duckraft's result, or None if it does not support the statement."""
         self.sharded.session.context.settings.allowed_tiers = None
         try:
             result = self.sharded.session.execute(sql)
@@ -141,7 +141,7 @@ class Pair:
     ("layout", "shards"),
     [("hash", 1), *itertools.product(KEYED, [count for count in SHARD_COUNTS if count > 1])],
 )
-def test_changes_leave_the_rows_that_one_duckdb_has(layout: str, shards: int, name: str) -> None:
+def test_writes_leave_the_same_rows_as_in_duckdb(layout: str, shards: int, name: str) -> None:
     place = f"{layout}, {shards} shards"
     with closing(connect_plain()) as plain, closing(Sharded(place, shards)) as sharded:
         for sql in (*map(create_plain, TABLES), PLACES):
@@ -179,12 +179,12 @@ def test_every_type_and_every_form_of_text(layout: str, shards: int) -> None:
 
 @pytest.mark.quick_cases(1)
 @pytest.mark.parametrize("seed", range(24))
-def test_generated_changes_leave_the_rows_that_one_duckdb_has(seed: int) -> None:
+def test_generated_writes_leave_the_same_rows_as_in_duckdb(seed: int) -> None:
     assert run_generated(seed, 25) is None
 
 
 def run_generated(seed: int, changes: int) -> str | None:
-    """Run that many random changes on a random schema; what differs first, if anything does."""
+    """Run random writes on a random schema, and describe the first difference, if any."""
     random = Random(seed)
     layout, shards = LAYOUTS[seed % len(LAYOUTS)], random.choice(SHARD_COUNTS)
     schema = make_schema(random)
@@ -209,7 +209,7 @@ def run_generated(seed: int, changes: int) -> str | None:
 
 
 def _with_keys(schema: Schema) -> Schema:
-    """The schema with `id` as the primary key of every table, by which they are sharded."""
+    """Return the schema with `id` as the primary key and shard key of every table."""
     tables = tuple(
         TableSpec(table.name, f"{table.columns}, PRIMARY KEY (id)", "id", CUTS) for table in schema.tables
     )

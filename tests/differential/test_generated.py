@@ -1,4 +1,4 @@
-"""A small budget of generated statements with fixed seeds; `python -m tests.differential` hunts with others."""
+"""A few generated statements run with fixed seeds. `python -m tests.differential` tries other seeds."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ STATEMENTS = 50
 
 @pytest.mark.quick_cases(1)
 @pytest.mark.parametrize("seed", SEEDS)
-def test_generated_statements_are_answered_as_by_one_duckdb(seed: int) -> None:
+def test_generated_statements_match_duckdb(seed: int) -> None:
     tally, found = hunt(seed, statements=STATEMENTS)
     again = f"python -m tests.differential --seed {seed} --statements {STATEMENTS} --seconds 0"
     assert not found, f"{len(found)} mismatches; {again}\n" + "\n".join(found)
@@ -30,7 +30,7 @@ def test_generated_statements_are_answered_as_by_one_duckdb(seed: int) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", SEEDS_IN_TRANSACTION)
-def test_generated_statements_are_answered_so_inside_a_transaction(seed: int) -> None:
+def test_generated_statements_match_duckdb_inside_a_transaction(seed: int) -> None:
     tally, found = hunt(seed, statements=STATEMENTS, in_transaction=True)
     again = (
         f"python -m tests.differential --in-transaction --seed {seed} --statements {STATEMENTS} --seconds 0"
@@ -50,7 +50,7 @@ def test_one_seed_gives_the_same_statements_again() -> None:
 
 
 @pytest.mark.slow
-def test_statements_are_of_every_sort() -> None:
+def test_the_generator_covers_every_kind_of_statement() -> None:
     random = Random(1)
     schema = make_schema(random)
     texts = " ".join(

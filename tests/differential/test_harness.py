@@ -1,4 +1,4 @@
-"""The harness finds what is wrong, and only that."""
+"""The harness detects wrong results without false positives."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ ANSWER = Answer(COLUMNS, ((1, 0.5), (2, float("nan")), (2, None)))
     ],
     ids=["type", "name", "row missing", "row twice", "null", "value", "python type", "error"],
 )
-def test_another_answer_is_found(got: Outcome) -> None:
+def test_a_different_result_is_detected(got: Outcome) -> None:
     assert difference(ANSWER, got) is not None
     assert difference(got, ANSWER) is not None
 
@@ -38,7 +38,7 @@ def test_an_error_on_both_sides_is_no_difference_but_a_crash_is() -> None:
     assert difference(Failure("one message"), Failure("KeyError: 7", crashed=True)) is not None
 
 
-def test_the_order_of_rows_counts_where_it_is_fixed() -> None:
+def test_row_order_is_compared_only_if_it_is_deterministic() -> None:
     turned = Answer(COLUMNS, ANSWER.rows[::-1])
     assert difference(ANSWER, turned) is None
     assert difference(ANSWER, turned, ordered=True) is not None
@@ -54,7 +54,7 @@ def test_floating_point_values_may_differ_in_the_last_digits_also_inside_of_nest
 
 
 @pytest.mark.slow
-def test_a_wrong_answer_of_a_database_is_reported_with_all_that_is_needed_to_see_it_again() -> None:
+def test_a_mismatch_report_has_everything_needed_to_reproduce_it() -> None:
     with closing(Sharded("hash, 3 shards, seed 5", 3)) as sharded:
         sharded.run(["CREATE TABLE t (k INTEGER) SHARD BY HASH (k)", "INSERT INTO t VALUES (1), (2), (3)"])
         statement = Statement("SELECT k FROM t WHERE k = $key", {"key": 2})
@@ -66,7 +66,7 @@ def test_a_wrong_answer_of_a_database_is_reported_with_all_that_is_needed_to_see
 
 
 @pytest.mark.slow
-def test_every_layout_is_one_that_duckraft_takes() -> None:
+def test_duckraft_accepts_every_layout() -> None:
     specs = [TableSpec(f"t{number}", "k INTEGER, j INTEGER", "k", ("1", "5", "9")) for number in range(6)]
     specs.append(TableSpec("pair", "k INTEGER, j INTEGER", "k, j", ("1, 1", "5, 2")))
     for layout in LAYOUTS:

@@ -1,7 +1,7 @@
-"""Bulk loading keeps every value of every type, whatever road it takes into the shards.
+"""Every bulk load path preserves every value of every type.
 
-CREATE TABLE AS, INSERT … SELECT, INSERT … VALUES and COPY from CSV, Parquet and JSON, each beside plain DuckDB, which
-says what the values are: also where a file format cannot hold a type, both must agree.
+CREATE TABLE AS, INSERT … SELECT, INSERT … VALUES and COPY from CSV, Parquet and JSON are compared with plain DuckDB.
+Both must agree even if a file format cannot represent a type.
 """
 
 from __future__ import annotations
@@ -138,12 +138,12 @@ NOT_BY_ROAD = {
 
 
 def types(*excluded: str) -> list[object]:
-    """The types as parameters of a test."""
+    """Return the types as test parameters."""
     return [pytest.param(kind, values, id=kind) for kind, values in TYPES if kind not in excluded]
 
 
 def source(kind: str, values: tuple[str, ...]) -> str:
-    """A query that gives rows (id, before, v, behind) with every value of a type and NULL."""
+    """Return a query for rows (id, before, v, behind) with every value of a type, and NULL."""
     casts = " UNION ALL ".join(
         f"SELECT {number} AS n, CAST({value} AS {kind}) AS v"
         for number, value in enumerate((*values, "NULL"))
@@ -168,14 +168,14 @@ def shared() -> Iterator[Sharded]:
 
 @pytest.fixture
 def sharded(shared: Sharded) -> Iterator[Sharded]:
-    """A database without tables."""
+    """Provide a database without tables."""
     yield shared
     for table in shared.database.catalog.ready_tables():
         shared.run([f'DROP TABLE "{table.name}"'])
 
 
-def unlike(plain: duckdb.DuckDBPyConnection, sharded: Sharded, columns: str) -> list[str]:
-    """Where the rows of table t differ; as text too, since Python cannot hold every value."""
+def table_difference(plain: duckdb.DuckDBPyConnection, sharded: Sharded, columns: str) -> list[str]:
+    """Describe any difference in table `t`, also comparing as text, since Python cannot represent every value."""
     for form in ("{0}", "{0}::VARCHAR AS {0}"):
         items = ", ".join(form.format(column) for column in columns.split(", "))
         statement = Statement(f"SELECT id, {items} FROM t ORDER BY ALL")
@@ -194,7 +194,7 @@ def test_create_table_as_keeps_every_value(
     query = source(kind, values)
     plain.execute(f"CREATE OR REPLACE TABLE t AS {query}")
     sharded.run([f"CREATE TABLE t {clause} AS {query}"])
-    assert unlike(plain, sharded, "before, v, behind") == []
+    assert table_difference(plain, sharded, "before, v, behind") == []
 
 
 @pytest.mark.slow
@@ -217,7 +217,7 @@ def test_a_key_of_any_type_finds_its_rows(
         )
         return
     plain.execute(f"CREATE OR REPLACE TABLE t AS {query}")
-    found = unlike(plain, sharded, "v")
+    found = table_difference(plain, sharded, "v")
     for value in (*values, "NULL"):
         for condition in (
             f"v = CAST({value} AS {kind})",
@@ -234,7 +234,7 @@ def test_a_key_of_any_type_finds_its_rows(
 
 @pytest.mark.slow
 @pytest.mark.parametrize("kind", ["INTEGER", "DOUBLE", "VARCHAR", "BLOB", "DATE", "TIMESTAMPTZ"])
-def test_rows_of_one_key_meet_in_whatever_type_it_was_written(
+def test_equal_keys_share_a_shard_whatever_the_type_of_their_literals(
     kind: str, plain: duckdb.DuckDBPyConnection, sharded: Sharded
 ) -> None:
     plain.execute(f"CREATE OR REPLACE TABLE t (k {kind})")
@@ -251,7 +251,7 @@ def test_rows_of_one_key_meet_in_whatever_type_it_was_written(
 @pytest.mark.slow
 @pytest.mark.parametrize("road", ["INSERT … SELECT", "INSERT … VALUES", "parquet", "csv", "json"])
 @pytest.mark.parametrize("group", GROUPS)
-def test_every_path_gives_what_it_gives_on_one_duckdb(
+def test_every_load_path_matches_duckdb(
     group: str, road: str, plain: duckdb.DuckDBPyConnection, sharded: Sharded, tmp_path: Path
 ) -> None:
     listed = [(kind, values) for kind, values in GROUPS[group] if kind not in NOT_BY_ROAD.get(road, ())]
@@ -279,11 +279,11 @@ def test_every_path_gives_what_it_gives_on_one_duckdb(
         change = f"COPY t FROM '{file}'"
     plain.execute(change)
     sharded.run([change])
-    assert unlike(plain, sharded, columns) == []
+    assert table_difference(plain, sharded, columns) == []
 
 
 @pytest.mark.slow
-def test_many_batches_arrive_whole(plain: duckdb.DuckDBPyConnection, sharded: Sharded) -> None:
+def test_a_load_of_many_batches_is_complete(plain: duckdb.DuckDBPyConnection, sharded: Sharded) -> None:
     query = (
         "SELECT i::INTEGER AS id, CASE WHEN i % 7 <> 3 THEN 'text number ' || i END AS s, i % 5 AS g, i / 3 AS d,"
         " CASE WHEN i % 11 <> 5 THEN [i, NULL, i % 3] END AS l, i % 2 = 0 AS b, (i / 8)::DECIMAL(18,3) AS m"
@@ -299,7 +299,7 @@ def test_many_batches_arrive_whole(plain: duckdb.DuckDBPyConnection, sharded: Sh
         assert difference(run_plain(plain, Statement(f"{sql}t")), got) is None
 
 
-def test_a_value_that_does_not_fit_late_in_a_long_load_leaves_nothing(sharded: Sharded) -> None:
+def test_an_invalid_value_late_in_a_long_load_rolls_it_back(sharded: Sharded) -> None:
     value = "(CASE WHEN i < 250000 THEN '1' ELSE 'x' END)::INTEGER"
     query = f"SELECT i::INTEGER AS id, {value} AS v FROM range(260000) r(i)"
     sharded.run(["CREATE TABLE t (id INTEGER, v INTEGER) SHARD BY HASH (id) SHARDS 3"])

@@ -1,4 +1,4 @@
-"""A little of each hunt with scripts; and that one finds a fault, and shrinks a script."""
+"""Each script fuzzer runs briefly, detects an injected bug, and shrinks a failing script."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from .multi_statement.references import Step
 
 @pytest.mark.slow
 @pytest.mark.parametrize("theme", THEMES)
-def test_a_script_does_what_it_does_on_the_reference(theme: str) -> None:
+def test_a_script_matches_the_reference_database(theme: str) -> None:
     tally, found = hunt(1, themes=(theme,), steps=50)
     assert found == []
     assert tally.answers > tally.statements > 2 * tally.failed

@@ -1,6 +1,6 @@
-"""The curated queries where several nodes read for each of them: plain DuckDB's answers.
+"""The curated queries match plain DuckDB when several nodes scan for each.
 
-All joins, and a share of the other statements, at a node that is not the primary.
+All joins, and a sample of the other statements, run on a node that is not the primary.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ MISMATCHES_SHOWN = 8
 
 
 @pytest.mark.slow
-def test_queries_of_several_nodes_answer_as_one_duckdb(tmp_path: Path) -> None:
+def test_multi_node_queries_match_duckdb(tmp_path: Path) -> None:
     with closing(connect_plain()) as plain, Members(tmp_path, count=2, shards=3) as members:
         load_plain(plain)
         load_sharded("mixed", 3, members.primary().database).session.close()

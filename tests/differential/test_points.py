@@ -1,4 +1,4 @@
-"""The fast path gives what DuckDB's path gives."""
+"""The fast path gives the same results as execution in DuckDB."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""The curated queries: every layout and shard count answers as one plain DuckDB does, on every tier.
+"""The curated queries match plain DuckDB for every layout, shard count and plan tier.
 
 Each statement runs in every configuration on one layout, and embedded on all layouts, with a shard count that goes
 round from layout to layout; `python -m tests.differential --corpus` runs every layout with every shard count.
@@ -24,7 +24,7 @@ Asked = list[tuple[Statement, Outcome]]
 
 @pytest.fixture(scope="module")
 def asked() -> Asked:
-    """Every statement of the corpus with plain DuckDB's answer."""
+    """Return every statement of the corpus with plain DuckDB's result."""
     with closing(connect_plain()) as plain:
         load_plain(plain)
         return [(each, run_plain(plain, each)) for each in CORPUS]
@@ -41,7 +41,7 @@ def load(session: Session) -> None:
 
 @pytest.mark.sql
 @pytest.mark.parametrize("number", range(len(CORPUS)), ids=lambda number: label(CORPUS[number]))
-def test_a_query_is_answered_as_by_one_duckdb(number: int, asked: Asked, database_with) -> None:
+def test_a_query_matches_duckdb(number: int, asked: Asked, database_with) -> None:
     statement, expected = asked[number]
     got = run_sharded(database_with(load).session(), statement)
     assert difference(expected, got, ordered=statement.ordered) is None, got
@@ -50,7 +50,7 @@ def test_a_query_is_answered_as_by_one_duckdb(number: int, asked: Asked, databas
 @pytest.mark.quick_cases(1)
 @pytest.mark.parametrize("shards", SHARD_COUNTS)
 @pytest.mark.parametrize("layout", LAYOUTS)
-def test_the_corpus_is_answered_as_by_one_duckdb(layout: str, shards: int, asked: Asked) -> None:
+def test_the_corpus_matches_duckdb(layout: str, shards: int, asked: Asked) -> None:
     turn = LAYOUTS.index(layout) + SHARD_COUNTS.index(shards)
     with closing(load_sharded(layout, shards)) as sharded:
         found = [
@@ -64,8 +64,8 @@ def test_the_corpus_is_answered_as_by_one_duckdb(layout: str, shards: int, asked
 
 
 @pytest.mark.slow
-def test_plain_duckdb_answers_every_statement_the_same_when_asked_again() -> None:
-    """A statement whose answer is left open would fail at random."""
+def test_every_corpus_statement_is_deterministic_in_duckdb() -> None:
+    """A statement with a nondeterministic result would fail at random."""
     with closing(connect_plain()) as plain, closing(connect_plain()) as other:
         load_plain(plain)
         # Rows that were inserted the other way round come the other way round, where no order is asked for.

@@ -1,4 +1,4 @@
-"""The hunt finds a wrong answer, shrinks it, and tells it from an answer that was never fixed."""
+"""The fuzzer detects a wrong result, shrinks its statement, and distinguishes it from a nondeterministic one."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def test_a_lost_row_is_found_and_the_statement_shrunk() -> None:
     assert other.compared > 0
 
 
-def test_an_answer_that_the_order_of_the_rows_decides_on_is_no_mismatch_of_duckraft() -> None:
+def test_a_result_that_depends_on_row_order_is_not_a_mismatch() -> None:
     with closing(Round(SEED, PLACES)) as databases:
         place = databases.places[0]
         place.run(["DELETE FROM t0 WHERE id = 1"])
@@ -42,7 +42,7 @@ def test_an_answer_that_the_order_of_the_rows_decides_on_is_no_mismatch_of_duckr
     assert tried.undefined
 
 
-def test_a_change_that_fails_on_one_side_only_ends_the_round() -> None:
+def test_a_write_that_fails_on_only_one_side_ends_the_round() -> None:
     with closing(Round(SEED, PLACES)) as databases:
         databases.places[1].run([f"DROP TABLE {table.name}" for table in databases.schema.tables])
         tried = list(databases.statements(300))
@@ -72,7 +72,7 @@ def test_a_schema_that_cannot_be_loaded_is_a_finding() -> None:
         ("SELECT a, b FROM t", False),
     ],
 )
-def test_an_order_counts_where_it_is_by_all_columns(sql: str, fixed: bool) -> None:
+def test_a_result_is_ordered_only_if_it_is_sorted_by_all_columns(sql: str, fixed: bool) -> None:
     columns = (("a", "INTEGER"), ("b", "INTEGER"))
     assert is_ordered(Statement(sql), Answer(columns, ())) is fixed
     assert not is_ordered(Statement(sql), Failure("no such table"))

@@ -1,6 +1,6 @@
-"""The curated queries where fragments are streamed and rows are moved: every way to join gives plain DuckDB's answers.
+"""With streamed fragments and shuffled rows, the curated queries match plain DuckDB for every join strategy.
 
-Each way runs on a layout and a shard count of its own: all joins, and a share of the other statements.
+Each strategy runs all joins, and a sample of the other statements, on its own layout and shard count.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ MISMATCHES_SHOWN = 8
 
 @pytest.fixture(scope="module")
 def asked() -> list[tuple[bool, Statement, Outcome]]:
-    """Every statement, whether it runs in all ways, and plain DuckDB's answer."""
+    """Return each statement, whether it runs with all strategies, and plain DuckDB's result."""
     with closing(connect_plain()) as plain:
         load_plain(plain)
         return [
@@ -42,7 +42,7 @@ def asked() -> list[tuple[bool, Statement, Outcome]]:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("way", PLACES)
-def test_streamed_plans_answer_as_one_duckdb(way: str, asked: list[tuple[bool, Statement, Outcome]]) -> None:
+def test_streamed_plans_match_duckdb(way: str, asked: list[tuple[bool, Statement, Outcome]]) -> None:
     turn = list(PLACES).index(way)
     with closing(load_sharded(*PLACES[way])) as sharded:
         found = [
@@ -55,14 +55,14 @@ def test_streamed_plans_answer_as_one_duckdb(way: str, asked: list[tuple[bool, S
     assert not found, f"{len(found)} mismatches\n{shown}"
 
 
-def test_every_streamed_way_has_its_place() -> None:
+def test_every_streamed_plan_mode_has_a_layout() -> None:
     assert list(PLACES) == [way for way in PLAN_MODES if PLAN_MODES[way].binding == "streamed"]
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("strategy", JOINS)
-def test_each_way_moves_what_its_name_says(strategy: ExchangeKind) -> None:
-    """Without moves the comparison would show nothing."""
+def test_each_plan_mode_uses_the_data_movement_that_it_names(strategy: ExchangeKind) -> None:
+    """Without data movement, the comparison would prove nothing."""
     with closing(load_sharded("hash", 3)) as sharded, favoring(strategy):
         sharded.session.context.settings.binding = "streamed"
         sql = "SELECT count(*) FROM orders o LEFT JOIN items i ON i.order_id + 1 = o.order_id WHERE o.order_id > 3"

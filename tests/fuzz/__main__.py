@@ -20,7 +20,7 @@ from .runner import run, server_process
 @click.option("--clients", default=16, show_default=True, type=click.IntRange(min=1), help="At a time.")
 @click.option("--guarded", is_flag=True, help="Everybody must log in.")
 def main(protocol: str, cases: int, seed: int, first: int, clients: int, guarded: bool) -> None:
-    """Send bad input to a server, and tell what it has found. Ends with 1 if that is anything."""
+    """Send bad input to a server, and print the findings; exit 1 if there are any."""
     with (
         tempfile.TemporaryDirectory() as folder,
         server_process(protocol, Path(folder), guarded=guarded) as server,

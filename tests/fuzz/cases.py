@@ -1,4 +1,4 @@
-"""This module generates fuzz cases: mutated client conversations, each with a way to send it and to disconnect.
+"""A fuzz case is a mutated client conversation, with a way to send it and to disconnect.
 
 A case depends only on its protocol, the seed and its number, so a failing one can be reproduced. `postgres.py` and
 `lines.py` generate the valid conversations, and `runner.py` runs the cases against a server.

@@ -1,4 +1,4 @@
-"""This module lists the protocols that can be fuzzed."""
+"""These protocols can be fuzzed."""
 
 from __future__ import annotations
 

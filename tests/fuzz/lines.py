@@ -1,4 +1,4 @@
-"""This module generates valid conversations and malformed messages of the line protocol."""
+"""The line protocol is fuzzed with generated valid conversations and malformed messages."""
 
 from __future__ import annotations
 

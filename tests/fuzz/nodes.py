@@ -1,4 +1,4 @@
-"""This module generates inter-node conversations that are valid except for authentication, and runs a node to fuzz.
+"""A test node is fuzzed with generated inter-node conversations that are valid except for authentication.
 
 `python -m tests.fuzz.nodes` runs the node until it is terminated.
 """

@@ -1,4 +1,4 @@
-"""This module generates valid conversations and malformed messages of PostgreSQL's wire protocol."""
+"""PostgreSQL's wire protocol is fuzzed with generated valid conversations and malformed messages."""
 
 from __future__ import annotations
 

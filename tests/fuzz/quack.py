@@ -99,7 +99,7 @@ def _check_in_duckdb(chunk: wire.ReadChunk) -> None:
 @click.option("--cases", default=100_000, show_default=True, type=click.IntRange(min=1))
 @click.option("--seed", default=1, show_default=True)
 def main(cases: int, seed: int) -> None:
-    """Decode spoiled messages, and tell each that is not handled rightly. Ends with 1 if there is one."""
+    """Decode mutated messages, and print each that is mishandled; exit 1 if there is any."""
     accepted = findings = 0
     slowest_s = 0.0
     for number in range(cases):

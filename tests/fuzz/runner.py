@@ -1,4 +1,4 @@
-"""This module runs fuzz cases against a server process, while a well-behaved client, the witness, uses it too.
+"""The runner sends fuzz cases to a server process, while a well-behaved client, the witness, uses the server too.
 
 It reports internal errors (XX000), tracebacks in the server's log, connections that the server leaves open after the
 client has closed them, wrong or late results for the witness, leaks of memory, threads or sockets, and server crashes.

@@ -1,4 +1,4 @@
-"""This module supplies valid, invalid and unusual statements for the fuzzer to mutate. All of them run quickly."""
+"""The fuzzer mutates these valid, invalid and unusual statements. All of them run quickly."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A small part of the fuzzer's cases, of a seed of its own. `python -m tests.fuzz` runs as many as one likes."""
+"""A few fuzz cases run with their own seed. `python -m tests.fuzz` runs any number of them."""
 
 from __future__ import annotations
 
@@ -16,7 +16,9 @@ each_dialect = pytest.mark.parametrize("dialect", DIALECTS.values(), ids=list(DI
 @pytest.mark.slow
 @each_dialect
 @pytest.mark.parametrize("guarded", [False, True], ids=["for everybody", "for users"])
-def test_bad_input_harms_nobody(dialect: Dialect, guarded: bool, tmp_path: Path) -> None:
+def test_bad_input_does_not_affect_the_server_or_other_clients(
+    dialect: Dialect, guarded: bool, tmp_path: Path
+) -> None:
     with server_process(dialect.name, tmp_path, guarded=guarded) as server:
         report = run(dialect, seed=5, numbers=range(40), clients=8, server=server, patient=False)
     assert not report.findings, str(report)

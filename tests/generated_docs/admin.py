@@ -1,4 +1,4 @@
-"""This module generates the documentation of admin commands and system tables from their registry."""
+"""The documentation of admin commands and system tables is generated from their registry."""
 
 from __future__ import annotations
 

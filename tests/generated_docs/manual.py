@@ -1,4 +1,4 @@
-"""This module generates the man page docs/duckraft.1, which ships in the wheel, from the `--help` texts."""
+"""The man page docs/duckraft.1, which ships in the wheel, is generated from the `--help` texts."""
 
 from __future__ import annotations
 

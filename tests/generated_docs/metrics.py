@@ -1,4 +1,4 @@
-"""This module generates the documentation of metrics from their definitions."""
+"""The documentation of metrics is generated from their definitions."""
 
 from __future__ import annotations
 

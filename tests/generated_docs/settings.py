@@ -1,4 +1,4 @@
-"""This module generates the documentation of settings from their definitions."""
+"""The documentation of settings is generated from their definitions."""
 
 from __future__ import annotations
 

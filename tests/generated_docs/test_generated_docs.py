@@ -1,6 +1,6 @@
-"""The pages that are made from the code say what it does today.
+"""The pages that are generated from the code are up to date.
 
-`DUCKRAFT_REWRITE_DOCS=1 pytest tests/generated_docs` renews them.
+`DUCKRAFT_REWRITE_DOCS=1 pytest tests/generated_docs` regenerates them.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ DOCS = Path(__file__).parents[2] / "docs"
 
 
 def check(name: str, made: str) -> None:
-    """That a page is as it would be made now."""
+    """Assert that a page is up to date."""
     if os.environ.get("DUCKRAFT_REWRITE_DOCS"):
         (DOCS / name).write_text(made)
     assert (DOCS / name).read_text() == made
@@ -39,7 +39,7 @@ def check(name: str, made: str) -> None:
         ("duckraft.1", manual),
     ],
 )
-def test_a_page_is_made_from_the_definitions(name: str, made: Callable[[], str]) -> None:
+def test_a_generated_page_is_up_to_date(name: str, made: Callable[[], str]) -> None:
     check(name, made())
 
 

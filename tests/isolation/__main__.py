@@ -96,7 +96,7 @@ def bank_command(seconds: float, kills: int, accounts: int, writers: int, seed: 
 )
 @click.option("--seed", default=0, show_default=True)
 def keys_command(seconds: float, sessions: int, changes: int, seed: int) -> None:
-    """Change tables that unique and foreign keys link, from many sessions; look for duplicates and orphans."""
+    """Write concurrently to tables with unique and foreign keys; look for duplicates and orphans."""
     for level in (Level.READ_COMMITTED, Level.REPEATABLE_READ, Level.SERIALIZABLE):
         with (
             tempfile.TemporaryDirectory(prefix="duckraft-isolation-") as folder,

@@ -1,4 +1,4 @@
-"""This module checks small histories against the definitions of the isolation levels by trying every commit order.
+"""The brute-force oracle checks small histories against the isolation levels' definitions, in every commit order.
 
 It shares only the history format with the checker, so each can test the other.
 """

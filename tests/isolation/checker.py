@@ -1,4 +1,4 @@
-"""This module finds which isolation levels a history of list appends and reads violates, and why.
+"""The checker finds which isolation levels a history of list appends and reads violates, and why.
 
 It reports no false positives, whatever the database did (`tests/isolation/test_checker.py` compares it with brute
 force). A history without anomalies is serializable if every key was read at its end. The run time is roughly linear in

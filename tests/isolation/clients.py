@@ -1,4 +1,4 @@
-"""This module adapts the databases under test: duckraft, and plain DuckDB for validating the oracles.
+"""A `Store` adapts a database under test: duckraft, or plain DuckDB for validating the oracles.
 
 Both accept the same statements. Plain DuckDB ignores the sharding clause and the isolation level, and always provides
 snapshot isolation.

@@ -1,4 +1,4 @@
-"""This module finds strongly connected components and short paths in directed graphs with labeled edges.
+"""`Graph` finds strongly connected components and short paths in a directed graph with labeled edges.
 
 Nodes are numbered from 0. All algorithms are iterative and linear in the edges that they visit, so they handle
 histories of many thousands of transactions.

@@ -1,4 +1,4 @@
-"""This module defines histories: transactions that append to lists and read them, as their clients observed them.
+"""A history consists of transactions that append to lists and read them, as their clients observed them.
 
 A list shows the order of its appends, so one read reveals the version order of its key. The workload must therefore
 never append the same value to a key twice.

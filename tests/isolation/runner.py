@@ -1,4 +1,4 @@
-"""This module runs random list-append transactions in concurrent sessions, and records a history for the checker.
+"""Concurrent sessions run random list-append transactions, and record a history for the checker.
 
 Every third key has a row from the start and is appended to by UPDATE, sometimes two keys at once. The other keys use
 INSERT … ON CONFLICT. A read covers one key, several keys or a range. Keys are retired after some appends, so that lists

@@ -1,4 +1,4 @@
-"""This module runs scripts that interleave several sessions, and records their results, errors and lock waits.
+"""A script interleaves several sessions, whose results, errors and lock waits are recorded.
 
     # Each of two transactions reads a row and then updates it.
     T1: BEGIN

@@ -1,4 +1,4 @@
-"""The bank: its audit finds what is wrong with books, and lives that end by SIGKILL leave nothing wrong."""
+"""The bank's audit detects inconsistencies, and finds none after rounds that end with SIGKILL."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ ROOT = Path(__file__).parent.parent.parent
 
 @pytest.fixture
 def books() -> Iterator[Execute]:
-    """Three accounts and two transfers, 1 and 2, in one plain DuckDB."""
+    """Provide a plain DuckDB with three accounts, and the transfers 1 and 2."""
     store = Plain()
     execute = store.connect()
     execute("CREATE TABLE account (id BIGINT, balance BIGINT)")
@@ -31,7 +31,7 @@ def books() -> Iterator[Execute]:
     store.close()
 
 
-def test_good_books_pass_with_or_without_a_word_of_every_transfer(books: Execute) -> None:
+def test_a_consistent_ledger_passes_whether_or_not_transfers_were_acknowledged(books: Execute) -> None:
     assert list(audit(books, 3, {1, 2})) == []
     assert list(audit(books, 3, set())) == []
 
@@ -47,12 +47,12 @@ def test_good_books_pass_with_or_without_a_word_of_every_transfer(books: Execute
         ("UPDATE ledger SET id = 3 WHERE id = 2", ["lost"]),
     ],
 )
-def test_the_audit_finds_what_is_wrong(books: Execute, damage: str, found: list[str]) -> None:
+def test_the_audit_detects_violations(books: Execute, damage: str, found: list[str]) -> None:
     books(damage)
     assert [line.partition(":")[0] for line in audit(books, 3, {1, 2})] == found
 
 
-def test_what_a_life_reports_is_recorded() -> None:
+def test_events_from_the_child_process_are_recorded() -> None:
     books = BankReport()
     for line in ("audited", "moved 7", "read", "retry", "lost: 1 acknowledged transfers, such as 7"):
         books.take(line)
@@ -62,7 +62,7 @@ def test_what_a_life_reports_is_recorded() -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("arguments", [["--plain"], []], ids=["plain", "sharded"])
-def test_no_acknowledged_transfer_is_lost_and_none_half_done_by_some_kills(arguments: list[str]) -> None:
+def test_transfers_are_durable_and_atomic_across_kills(arguments: list[str]) -> None:
     command = [sys.executable, "-m", "tests.isolation", "bank", "--kills", "4", "--seconds", "60", *arguments]
     ended = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
     assert ended.returncode == 0, ended.stdout + ended.stderr

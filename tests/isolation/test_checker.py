@@ -1,4 +1,4 @@
-"""The checker against brute force, and against histories with one planted anomaly each."""
+"""The checker is compared with brute force, and run on histories with one injected anomaly each."""
 
 from __future__ import annotations
 
@@ -93,7 +93,7 @@ PLANTED: list[tuple[str, list[Transaction], Kind]] = [
 
 
 @pytest.mark.parametrize(("history", "kind"), [pytest.param(*rest, id=name) for name, *rest in PLANTED])
-def test_a_planted_anomaly_is_found_and_nothing_that_weighs_more(
+def test_an_injected_anomaly_is_detected_and_no_more_severe_one(
     history: list[Transaction], kind: Kind
 ) -> None:
     report = check(numbered(history))
@@ -103,7 +103,7 @@ def test_a_planted_anomaly_is_found_and_nothing_that_weighs_more(
 
 
 @pytest.mark.parametrize("history", [pytest.param(history, id=name) for name, history, _ in PLANTED])
-def test_a_planted_anomaly_is_found_among_many_good_transactions(history: list[Transaction]) -> None:
+def test_an_injected_anomaly_is_detected_among_many_valid_transactions(history: list[Transaction]) -> None:
     good: list[Transaction] = []
     for number in range(200):
         key = f"good {number % 7}"
@@ -150,13 +150,13 @@ TIMED: list[tuple[str, list[Transaction], Kind]] = [
 
 
 @pytest.mark.parametrize(("history", "kind"), [pytest.param(*rest, id=name) for name, *rest in TIMED])
-def test_what_contradicts_the_clock_is_found_with_real_time(history: list[Transaction], kind: Kind) -> None:
+def test_a_violation_of_real_time_order_is_detected(history: list[Transaction], kind: Kind) -> None:
     report = check(numbered(history), real_time=True)
     assert kind in {each.kind for each in report.anomalies if each.real_time}
     assert not any(each.real_time for each in check(numbered(history)).anomalies)
 
 
-def test_what_is_in_keeping_with_the_clock_is_no_anomaly() -> None:
+def test_a_history_in_real_time_order_has_no_anomaly() -> None:
     history = [
         t(a("x", 1), begin=0, end=10),
         t(r("x"), begin=5, end=15),
@@ -167,14 +167,14 @@ def test_what_is_in_keeping_with_the_clock_is_no_anomaly() -> None:
     assert check(numbered(history), real_time=True).anomalies == ()
 
 
-def test_an_unknown_outcome_counts_as_a_commit_if_its_value_was_read_and_else_as_nothing() -> None:
+def test_an_unknown_outcome_counts_as_committed_only_if_its_value_was_read() -> None:
     seen = [t(a("x", 1), a("y", 1), outcome=UNKNOWN), t(r("x", 1), r("y"))]
     assert Kind.G_SINGLE in {each.kind for each in check(numbered(seen)).anomalies}
     unseen = [t(a("x", 1), a("y", 1), outcome=UNKNOWN, end=10), t(r("x"), r("y"), begin=20)]
     assert check(numbered(unseen), real_time=True).anomalies == ()
 
 
-def test_an_unknown_outcome_that_only_another_unknown_one_read_is_a_commit_too() -> None:
+def test_commits_of_unknown_outcomes_are_inferred_transitively() -> None:
     history = [
         t(a("x", 1), outcome=UNKNOWN),
         t(r("x", 1), a("y", 1), outcome=UNKNOWN),
@@ -194,7 +194,7 @@ def test_a_cycle_is_printed_with_the_reason_of_each_edge() -> None:
     ]
 
 
-def test_a_report_tells_the_levels_that_are_violated() -> None:
+def test_a_report_lists_the_violated_levels() -> None:
     report = check(numbered([t(a("x", 1), a("y", 2)), t(r("x", 1), r("y"))]))
     assert report.violated == {Level.REPEATABLE_READ, Level.SERIALIZABLE}
     assert report.forbidden_by(Level.READ_COMMITTED) == ()
@@ -208,7 +208,7 @@ def test_a_value_appended_twice_is_refused() -> None:
 
 
 def random_history(rng: random.Random, seen_at_the_end: bool) -> list[Transaction]:
-    """A few transactions on a store that keeps every state, with reads from any of them, and some lists damaged."""
+    """Return a short history whose reads see any earlier state, with some lists corrupted."""
     keys = "xyz"[: rng.randint(1, 3)]
     states: list[dict[str, tuple[int, ...]]] = [dict.fromkeys(keys, ())]
     history: list[Transaction] = []
@@ -243,7 +243,7 @@ def random_history(rng: random.Random, seen_at_the_end: bool) -> list[Transactio
 
 
 def damaged(rng: random.Random, history: list[Transaction]) -> list[Transaction]:
-    """The history with one list that has two values swapped or one left out."""
+    """Return the history with two values swapped, or one omitted, in one list."""
     index = rng.randrange(len(history))
     operations = list(history[index].operations)
     lists = [(place, each) for place, each in enumerate(operations) if isinstance(each, Read) and each.values]
@@ -279,7 +279,7 @@ def test_the_checker_agrees_with_brute_force_where_every_append_was_read(block: 
 
 
 @pytest.mark.parametrize("block", range(4))
-def test_the_checker_never_blames_what_brute_force_allows(block: int) -> None:
+def test_the_checker_accepts_every_history_that_brute_force_accepts(block: int) -> None:
     for seed in range(block * 100, block * 100 + 100):
         history = random_history(random.Random(seed), seen_at_the_end=False)
         report = check(history)

@@ -1,8 +1,8 @@
-"""The anomalies of Hermitage, played at every level: `hermitage/*.test`.
+"""The Hermitage anomaly scripts, `hermitage/*.test`, run at every isolation level.
 
-Each file has one script and what every session got at each level; `--rewrite` writes it anew. The table's two rows lie
-on different shards. What a level must prevent is written here, by what PostgreSQL's level of that name prevents; where
-duckraft prevents more, the files and the table in the docs say so.
+Each file has one script and each session's results at each level; `--rewrite` regenerates it. The table's two rows are
+on different shards. Each level must prevent the same anomalies as in PostgreSQL, which are listed here. The files and
+the table in the docs show where duckraft prevents more.
 """
 
 from __future__ import annotations
@@ -54,7 +54,7 @@ def database(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Databas
         yield database
 
 
-def played(database: Database, script: Script, level: Level) -> list[Event]:
+def run_script(database: Database, script: Script, level: Level) -> list[Event]:
     """Run a script on a new table of two rows on two shards."""
     with closing(database.session()) as session:
         session.execute("DROP TABLE IF EXISTS item")
@@ -69,9 +69,9 @@ def verdict(script: Script, events: list[Event]) -> str:
 
 @pytest.mark.quick_cases(2)
 @pytest.mark.parametrize("path", FILES, ids=lambda path: path.stem)
-def test_every_session_gets_what_the_script_says(path: Path, database: Database, rewrite: bool) -> None:
+def test_session_results_match_the_golden_file(path: Path, database: Database, rewrite: bool) -> None:
     script = Script.parse(read_cases(path)[0].command)
-    events = {level: played(database, script, level) for level in Level}
+    events = {level: run_script(database, script, level) for level in Level}
 
     def run(command: str) -> str:
         level = read_level(command)
@@ -83,14 +83,14 @@ def test_every_session_gets_what_the_script_says(path: Path, database: Database,
 
 
 @pytest.mark.parametrize("path", FILES, ids=lambda path: path.stem)
-def test_every_level_prevents_what_it_must(path: Path) -> None:
-    """By the files, which the test above holds true."""
+def test_every_level_prevents_its_forbidden_anomalies(path: Path) -> None:
+    """This reads the golden files, which the previous test verifies."""
     weakest = PREVENTED_FROM[path.stem]
     assert [level for level in Level if level >= weakest and verdicts(path)[level] != "prevented"] == []
 
 
 def verdicts(path: Path) -> dict[Level, str]:
-    """What the first case of a file says."""
+    """Return the verdicts in a file's first case."""
     pairs = (line.partition(": ") for line in read_cases(path)[0].output.splitlines())
     return {level: what for name, _, what in pairs if (level := read_level(name)) is not None}
 

@@ -1,7 +1,7 @@
-"""Keys over shards between sessions: `constraints/*.test`, and random transactions.
+"""Cross-shard keys hold under concurrent sessions, in `constraints/*.test` and in random transactions.
 
-Each file has one script and what every session got at READ COMMITTED, then at the other levels; `--rewrite` writes it
-anew. At READ COMMITTED that is what a real PostgreSQL does, waits included.
+Each file has one script and each session's results at READ COMMITTED, and then at the other levels; `--rewrite`
+regenerates it. At READ COMMITTED they match a real PostgreSQL, including lock waits.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ FILES = sorted((Path(__file__).parent / "constraints").glob("*.test"))
 
 
 class PostgreSQL:
-    """A session of it, as scripts need one."""
+    """This adapts a PostgreSQL session for scripts."""
 
     def __init__(self, address: str) -> None:
         self._connection = psycopg.connect(address, autocommit=True)
@@ -70,7 +70,7 @@ def address() -> Iterator[str]:
 
 
 @pytest.mark.parametrize("path", FILES, ids=lambda path: path.stem)
-def test_every_session_gets_what_the_script_says(path: Path, database: Database, rewrite: bool) -> None:
+def test_session_results_match_the_golden_file(path: Path, database: Database, rewrite: bool) -> None:
     script = Script.parse(read_cases(path)[0].command)
     with database.session() as session:
 

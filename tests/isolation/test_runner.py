@@ -1,4 +1,4 @@
-"""Histories that real databases make, and what the checker says of them."""
+"""The checker is run on histories from real databases."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from .versions import Kind
 
 
 @pytest.mark.slow
-def test_one_plain_duckdb_gives_snapshots_and_is_not_serializable() -> None:
+def test_plain_duckdb_provides_snapshot_isolation_but_not_serializability() -> None:
     store = Plain()
     found = run(store, Settings(Level.REPEATABLE_READ, transactions=250, sessions=8, keys=6))
     store.close()
@@ -30,7 +30,7 @@ def test_one_plain_duckdb_gives_snapshots_and_is_not_serializable() -> None:
 
 @pytest.mark.quick_cases(1)
 @pytest.mark.parametrize("level", list(Level), ids=str)
-def test_a_sharded_database_keeps_what_its_levels_promise(level: Level, tmp_path: Path) -> None:
+def test_a_sharded_database_satisfies_each_isolation_level(level: Level, tmp_path: Path) -> None:
     store = Sharded(tmp_path / "database", shards=4)
     found = run(store, Settings(level, transactions=150, sessions=6, keys=8))
     store.close()
@@ -53,7 +53,7 @@ def test_a_read_that_is_lost_from_a_real_history_is_found() -> None:
     assert Kind.STALE in {each.kind for each in report.forbidden_by(Level.READ_COMMITTED)}
 
 
-def test_half_a_transaction_in_a_single_statement_is_found_at_every_level() -> None:
+def test_a_statement_that_sees_a_partial_transaction_is_detected_at_every_level() -> None:
     history = [
         Transaction(1, (Append(1, 1), Append(2, 2), Read(1, (1,)))),
         Transaction(2, (Read(1, (1,)), Read(2, ())), atomic=True),
@@ -64,7 +64,7 @@ def test_half_a_transaction_in_a_single_statement_is_found_at_every_level() -> N
 
 
 @pytest.mark.slow
-def test_the_choices_of_a_session_hang_on_the_seed_alone() -> None:
+def test_the_choices_of_a_session_depend_only_on_the_seed() -> None:
     def operations(seed: int) -> list[str]:
         store = Plain()
         found = run(store, Settings(Level.SERIALIZABLE, transactions=50, sessions=1, seed=seed))

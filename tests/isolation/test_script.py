@@ -1,4 +1,4 @@
-"""Scripts of several sessions, played with nothing but locks behind them."""
+"""Multi-session scripts run against fake sessions that only take locks."""
 
 from __future__ import annotations
 
@@ -13,8 +13,8 @@ from .history import Level
 from .script import Event, Script, play, transcript
 
 
-class Holder:
-    """A session that knows `LOCK name` and `UNLOCK`, and tells other statements back."""
+class FakeSession:
+    """This session implements `LOCK name` and `UNLOCK`, and echoes other statements."""
 
     def __init__(self, locks: Locks, name: str) -> None:
         self.locks = locks
@@ -35,14 +35,16 @@ class Holder:
         self.locks.release_all(self.name)
 
 
-def played(text: str) -> list[Event]:
+def run_script(text: str) -> list[Event]:
     locks = Locks()
     names = iter("abc")
-    return play(Script.parse(text), Level.SERIALIZABLE, lambda: Holder(locks, next(names)), locks.snapshot)
+    return play(
+        Script.parse(text), Level.SERIALIZABLE, lambda: FakeSession(locks, next(names)), locks.snapshot
+    )
 
 
-def test_a_session_waits_and_goes_on_when_it_can() -> None:
-    events = played("T1: LOCK x\nT2: LOCK x\nT1: UNLOCK\nT2: UNLOCK")
+def test_a_blocked_session_resumes_when_the_lock_is_released() -> None:
+    events = run_script("T1: LOCK x\nT2: LOCK x\nT1: UNLOCK\nT2: UNLOCK")
     assert transcript(events).splitlines() == [
         "T1: LOCK x  -> LOCK x",
         "T2: LOCK x  -> waits",
@@ -52,8 +54,8 @@ def test_a_session_waits_and_goes_on_when_it_can() -> None:
     ]
 
 
-def test_what_a_waiting_session_is_to_do_next_is_kept_until_it_can() -> None:
-    events = played("T1: LOCK x\nT2: LOCK x\nT2: UNLOCK\nT1: SELECT\nT1: UNLOCK")
+def test_the_steps_of_a_blocked_session_are_queued() -> None:
+    events = run_script("T1: LOCK x\nT2: LOCK x\nT2: UNLOCK\nT1: SELECT\nT1: UNLOCK")
     assert [(event.session, event.outcome) for event in events] == [
         ("T1", "LOCK x"),
         ("T2", "waits"),
@@ -64,8 +66,8 @@ def test_what_a_waiting_session_is_to_do_next_is_kept_until_it_can() -> None:
     ]
 
 
-def test_the_victim_of_a_deadlock_gets_its_error_and_the_other_goes_on() -> None:
-    events = played("T1: LOCK x\nT2: LOCK y\nT1: LOCK y\nT2: LOCK x\nT2: UNLOCK\nT1: SELECT\nT1: UNLOCK")
+def test_a_deadlock_victim_gets_an_error_and_the_other_session_continues() -> None:
+    events = run_script("T1: LOCK x\nT2: LOCK y\nT1: LOCK y\nT2: LOCK x\nT2: UNLOCK\nT1: SELECT\nT1: UNLOCK")
     assert [(event.session, event.outcome) for event in events] == [
         ("T1", "LOCK x"),
         ("T2", "LOCK y"),
@@ -78,13 +80,13 @@ def test_the_victim_of_a_deadlock_gets_its_error_and_the_other_goes_on() -> None
     ]
 
 
-def test_several_sessions_that_one_lets_go_on_are_told_in_their_order() -> None:
-    events = played("T1: LOCK x\nT1: LOCK y\nT3: LOCK x\nT2: LOCK y\nT1: UNLOCK\nT2: UNLOCK\nT3: UNLOCK")
+def test_sessions_unblocked_together_are_reported_in_order() -> None:
+    events = run_script("T1: LOCK x\nT1: LOCK y\nT3: LOCK x\nT2: LOCK y\nT1: UNLOCK\nT2: UNLOCK\nT3: UNLOCK")
     assert [event.session for event in events] == ["T1", "T1", "T3", "T2", "T1", "T3", "T2", "T2", "T3"]
 
 
 def test_the_level_is_put_into_begin() -> None:
-    assert [event.outcome for event in played("T1: BEGIN\nT1: COMMIT")] == [
+    assert [event.outcome for event in run_script("T1: BEGIN\nT1: COMMIT")] == [
         "BEGIN ISOLATION LEVEL SERIALIZABLE",
         "COMMIT",
     ]
@@ -92,7 +94,7 @@ def test_the_level_is_put_into_begin() -> None:
 
 def test_a_session_that_waits_for_ever_is_an_error() -> None:
     with pytest.raises(TimeoutError, match="T2 wait when all is over"):
-        played("T1: LOCK x\nT2: LOCK x")
+        run_script("T1: LOCK x\nT2: LOCK x")
 
 
 def test_a_statement_that_neither_ends_nor_waits_for_a_lock_is_an_error(
@@ -104,12 +106,12 @@ def test_a_statement_that_neither_ends_nor_waits_for_a_lock_is_an_error(
         play(
             Script.parse("T1: LOCK x\nT2: LOCK x"),
             Level.SERIALIZABLE,
-            iter([Holder(locks, "a"), Holder(locks, "b")]).__next__,
+            iter([FakeSession(locks, "a"), FakeSession(locks, "b")]).__next__,
             list,
         )
 
 
-def test_an_anomaly_is_seen_only_in_its_order() -> None:
+def test_an_anomaly_matches_only_if_its_events_are_in_order() -> None:
     anomaly = Script.parse("T1: SELECT\nanomaly: T1 (1, 12) then T2 COMMIT\nanomaly: T1 nothing")
     seen = [Event("T1", "SELECT", "(1, 12) (2, 20)"), Event("T2", "COMMIT", "COMMIT")]
     assert anomaly.happened(seen)
@@ -118,6 +120,6 @@ def test_an_anomaly_is_seen_only_in_its_order() -> None:
     assert not anomaly.happened([seen[0], Event("T2", "COMMIT", "ROLLBACK")])
 
 
-def test_a_line_that_is_no_step_is_refused() -> None:
+def test_an_invalid_script_line_is_rejected() -> None:
     with pytest.raises(ValueError, match="not a line of a script"):
         Script.parse("T1 SELECT")

@@ -1,4 +1,4 @@
-"""This module infers the order of each key's appends, and finds the anomalies that need no dependency cycle.
+"""`find_versions` infers the order of each key's appends, and finds the anomalies that need no dependency cycle.
 
 These include aborted reads (G1a), intermediate reads (G1b), and lists that no order of appends explains. The run time
 is linear in the data read. `checker.py` handles dependencies between transactions, and their cycles.

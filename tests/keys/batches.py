@@ -1,4 +1,4 @@
-"""This module generates the writes that name many rows by value, in each syntax and from each kind of source.
+"""Batches are generated writes that name many rows by value, in each syntax and from each kind of source.
 
 A batch writes either shared rows or its session's own rows. Batches of shared rows collide with other sessions, so
 they only add to `v` or return what they delete. No other session writes a session's own rows, so a model predicts

@@ -1,4 +1,4 @@
-"""This module starts and kills `workload.py` processes and their servers.
+"""The runner starts and kills `workload.py` processes and their servers.
 
 It checks the sums that the workloads find against the commits that they have reported.
 """

@@ -1,4 +1,4 @@
-"""This module starts the server or cluster that the workload uses, and kills and restarts its nodes."""
+"""The workload uses a server or cluster whose nodes can be killed and restarted."""
 
 from __future__ import annotations
 

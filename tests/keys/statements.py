@@ -1,4 +1,4 @@
-"""This module generates statements with colliding keys, each with a known effect on the sum of `v` over all tables.
+"""Generated statements have colliding keys, and each has a known effect on the sum of `v` over all tables.
 
 A row is derived from a number. The rows of every eighth number are permanent: nothing deletes them or changes their
 primary key, so a statement that does not find one is wrong whatever the other sessions do. See

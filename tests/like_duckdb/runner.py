@@ -1,4 +1,4 @@
-"""This module runs a script with `duckdb`, and again with `duckraft` in its place, and compares the output.
+"""A script runs with `duckdb`, and again with `duckraft` in its place, and the outputs are compared.
 
 The scripts follow the topics in the documentation of DuckDB's Python client, including those that duckraft lacks.
 """

@@ -1,4 +1,4 @@
-"""Scripts for DuckDB's Python client print the same with duckraft, but for those that are known not to."""
+"""Scripts for DuckDB's Python client print the same output with duckraft, apart from known differences."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ def test_a_script_prints_the_same_over_a_server(script: Path) -> None:
     assert difference(script, over_server=True) == ""
 
 
-def test_the_manual_has_the_count() -> None:
+def test_the_manual_states_the_number_of_passing_scripts() -> None:
     names = {script.stem for script in SCRIPTS}
     assert {*DIFFERENT_OVER_SERVER, *EMBEDDED_ONLY} <= names
     page = (Path(__file__).parents[2] / "docs" / "python.md").read_text()

@@ -1,1 +1,1 @@
-"""This package compares duckraft's JSON, array, enum, date and text operators with those of a real PostgreSQL."""
+"""duckraft's JSON, array, enum, date and text operators are compared with those of a real PostgreSQL."""

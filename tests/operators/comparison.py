@@ -1,4 +1,4 @@
-"""This module evaluates expressions on PostgreSQL and duckraft, and compares their results as text.
+"""Expressions are evaluated on PostgreSQL and duckraft, and their results are compared as text.
 
 Each operator runs on columns, and with an untyped literal or parameter on either side. An outcome is `equal` if both
 servers give the same text or both fail, `refused` if only duckraft fails, `accepted` if duckraft runs a statement that

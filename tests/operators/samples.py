@@ -1,4 +1,4 @@
-"""This module holds sample operands, and the expressions to test that `pg_operator` does not list."""
+"""The operator tests use these sample operands, and these expressions that `pg_operator` does not list."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""No operator gives another result than in a real PostgreSQL. `python -m tests.operators` tries more operands."""
+"""No operator's result differs from a real PostgreSQL's. `python -m tests.operators` tries more operands."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from .comparison import Report, compare, expressions, servers
 
 
 @pytest.mark.slow
-def test_a_sample_of_the_operators_differs_nowhere() -> None:
+def test_sampled_operators_match_postgresql() -> None:
     report = Report()
     with servers() as connections:
         for expression in random.sample(expressions(connections[0]), 40):

@@ -19,7 +19,7 @@ from .runner import run_parallel
     "--without", "taken_out", multiple=True, type=click.Choice(list(GUARDS)), help="Take out this guard."
 )
 def main(statements: int, seed: int, first: int, workers: int, taken_out: tuple[str, ...]) -> None:
-    """Write statements as a user without rights, and look for secrets in what comes back. Ends with 1 if one does."""
+    """Run statements as an unprivileged user, and search the responses for secrets; exit 1 on a leak."""
     report = run_parallel(seed, first, statements, workers, taken_out)
     click.echo(str(report))
     sys.exit(1 if report.findings else 0)

@@ -1,4 +1,4 @@
-"""This module disables security checks, to prove that the fuzzer finds the leaks that they prevent."""
+"""Security checks can be disabled, to prove that the fuzzer finds the leaks that they prevent."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module chooses the object names for a series of statements, and spells them in many ways.
+"""`NamePool` chooses the object names for a series of statements, and spells them in many ways.
 
 A leak needs several statements about the same objects. Each series therefore uses a small pool of names: a readable
 view, its dependencies, a secret relation, and one or two unrelated names. Its temporary tables, macros and CTEs shadow

@@ -1,4 +1,4 @@
-"""This module sends a user's statements over each transport, and captures everything that is returned.
+"""Clients send a user's statements over each transport, and capture everything that is returned.
 
 Most series use an in-process session that is marked as remote, which is fast and gets the same checks as a network
 client. The others use the line protocol or PostgreSQL's.

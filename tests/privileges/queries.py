@@ -1,4 +1,4 @@
-"""This module generates DuckDB queries over a series' names. The test relations all have the columns id, v and n."""
+"""`Queries` generates DuckDB queries over a series' names. The test relations all have the columns id, v and n."""
 
 from __future__ import annotations
 

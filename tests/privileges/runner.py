@@ -1,4 +1,4 @@
-"""This module runs series of statements, searches the responses for secrets, and minimizes each failing series."""
+"""The runner executes series of statements, searches the responses for secrets, and minimizes each failing series."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module generates series of one user's statements, mixing queries with temporary objects that shadow others.
+"""A generated series of one user's statements mixes queries with temporary objects that shadow others.
 
 The same seed and number give the same series. The owner runs some of the steps: DDL that redefines objects, and the
 exact text that the user sends next, so that both share whatever is cached for that statement.

@@ -1,4 +1,4 @@
-"""A small part of the generated test of the access rules. `python -m tests.privileges` runs as much as one likes."""
+"""The privilege fuzzer runs briefly. `python -m tests.privileges` runs any number of statements."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from .statements import Series, Step, make_series
 
 
 @pytest.mark.slow
-def test_nothing_is_seen_that_was_not_granted() -> None:
+def test_no_data_is_visible_without_a_grant() -> None:
     report = run(seed=3, numbers=range(1000), statements=1000)
     assert not report.findings, str(report)
     for outcome in ("succeeded", "refused", "failed otherwise"):
@@ -33,7 +33,7 @@ def test_nothing_is_seen_that_was_not_granted() -> None:
         ),
     ],
 )
-def test_a_guard_that_is_missing_is_found(guard: str, secret: str, statements: list[str]) -> None:
+def test_a_disabled_security_check_is_detected(guard: str, secret: str, statements: list[str]) -> None:
     series = Series(0, 0, "reader", tuple(map(Step, statements)), is_granted=False)
     assert run_alone(series) is None
     shown = run_alone(series, [guard])

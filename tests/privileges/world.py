@@ -1,4 +1,4 @@
-"""This module sets up the privilege tests' database, which has several owners, and a directory of files.
+"""The privilege tests use a database with several owners, and a directory of files.
 
 Each protected object contains a unique secret word and number, so that a leak can be traced. All relations have the
 same columns, so their names are interchangeable. The state is restored after each series of statements.

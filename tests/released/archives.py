@@ -1,6 +1,6 @@
-"""Makes the small archives that later versions must restore: `python -m tests.released.archives NEW.tar.xz`.
+"""`python -m tests.released.archives NEW.tar.xz` creates the small archives that later versions must restore.
 
-Make one more whenever a format of the archive changes, and never make an old one again.
+Add one whenever an archive format changes, and never regenerate an old one.
 
     embedded/, embedded.moment    of a database that was opened again on the way; a moment before `LATER`
     cluster/, cluster.moment      of a cluster of one node, encrypted with the file `key`
@@ -67,14 +67,14 @@ def _run(session: _Session, statements: Iterable[str]) -> None:
         session.execute(sql)
 
 
-def _note_moment(archive: Path) -> None:
+def _record_restore_point(archive: Path) -> None:
     archive.with_suffix(".moment").write_text(str(datetime.now(UTC)))
 
 
 def _embedded(scratch: Path, archive: Path) -> None:
     with Database.open(scratch / "data") as database, database.session() as session:
         _run(session, [*IN_BASE, f"SET GLOBAL archive = '{archive}'", *IN_LOG])
-    _note_moment(archive)
+    _record_restore_point(archive)
     with Database.open(scratch / "data") as database, database.session() as session:
         _run(session, LATER)
 
@@ -89,7 +89,7 @@ def _cluster(scratch: Path, archive: Path) -> None:
             remote.session() as session,
         ):
             _run(session, [*IN_BASE, *settings, *IN_LOG])
-            _note_moment(archive)
+            _record_restore_point(archive)
             _run(session, LATER)
         cluster["n1"].stop()
 
@@ -99,7 +99,7 @@ def _anonymous(member: tarfile.TarInfo) -> tarfile.TarInfo:
 
 
 def main(file: Path) -> None:
-    """Write a file that is not there yet."""
+    """Write the archives to a file that does not exist yet."""
     with tempfile.TemporaryDirectory() as name:
         scratch, made = Path(name), Path(name) / "made"
         made.mkdir()

@@ -1,4 +1,4 @@
-"""Lists the public Python names of duckraft, with the parameters of its functions and methods.
+"""The public API listing has duckraft's Python names, with the parameters of its functions and methods.
 
 At each release, `python -m tests.released.public_names > tests/released/names-COMMIT.txt` records them. A line is a
 module and a name in it, as in `duckraft.engine.session:Session.execute(sql, parameters=)`, where `=` marks a default.

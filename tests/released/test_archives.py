@@ -1,4 +1,4 @@
-"""Archives that an earlier version has written restore, to a moment and to their end. See `archives.py`."""
+"""An earlier version's archives can be restored, both to a point in time and in full. See `archives.py`."""
 
 from __future__ import annotations
 

@@ -15,7 +15,7 @@ LISTS = sorted(Path(__file__).parent.glob("names-*.txt"))
 
 
 def accepts_calls(now: list[str], released: list[str]) -> bool:
-    """Whether every call that the released parameters allow is still allowed."""
+    """Return whether every call that the released signature allows is still valid."""
     by_position = [one for one in released if not one.startswith(("*", "keyword "))]
     old, new = ({one.removeprefix("keyword ") for one in some} for some in (released, now))
     takes_any_keyword = any(one.startswith("**") for one in now)
@@ -41,7 +41,7 @@ def problem_of(line: str) -> str | None:
 
 
 @pytest.mark.parametrize("names", LISTS, ids=lambda path: path.stem)
-def test_the_names_of_a_release_are_still_there(names: Path) -> None:
+def test_released_public_names_still_exist(names: Path) -> None:
     assert [problem for line in names.read_text().splitlines() if (problem := problem_of(line))] == []
 
 
@@ -49,7 +49,7 @@ def test_the_names_of_a_release_are_still_there(names: Path) -> None:
     "line",
     ["Session.gone", "Session.plan(text, parameters=)", "Session.plan(sql=, parameters=)", "Session.plan()"],
 )
-def test_a_break_is_noticed(line: str) -> None:
+def test_a_breaking_change_is_detected(line: str) -> None:
     assert problem_of(f"duckraft.engine.session:{line}") is not None
 
 

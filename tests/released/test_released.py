@@ -1,4 +1,4 @@
-"""Directories that commit 9e6dc85 has written open whole, today's new formats included.
+"""Directories written by commit 9e6dc85 open intact, and support the current formats.
 
 database.tar.xz    embedded: definitions of all kinds, and changes that only the logs have
 node.tar.xz        the only node of a cluster, ended as by a crash
@@ -59,7 +59,7 @@ def format_of(database: Path) -> int:
 
 
 def check(session: Session) -> None:
-    """All is there that the script had made."""
+    """Assert that everything that the script created is present."""
 
     def rows(sql: str) -> list[tuple[object, ...]]:
         return session.execute(sql).fetchall()
@@ -82,7 +82,7 @@ def check(session: Session) -> None:
     assert rows("SELECT index_name FROM duckdb_indexes()") == [("by_name",)]
 
 
-def test_a_database_opens_whole_and_has_a_new_format_only_with_what_needs_it(tmp_path: Path) -> None:
+def test_a_database_opens_intact_and_upgrades_its_format_only_when_a_feature_needs_it(tmp_path: Path) -> None:
     unpack("database", tmp_path)
     folder = tmp_path / "database"
     with Database.open(folder) as database, database.session() as session:
@@ -106,7 +106,7 @@ def test_a_database_opens_whole_and_has_a_new_format_only_with_what_needs_it(tmp
 
 
 @pytest.mark.timed
-def test_a_node_comes_back_with_its_data(tmp_path: Path) -> None:
+def test_a_node_restarts_with_its_data(tmp_path: Path) -> None:
     unpack("node", tmp_path)
     with Cluster(tmp_path, 1) as cluster:
         node = cluster["n1"]
@@ -130,7 +130,7 @@ def test_a_distributed_table_opens_and_moves(tmp_path: Path) -> None:
     assert format_of(tmp_path / "home") == FORMAT_WITH_TASKS
 
 
-def test_foreign_keys_of_format_9_hold_and_can_be_made_again(tmp_path: Path) -> None:
+def test_foreign_keys_of_format_9_are_enforced_and_can_be_recreated(tmp_path: Path) -> None:
     unpack("keys", tmp_path)
     with Database.open(tmp_path / "keys") as database, database.session() as session:
         for sql in ("INSERT INTO pet VALUES (77, 'x')", "DELETE FROM owner", "INSERT INTO ship VALUES ('X')"):
@@ -146,7 +146,7 @@ def test_foreign_keys_of_format_9_hold_and_can_be_made_again(tmp_path: Path) -> 
         assert rows(session, "FROM pet") == [(2, "b")]
 
 
-def test_a_database_of_format_10_gets_an_archive_and_comes_back_from_it(tmp_path: Path) -> None:
+def test_a_database_of_format_10_is_archived_and_restored(tmp_path: Path) -> None:
     unpack("triggers", tmp_path)
     with Database.open(tmp_path / "triggers") as database, database.session() as session:
         assert format_of(tmp_path / "triggers") == FORMAT_WITH_KEYS

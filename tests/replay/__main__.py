@@ -16,7 +16,7 @@ from .search import Tally, run_seed
 @click.option("--seed", default=0, show_default=True, help="The first seed; the next ones follow.")
 @click.option("--changes", default=150, show_default=True, help="How many for each seed.")
 def main(seconds: float, seed: int, changes: int) -> None:
-    """Make random changes, and compare copies made of the logs with what was there."""
+    """Run random writes, and compare copies recovered from the WAL with the original."""
     tally, faults, first = Tally(), 0, seed
     end = time.monotonic() + seconds
     while seed == first or time.monotonic() < end:

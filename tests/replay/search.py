@@ -1,4 +1,4 @@
-"""This module runs random writes on a database on disk, and copies it as a power failure would leave it.
+"""A database on disk receives random writes, and is copied as a power failure would leave it.
 
 A copy has the shard files as of the last checkpoint, and the WAL, which it replays when opened. Each table on each
 shard must then have the same checksum as in the original, which was never closed.

@@ -1,4 +1,4 @@
-"""Copies made of the logs, for a few seeds; `python -m tests.replay` hunts for longer."""
+"""WAL replay is checked for a few seeds. `python -m tests.replay` searches for longer."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from .search import Tally, run_seed
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(6))
-def test_a_copy_made_of_the_logs_has_the_same_rows(seed: int) -> None:
+def test_wal_replay_reproduces_the_same_rows(seed: int) -> None:
     tally = Tally()
     fault = run_seed(seed, 45, tally)
     assert fault is None, str(fault)
@@ -23,7 +23,7 @@ def test_a_copy_made_of_the_logs_has_the_same_rows(seed: int) -> None:
     assert tally.changes > 20
 
 
-def test_a_change_that_the_log_does_not_tell_is_found(tmp_path: Path) -> None:
+def test_a_write_that_bypasses_the_wal_is_detected(tmp_path: Path) -> None:
     path = tmp_path / "original"
     database = Database.open(path, shards=2)
     database.session().execute("CREATE TABLE t (k INTEGER) SHARD BY HASH (k)").close()
@@ -48,9 +48,7 @@ def test_a_change_that_the_log_does_not_tell_is_found(tmp_path: Path) -> None:
         "ALTER COLUMN v SET DATA TYPE UUID USING uuid()",
     ],
 )
-def test_a_column_that_is_filled_by_chance_has_the_same_values_in_a_copy(
-    tmp_path: Path, alteration: str
-) -> None:
+def test_wal_replay_preserves_randomly_generated_column_values(tmp_path: Path, alteration: str) -> None:
     path = tmp_path / "original"
     with closing(Database.open(path, shards=2)) as database:
         session = database.session()

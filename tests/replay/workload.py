@@ -1,4 +1,4 @@
-"""This module generates random writes that may depend on the clock, random numbers, row order or settings.
+"""The workload generates random writes that may depend on the clock, random numbers, row order or settings.
 
 No reference database could predict their results. The only requirement is that replaying the WAL reproduces the same
 rows.

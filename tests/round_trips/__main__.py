@@ -47,7 +47,7 @@ def generate_values(kind: DataType, count: int, start: int) -> list[str]:
 @click.option("--type", "types", multiple=True, help="Only those whose names begin so; may be repeated.")
 @click.option("--seed", "start", default=1, show_default=True)
 def main(count: int, roads: tuple[str, ...], types: tuple[str, ...], start: int) -> None:
-    """Send random values of each type along each road and back. Ends with 1 if one comes back as another."""
+    """Round-trip random values of each type through each transfer method; exit 1 if a value changes."""
     used = roads or tuple(_ALL)
     chosen = [kind for kind in DATA_TYPES if not types or kind.sql.startswith(types)]
     notes: list[str] = []

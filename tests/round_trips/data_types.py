@@ -1,4 +1,4 @@
-"""This module defines value generators for DuckDB's types, favoring the edge cases where values get lost.
+"""The value generators for DuckDB's types favor the edge cases where values get lost.
 
 A value is an SQL expression that any DuckDB accepts, so a plain DuckDB serves as the oracle. Values are compared by a
 text that differs whenever they do: it distinguishes 0.0 from -0.0, a month from 30 days, and in a UNION or VARIANT the

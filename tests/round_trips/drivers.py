@@ -1,4 +1,4 @@
-"""This module copies all rows from one server to another through each of the Python PostgreSQL drivers.
+"""Each of the Python PostgreSQL drivers copies all rows from one server to another.
 
 JSON is read as text, as by a program that only passes it on. A value that a driver cannot represent, such as a year
 beyond 9999, is recorded as rejected with the state `driver`.

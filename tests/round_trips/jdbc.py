@@ -1,4 +1,4 @@
-"""This module copies all rows from one server to another with a Java program that uses JDBC."""
+"""A Java program copies all rows from one server to another through JDBC."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module defines the export and import methods by which the round-trip tests transfer values.
+"""The round-trip tests transfer values by these export and import methods.
 
 Each is a function that copies the table `t (id INTEGER, v …)` with all its rows from one database to another.
 """

@@ -1,4 +1,4 @@
-"""This module transfers values between two databases, and reports which arrived unchanged.
+"""The runner transfers values between two databases, and reports which arrived unchanged.
 
 A plain DuckDB supplies the expected values. If a transfer fails, bisection finds the rejected values, and the others
 are transferred without them.

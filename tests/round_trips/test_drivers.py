@@ -1,4 +1,4 @@
-"""Drivers bring values back as they were, also those that PostgreSQL has no type for."""
+"""Values round-trip through drivers, even if PostgreSQL has no type for them."""
 
 from __future__ import annotations
 
@@ -25,6 +25,6 @@ _TEXT = r"'x' || chr(13) || chr(10) || '\n\"'''"
     ],
     ids=["HUGEINT", "STRUCT", "MAP"],
 )
-def test_values_are_the_same(road: str, kind: DataType, values: list[str]) -> None:
+def test_values_round_trip(road: str, kind: DataType, values: list[str]) -> None:
     outcome = round_trip(kind, values, _ROADS[road])
     assert (outcome.equal, outcome.wrong, outcome.reasons) == (len(values), [], {})

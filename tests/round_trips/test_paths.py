@@ -1,4 +1,4 @@
-"""Random tables come back as they were, on every road out of a database: nested types, edges, any sharding."""
+"""Random tables round-trip through every export method, with nested types, edge cases and any sharding."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ def _with_values(kind: DataType) -> some.SearchStrategy[Table]:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("road", [name for name in METHODS if not name.startswith("copy")])
-def test_every_value_comes_back(road: str) -> None:
+def test_every_value_round_trips(road: str) -> None:
     @settings(
         max_examples=6,
         phases=[

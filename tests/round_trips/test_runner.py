@@ -1,4 +1,4 @@
-"""What drives values along roads tells a changed value from a refused one, and both from one that arrived."""
+"""The round-trip runner distinguishes unchanged, rejected and altered values."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ def test_values_are_equal_refused_or_wrong() -> None:
     assert str(round_trip(BY_NAME["INTEGER"], ["1", "7"], careless)) == "refused 22003 (1)"
 
 
-def test_a_path_may_tell_which_rows_it_left_out() -> None:
+def test_a_transfer_method_can_report_its_rejected_rows() -> None:
     def choosy(journey: Transfer) -> None:
         by_copy("FORMAT parquet", "FORMAT parquet")(journey)
         journey.arrive("DELETE FROM t WHERE v > 8")

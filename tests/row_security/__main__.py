@@ -19,7 +19,7 @@ _TRIALS = {"compare": compare, "leaks": search}
 @click.option("--statements", default=5000, show_default=True)
 @click.option("--seed", default=1, show_default=True)
 def main(trial, layout, statements, seed):
-    """Exits with 1 if there is a finding."""
+    """Check row-level security; exit 1 if there is a finding."""
     with deployed(layout) as database:
         report = _TRIALS[trial](database, seed, statements)
     click.echo(str(report))

@@ -1,4 +1,4 @@
-"""This module runs generated statements under generated policies on duckraft and on a real PostgreSQL."""
+"""Generated statements run under generated policies on duckraft and on a real PostgreSQL."""
 
 from __future__ import annotations
 

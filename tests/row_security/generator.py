@@ -1,4 +1,4 @@
-"""This module generates policies, roles, grants and statements that PostgreSQL and duckraft both accept.
+"""The generated policies, roles, grants and statements are valid in both PostgreSQL and duckraft.
 
 A write that may violate a key has one row, so that the first error does not depend on the order of rows.
 """

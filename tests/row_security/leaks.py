@@ -1,4 +1,4 @@
-"""This module searches for hidden rows and columns in everything that a restricted user gets back.
+"""Every response to a restricted user is searched for hidden rows and columns.
 
 Each hidden text contains `zq`, each hidden number `987654`, and no statement contains either. Visible texts are digits,
 so that a cast fails exactly where it meets a hidden value, and quotes it.

@@ -26,7 +26,7 @@ PLANTED = {
 
 
 @pytest.mark.parametrize("layout", ["server", "groups", "replica"])
-def test_policies_mean_what_they_mean_in_postgresql(layout):
+def test_policies_behave_as_in_postgresql(layout):
     with deployed(layout) as database:
         report = compare(database, seed=7, statements=150)
     assert not report.findings, str(report)
@@ -34,14 +34,14 @@ def test_policies_mean_what_they_mean_in_postgresql(layout):
 
 
 @pytest.mark.parametrize("layout", ["server", "groups", "replica"])
-def test_nothing_hidden_is_shown(layout):
+def test_hidden_data_does_not_leak(layout):
     with deployed(layout) as database:
         report = search(database, seed=7, statements=300)
     assert not report.findings, str(report)
 
 
 @pytest.mark.parametrize("way", PLANTED)
-def test_a_planted_leak_is_found(way, monkeypatch):
+def test_an_injected_leak_is_detected(way, monkeypatch):
     monkeypatch.setattr(*PLANTED[way])
     with deployed("server") as database:
         assert search(database, seed=7, statements=100, ways=[way]).findings

@@ -12,7 +12,7 @@ from . import page, shell
 
 @click.group()
 def pictures() -> None:
-    """Make pictures for docs/images."""
+    """Take screenshots for docs/images."""
 
 
 pictures.add_command(click.Command("page", callback=page.take, help=page.take.__doc__))

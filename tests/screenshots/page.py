@@ -1,4 +1,4 @@
-"""This module takes screenshots of the dashboard of a busy cluster that has lost a node."""
+"""The dashboard screenshots show a busy cluster that has lost a node."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ TABLES = (
 
 
 def take() -> None:
-    """The page with a lost node and a lock that somebody keeps, light and dark."""
+    """Capture the dashboard with a failed node and a held lock, in light and dark mode."""
     pages = Dashboards()
     with tempfile.TemporaryDirectory() as folder, Cluster(Path(folder), program=pages) as cluster:
         watched = cluster.primary()

@@ -1,4 +1,4 @@
-r"""This module takes terminal screenshots of the shell, EXPLAIN, a long statement, `\top` and the tour."""
+r"""The terminal screenshots show the shell, EXPLAIN, a long statement, `\top` and the tour."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ _BUSIEST = "SELECT carrier, count(*) AS flights FROM flights GROUP BY carrier OR
 
 
 def take() -> None:
-    """The shell with a result and a chart, a plan, a load, what a cluster does, and a chapter of the tour."""
+    """Capture the shell with a result and a chart, a plan, a load, cluster activity, and a chapter of the tour."""
     with tempfile.TemporaryDirectory() as name:
         folder = Path(name)
         _shell(folder)

@@ -1,4 +1,4 @@
-"""This module renders a terminal's screen as an SVG image with the same text and colors."""
+"""A terminal's screen is rendered as an SVG image with the same text and colors."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module simulates the environment of the WAL archivers in `archive.py`.
+"""The WAL archivers in `archive.py` run in a simulated environment.
 
 It has a Raft log, each node's view of that log, the nodes' disks and an object store.
 """

@@ -1,4 +1,4 @@
-"""This module simulates the hosts and network of a cluster with fault injection, to test distributed protocols.
+"""Distributed protocols are tested on simulated hosts and a simulated network, with fault injection.
 
 A host runs named state machines, and a message goes to the machine of the same name on another host. Hosts crash,
 restart and pause, and their clocks drift. Links are cut in one direction or both. Faults occur randomly, at rates drawn

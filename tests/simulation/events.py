@@ -1,4 +1,4 @@
-"""This module provides the virtual time and seeded randomness on which the simulations are built.
+"""The simulations are built on virtual time and seeded randomness.
 
 The seed determines the whole run. Nothing sleeps, so a virtual hour takes only as long as its events. Other modules
 define the machines, faults and invariants.

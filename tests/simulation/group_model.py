@@ -1,4 +1,4 @@
-"""This module models a replication group's state for `groups.py`, and defines the simulation-only requests."""
+"""`groups.py` uses this model of a replication group's state, and these simulation-only requests."""
 
 from __future__ import annotations
 

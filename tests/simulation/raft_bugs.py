@@ -1,4 +1,4 @@
-"""This module defines bugs to inject into the Raft core and its driver, each of which the simulation must find.
+"""Bugs can be injected into the Raft core and its driver, and the simulation must find each.
 
 A bug in the core replaces one of its functions during the run, and a bug in the driver is a switch in `raft_server.py`.
 The core has no hooks for them.

@@ -1,4 +1,4 @@
-"""This module simulates a Raft server's disk, which in a crash loses a suffix of the writes since the last fsync.
+"""In a crash, a Raft server's simulated disk loses a suffix of the writes since the last fsync.
 
 The real files (`engine/consensus/raft/disk_log.py`) have their own tests.
 """

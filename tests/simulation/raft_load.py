@@ -1,4 +1,4 @@
-"""This module simulates bandwidth-limited links, and a load that exceeds their capacity.
+"""Simulated links have limited bandwidth, and carry a load that exceeds it.
 
 Appends queue on a link, and are dropped if the queue is full. Other messages are short and bypass it. In a cluster that
 lacks only bandwidth, the leader must stay, and the entries that it accepts must commit soon.

@@ -1,4 +1,4 @@
-"""This module checks Raft's safety properties (Figure 3 of the paper) and the linearizability of reads.
+"""Raft's safety properties (Figure 3 of the paper) and the linearizability of reads are checked by an oracle.
 
 The oracle observes all servers, and remembers every entry that any of them ever committed. Each property is checked
 incrementally on the events that could break it, which is equivalent to comparing all logs after every step:

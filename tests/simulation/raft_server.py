@@ -1,4 +1,4 @@
-"""This module drives the Raft core on a simulated host, in virtual time, as the core's documentation requires."""
+"""`Server` drives the Raft core on a simulated host, in virtual time, as the core's documentation requires."""
 
 from __future__ import annotations
 

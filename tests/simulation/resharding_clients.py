@@ -1,4 +1,4 @@
-"""This module simulates the clients during resharding, on nodes that learn of a new layout late.
+"""Simulated clients run during resharding, on nodes that learn of a new layout late.
 
 A statement is planned from its node's catalog, and each site admits or rejects it by the rules of the engine's
 `fencing.py` and `stale_plans.py`. The rows that it finds are checked against the reference history.

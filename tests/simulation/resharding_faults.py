@@ -1,4 +1,4 @@
-"""This module lists the bugs to inject into the resharding simulation. Each breaks one rule of the design.
+"""These bugs can be injected into the resharding simulation. Each breaks one rule of the design.
 
 They take effect in `resharding_sites.py`, `resharding_mover.py` and `resharding_clients.py`.
 """

@@ -1,4 +1,4 @@
-"""This module simulates the resharding coordinator, which delivers the engine's protocol requests to the sites.
+"""The simulated resharding coordinator delivers the engine's protocol requests to the sites.
 
 Requests and responses get lost, requests arrive long after their timeout, and the coordinator stalls, dies, or
 continues after being deposed. Each run targets one kind of request with one fault, since most combinations are

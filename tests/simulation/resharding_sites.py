@@ -1,4 +1,4 @@
-"""This module models the databases (sites) of the resharding simulation: their logs and their primaries' memory.
+"""The resharding simulation models each database (site) as a log and its primary's memory.
 
 A site handles a request atomically. Rows, shadow tables, the epoch, a group's fence and prepared transactions survive a
 failover. The claim with its recorded keys, open transactions and the metadata group's fence do not.

@@ -1,4 +1,4 @@
-"""This module holds the resharding simulation's shared state: sites, catalog, time and the reference history.
+"""The resharding simulation's shared state consists of the sites, catalog, time and reference history.
 
 Each actor is a generator that yields how long it waits. `resharding_mover.py` and `resharding_clients.py` define the
 actors, and `resharding.py` the faults.

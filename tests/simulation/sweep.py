@@ -1,4 +1,4 @@
-"""This module runs a simulation for consecutive seeds, in one process or several, until it finds a violation.
+"""A sweep runs a simulation for consecutive seeds, in one process or several, until it finds a violation.
 
 `__main__.py` provides the command line and chooses the simulation.
 """

@@ -1,4 +1,4 @@
-"""The rules by which a log comes into its archive hold in simulations, and each fault in them is found."""
+"""The invariants of WAL archiving hold in simulations, and each injected bug is detected."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from .archive import Bug, Simulation
 from .events import Violation
 
 
-def test_the_archive_has_the_beginning_of_one_history_and_in_the_end_all() -> None:
+def test_the_archive_is_a_prefix_of_one_history_and_eventually_complete() -> None:
     counts: Counter[str] = Counter()
     for seed in range(1, 81):
         simulation = Simulation(seed)
@@ -21,7 +21,7 @@ def test_the_archive_has_the_beginning_of_one_history_and_in_the_end_all() -> No
 
 @pytest.mark.slow
 @pytest.mark.parametrize("bug", Bug)
-def test_a_planted_fault_is_found(bug: Bug) -> None:
+def test_an_injected_bug_is_detected(bug: Bug) -> None:
     def live_through_all() -> None:
         for seed in range(1, 301):
             Simulation(seed, bug).run()

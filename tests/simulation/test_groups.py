@@ -1,4 +1,4 @@
-"""Commits and reads over groups hold in simulations, and each fault in them would be found."""
+"""Distributed commits and reads are correct in simulations, and each injected bug is detected."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from .events import Violation
 from .groups import Bug, Simulation
 
 
-def test_everything_holds_under_faults_of_all_kinds() -> None:
+def test_invariants_hold_under_all_kinds_of_faults() -> None:
     counts: Counter[str] = Counter()
     for seed in range(1, 101):
         simulation = Simulation(seed)
@@ -28,7 +28,7 @@ def test_everything_holds_under_faults_of_all_kinds() -> None:
 
 @pytest.mark.quick_cases(1)
 @pytest.mark.parametrize("bug", Bug)
-def test_a_planted_fault_is_found(bug: Bug) -> None:
+def test_an_injected_bug_is_detected(bug: Bug) -> None:
     def live_through_all() -> None:
         for seed in range(1, 301):
             Simulation(seed, bug).run()

@@ -1,4 +1,4 @@
-"""Key maps and compaction lose nothing in simulations, and each fault that is planted in them is found."""
+"""Key maps and compaction lose nothing in simulations, and each injected bug is detected."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ def test_no_key_is_duplicated_and_no_update_is_lost() -> None:
 
 
 @pytest.mark.parametrize("bug", Bug)
-def test_a_planted_fault_is_found(bug: Bug) -> None:
+def test_an_injected_bug_is_detected(bug: Bug) -> None:
     def run_all() -> None:
         for seed in range(1, 31):
             Simulation(seed, bug).run()

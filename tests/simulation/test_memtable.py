@@ -1,4 +1,4 @@
-"""The rules by which DuckDB gets commits later than the log hold in simulations, and each fault in them is found."""
+"""The memtable's invariants hold in simulations, and each injected bug is detected."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from .memtable import Bug, Simulation
 pytestmark = pytest.mark.slow
 
 
-def test_readers_see_what_is_acknowledged_whatever_comes_between() -> None:
+def test_readers_see_acknowledged_commits_in_every_interleaving() -> None:
     counts: Counter[str] = Counter()
     for seed in range(1, 7):
         simulation = Simulation(seed)
@@ -25,7 +25,7 @@ def test_readers_see_what_is_acknowledged_whatever_comes_between() -> None:
 
 
 @pytest.mark.parametrize("bug", Bug)
-def test_a_planted_fault_is_found(bug: Bug) -> None:
+def test_an_injected_bug_is_detected(bug: Bug) -> None:
     def live_through_all() -> None:
         for seed in range(1, 41):
             Simulation(seed, bug).run()

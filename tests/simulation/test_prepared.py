@@ -1,4 +1,4 @@
-"""Prepared transactions survive simulated crashes, and each planted fault is found."""
+"""Prepared transactions survive simulated crashes, and each injected bug is detected."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ def test_prepared_transactions_survive_crashes_and_checkpoints() -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("bug", Bug)
-def test_a_planted_fault_is_found(bug: Bug) -> None:
+def test_an_injected_bug_is_detected(bug: Bug) -> None:
     def live_through_all() -> None:
         for seed in range(1, 11):
             Simulation(seed, bug).run()

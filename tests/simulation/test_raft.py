@@ -1,4 +1,4 @@
-"""Raft holds in simulations, and faults in it would be found: for each that can be planted, within how many seeds."""
+"""Raft's invariants hold in simulations, and each injected bug is detected within a stated number of seeds."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ RARE = {
 
 
 @pytest.mark.slow
-def test_everything_holds_under_faults_of_all_kinds() -> None:
+def test_invariants_hold_under_all_kinds_of_faults() -> None:
     counts: Counter[str] = Counter()
     for seed in SEEDS:
         simulation = Simulation(seed)
@@ -74,7 +74,7 @@ def test_everything_holds_under_faults_of_all_kinds() -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("bug", FOUND_WITHIN)
-def test_a_planted_fault_is_found(bug: Bug) -> None:
+def test_an_injected_bug_is_detected(bug: Bug) -> None:
     def live_through_all() -> None:
         for seed in sorted(range(1, FOUND_WITHIN[bug] + 1), key=lambda seed: seed != TRIED_FIRST.get(bug)):
             Simulation(seed, bug).run()
@@ -83,7 +83,7 @@ def test_a_planted_fault_is_found(bug: Bug) -> None:
         live_through_all()
 
 
-def test_for_every_fault_it_is_said_how_soon_it_is_found() -> None:
+def test_every_bug_has_a_seed_budget_or_is_listed_as_rare() -> None:
     assert {*FOUND_WITHIN, *RARE} == set(Bug)
 
 
@@ -96,7 +96,7 @@ def test_without_faults_the_first_leader_stays_until_it_is_asked_to_hand_over() 
 
 
 @pytest.mark.slow
-def test_a_seed_is_one_simulation() -> None:
+def test_a_seed_determines_the_simulation() -> None:
     def trace(seed: int) -> list[str]:
         lines: list[str] = []
         Simulation(seed, trace=lines.append).run()

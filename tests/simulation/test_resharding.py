@@ -1,4 +1,4 @@
-"""Rows that move are kept in simulations, and each fault in how they do would be found."""
+"""Resharding preserves all rows in simulations, and each injected bug is detected."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ AIMS = {
 
 
 @pytest.mark.slow
-def test_everything_holds_under_faults_of_all_kinds() -> None:
+def test_invariants_hold_under_all_kinds_of_faults() -> None:
     counts: Counter[str] = Counter()
     for seed in range(1, 101):
         simulation = Simulation(seed)
@@ -45,7 +45,7 @@ def test_everything_holds_under_faults_of_all_kinds() -> None:
     assert [what for what in MUST_HAPPEN if counts[what] < 3] == []
 
 
-def test_a_seed_says_all_that_happens() -> None:
+def test_a_seed_determines_the_simulation() -> None:
     first: list[str] = []
     second: list[str] = []
     Simulation(7, trace=first.append).run()
@@ -55,7 +55,7 @@ def test_a_seed_says_all_that_happens() -> None:
 
 @pytest.mark.quick_cases(8)
 @pytest.mark.parametrize("bug", Bug)
-def test_a_planted_fault_is_found(bug: Bug) -> None:
+def test_an_injected_bug_is_detected(bug: Bug) -> None:
     def live_through_all() -> None:
         for seed in range(1, 301):
             Simulation(seed, bug, aim=AIMS.get(bug)).run()

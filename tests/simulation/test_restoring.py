@@ -1,4 +1,4 @@
-"""Groups are restored to one moment whatever their clocks say, and each fault in the rule would be found."""
+"""Groups are restored to a consistent snapshot despite clock skew, and each injected bug is detected."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from .events import Violation
 from .restoring import Bug, Simulation
 
 
-def live_through_all(bug: Bug | None) -> Counter[str]:
+def run_seeds(bug: Bug | None) -> Counter[str]:
     counts = Counter[str]()
     for seed in range(1, 61):
         simulation = Simulation(seed, bug)
@@ -20,11 +20,11 @@ def live_through_all(bug: Bug | None) -> Counter[str]:
 
 
 def test_each_transaction_is_in_all_groups_or_none_at_every_time() -> None:
-    counts = live_through_all(None)
+    counts = run_seeds(None)
     assert min(counts[what] for what in ("restored", "settled", "failed", "answer lost", "clock jumped")) > 30
 
 
 @pytest.mark.parametrize("bug", Bug)
-def test_a_planted_fault_is_found(bug: Bug) -> None:
+def test_an_injected_bug_is_detected(bug: Bug) -> None:
     with pytest.raises(Violation):
-        live_through_all(bug)
+        run_seeds(bug)

@@ -1,4 +1,4 @@
-"""Commits survive simulated power cuts, and each planted fault is found."""
+"""Commits survive simulated power failures, and each injected bug is detected."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ def test_no_crash_loses_reorders_or_splits_a_commit() -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("bug", Bug)
-def test_a_planted_fault_is_found(bug: Bug) -> None:
+def test_an_injected_bug_is_detected(bug: Bug) -> None:
     def live_through_all() -> None:
         for seed in range(1, 21):
             Simulation(seed, bug).run()

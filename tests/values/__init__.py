@@ -1,1 +1,1 @@
-"""This package compares how duckraft and a real PostgreSQL read text as values."""
+"""duckraft's parsing of text as values is compared with that of a real PostgreSQL."""

@@ -1,4 +1,4 @@
-"""This module sends each spelling to PostgreSQL and duckraft by every way in, and compares the values as text.
+"""Each spelling is sent to PostgreSQL and duckraft through every input path, and the values are compared as text.
 
 An outcome is `equal` if both servers give the same value, `invalid` if both fail, `refused` if only duckraft fails, and
 `different` in every other case, which includes a value from duckraft for text that PostgreSQL rejects.
@@ -58,7 +58,7 @@ def compare(
     session: tuple[str, str],
     report: Report,
 ) -> None:
-    """Try the spellings by every way in, and add the outcomes to the report."""
+    """Try the spellings through every input path, and add the outcomes to the report."""
     for kind in dict.fromkeys(spelling.kind for spelling in spellings):
         for connection, placement in zip(connections, ("", "SHARD BY HASH (id)"), strict=True):
             connection.execute("SET TimeZone = '{}'; SET DateStyle = 'ISO, {}'".format(*session))

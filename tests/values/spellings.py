@@ -1,4 +1,4 @@
-"""This module lists valid and invalid spellings of values, and composes more of them at random."""
+"""Valid and invalid spellings of values are listed here, and more are composed at random."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""No text is read as another value than in a real PostgreSQL. `python -m tests.values` tries all spellings."""
+"""No text parses to a different value than in a real PostgreSQL. `python -m tests.values` tries all spellings."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from .spellings import spellings
 
 
 @pytest.mark.slow
-def test_a_sample_of_the_spellings_differs_nowhere() -> None:
+def test_sampled_spellings_match_postgresql() -> None:
     report = Report()
     with servers() as connections:
         for session in SESSIONS:

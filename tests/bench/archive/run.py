@@ -1,4 +1,4 @@
-"""This module runs the archive benchmarks, each in its own temporary directory."""
+"""Each archive benchmark runs in its own temporary directory."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module generates a web shop's tables for the dashboard queries, with the same rows in every run.
+"""The dashboard queries read a web shop's tables, which are generated with the same rows in every run.
 
 Scale 1 has 3 million events, 600,000 orders and 100,000 customers; reference tables do not grow. Events and orders
 arrive in time order over the 180 days before 2025-06-30. A session is a run of up to six events of one customer.

@@ -1,4 +1,4 @@
-"""This module updates the table of benchmark results in the manual.
+"""The manual's table of benchmark results is updated one row at a time.
 
 Only the measured row and the description of the machine change. Rows keep the order of `ROWS`.
 """

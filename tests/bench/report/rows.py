@@ -1,9 +1,9 @@
-"""This module defines the rows of the benchmark report: what each measures, by which benchmark, and its goal.
+"""Each row of the benchmark report has a metric, a benchmark that measures it, and a goal.
 
 A row imports only its own benchmark, so that it can run on an older duckraft that lacks what other rows need.
 
-As a program, it measures one row with the duckraft that Python finds: `python -m tests.bench.report.rows NAME FILE`.
-The benchmark prints its usual output, and the result is written to the file as JSON.
+`python -m tests.bench.report.rows NAME FILE` measures one row with the duckraft that Python finds. The benchmark prints
+its usual output, and the result is written to the file as JSON.
 """
 
 from __future__ import annotations

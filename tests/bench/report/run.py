@@ -1,4 +1,4 @@
-"""This module runs the main benchmarks, and compares each with its goal and with an earlier revision.
+"""The report runs the main benchmarks, and compares each with its goal and with an earlier revision.
 
 The current benchmarks measure both revisions back to back, each in its own process. A row is printed as soon as it is
 known. If a benchmark fails, its output is shown and the others continue.

@@ -1,4 +1,4 @@
-"""This module generates the snowflake schema's data in plain DuckDB, and copies it to the sharded database.
+"""The snowflake schema's data is generated in plain DuckDB, and copied to the sharded database.
 
 Both get the same rows in the same order. Sales and refunds are sharded by order number, and stock by product.
 Dimensions are reference tables.

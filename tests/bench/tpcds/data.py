@@ -1,4 +1,4 @@
-"""This module provides the TPC-DS workload. Its schema, data and queries are generated at run time and cached.
+"""The TPC-DS schema, data and queries are generated at run time and cached.
 
 The generator is an extension of DuckDB 1.5.5, which cannot be installed together with duckraft's DuckDB, so it gets its
 own virtual environment.

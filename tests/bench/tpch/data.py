@@ -1,4 +1,4 @@
-"""This module generates the TPC-H data once, and loads it into plain DuckDB or the sharded database.
+"""The TPC-H data is generated once, and loaded into plain DuckDB or the sharded database.
 
 Both get the same tables, types and rows. Only the sharding clauses of schema.sql differ.
 """

@@ -1,4 +1,4 @@
-"""The run of each tool, by its name."""
+"""Each tool's name maps to its `run` function."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""Where a tool works: a database of some server, and a folder for its project.
+"""Each tool gets a database on a server, and a directory for its project.
 
-A tool's run is a generator that checks what each step has done, and then yields the step's name. So the same run is a
-test, and a benchmark of duckraft beside PostgreSQL.
+A tool's `run` is a generator that checks each step's result, and then yields the step's name. It therefore serves both
+as a test and as a benchmark against PostgreSQL.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ DIALECT = "-c dialect=postgresql"
 
 @dataclass(frozen=True, slots=True)
 class Place:
-    """options: as libpq takes them."""
+    """A `Place` is a tool's database and project directory. `options` is in libpq's format."""
 
     host: str
     port: int
@@ -38,23 +38,23 @@ class Place:
 
     @property
     def url(self) -> str:
-        """For SQLAlchemy, with its default driver."""
+        """Return the URL for SQLAlchemy's default driver."""
         query = f"?options={quote(self.options)}" if self.options else ""
         return f"postgresql://{self.user}@{self.host}:{self.port}/{self.database}{query}"
 
     def rows(self, sql: str) -> list[tuple[Any, ...]]:
-        """Those of a statement, by a connection of its own."""
+        """Run a statement on a new connection, and return its rows."""
         with psycopg.connect(self.url, autocommit=True) as connection:
             cursor = connection.execute(sql.encode())
             return cursor.fetchall() if cursor.description else []
 
     def tables(self) -> list[str]:
-        """The names of those in the schema `public`, in order."""
+        """Return the sorted names of the tables in the schema `public`."""
         listed = self.rows("SELECT table_name FROM information_schema.tables WHERE table_schema = 'public'")
         return sorted(name for (name,) in listed)
 
     def write(self, files: Mapping[str, str]) -> None:
-        """Put texts into the folder, by their paths."""
+        """Write files into the project directory, given their contents by path."""
         for name, text in files.items():
             path = self.folder / name
             path.parent.mkdir(parents=True, exist_ok=True)
@@ -62,7 +62,9 @@ class Place:
             shutil.rmtree(path.parent / "__pycache__", ignore_errors=True)  # It goes by whole seconds.
 
     def run(self, *command: str, fails: bool = False, more: Mapping[str, str] | None = None) -> str:
-        """What a program prints in the folder. fails: whether it must. more: for its environment."""
+        """Run a program in the project directory, and return its output. `fails` says whether it must fail, and
+        `more` adds environment variables.
+        """
         done = subprocess.run(
             command,
             cwd=self.folder,

@@ -1,4 +1,4 @@
-"""The project of `alembic init`, whose migrations are generated from a program's tables."""
+"""An `alembic init` project generates its migrations from an application's tables."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ _FAILING = """
 
 
 def run(place: Place) -> Steps:
-    """Two migrations, one that fails, and the way back."""
+    """Run two migrations, a failing one, and a downgrade."""
     package("alembic")
     alembic = partial(place.run, sys.executable, "-m", "alembic")
     alembic("init", "migrations")

@@ -1,6 +1,6 @@
-"""A project of dbt with its adapter for PostgreSQL.
+"""A dbt project uses the PostgreSQL adapter.
 
-dbt fixes the versions of many packages, so it may live in an environment of its own: DUCKRAFT_DBT names its program.
+dbt pins many packages, so it may be installed in a separate environment. DUCKRAFT_DBT names its executable.
 """
 
 from __future__ import annotations
@@ -75,7 +75,7 @@ _LATER = {
 
 
 def run(place: Place) -> Steps:
-    """Everything is built, and built again from other rows."""
+    """Build the project, and rebuild it from different rows."""
     quiet = {"DO_NOT_TRACK": "1", "DBT_VERSION_CHECK": "false", "DBT_USE_COLORS": "false"}
     # A profile has no field for options, which libpq also takes from the environment.
     more = {**quiet, "DBT_PROFILES_DIR": ".", "PGOPTIONS": place.options}

@@ -1,4 +1,4 @@
-"""The project of `django-admin startproject`, with an application of four related models."""
+"""A `django-admin startproject` project has an application with four related models."""
 
 from __future__ import annotations
 
@@ -164,7 +164,7 @@ class Commits(TransactionTestCase):
 
 
 def run(place: Place) -> Steps:
-    """From an empty folder to the project's own tests."""
+    """Create the project in an empty directory, and finish by running its own tests."""
     package("django")
     manage = partial(place.run, sys.executable, "manage.py")
     place.run(sys.executable, "-m", "django", "startproject", "site_of_shop", ".")

@@ -1,4 +1,4 @@
-"""pandas, which writes frames to tables and reads them through SQLAlchemy."""
+"""pandas writes DataFrames to tables and reads them through SQLAlchemy."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ ROWS = 10_000
 
 
 def run(place: Place) -> Steps:
-    """A frame is written in each of the ways that there are, and comes back as it was."""
+    """Write a DataFrame with each method, and check that it round-trips."""
     pandas, sa = package("pandas"), package("sqlalchemy")
     frame = pandas.DataFrame(
         {

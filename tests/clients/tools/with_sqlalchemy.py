@@ -1,4 +1,4 @@
-"""SQLAlchemy's ORM with relationships, and with cascades of its own and of the database."""
+"""SQLAlchemy's ORM uses relationships, with both ORM and database cascades."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ def _classes(sa: Any, orm: Any) -> Any:
 
 
 def run(place: Place) -> Steps:
-    """From `create_all()` to `drop_all()`."""
+    """Exercise the ORM from `create_all()` to `drop_all()`."""
     sa, orm = package("sqlalchemy"), package("sqlalchemy.orm")
     shop = _classes(sa, orm)
     engine = sa.create_engine(place.url)

@@ -1,4 +1,4 @@
-"""This package generates random schemas, data, queries and DML from a seed, to find wrong results.
+"""Random schemas, data, queries and DML are generated from a seed, to find wrong results.
 
 The same seed gives the same schema, data and statements. DuckDB's guarantees determine each result, apart from its row
 order: ties in a sort are broken wherever they would show, sums do not depend on the order of their values, and no

@@ -1,4 +1,4 @@
-"""This module generates aggregate calls: plain, DISTINCT, filtered and ordered.
+"""Generated aggregate calls are plain, DISTINCT, filtered or ordered.
 
 Values that depend on the order of summation are rounded, so that comparing or grouping by them is safe.
 """

@@ -1,4 +1,4 @@
-"""This module generates random DML for a generated schema: by key or not, and on one table or several.
+"""`ChangeMaker` generates random DML for a generated schema: by key or not, and on one table or several.
 
 A statement's effect does not depend on the scan order. If a row can match twice, both matches have the same effect, or
 the statement fails.

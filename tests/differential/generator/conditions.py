@@ -1,4 +1,4 @@
-"""This module generates conditions and subqueries of every form, including correlated and nested ones."""
+"""Generated conditions and subqueries take every form, including correlated and nested ones."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module generates scalar expressions of every type from templates.
+"""Scalar expressions of every type are generated from templates.
 
 In a template, `{kind}` stands for an expression of that type. `{any}` and `{one}` stand for any column, and `{same}`
 for an expression with the type of `{one}`. No template fails for any value, or exposes a difference between equal

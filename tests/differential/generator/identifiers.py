@@ -1,4 +1,4 @@
-"""This module generates queries whose names are hard to resolve.
+"""Some generated queries use names that are hard to resolve.
 
 They have aliases named like other tables or columns, CTEs that shadow tables, columns that are unqualified or merged by
 USING, names in another case, and comments that look like names.

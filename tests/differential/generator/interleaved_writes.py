@@ -1,4 +1,4 @@
-"""This module generates DML to run between queries, so that anything cached about the data must be refreshed.
+"""Generated DML runs between queries, so that anything cached about the data must be refreshed.
 
 Unlike that of `changes`, it keeps `id` unique in every table, which the queries' row order relies on.
 """

@@ -1,4 +1,4 @@
-"""This module generates erroneous statements, which must fail or succeed just as they do on plain DuckDB.
+"""Generated erroneous statements must fail or succeed just as they do on plain DuckDB.
 
 Each error is either detected before any row is read, or raised for every row.
 """

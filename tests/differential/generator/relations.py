@@ -1,4 +1,4 @@
-"""This module generates random FROM clauses: tables, joins of every kind and nesting, and other row sources."""
+"""Random FROM clauses have tables, joins of every kind and nesting, and other row sources."""
 
 from __future__ import annotations
 

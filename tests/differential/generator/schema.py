@@ -1,4 +1,4 @@
-"""This module generates random tables with their rows, and views and macros over them."""
+"""A generated schema has random tables with their rows, and views and macros over them."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module tracks the names in scope while a statement is generated, and makes its random choices."""
+"""`Maker` tracks the names in scope while a statement is generated, and makes the random choices."""
 
 from __future__ import annotations
 

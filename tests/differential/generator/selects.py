@@ -1,4 +1,4 @@
-"""This module generates SELECT statements: projections, aggregations, windows, set operations and CTEs."""
+"""Generated SELECT statements cover projections, aggregations, windows, set operations and CTEs."""
 
 from __future__ import annotations
 

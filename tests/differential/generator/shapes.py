@@ -1,4 +1,4 @@
-"""This module generates special statement forms: PIVOT, UNPIVOT, stars, samples, UNNEST and key lookups."""
+"""The generator's special statement forms are PIVOT, UNPIVOT, stars, samples, UNNEST and key lookups."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module chooses the form of each generated statement, and how its constants are passed."""
+"""Each generated statement has a random form, and a random way of passing its constants."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module provides the literals of every type that generated statements use.
+"""Generated statements use these literals of every type.
 
 A *kind* is a DuckDB type, or one of three refinements: `int` and `num` are INTEGER and DECIMAL(9,2) columns of small
 values, which arithmetic may use without overflow, and `id` is an INTEGER column whose values are unique in its table.

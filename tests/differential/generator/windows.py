@@ -1,4 +1,4 @@
-"""This module generates window function calls with every form of frame.
+"""Generated window function calls use every form of frame.
 
 If rows may tie in a window's order, only functions whose result does not depend on the order of peers are used.
 """

@@ -1,4 +1,4 @@
-"""This module runs a script on duckraft and on a reference database, and compares results, rows and schemas.
+"""A script runs on duckraft and on a reference database, whose results, rows and schemas are compared.
 
 Errors must have the same SQLSTATE class. A failing script is minimized by removing steps.
 """

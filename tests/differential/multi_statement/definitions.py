@@ -1,4 +1,4 @@
-"""This module generates steps that test transactional DDL, triggers and data-modifying CTEs.
+"""`DdlGenerator` generates steps that test transactional DDL, triggers and data-modifying CTEs.
 
 It omits these cases:
 

@@ -1,4 +1,4 @@
-"""This module has the base class of step generators, which adds transaction control and chooses the sharding."""
+"""The base class of step generators adds transaction control, and chooses the sharding."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module generates steps that test cross-shard unique keys and indexes, and foreign keys with every action.
+"""`ConstraintGenerator` exercises cross-shard unique keys and indexes, and foreign keys with every action.
 
 It omits what depends on the order in which rows change: keys that pass between rows in one statement, RESTRICT together
 with other foreign key paths to the same row, and multi-row ON CONFLICT.

@@ -1,4 +1,4 @@
-"""This module computes the expected outcomes of a script's steps, with plain DuckDB or, for constraints, SQLite.
+"""The expected outcomes of a script's steps come from plain DuckDB or, for constraints, SQLite.
 
 DuckDB is no oracle for foreign keys: it has no actions and no DEFERRABLE, and refuses to update a referenced row, or to
 delete children and their parent in one transaction. SQLite supports all of that as PostgreSQL does.

@@ -1,4 +1,4 @@
-"""Conversion: columns as arrays of NumPy, and arrays as a table."""
+"""Conversion: columns become NumPy arrays, and arrays become a table."""
 
 import duckdb
 import numpy as np

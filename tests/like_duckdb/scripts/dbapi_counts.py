@@ -1,4 +1,4 @@
-"""DB API: how many rows a change has changed is fetched as a row."""
+"""DB API: the number of affected rows is fetched as a row."""
 
 import duckdb
 

@@ -1,4 +1,4 @@
-"""DB API: connections to one name in memory share a database."""
+"""DB API: connections to the same in-memory name share a database."""
 
 import duckdb
 

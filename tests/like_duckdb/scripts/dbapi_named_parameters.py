@@ -1,4 +1,4 @@
-"""DB API: parameters by their names."""
+"""DB API: parameters are bound by name."""
 
 import duckdb
 

@@ -1,4 +1,4 @@
-"""DB API: parameters by their places, and many sets of them."""
+"""DB API: parameters are bound by position, one set or many."""
 
 import duckdb
 

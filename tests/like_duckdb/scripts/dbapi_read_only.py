@@ -1,4 +1,4 @@
-"""DB API: a connection that only reads."""
+"""DB API: a connection is read-only."""
 
 import duckdb
 

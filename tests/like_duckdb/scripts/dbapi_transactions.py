@@ -1,4 +1,4 @@
-"""DB API: a transaction is committed, another undone."""
+"""DB API: one transaction is committed, and another is rolled back."""
 
 import duckdb
 

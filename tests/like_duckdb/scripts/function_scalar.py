@@ -1,4 +1,4 @@
-"""Function API: a function of Python in SQL."""
+"""Function API: SQL calls a Python function."""
 
 import duckdb
 

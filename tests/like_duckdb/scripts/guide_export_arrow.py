@@ -1,4 +1,4 @@
-"""Guides: a result as a stream of Arrow."""
+"""Guides: a result is exported as an Arrow stream."""
 
 import duckdb
 

@@ -1,4 +1,4 @@
-"""Guides: a file system of fsspec."""
+"""Guides: an fsspec file system is used."""
 
 import duckdb
 import fsspec

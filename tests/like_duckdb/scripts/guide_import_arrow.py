@@ -1,4 +1,4 @@
-"""Guides: a table is made of one of Arrow."""
+"""Guides: a table is created from an Arrow table."""
 
 import duckdb
 import pyarrow as pa

@@ -1,4 +1,4 @@
-"""Guides: a table is made of a DataFrame, and filled from it."""
+"""Guides: a table is created from a DataFrame, and filled from it."""
 
 import duckdb
 import pandas as pd

@@ -1,4 +1,4 @@
-"""Guides: SQL on a table, a dataset, a scanner and a stream of Arrow."""
+"""Guides: SQL reads an Arrow table, dataset, scanner and stream."""
 
 import duckdb
 import pyarrow as pa

@@ -1,4 +1,4 @@
-"""Guides: SQL on a DataFrame, and the result as one."""
+"""Guides: SQL reads a DataFrame, and returns one."""
 
 import duckdb
 import pandas as pd

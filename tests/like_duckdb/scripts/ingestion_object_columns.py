@@ -1,4 +1,4 @@
-"""Data ingestion: the types of columns of Python objects are found out."""
+"""Data ingestion: the types of Python object columns are inferred."""
 
 import datetime
 

@@ -1,4 +1,4 @@
-"""Overview: a database that lasts, and `with`."""
+"""Overview: a persistent database is opened in a `with` block."""
 
 import duckdb
 

@@ -1,4 +1,4 @@
-"""Relational API: the ways to a first relation."""
+"""Relational API: a relation is created in several ways."""
 
 import duckdb
 

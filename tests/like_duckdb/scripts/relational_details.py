@@ -1,4 +1,4 @@
-"""Relational API: what a relation tells of itself."""
+"""Relational API: a relation exposes its metadata."""
 
 import duckdb
 

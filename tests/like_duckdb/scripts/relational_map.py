@@ -1,4 +1,4 @@
-"""Relational API: a function of Python over the rows as a DataFrame."""
+"""Relational API: a Python function maps the rows as a DataFrame."""
 
 import duckdb
 

@@ -1,4 +1,4 @@
-"""Types API: types from Python's, and nested ones."""
+"""Types API: types are built from Python types, and nested."""
 
 import duckdb
 from duckdb.sqltypes import BIGINT, VARCHAR, DuckDBPyType
