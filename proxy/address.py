@@ -1,4 +1,4 @@
-"""This module parses the addresses in options and files. It is separate so that callers need not import the server."""
+"""Addresses in options and files have a separate parser, so that callers need not import the server."""
 
 from __future__ import annotations
 

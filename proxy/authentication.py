@@ -1,4 +1,4 @@
-"""This module implements the server side of SCRAM-SHA-256 (RFC 5802, RFC 7677) with channel binding (RFC 5929).
+"""The server authenticates clients by SCRAM-SHA-256 (RFC 5802, RFC 7677) with channel binding (RFC 5929).
 
 It uses the standard library because scramp, which our client uses, rejects an empty user name in the first message.
 libpq always sends an empty one, since the name is already in the startup message.

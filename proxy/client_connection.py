@@ -1,4 +1,4 @@
-"""This module defines a listener's state, and what a server uses of a client's connection, whatever its protocol."""
+"""A server tracks each listener's state, and uses one interface for client connections of any protocol."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module handles one client's socket for any protocol: it reads bytes, queues messages and sends replies.
+"""A connection handles one client's socket for any protocol: it reads bytes, queues messages and sends replies.
 
 The event loop moves bytes, and runs work that needs only short waits (`scheduler.py`). Other messages go to a worker
 thread, which is held until the inbox is empty. On an unencrypted connection, the worker uses the socket directly while

@@ -1,4 +1,4 @@
-"""This module implements `ServerControl`, through which admin statements control the server."""
+"""Admin statements control the server through its implementation of `ServerControl`."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module manages a server's databases: the main one, and the additional ones from CREATE DATABASE.
+"""A server has a main database, and additional ones from CREATE DATABASE.
 
 Each additional database has its own DuckDB instance, catalog and files, in `databases/NAME` under the main directory.
 If the main database is in memory, so are the others. A database is opened on first use.

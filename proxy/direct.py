@@ -1,4 +1,4 @@
-"""This module lets the worker that is serving a client use its socket directly, bypassing the event loop.
+"""The worker that is serving a client can use its socket directly, bypassing the event loop.
 
 Passing each message from the loop to a thread and back costs more than many statements do. After replying, a worker
 therefore waits briefly on the socket for the client's next message.

@@ -1,4 +1,4 @@
-"""This module runs a server for a database, from opening its listeners to its graceful shutdown.
+"""A database server's lifecycle runs from opening its listeners to its graceful shutdown.
 
 Each address is announced once the server listens on it. SIGTERM or Ctrl-C stops the server gracefully, and a second
 signal stops it at once. `server.py` implements the server, and `shell` handles options and terminal output.

@@ -1,4 +1,4 @@
-"""This module defines the limits that a server imposes on its clients."""
+"""A server imposes limits on its clients."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module combines authentication and rate limiting for the logins of all protocols.
+"""The logins of all protocols combine authentication and rate limiting.
 
 The protocols carry the messages, `authentication.py` runs the exchange, and `rate_limit.py` computes the delays.
 `duckraft.engine.gateway.services.access_control` has the users.

@@ -1,4 +1,4 @@
-"""This module tunes glibc's allocator and Python's garbage collector for a server process.
+"""glibc's allocator and Python's garbage collector are tuned for a server process.
 
 glibc retains the free end of each arena, and has eight arenas per core. Freeing a large block permanently raises its
 thresholds, so that each arena retains up to 64 MB. In a server whose threads come and go, this adds up to hundreds of

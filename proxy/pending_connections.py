@@ -1,4 +1,4 @@
-"""This module tracks unauthenticated connections, and chooses which to evict when there are too many.
+"""Unauthenticated connections are tracked, and one is chosen for eviction when there are too many.
 
 The victim is the oldest connection from the address that has the most. A client that opens many silent connections
 therefore evicts its own, and locks no other client out. `server.py` and `http/connection.py` set the limit and close

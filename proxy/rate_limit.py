@@ -1,4 +1,4 @@
-"""This module computes how long a client must wait after failed logins.
+"""The rate limit determines how long a client must wait after failed logins.
 
 An address that fails for one user, or for many, waits longer after each failure, up to a minute. Other addresses are
 not locked out, even for the same user. The recorded failures are bounded in number, and expire. `logins.py` supplies

@@ -1,4 +1,4 @@
-"""This module implements the server, which listens, limits its clients and shuts down gracefully.
+"""The server listens, limits its clients and shuts down gracefully.
 
 A client beyond the connection limit gets an error, and a client takes no slot until it has logged in. Shutdown rejects
 new clients, closes idle connections at once, lets running work finish, and cancels what remains after

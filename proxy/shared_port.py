@@ -1,4 +1,4 @@
-"""This module lets the nodes of one cluster accept clients on the same TCP port of a Linux machine.
+"""The nodes of one cluster can accept clients on the same TCP port of a Linux machine.
 
 With SO_REUSEPORT, the kernel spreads new connections over the listeners. It would also admit a node of any other
 cluster of the same user, whose database would then get some of the clients. Each listener therefore holds a *claim*,

@@ -1,4 +1,4 @@
-"""This module enables TCP keepalive and TLS on client sockets. `connection.py` handles their failures."""
+"""Client sockets are set up with TCP keepalive and TLS. `connection.py` handles their failures."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module buffers rows received from a socket until the statement that reads them runs."""
+"""A spool buffers rows received from a socket until the statement that reads them runs."""
 
 from __future__ import annotations
 

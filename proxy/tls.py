@@ -1,4 +1,4 @@
-"""This module builds the TLS contexts for the server and for duckraft's own client."""
+"""TLS contexts are built for the server and for duckraft's own client."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module exports the spans of a server's statements, as OpenTelemetry's environment variables specify.
+"""The spans of a server's statements are exported as OpenTelemetry's environment variables specify.
 
 Tracing loads nothing and costs nothing unless it is enabled. An unusable configuration logs a warning, and the database
 is served anyway.

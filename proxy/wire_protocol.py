@@ -1,4 +1,4 @@
-"""This module defines the hooks that a wire protocol implements.
+"""A wire protocol is implemented as a set of hooks.
 
 `connection.py` handles the socket, the threads and the order of messages.
 """

@@ -1,4 +1,4 @@
-"""This module provides threads for blocking work: statements, logins, and I/O for slow clients.
+"""Worker threads run blocking work: statements, logins, and I/O for slow clients.
 
 Work starts at once, on an idle or new thread, because a statement that waits for a lock must not delay the statement
 that would release it. Work queues only if the system refuses a new thread. At least one thread always exists, and the

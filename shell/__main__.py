@@ -1,4 +1,4 @@
-"""This module starts and ends the `duckraft` process (also `python -m duckraft.shell`). `cli.py` does the work."""
+"""The entry point starts and ends the `duckraft` process (also `python -m duckraft.shell`). `cli.py` does the work."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module draws a result as a text chart: bars for categories, and lines for numbers or times.
+"""A result is drawn as a text chart: bars for categories, and lines for numbers or times.
 
 The numeric columns are plotted against the first column. Missing and non-finite values are left out, and control
 characters in values never reach the terminal. `commands/plot.py` supplies the rows, and `output.py` the size.

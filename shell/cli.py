@@ -1,4 +1,4 @@
-"""This module parses the command line of `duckraft [PATH]` and `duckraft tour`, and returns the exit code.
+"""The CLI parses the command line of `duckraft [PATH]` and `duckraft tour`, and returns the exit code.
 
 No user input causes a traceback, standard output carries only rows, and the exit codes are those of `exit_codes.py`.
 `program.py` and `tour/` do the work.

@@ -1,4 +1,4 @@
-"""This module opens the shell's database, either embedded or on a server."""
+"""The connector opens the shell's database, either embedded or on a server."""
 
 from __future__ import annotations
 

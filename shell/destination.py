@@ -1,4 +1,4 @@
-"""This module redirects rows from standard output to a file or to a program's standard input."""
+"""Rows can be redirected from standard output to a file or to a program's standard input."""
 
 from __future__ import annotations
 

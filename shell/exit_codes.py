@@ -1,4 +1,4 @@
-"""This module defines the program's exit codes, on which scripts rely."""
+"""The program's exit codes are an interface on which scripts rely."""
 
 SUCCESS = 0
 USAGE = 1

@@ -1,4 +1,4 @@
-r"""This module is the core of the shell: it executes statements and commands in order, whatever their source.
+r"""The interpreter is the core of the shell: it executes statements and commands in order, whatever their source.
 
 `-c`, `-f`, standard input, `\i` and the prompt all go through it and behave alike. Each error is reported once, when it
 occurs, with its source location, and the first error determines `exit_code`. `script.py` splits the text, `output.py`

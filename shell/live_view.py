@@ -1,4 +1,4 @@
-"""This module shows a running statement's progress, with a bar per shard, or per node if there are many.
+"""The live view shows a running statement's progress, with a bar per shard, or per node if there are many.
 
 Nothing is queried or shown in the first half second. The view disappears before anything else is printed, and however
 the statement ends. All statistics come from `duckraft.progress`. `interpreter.py` runs the statement, and `output.py`

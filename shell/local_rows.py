@@ -1,4 +1,4 @@
-"""This module reads local files with a scratch database, on behalf of a server that cannot see them.
+"""Local files are read with a scratch database, on behalf of a server that cannot see them.
 
 Parsing, errors and notices are the same as for COPY in an embedded database.
 """

@@ -1,4 +1,4 @@
-"""This module interprets the argument that gives a database's location."""
+"""A database's location is parsed from the argument that specifies it."""
 
 from __future__ import annotations
 

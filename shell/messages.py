@@ -1,4 +1,4 @@
-"""This module formats errors and notices for users, with SQLSTATE, message, position and hint."""
+"""Errors and notices are formatted for users, with SQLSTATE, message, position and hint."""
 
 from __future__ import annotations
 

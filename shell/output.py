@@ -1,4 +1,4 @@
-"""This module writes rows to standard output, a file or a program, and everything else to standard error.
+"""The shell writes rows to standard output, a file or a program, and everything else to standard error.
 
 Rows are streamed in batches, and flushed at the end of each result. A closed pipe raises BrokenPipeError, which ends
 the program quietly (`cli.py`). `formats/` renders rows, and `pager.py` pages long output.

@@ -1,4 +1,4 @@
-"""This module sends text that overflows the terminal to a pager: `PSQL_PAGER`, else `PAGER`, else `less`.
+"""Text that overflows the terminal goes to a pager: `PSQL_PAGER`, else `PAGER`, else `less`.
 
 Text is printed directly if it fits, if there is no pager, or if the variable is empty. Rows are fetched as the pager
 consumes them, and fetching stops when it exits.

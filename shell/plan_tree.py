@@ -1,4 +1,4 @@
-"""This module draws the structured output of EXPLAIN (docs/explain.md) as a tree in a terminal.
+"""The structured output of EXPLAIN (docs/explain.md) is drawn as a tree in a terminal.
 
 The tree has the same content as the text output. Long SQL wraps within its branch, and per-shard statistics form a
 table. `output.py` detects the terminal and its color support.

@@ -1,4 +1,4 @@
-"""This module runs the shell: it opens the database, runs the scripts or the prompt, and closes everything."""
+"""The shell program opens the database, runs the scripts or the prompt, and closes everything."""
 
 from __future__ import annotations
 

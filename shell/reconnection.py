@@ -1,4 +1,4 @@
-"""This module reconnects to a server and reports the session state that was lost.
+"""The shell reconnects to a server and reports the session state that was lost.
 
 An open transaction, settings, temporary tables and prepared statements all end with their session. `SessionObjects`
 records their names as statements create them, so that the user can be told what is gone. `interpreter.py` decides when

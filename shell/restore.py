@@ -1,4 +1,4 @@
-"""This module implements `duckraft restore`: point-in-time recovery from an archive into a new directory.
+"""`duckraft restore` performs point-in-time recovery from an archive into a new directory.
 
 `duckraft.engine.restore` performs the restore, and `cluster/` bootstraps a cluster from the result.
 """

@@ -1,4 +1,4 @@
-"""This module makes long operations respond to signals promptly, and suspends garbage collection at startup.
+"""Long operations respond to signals promptly, and garbage collection is suspended at startup.
 
 A statement runs in its own thread while the main thread only waits, because Python delivers signals only to the main
 thread, and not while that is inside the database.

@@ -1,4 +1,4 @@
-r"""This module splits shell input into SQL statements and commands that begin with `\` or `.`.
+r"""Shell input is split into SQL statements and commands that begin with `\` or `.`.
 
 Outside quotes and comments, `\` begins a command, which extends to the end of the line. So does a `.` and a letter at
 the start of a line, unless a statement is unfinished. A statement that a command interrupts is returned in parts.

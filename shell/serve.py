@@ -1,4 +1,4 @@
-"""This module implements `duckraft serve`, which serves a database through `duckraft.proxy.lifecycle`.
+"""`duckraft serve` serves a database through `duckraft.proxy.lifecycle`.
 
 It prints one line to standard output for each listener once that is ready. Committed data survives a restart, however
 the server ended.

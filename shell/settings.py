@@ -1,4 +1,4 @@
-"""This module defines the shell's settings, which command-line options and shell commands change."""
+"""The shell's settings are changed by command-line options and shell commands."""
 
 from __future__ import annotations
 

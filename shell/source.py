@@ -1,4 +1,4 @@
-r"""This module holds the interpreter's state for one input: its unfinished statement and open `\if` blocks."""
+r"""A source holds the interpreter's state for one input: its unfinished statement and open `\if` blocks."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module runs `-c`, `-f` and standard input in order, optionally as one transaction."""
+"""The inputs from `-c`, `-f` and standard input run in order, optionally as one transaction."""
 
 from __future__ import annotations
 

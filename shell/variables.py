@@ -1,4 +1,4 @@
-"""This module substitutes shell variables in SQL.
+"""Shell variables are substituted in SQL.
 
 `:x` is the raw value, `:'x'` a string literal, `:"x"` an identifier, and `:{?x}` whether the variable is set. Nothing
 is replaced in quotes, comments, casts (`a::int`), slices (`a[1:x]`), keys (`{a:x}`) or directly after a name, and unset

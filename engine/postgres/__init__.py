@@ -1,5 +1,4 @@
-"""This package emulates PostgreSQL: its SQL (`dialect/`), its DDL (`ddl/`), its settings and its catalog
-(`pg_catalog/`).
+"""PostgreSQL emulation covers its SQL (`dialect/`), DDL (`ddl/`), settings and catalog (`pg_catalog/`).
 
 The wire protocol is in `proxy/postgres/`. Start with `preparation.py`, or with `dialect/translator.py` for clients of
 other protocols.

@@ -1,4 +1,4 @@
-"""This module finds the expressions that a write assigns to columns, and the writes that are nested in a statement."""
+"""A statement is searched for its nested writes, and for the expressions that a write assigns to columns."""
 
 from __future__ import annotations
 

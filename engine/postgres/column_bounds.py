@@ -1,4 +1,4 @@
-"""This module enforces the limits of PostgreSQL column types that DuckDB does not check.
+"""Column bounds enforce the limits of PostgreSQL column types that DuckDB does not check.
 
 A NUMERIC without a precision has ten decimals here, and a value with more is rejected unless `round_numeric` is on. A
 VARCHAR(50) rejects longer strings, but truncates excess blanks. Literals, parameters and COPY rows are checked here;

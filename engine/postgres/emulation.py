@@ -1,4 +1,4 @@
-"""This module recognizes the statements of PostgreSQL that DuckDB lacks, and that need nothing of the wire protocol."""
+"""PostgreSQL statements are recognized for emulation if DuckDB lacks them and they do not need the wire protocol."""
 
 from __future__ import annotations
 

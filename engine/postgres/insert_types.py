@@ -1,4 +1,4 @@
-"""This module decides whether the parameters of an INSERT mean the same in a batch, by PostgreSQL's rules.
+"""PostgreSQL's rules decide whether the parameters of an INSERT mean the same in a batch.
 
     INSERT INTO t (a, b) VALUES ($1::BIGINT, $2)
 

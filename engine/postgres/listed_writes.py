@@ -1,4 +1,4 @@
-"""This module runs a client's write with a long list of values without translating the list.
+"""A client's write with a long list of values runs without the list being translated.
 
 The statement is translated once with NULLs in place of its values, as a *template*. The values are normalized as Arrow,
 like those of COPY, and checked against the limits of their columns. In any doubt the whole statement is translated.

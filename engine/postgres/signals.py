@@ -1,4 +1,4 @@
-"""This module emulates `SELECT pg_cancel_backend(12)` and `SELECT pg_terminate_backend(12)`.
+"""`SELECT pg_cancel_backend(12)` and `SELECT pg_terminate_backend(12)` are emulated.
 
 They run as CANCEL SESSION and KILL SESSION, and require the same privileges. An unknown PID causes a warning, as in
 PostgreSQL. Calls inside larger statements are not handled, and fail as undefined functions.

@@ -1,4 +1,4 @@
-"""This module defines the interface of emulated PostgreSQL statements, which the engine itself lacks."""
+"""Emulated PostgreSQL statements, which the engine itself lacks, share one interface."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module checks the values of an INSERT, UPDATE or MERGE against column limits that DuckDB does not enforce.
+"""The values of an INSERT, UPDATE or MERGE are checked against column limits that DuckDB does not enforce.
 
 A literal is checked when the statement is prepared, and a parameter when it is bound. A computed value is wrapped in a
 guard that DuckDB evaluates. A literal such as 1E+20 for a decimal column is written out in full, because DuckDB would

@@ -1,4 +1,4 @@
-"""This module computes the stable hash of integer and UUID keys in Arrow, matching the Python and SQL forms.
+"""The stable hash of integer and UUID keys has an Arrow form, which matches the Python and SQL forms.
 
 DuckDB takes 20 ms to plan the SQL form for a UUID, which is longer than all other work on a batch of 2,000 rows.
 """

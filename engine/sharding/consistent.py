@@ -1,4 +1,4 @@
-"""This module implements consistent hashing, which moves as few rows as possible when the shard count changes.
+"""Consistent hashing moves as few rows as possible when the shard count changes.
 
 Hashes fall into 4096 slots, which a table assigns to shards. To go from n to n + 1 shards, every shard gives some slots
 to the new one, about 1 / (n + 1) of all, and no other slot moves. No two shards differ by more than one slot. The table

@@ -1,4 +1,4 @@
-"""This module implements directory sharding: a map assigns key values to shards, and a default shard takes the rest.
+"""Directory sharding assigns key values to shards with a map, and a default shard takes the rest.
 
 The map may contain NULL. Without a default, a key that is not in the map has no shard.
 """

@@ -1,4 +1,4 @@
-"""This module implements hash sharding, which spreads keys evenly by their stable hash.
+"""Hash sharding spreads keys evenly by their stable hash.
 
 The range 0 to 2^32 − 1 is divided into one equal part per shard. Changing the shard count moves most rows; where that
 matters, see `consistent.py`.

@@ -1,4 +1,4 @@
-"""This module defines how the values of each shard key type compare and hash, in Python and in SQL.
+"""A shard key type defines how its values compare and hash, in Python and in SQL.
 
 A value's *canonical form* is a Python object that compares and sorts as the value does in DuckDB: an int for numbers,
 timestamps and intervals, a Decimal for decimals, and UTF-8 bytes for text. Strategies use only canonical forms, so they

@@ -1,4 +1,4 @@
-"""This module implements range sharding: each shard holds the keys from the previous bound up to its own.
+"""Range sharding gives each shard the keys from the previous bound up to its own.
 
 Multi-column keys compare as tuples. NULL sorts after every value, as in DuckDB, and so belongs to the MAXVALUE shard.
 Without MAXVALUE, NULL and the keys above the last bound have no shard.

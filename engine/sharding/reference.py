@@ -1,4 +1,4 @@
-"""This module implements reference tables, which have a single copy that every shard can join."""
+"""A reference table has a single copy that every shard can join."""
 
 from __future__ import annotations
 

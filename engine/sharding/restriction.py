@@ -1,4 +1,4 @@
-"""This module reduces the predicates on a key column to a set or range of canonical forms.
+"""The predicates on a key column are reduced to a restriction: a set or range of canonical forms.
 
 A restriction contains every value that satisfies the predicates, and may contain more: an uncertain literal restricts
 nothing, and a bound that several values share is inclusive. The strategies map restrictions to shards.

@@ -1,4 +1,4 @@
-"""This module implements the shard hash, which is identical in Python and SQL, on every machine and version.
+"""The shard hash is identical in Python and SQL, on every machine and version.
 
 A hash is an integer from 0 to 2^32 − 1. `docs/specifications/stable-hash.md` specifies it, with test vectors. The input
 is an integer of any width, or bytes, to which `key_types.py` converts every key value. DuckDB's own `hash()` is not

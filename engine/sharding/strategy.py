@@ -1,4 +1,4 @@
-"""This module defines the interface of sharding strategies, and the predicates by which they prune.
+"""Sharding strategies share one interface, and the predicates by which they prune.
 
 - `shard_of(values)` gives the shard of one key in Python, for routing.
 - `shard_sql(columns)` gives the same as a DuckDB expression over key columns, for bulk loading.

@@ -1,4 +1,4 @@
-"""This module implements the key types for dates, times, timestamps and intervals.
+"""The temporal key types cover dates, times, timestamps and intervals.
 
 DuckDB's types are wider than Python's: they have years up to 294,246, `infinity`, nanoseconds and 24:00:00. DuckDB's
 client returns `infinity` as the end of year 9999, and values that Python cannot represent as text. Therefore:

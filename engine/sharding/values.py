@@ -1,4 +1,4 @@
-"""This module serializes key values for the catalog's JSON and for DDL.
+"""Key values are serialized for the catalog's JSON and for DDL.
 
 `from_json(to_json(v))` preserves the value and class of every key value that DuckDB's client returns. The JSON is
 standard, so NaN and infinity are strings. Casting `sql_literal(v)` to the key's type gives v again. The types are

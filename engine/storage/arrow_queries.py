@@ -1,4 +1,4 @@
-"""This module runs short DuckDB queries over an Arrow batch, and keeps the plans of those that recur.
+"""Short DuckDB queries run over an Arrow batch, and the plans of those that recur are cached.
 
 Registering a view and planning a query take four fifths of the time for 200 rows. The batch is therefore put into a
 *slot*, which DuckDB knows without a view, and a query that has run before is a prepared statement over its own slot.

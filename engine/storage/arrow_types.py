@@ -1,4 +1,4 @@
-"""This module inspects Arrow columns of strings without a Python call for each row."""
+"""Arrow columns of strings are inspected without a Python call for each row."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module rejects Arrow batches whose string or binary views may have overflowed.
+"""An Arrow batch is rejected if its string or binary views may have overflowed.
 
 DuckDB stores all long values of a view column in one buffer. An offset into that buffer has 31 bits, and DuckDB 2.0.1
 lets it overflow silently.

@@ -1,4 +1,4 @@
-"""This module is the typed entry point for writing Arrow rows to a table.
+"""Batch writes are the typed entry point for writing Arrow rows to a table.
 
 A `BatchWrite` says what to do with the rows. It is run as a short statement that reads them as `INPUT_ROWS`, so that
 privileges, policies, statistics and forwarding apply as to any other. That statement is the same for every batch, and

@@ -1,4 +1,4 @@
-"""This module computes an order-independent checksum of a table's rows, in which duplicates count.
+"""The checksum of a table's rows is independent of their order, and counts duplicates.
 
 NULL is encoded as `N`, and any other value as its byte length, a colon and its text: `5:apple`. The text is what DuckDB
 prints in the time zone UTC. A row is the concatenation of its values in column order. The checksum is the sum, modulo

@@ -1,4 +1,4 @@
-"""This module re-exports the DuckDB client's classes for types, typed values and function kinds.
+"""The DuckDB client's classes for types, typed values and function kinds are re-exported.
 
 duckraft's Python API accepts and returns the same classes.
 """

@@ -1,4 +1,4 @@
-"""This module provides an empty DuckDB instance per process for converting between data frames and rows.
+"""An empty DuckDB instance per process converts between data frames and rows.
 
 Values thus match those of DuckDB's own client, even if the database is on a server. The conversions are in
 `gateway/results/frames.py` and `dbapi/frame_registry.py`.

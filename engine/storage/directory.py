@@ -1,4 +1,4 @@
-"""This module defines the layout of the data directory, and the lock that reserves it for one process.
+"""The data directory has the following layout, and a lock that reserves it for one process.
 
     catalog.json            the catalog (`catalog/store.py`)
     shards/0000.duckdb      one DuckDB file per shard

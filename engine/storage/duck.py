@@ -1,4 +1,4 @@
-"""This module is the adapter to DuckDB's client. It opens instances, runs statements and translates exceptions.
+"""The adapter to DuckDB's client opens instances, runs statements and translates exceptions.
 
 Every DuckDB exception becomes an `errors.Error` with an SQLSTATE, DuckDB's message and, if known, the position.
 

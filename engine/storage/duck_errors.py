@@ -1,4 +1,4 @@
-"""This module translates DuckDB's exceptions into errors with an SQLSTATE, DuckDB's message and the position.
+"""DuckDB's exceptions are translated into errors with an SQLSTATE, DuckDB's message and the position.
 
 Every translated error is reported to `error_monitor.py`.
 """

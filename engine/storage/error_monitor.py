@@ -1,4 +1,4 @@
-"""This module tracks all DuckDB errors in the process, for code that must react whichever caller got them.
+"""The error monitor tracks all DuckDB errors in the process, for code that must react whichever caller got them.
 
 An error can abort a transaction or invalidate an instance even if its caller handles or ignores it. `duck.py` reports
 every error here. It does not know the instance, so each listener has to check its own.

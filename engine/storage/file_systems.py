@@ -1,4 +1,4 @@
-"""This module detects network file systems, which are unsafe for a database.
+"""Network file systems are detected because they are unsafe for a database.
 
 Their locks may not work, an fsync may return before the data is durable, and an unreachable server blocks everything.
 """

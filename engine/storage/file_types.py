@@ -1,4 +1,4 @@
-"""This module substitutes types that a file format would alter, so that COPY … FROM reads back the same values.
+"""Types that a file format would alter are replaced, so that COPY … FROM reads back the same values.
 
 Parquet has no integers of 128 bits or more, for which DuckDB writes a DOUBLE. It has no time offsets, and only
 non-negative intervals in whole milliseconds. These values are written as text, which COPY … FROM casts back in any

@@ -1,4 +1,4 @@
-"""This module implements group commit: one fsync runs at a time, for all threads that were waiting when it began.
+"""Group commit runs one fsync at a time, for all threads that were waiting when that fsync began.
 
 A waiter is woken once, when its fsync is done or when it must run the next one. No wake-up is lost: a woken thread that
 leaves without running its fsync wakes another.

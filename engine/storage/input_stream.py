@@ -1,4 +1,4 @@
-"""This module streams Arrow batches from Python into a running DuckDB statement."""
+"""An input stream feeds Arrow batches from Python into a running DuckDB statement."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module lets loads disable DuckDB's global `preserve_insertion_order` while any of them runs."""
+"""Loads can disable DuckDB's global `preserve_insertion_order` while any of them runs."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module writes a rotating log file in JSON Lines format.
+"""A rotating log file is written in JSON Lines format.
 
     {"at": "2026-01-31T12:00:00.123+00:00", "event": "statement", …}
 

@@ -1,4 +1,4 @@
-"""This module writes local files with a small private DuckDB instance, when the database cannot write them.
+"""A small private DuckDB instance writes local files when the database cannot write them.
 
 That applies to a remote database, and to rows already exported as Arrow. DuckDB supports more Parquet types than Arrow.
 """

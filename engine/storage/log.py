@@ -1,4 +1,4 @@
-"""This module implements the append-only, segmented log that stores the WAL of an embedded database.
+"""An append-only, segmented log stores the WAL of an embedded database.
 
 When `sync` returns, the entries are on disk, and every later `open` finds them or raises. Entries are numbered without
 gaps. A failed append leaves the log unchanged. After a failed fsync the disk's state is unknown, so the log rejects all

@@ -1,4 +1,4 @@
-"""This module provides the clock that totally orders a database's WAL records and catalog changes.
+"""The log clock totally orders a database's WAL records and catalog changes.
 
 Its readings strictly increase, even if the system clock jumps. It is thread-safe.
 """

@@ -1,4 +1,4 @@
-"""This module stores a log's *mark*: its first required entry, and the last one known to be durable.
+"""A log's *mark* records its first required entry, and the last one known to be durable.
 
 The log alone cannot distinguish a corrupted last entry from a torn write, or a lost segment from a deleted one. The
 mark can, because it is written after each fsync and before each deletion.

@@ -1,4 +1,4 @@
-"""This module verifies a log when it is opened, and distinguishes a torn tail from corruption.
+"""Recovery verifies a log when it is opened, and distinguishes a torn tail from corruption.
 
 Every returned entry is verified and durable. Bytes not known to be durable are rewritten and fsynced, since after a
 failed fsync the page cache may hold data that the disk does not.

@@ -1,4 +1,4 @@
-"""This module detects intervals whose time part overflows Arrow's 64-bit nanoseconds, at about 292 years.
+"""Intervals are checked for a time part that overflows Arrow's 64-bit nanoseconds, at about 292 years.
 
 DuckDB 2.0.1 overflows silently. Months and days are stored separately, and have no such limit.
 

@@ -1,4 +1,4 @@
-"""This module manages an instance's `memory_limit`, and a reserve beyond it for work that must not fail.
+"""The memory budget manages an instance's `memory_limit`, and a reserve beyond it for work that must not fail.
 
 DuckDB has one pool for everything, and any allocation fails while it is full. A commit, rollback, flush, replay or
 checkpoint therefore runs inside `reserve()`, which raises DuckDB's limit if memory is short. Queries can use that

@@ -1,4 +1,4 @@
-"""This module encodes WAL *operations*: statements with everything that is needed to replay them identically.
+"""A WAL *operation* encodes a statement with everything that is needed to replay it identically.
 
     version (1 byte), number of operations (4 bytes), then each operation:
     SQL, parameters, settings, head: values as in `value_codec.py`

@@ -1,4 +1,4 @@
-"""This module previews a query's first rows in Python sessions, as DuckDB's text box or as an HTML table.
+"""A preview shows a query's first rows in Python sessions, as DuckDB's text box or as an HTML table.
 
 Values appear as DuckDB prints them, and are always escaped in HTML.
 """

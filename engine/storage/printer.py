@@ -1,4 +1,4 @@
-"""This module formats exported Arrow values as DuckDB prints them."""
+"""Exported Arrow values are formatted as DuckDB prints them."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module fetches the rows of RETURNING as Python values or, where these would be lossy, as Arrow.
+"""The rows of RETURNING are fetched as Python values or, where these would be lossy, as Arrow.
 
 Python lacks interval months, nanoseconds and infinite timestamps. DuckDB materializes the returned rows, so they can be
 exported like a query's.

@@ -1,4 +1,4 @@
-"""This module buffers Arrow rows in memory, where DuckDB can scan them in place any number of times.
+"""A row buffer holds Arrow rows in memory, where DuckDB can scan them in place any number of times.
 
 Copying a few rows into a table takes longer than the query that reads them. A stream has no row count, so DuckDB would
 order joins badly. Unlike a table, buffered rows have no distinct counts.

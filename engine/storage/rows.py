@@ -1,4 +1,4 @@
-"""This module serializes the input rows of logged statements.
+"""The input rows of logged statements are serialized for the WAL.
 
 Rows are stored as Arrow, or as a small DuckDB file if Arrow would alter their types. Arrow streams are compressed with
 LZ4 unless they are small.

@@ -1,4 +1,4 @@
-"""This module manages a database's spill directory, which DuckDB and open results use.
+"""A database's spill directory is used by DuckDB and by open results.
 
 It is inside the data directory or, for an in-memory database, the system's temporary directory. Only its owner can read
 it. It is removed on close. Leftovers of a crash are removed when the same database, or any in-memory one, is next

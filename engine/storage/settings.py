@@ -1,4 +1,4 @@
-"""This module pins the DuckDB settings that affect a statement's meaning, so that replay gives the same result.
+"""The DuckDB settings that affect a statement's meaning are pinned, so that replay gives the same result.
 
 After `apply_baseline`, a connection has the baseline values in `BASELINE`, wherever and whenever it was opened.
 `parser/determinism.py` decides which statements depend on them.

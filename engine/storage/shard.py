@@ -1,4 +1,4 @@
-"""This module creates and attaches shards. A shard is a DuckDB file attached to the node's instance.
+"""A shard is created as a DuckDB file, and attached to the node's instance.
 
 DuckDB's own WAL is disabled. Commits go to duckraft's WAL (`log.py`), and reach the file at a checkpoint. The file
 records the last WAL entry that it contains.

@@ -1,4 +1,4 @@
-"""This module reads the column details of a DuckDB table that DESCRIBE omits."""
+"""A DuckDB table is inspected for the column details that DESCRIBE omits."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module exposes DuckDB's Python type class and its constructors from the compiled core (see `duck.py`)."""
+"""DuckDB's Python type class and its constructors are exposed from the compiled core (see `duck.py`)."""
 
 from __future__ import annotations
 

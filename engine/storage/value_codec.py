@@ -1,4 +1,4 @@
-"""This module serializes statement parameters, which may be any Python value that DuckDB's client accepts.
+"""The value codec serializes statement parameters, which may be any Python value that DuckDB's client accepts.
 
 A value is encoded as a type tag of one byte, followed by its content. Numbers are little-endian.
 `docs/specifications/log-format.md` lists the tags.

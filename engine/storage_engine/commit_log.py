@@ -1,4 +1,4 @@
-"""This module defines the interface of the WAL, which is a local file or a Raft log."""
+"""The WAL has the same interface whether it is a local file or a Raft log."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module defines the errors for a WAL or a shard that cannot be written."""
+"""Storage errors report that a WAL or a shard cannot be written."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module decides whether a selective query flushes a memtable, or lays its writes over the stored rows.
+"""The flush policy decides whether a selective query flushes a memtable, or overlays it on the stored rows.
 
 An overlay makes one query slower. A flush takes far longer, but spares later queries their overlays until writes have
 reached their rows again. Both costs are CPU time of the same node, so the policy keeps their sum low. It has no clock.

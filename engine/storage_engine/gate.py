@@ -1,4 +1,4 @@
-"""This module implements the commit gate, which admits either commits or snapshots, but never both at once.
+"""The commit gate admits either commits or snapshots, but never both at once.
 
 Commits become visible one shard at a time, and snapshots are taken one shard at a time. Because the two exclude each
 other, a snapshot sees a commit on all of its shards or on none, and also sees every commit that ended before that one

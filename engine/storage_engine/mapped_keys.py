@@ -1,4 +1,4 @@
-"""This module lists the keys of a table that can have key maps, and builds the SQL that hashes their values.
+"""The keys of a table that can have key maps are listed, with the SQL that hashes their values.
 
 The hash is DuckDB's own. It is never stored, so it may change with DuckDB's version.
 """

@@ -1,4 +1,4 @@
-"""This module describes which stored rows a DuckDB commit makes out of date, for the extent cache."""
+"""The stored rows that a DuckDB commit makes out of date are described for the extent cache."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module caches a shard's rows in DuckDB by primary key, and also which keys have no row.
+"""The row cache holds a shard's DuckDB rows by primary key, and also records which keys have no row.
 
 A *page* is a range of 1,024 integer keys, or one key of another type. If keys are stored in order, DuckDB reads a whole
 page in the time of two rows, and 16 pages in the time of four. A whole page is held by column, which takes a fifth of

@@ -1,4 +1,4 @@
-"""This module blocks compaction of the shards that an open DuckDB transaction may write.
+"""Rowid pins block compaction of the shards that an open DuckDB transaction may write.
 
 DuckDB does not notice that a row which one transaction updates is deleted and appended again by another: both commit,
 and the update is lost. So a transaction pins a shard before it takes a snapshot on which it may write. Pins are not

@@ -1,4 +1,4 @@
-"""This module keeps commits off a shard, for a checkpoint, a compaction step or replay."""
+"""The shard mutex keeps commits off a shard, for a checkpoint, a compaction step or replay."""
 
 from __future__ import annotations
 

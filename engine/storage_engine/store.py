@@ -1,4 +1,4 @@
-"""This module manages one shard for its transactions. The WAL is authoritative, and the DuckDB file follows it.
+"""A store manages one shard for its transactions. The WAL is authoritative; the DuckDB file is updated after it.
 
 A commit appends a WAL record, makes it durable, and only then commits in DuckDB, in WAL order. The file changes only at
 checkpoints. Each checkpoint stores the last applied sequence number in the file, so recovery knows what to replay.

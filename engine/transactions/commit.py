@@ -1,4 +1,4 @@
-"""This module commits a transaction, on one shard or several, embedded or in a cluster.
+"""The commit path handles a transaction on one shard or several, embedded or in a cluster.
 
 A commit appends its WAL record, waits for the earlier commits of its shards, waits until the record is durable, and
 applies it. Records appended during one fsync or quorum wait share the next one. A commit is a task (`engine/tasks.py`),

@@ -1,4 +1,4 @@
-"""This module finds cycles in the lock table's wait-for graph, and chooses the deadlock victim.
+"""Deadlock detection finds cycles in the lock table's wait-for graph, and chooses the victim.
 
 An edge leads from a waiting request to every session that currently blocks it. A cycle can form only when a request
 starts to wait, so searching from each new request finds all cycles.

@@ -1,4 +1,4 @@
-"""This module generates transaction IDs, which are unique across nodes and time, and sort by age.
+"""Transaction IDs are unique across nodes and time, and sort by age.
 
 An ID is `<Unix time in nanoseconds, 16 hex digits>-<node, 4>-<counter, 8>`, so the younger of two IDs is the greater
 string. `next` is thread-safe, and monotonic even if the clock goes back. The counter starts at a random value, which

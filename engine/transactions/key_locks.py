@@ -1,4 +1,4 @@
-"""This module locks the values of unique and foreign keys, as opposed to the rows of a shard.
+"""Key locks cover the values of unique and foreign keys, as opposed to the rows of a shard.
 
 The locks last until the transaction ends. A transaction that reads from a snapshot gets SerializationError if a
 relevant write to a value is missing from that snapshot. `gateway/constraints/checks.py` decides which locks to take.

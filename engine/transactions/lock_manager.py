@@ -1,4 +1,4 @@
-"""This module is the lock manager. It adds a mutex, waits, timeouts and deadlock resolution to the lock table.
+"""The lock manager adds a mutex, waits, timeouts and deadlock resolution to the lock table.
 
 A wait ends immediately when the lock is granted, when the statement is canceled or times out, or when its transaction
 is killed or chosen as a deadlock victim. A failed wait leaves nothing in the table, and unblocks the requests after it.

@@ -1,4 +1,4 @@
-"""This module names the resources that transactions lock: the catalog, definitions, and the rows of tables."""
+"""Lock resources name what transactions lock: the catalog, object definitions, and the rows of tables."""
 
 from __future__ import annotations
 

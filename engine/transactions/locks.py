@@ -1,4 +1,4 @@
-"""This module implements the lock table as a state machine without threads or a clock.
+"""The lock table is a state machine without threads or a clock.
 
 A resource is any tuple, such as `("rows", schema, table, shard)`. A lock's owner is a transaction, or a session for
 locks that outlive its transactions. Owners in the same session never conflict with each other (`enlist`).

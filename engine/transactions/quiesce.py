@@ -1,4 +1,4 @@
-"""This module quiesces a database: it delays new transactions so that the open ones can finish.
+"""Quiescing a database delays new transactions so that the open ones can finish.
 
 A backup needs this because DuckDB cannot checkpoint a shard with uncommitted writes, and a planned failover because it
 would abort them. No transaction is delayed beyond the requested duration, even if the requester hangs.

@@ -1,4 +1,4 @@
-"""This module encodes the body of a COMMIT or OPERATIONS record: each shard's number, length and operations.
+"""The body of a COMMIT or OPERATIONS record encodes each shard's number, length and operations.
 
 Encoding is lossless, and a malformed body raises LogDamagedError. `storage/operations.py` interprets the operations,
 and `storage/log.py` adds checksums and headers.

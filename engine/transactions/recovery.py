@@ -1,4 +1,4 @@
-"""This module replays the commits after each shard's last checkpoint, following a crash or a failure of DuckDB.
+"""Recovery replays the commits after each shard's last checkpoint, following a crash or a failure of DuckDB.
 
 Afterwards, every transaction is on all its shards or on none. Nothing is logged, so a crash during recovery changes
 nothing. An index that rejects committed rows is dropped, because it holds nothing that its table lacks.

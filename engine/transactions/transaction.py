@@ -1,4 +1,4 @@
-"""This module defines a transaction's state. `executor` runs its statements, and `transactions.py` ends it."""
+"""`Transaction` holds a transaction's state. `executor` runs its statements, and `transactions.py` ends it."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module is the transaction manager: it holds the shared state, and begins and ends transactions.
+"""The transaction manager holds the shared state, and begins and ends transactions.
 
 A transaction ends on all shards or on none, and keeps its locks until it has ended. After a commit with an unknown
 outcome, an embedded database accepts no writes or locks until it is reopened.

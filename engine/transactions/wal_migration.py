@@ -1,4 +1,4 @@
-"""This module creates a directory's WAL, migrating the per-shard logs of earlier versions if there are any.
+"""When a directory's WAL is created, any per-shard logs of earlier versions are migrated into it.
 
 The commits that the shard files lack are copied, and ordinary recovery then replays them. The steps are:
 

@@ -1,4 +1,4 @@
-"""This module records which shard keys of some tables are written while resharding copies their rows.
+"""A watch records which shard keys of some tables are written while resharding copies their rows.
 
 A key is reported only after its write is visible. Because every write takes a lock, each write that ends while a watch
 is intact is reported once. Keys that were locked but not changed are reported too. The classes are thread-safe.

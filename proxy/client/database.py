@@ -1,4 +1,4 @@
-"""This module represents a database on a server, and opens sessions on it with one connection each."""
+"""A remote database represents a database on a server, and opens sessions on it with one connection each."""
 
 from __future__ import annotations
 

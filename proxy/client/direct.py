@@ -1,4 +1,4 @@
-"""This module sends a session's repeated autocommit statements straight to the node that owns their shard key.
+"""A session's repeated autocommit statements go straight to the node that owns their shard key.
 
 That node runs a statement only if its session has the same state as the original one, which covers the cluster, the
 user, the schema and the settings. In every other case the original connection is used. A write is never sent twice

@@ -1,4 +1,4 @@
-"""This module reads a statement's rows from a server, as values or as Arrow.
+"""A statement's rows are read from a server as values or as Arrow.
 
 The server sends values without being asked, except for the rest of a long result. The client requests Arrow where the
 values are not sufficient.

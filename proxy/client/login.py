@@ -1,4 +1,4 @@
-"""This module implements the client side of the line protocol's greeting, TLS negotiation and login."""
+"""The client performs its side of the line protocol's greeting, TLS negotiation and login."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module provides a picklable value with which another process can connect to the same database.
+"""A picklable value lets another process connect to the same database.
 
 It contains a password only if the URL had one or the user was prompted. Otherwise each process looks up its own. The
 URL's security options apply to every node. Pickles of earlier releases fix the names of this module and its class.

@@ -1,4 +1,4 @@
-"""This module remembers, for each shape of statement that a session repeats, which node owns its shard key."""
+"""Routes record, for each shape of statement that a session repeats, which node owns its shard key."""
 
 from __future__ import annotations
 

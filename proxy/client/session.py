@@ -1,4 +1,4 @@
-"""This module implements a session on a server, with the interface of an embedded session.
+"""A session on a server has the interface of an embedded session.
 
 Values, columns, tags and errors match those of the embedded database. A result stays readable while later statements
 run, because its remaining rows are read ahead, into a file if there are many. Any thread may cancel.

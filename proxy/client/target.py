@@ -1,4 +1,4 @@
-r"""This module resolves connection parameters from a URL, the environment and the password file.
+r"""Connection parameters are resolved from a URL, the environment and the password file.
 
     duckraft://[USER[:PASSWORD]@][HOST[:PORT][,…]][/DATABASE][?OPTION=VALUE&…]
 

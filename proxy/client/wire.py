@@ -1,4 +1,4 @@
-"""This module implements a blocking client connection. One thread sends and reads, and others may cancel.
+"""A client connection uses blocking I/O. One thread sends and reads, and others may cancel.
 
 Lines and frames are never interleaved, and waiting for the server holds no lock that a cancel needs. A lost connection
 raises OperationalError 08006. A large frame is received directly into the memory that Arrow reads. `login.py` and

@@ -1,4 +1,4 @@
-"""This module defines a node's HTTP endpoints.
+"""A node serves the following HTTP endpoints.
 
     /healthz, /readyz    probes for process supervisors and load balancers, without authentication
     /metrics             metrics for Prometheus

@@ -1,4 +1,4 @@
-"""This module authorizes HTTP requests. A visitor may see what the same user could see through SQL.
+"""HTTP authorization lets a visitor see what the same user could see through SQL.
 
 If the database has users, a visitor logs in with HTTP Basic and needs the MONITOR privilege. Passwords are accepted
 only over HTTPS or loopback. Without users, anyone who reaches the node has access, but foreign host names are rejected

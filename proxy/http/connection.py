@@ -1,4 +1,4 @@
-"""This module adds a connection limit and an idle timeout to uvicorn's HTTP connections.
+"""uvicorn's HTTP connections are extended with a connection limit and an idle timeout.
 
 The limit keeps HTTP clients from using up the file descriptors of database clients. At the limit, a new connection
 evicts an idle one. A connection that makes no request for a while is closed, even if it is still sending one.

@@ -1,4 +1,4 @@
-"""This module finds the current problems, which the dashboard lists first."""
+"""Findings are the current problems, which the dashboard lists first."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module samples statement throughput and latency for the dashboard's charts.
+"""The history samples statement throughput and latency for the dashboard's charts.
 
 It keeps a fixed number of points even while the dashboard is closed, so that a new viewer sees the recent past.
 """

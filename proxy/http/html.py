@@ -1,4 +1,4 @@
-"""This module builds HTML safely: all text is escaped unless this module produced it.
+"""The HTML builder escapes all text that it has not produced itself.
 
 element("a", "Ada & Bo", href="/x")      <a href="/x">Ada &amp; Bo</a>
 """

@@ -1,4 +1,4 @@
-"""This module implements the liveness (`/healthz`) and readiness (`/readyz`) checks."""
+"""`/healthz` checks liveness, and `/readyz` checks readiness."""
 
 from __future__ import annotations
 

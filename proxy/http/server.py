@@ -1,4 +1,4 @@
-"""This module serves HTTP on its own thread and event loop, so that no statement waits for a browser.
+"""The HTTP server has its own thread and event loop, so that no statement waits for a browser.
 
 The number of connections is limited, and idle ones are closed. With a certificate, it serves HTTPS. uvicorn implements
 HTTP, and `application.py` the endpoints.

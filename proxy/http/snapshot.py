@@ -1,4 +1,4 @@
-"""This module collects the state of a node and its cluster for the dashboard.
+"""A snapshot collects the state of a node and its cluster for the dashboard.
 
 The data matches the system tables of the same names. Collecting it never waits for a statement, and only briefly for
 other nodes.

@@ -1,4 +1,4 @@
-"""This module throttles HTTP requests per address, so that a client in a tight loop costs the database little."""
+"""HTTP requests are throttled per address, so that a client in a tight loop costs the database little."""
 
 from __future__ import annotations
 

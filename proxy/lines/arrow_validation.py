@@ -1,4 +1,4 @@
-"""This module validates Arrow data from clients, because DuckDB trusts every offset, length and bit pattern.
+"""Arrow data from clients is validated, because DuckDB trusts every offset, length and bit pattern.
 
 Accepted data has buffers that match their types and strings in UTF-8, and needs no more memory than its encoded size.
 """

@@ -1,4 +1,4 @@
-"""This module encodes Arrow rows for the line protocol. Each batch is one complete Arrow stream.
+"""The line protocol encodes each batch of Arrow rows as one complete Arrow stream.
 
 A stream travels in a binary frame or, for a peer without frame support, as base64 in a line. `arrow_validation.py`
 validates what clients send.

@@ -1,4 +1,4 @@
-"""This module serves a line protocol client: TLS, login, and then its statements one at a time."""
+"""A line protocol connection handles TLS, login, and then the client's statements one at a time."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module frames the line protocol in both directions, as lines with binary frames between them.
+"""The line protocol is framed in both directions as lines with binary frames between them.
 
     00 41 52 57    the marker; no valid line has a zero byte
     8 bytes        the length of the body, little-endian

@@ -1,4 +1,4 @@
-"""This module holds a query for a client that decides only later between values and Arrow, as DB-API clients do.
+"""A query is held for a client that decides only later between values and Arrow, as DB-API clients do.
 
 DuckDB must know the format before a query starts. The first rows are therefore sent as values at once, which completes
 most queries, and only the rest of a long result is held. Arrow requires a second execution, which is used only if it

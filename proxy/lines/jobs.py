@@ -1,4 +1,4 @@
-"""This module defines a cancelable statement request of the line protocol, and derives what it asks to run."""
+"""A job is a cancelable statement request of the line protocol, from which the work to run is derived."""
 
 from __future__ import annotations
 

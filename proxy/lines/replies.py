@@ -1,4 +1,4 @@
-"""This module encodes the line protocol's replies: one JSON object per line, with rows as arrays between them."""
+"""The line protocol's replies are encoded as one JSON object per line, with rows as arrays between them."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module parses the bytes from a line protocol client into requests.
+"""The bytes from a line protocol client are parsed into requests.
 
 An invalid line becomes a `Malformed` request in its position, so the requests before and after it are still answered.
 HTTP is rejected instead of being run as SQL, because any web page could otherwise use a server on the browser's

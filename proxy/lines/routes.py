@@ -1,4 +1,4 @@
-"""This module answers the request fields with which a client finds and uses the owner of a shard key.
+"""The server answers the request fields with which a client finds and uses the owner of a shard key.
 
 `duckraft.engine.cluster.partitions.owners` computes the answers, and `duckraft.proxy.client.direct` asks for them.
 """

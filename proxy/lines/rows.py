@@ -1,4 +1,4 @@
-"""This module encodes and decodes rows as JSON, according to their column types.
+"""Rows are encoded and decoded as JSON, according to their column types.
 
 `RowDecoder` turns the output of `RowEncoder` into values equal to those of the embedded database. The encoding depends
 only on the type, except for integers and floats that JSON numbers cannot represent. `replies.py` encodes the lines

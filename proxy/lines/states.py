@@ -1,4 +1,4 @@
-"""This module defines the line protocol's connection states, and which requests each allows.
+"""The state of a line protocol connection determines which requests it allows.
 
 A connection starts as GUARDED if a login is required, and as OPEN otherwise.
 """

@@ -1,4 +1,4 @@
-"""This module buffers the rows that a client uploads ahead of the statement that reads them.
+"""The upload buffer holds the rows that a client sends ahead of the statement that reads them.
 
 A few megabytes stay in memory, and more go to an unnamed file. The statement gets either all rows or an error.
 """

@@ -1,4 +1,4 @@
-"""This module encodes single values as JSON: scalars of a known type, and self-describing values.
+"""Single values are encoded as JSON, either as scalars of a known type or as self-describing values.
 
 A decoded value equals the original and has the same Python type. No number is written that a client with 64-bit floats
 would misread. `rows.py` chooses the encoding for each column.

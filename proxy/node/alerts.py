@@ -1,4 +1,4 @@
-"""This module shares alert state across a cluster: one node evaluates the rules and broadcasts the results.
+"""Alert state is shared across a cluster: one node evaluates the rules and broadcasts the results.
 
 Every node evaluates the rule for a missing primary itself, because there may be no node to broadcast it.
 

@@ -1,4 +1,4 @@
-"""This module archives a cluster's outline (its settings and groups), and coordinates the groups' archives.
+"""The archive coordinator archives a cluster's outline (its settings and groups), and directs the groups' archives.
 
 Once a second, the primary sends each group the archive settings and collects its status. A restore can go only as far
 as the archive that ends first, so idle groups are asked to advance theirs whenever another group has committed. A group

@@ -1,4 +1,4 @@
-"""This module runs a cluster node's background tasks, none of which blocks a statement.
+"""A cluster node runs background tasks, none of which blocks a statement.
 
 The node exchanges status reports with the other members, and acts on them through leadership management
 (`leadership.py`), events (`events.py`) and the coordination store. `duckraft.engine.consensus.raft` runs elections, and

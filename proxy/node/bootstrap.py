@@ -1,4 +1,4 @@
-"""This module bootstraps a cluster's first node, with an empty database or a copy with its settings and groups.
+"""A cluster's first node is bootstrapped with an empty database, or a copy with its settings and groups.
 
 All groups of a restored cluster start on this node, with new IDs. Every step can be repeated until the node is a
 member, after which the source is no longer needed.

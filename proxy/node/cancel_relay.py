@@ -1,4 +1,4 @@
-"""This module passes a PostgreSQL cancel request on to the node that has its session.
+"""A PostgreSQL cancel request is relayed to the node that has its session.
 
 A request has only a process ID and a secret, and each node numbers its own sessions, so all nodes get it and compare
 the secret. Anyone can send such requests. Each therefore costs one short message per node on the existing links, takes

@@ -1,4 +1,4 @@
-"""This module propagates the log's clock between nodes, so that no commit has an earlier time than its causes.
+"""The log's clock is propagated between nodes, so that no commit has an earlier time than its causes.
 
     {"time":1798303200000000}      precedes other lines, in both directions, if the sender's clock has advanced
 

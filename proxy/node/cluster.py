@@ -1,4 +1,4 @@
-"""This module implements `duckraft.engine.gateway.services.cluster.Cluster` for a node's sessions.
+"""A node implements `duckraft.engine.gateway.services.cluster.Cluster` for its sessions.
 
 Status comes from the nodes' recent reports, so it is available without a quorum. See
 `duckraft.engine.cluster.replication` for replication, `background_tasks.py` for background work, and `links` for

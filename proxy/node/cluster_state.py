@@ -1,4 +1,4 @@
-"""This module caches the cluster's members and settings from the coordination store.
+"""The cluster's members and settings are cached from the coordination store.
 
 The last known state stays available while the store is unreachable or has lost keys, even to a node that starts then.
 `cluster.py` changes the state, and `coordination.py` provides the store.

@@ -1,4 +1,4 @@
-"""This module gives a member access to the coordination store, which is built in or in etcd (`etcd.py`).
+"""A member has access to the coordination store, which is built in or in etcd (`etcd.py`).
 
 `duckraft.engine.consensus.coordination` implements consensus and the stores, and `join_protocol.py` admits new nodes.
 """

@@ -1,4 +1,4 @@
-"""This module runs a node's replica of the database as a member of the database's Raft group.
+"""A node's replica of the database runs as a member of the database's Raft group.
 
 A node's files are replaced only once a complete copy has arrived, unless they must be deleted to make space for it.
 `duckraft.engine.cluster.replication` implements replay and promotion to primary.

@@ -1,4 +1,4 @@
-"""This module manages a node's data directory, which records its identity and the members' addresses.
+"""A node's data directory records its identity and the members' addresses.
 
     node.json      the node's identity, and the last known addresses of the members
     secret         the cluster's shared secret, if it was generated here (`secret.py`)

@@ -1,4 +1,4 @@
-"""This module uses an existing etcd as a cluster's coordination store.
+"""An existing etcd can serve as a cluster's coordination store.
 
 etcd holds only the members, their presence and the settings. The database and its log stay on the nodes, so reads,
 writes and failovers continue while etcd is unavailable.

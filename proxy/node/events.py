@@ -1,4 +1,4 @@
-"""This module records cluster events as one node sees them: changes in reachability, leadership and health.
+"""Cluster events are the changes in reachability, leadership and health, as one node sees them.
 
 Each change is recorded once, in the log, the metrics and the list of recent events. `failure_detector.py` decides which
 nodes are reachable.

@@ -1,4 +1,4 @@
-"""This module shuffles rows directly between groups, for a join that a third node coordinates.
+"""Rows are shuffled directly between groups, for a join that a third node coordinates.
 
 The coordinator has a session on each node. It asks the sources to run a query and offer its rows, and then the
 destinations to fetch them. Groups are separate clusters, so a fetching node authenticates with the shared secret, like

@@ -1,4 +1,4 @@
-"""This module decides which nodes are alive, from their recent reports and messages.
+"""The failure detector decides which nodes are alive, from their recent reports and messages.
 
 A node that was itself paused does not declare the others dead, since their messages are still waiting to be read. A
 node that is short of CPU gets more time, in proportion to the delays that it has reported. `links` sends the pings, and

@@ -1,4 +1,4 @@
-"""This module computes an upper bound on a replica's staleness, for bounded-staleness reads.
+"""An upper bound on a replica's staleness is computed for bounded-staleness reads.
 
 The bound holds even after a pause of the process or a hanging disk. `cluster.py` waits for newer data.
 """

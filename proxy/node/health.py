@@ -1,4 +1,4 @@
-"""This module scores a node's health from its disk, memory, database and responsiveness.
+"""A node's health is scored from its disk, memory, database and responsiveness.
 
 A node that answers its peers but cannot run a statement is unhealthy. Each problem subtracts from a score of 100. No
 caller waits for a hanging disk or database. `leadership.py` and `events.py` act on the score.

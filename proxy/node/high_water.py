@@ -1,4 +1,4 @@
-"""This module detects a node that starts from an outdated copy of its directory, before that node votes.
+"""High-water marks detect a node that starts from an outdated copy of its directory, before that node votes.
 
 A node that has lost acknowledged entries or a vote could help to commit something else in their place. Its own files
 cannot reveal this, but its peers can. Nodes include their high-water marks in their reports (`reports.py`), and a

@@ -1,4 +1,4 @@
-"""This module implements joining a cluster: a new node asks a member, which registers it and assigns its number.
+"""A new node joins a cluster by asking a member, which registers it and assigns its number.
 
 The new node starts as a non-voting learner of the coordination group, and asks to be promoted once it has caught up.
 Joining is idempotent, so a node gets the same number from any member. `data_replica.py` adds the node to the database's

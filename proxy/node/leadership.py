@@ -1,4 +1,4 @@
-"""This module transfers leadership from this node to a better primary.
+"""Leadership is transferred from this node to a better primary.
 
 That happens on an operator's request, or when this node is drained, is recovering from a failure, or is unhealthy.
 

@@ -1,4 +1,4 @@
-"""This module translates for nodes of release 4ef8a8df and earlier, during a rolling upgrade.
+"""The protocol is translated for nodes of release 4ef8a8df and earlier, during a rolling upgrade.
 
 These legacy nodes send one SQL statement at a time, with hints as comments, and their errors can be distinguished only
 by their text. Hints that they do not know are omitted. For `DataVersion` and `LastScans` they run the SQL text, which

@@ -1,4 +1,4 @@
-"""This module announces a node's liveness, and tracks the other members and their addresses.
+"""A node announces its liveness, and tracks the other members and their addresses.
 
 Links are pointed at a member's current address as soon as this node learns it. The addresses are saved, so that they
 are known when the node starts without the others. A node that has moved announces its new address before it needs the

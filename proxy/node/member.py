@@ -1,4 +1,4 @@
-"""This module makes a node a cluster member: it bootstraps a cluster, joins one, or rejoins its own.
+"""A node becomes a member by bootstrapping a cluster, joining one, or rejoining its own.
 
 A step that a crash interrupts is restarted on the next start. `process.py` serves the clients.
 """

@@ -1,4 +1,4 @@
-"""This module divides a machine equally between its nodes, and a node's `--memory-limit` between its processes.
+"""A machine is divided equally between its nodes, and a node's `--memory-limit` between its processes.
 
 The shares follow the number of processes, and a `SET memory_limit` lasts until that number changes.
 `groups/supervisor.py` counts the processes, and `groups/child.py` passes the count to each.

@@ -1,4 +1,4 @@
-"""This module defines a node's startup options. It is separate so that invalid options are reported quickly."""
+"""A node's startup options are defined separately, so that invalid options are reported quickly."""
 
 from __future__ import annotations
 

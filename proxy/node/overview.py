@@ -1,4 +1,4 @@
-"""This module computes the rows of SHOW NODES and SHOW REPLICAS from one node's view of the cluster.
+"""The rows of SHOW NODES and SHOW REPLICAS are computed from one node's view of the cluster.
 
 `reports.py` and `failure_detector.py` supply the data, and `duckraft.engine.admin.system_tables` presents it.
 """

@@ -1,4 +1,4 @@
-"""This module queries the other nodes for their system table rows, per-role session counts and load.
+"""A node queries its peers for their system table rows, per-role session counts and load.
 
 All nodes are asked in parallel, and none can delay the caller beyond the timeout.
 `duckraft.engine.admin.system_tables.cluster_wide` defines the tables, and callers check privileges.

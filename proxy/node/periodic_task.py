@@ -1,4 +1,4 @@
-"""This module runs a task periodically in a background thread."""
+"""A periodic task runs in a background thread."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module finds free ports that a local server can keep across restarts."""
+"""Free ports are chosen so that a local server can keep them across restarts."""
 
 from __future__ import annotations
 

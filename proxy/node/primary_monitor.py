@@ -1,4 +1,4 @@
-"""This module tracks whether the cluster has a primary, and how long it has been without one.
+"""The primary monitor tracks whether the cluster has a primary, and how long it has been without one.
 
 A node counts as the primary only while a majority of the voters follows it. Its own claim is not enough: a partitioned
 or overloaded primary keeps claiming the role, and so does the last report of a dead one.

@@ -1,4 +1,4 @@
-"""This module runs a node's process, which is both a cluster member and a server for clients.
+"""A node's process is both a cluster member and a server for clients.
 
 Components are always closed in reverse order of their start. A node that needs a new copy of the database, or whose
 disk was full, restarts itself at the same addresses. A node that stops gracefully hands over its leadership first.

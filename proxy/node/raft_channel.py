@@ -1,4 +1,4 @@
-"""This module implements `duckraft.engine.consensus.raft.driver.Transport` on a channel of the node links."""
+"""The Raft channel implements `duckraft.engine.consensus.raft.driver.Transport` on the node links."""
 
 from __future__ import annotations
 

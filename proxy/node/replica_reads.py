@@ -1,4 +1,4 @@
-"""This module spreads a query's reads over several replicas, and serves such reads for other nodes.
+"""A node spreads a query's reads over several replicas, and serves such reads for other nodes.
 
 Each part is a request with a streamed response. Every batch is a separate Arrow stream, and an empty piece means that
 the query is still running. Disconnecting cancels it. A slow reader slows the sender down, so memory is bounded, and

@@ -1,4 +1,4 @@
-"""This module exchanges status reports a few times a second, so that every node knows the state of all nodes.
+"""Status reports are exchanged a few times a second, so that every node knows the state of all nodes.
 
 `heard` returns cached reports with their arrival times. Only `catalog_formats` waits for another node. `cluster.py`,
 `leadership.py` and `events.py` act on the reports.

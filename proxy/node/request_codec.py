@@ -1,4 +1,4 @@
-"""This module encodes the requests between nodes (`engine/node_requests.py`) for a line of the line protocol.
+"""Requests between nodes (`engine/node_requests.py`) are encoded for a line of the line protocol.
 
     {"requests": [["Begin", "read committed"], ["Execute", "DELETE FROM t WHERE id = $1", [7], 0]], "id": 1}
 

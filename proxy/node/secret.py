@@ -1,4 +1,4 @@
-"""This module reads and creates the shared secret with which a cluster's nodes authenticate each other.
+"""A cluster's nodes authenticate each other with a shared secret, which is created in and read from a file.
 
 A file that other users can access is rejected. `links/handshake.py` proves knowledge of the secret.
 """

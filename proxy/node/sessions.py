@@ -1,4 +1,4 @@
-"""This module lets a node open sessions on another for its clients, with typed requests over the line protocol.
+"""A node opens sessions on another for its clients, with typed requests over the line protocol.
 
     sessions = NodeSessions(links)             # on both nodes
     sessions.serve(server)                     # on the remote node, once its server runs

@@ -1,4 +1,4 @@
-"""This module executes one PostgreSQL client's simple and extended queries, transactions and COPY.
+"""The backend executes one PostgreSQL client's simple and extended queries, transactions and COPY.
 
 Query, Parse, Bind, Describe, Execute, Close and Sync follow PostgreSQL's documented message flow. Several statements in
 one Query, or between two Syncs, form an implicit transaction unless the client has begun one. A statement that cannot

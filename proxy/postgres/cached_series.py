@@ -1,4 +1,4 @@
-"""This module answers a statement that has a cached plan in one step, which the event loop can do itself.
+"""The messages for a statement with a cached plan are answered in one step, which the event loop can do itself.
 
 Such a *series* is perhaps a Parse of a recent text, Bind, perhaps Describe, Execute and Sync, or else a Query that
 begins or commits a transaction. Handing it to a worker thread and back would take longer than a point statement. The

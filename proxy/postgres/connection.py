@@ -1,4 +1,4 @@
-"""This module handles a PostgreSQL client's connection: TLS, authentication, cancellation and message dispatch.
+"""A PostgreSQL client's connection handles TLS, authentication, cancellation and message dispatch.
 
 `reader.py` does the framing, `states.py` checks the order of messages, and `backend.py` executes statements.
 """

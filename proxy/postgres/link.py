@@ -1,4 +1,4 @@
-"""This module defines the backend's interface to a client connection, which `connection.py` implements."""
+"""A link is the backend's interface to a client connection, which `connection.py` implements."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module defines the decoded frontend messages of PostgreSQL's protocol.
+"""The frontend messages of PostgreSQL's protocol are decoded into message objects.
 
 Messages are compared by value and never modified, so equal messages may be the same object. The classes are not frozen
 only because that would make construction three times slower. `reader.py` decodes messages, `states.py` checks their

@@ -1,4 +1,4 @@
-"""This module traces the result columns of a parsed statement back to their source tables.
+"""The result columns of a parsed statement are traced back to their source tables.
 
 `origins.py` looks up tables and columns. An unsupported construct, such as a star over a table function, raises
 UnresolvedError, and then no column's origin is reported.

@@ -1,4 +1,4 @@
-"""This module finds the source table, source column and declared type of each result column.
+"""The origin of a result column consists of its source table, source column and declared type.
 
 PostgreSQL reports these in RowDescription. Drivers use them for updatable result sets, and tools display them. A column
 keeps its origin through subqueries, CTEs and joins. An expression has no origin, and a view's columns belong to the

@@ -1,4 +1,4 @@
-"""This module defines the portal, which Bind creates from a prepared statement and Execute advances."""
+"""A portal is created from a prepared statement by Bind, and advanced by Execute."""
 
 from __future__ import annotations
 

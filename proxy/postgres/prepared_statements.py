@@ -1,4 +1,4 @@
-"""This module extends a prepared statement with wire protocol state, and decodes its parameters."""
+"""A prepared statement is extended with wire protocol state and the decoding of its parameters."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module decodes a PostgreSQL client's byte stream into messages.
+"""The reader decodes a PostgreSQL client's byte stream into messages.
 
 The result does not depend on how the stream is split. Lengths are checked against their limits, and counts against the
 available bytes. `feed` never raises: invalid input becomes a `Malformed` message, so that earlier messages are still

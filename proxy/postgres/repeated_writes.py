@@ -1,4 +1,4 @@
-"""This module batches the pipelined executions of one write, as `executemany` sends them.
+"""Pipelined executions of one write, such as those from `executemany`, are batched.
 
 They become a change batch where the engine can make one. Otherwise single-row
 INSERTs become short VALUES lists, which take the same locks as their rows would. The client sees no difference: if a

@@ -1,4 +1,4 @@
-"""This module encodes the rows of a result for the wire, one chunk at a time."""
+"""The rows of a result are encoded for the wire, one chunk at a time."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module builds the wire format of a statement's rows: the RowDescription and the row encoder.
+"""The wire format of a statement's rows consists of the RowDescription and the row encoder.
 
 A repeated statement is analyzed once for each set of requested formats. `origins.py` finds the source columns, and
 `values` encodes the values.

@@ -1,4 +1,4 @@
-"""This module holds a PostgreSQL client's protocol state: settings, cursors, prepared statements and notices.
+"""A PostgreSQL client's protocol state consists of settings, cursors, prepared statements and notices.
 
 `backend.py` handles the messages, and `statements` implements the statements that act on this state.
 """

@@ -1,4 +1,4 @@
-"""This module is the table-driven state machine of PostgreSQL's protocol.
+"""The state machine of PostgreSQL's protocol is table-driven.
 
 It is deterministic and uses no socket or thread. After an error in the extended protocol, messages are skipped up to
 `Sync`. Messages are read ahead, so the state is checked when a message is handled, not when it arrives.

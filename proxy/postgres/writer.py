@@ -1,4 +1,4 @@
-"""This module encodes the backend messages of PostgreSQL's protocol, with one function per message.
+"""The backend messages of PostgreSQL's protocol are encoded by one function per message.
 
 The functions are pure, so their results may be cached. NULs are removed from text, so no text can break the framing.
 `values` encodes values, and `backend.py` decides what to send.

@@ -1,4 +1,4 @@
-"""This package implements Quack, by which one DuckDB attaches another: version 3 (DuckDB 2.0) and 1 (DuckDB 1.5).
+"""Quack, by which one DuckDB attaches another, is served in version 3 (DuckDB 2.0) and version 1 (DuckDB 1.5).
 
 - A session is identified by an ID, and its requests arrive by HTTP on any number of concurrent sockets
   (`connection.py`). They wait in the event loop (`request_handler.py`), and `runner.py` executes their statements. The

@@ -1,4 +1,4 @@
-"""This module manages a Quack client's session, whose requests may arrive on any number of sockets.
+"""An attachment is a Quack client's session, whose requests may arrive on any number of sockets.
 
 The server treats it like any other connection: it takes a slot, and can be listed, killed and drained. It has no
 socket. Its messages are jobs, which run serially and do all work that needs the engine's session.

@@ -1,4 +1,4 @@
-"""This module buffers a statement's result batches for a client that fetches many concurrently.
+"""A buffer holds a statement's result batches for a client that fetches many concurrently.
 
 It runs on the event loop, so waiting for a batch needs no thread. A batch can be fetched repeatedly until it is
 acknowledged. Only a few batches are prefetched, and none while too many bytes are unacknowledged. `rows.py` produces

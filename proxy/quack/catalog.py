@@ -1,4 +1,4 @@
-"""This module answers a client's two catalog queries at ATTACH, and remembers the tables that it was sent.
+"""A client's two catalog queries at ATTACH are answered, and the tables that it was sent are recorded.
 
 Quack has no catalog version. A client reads and writes by cached column positions, and crashes on values of unexpected
 types, so access to a table that has since changed is rejected. A schema's OID is the same on every node and across

@@ -1,4 +1,4 @@
-"""This module serves one socket of a Quack client: sequential HTTP requests, each a message of some session.
+"""A connection serves one socket of a Quack client: sequential HTTP requests, each a message of some session.
 
 - Every request that is read gets a response. As Quack requires, errors also have status 200.
 - Only a request that names a session may be large.

@@ -1,4 +1,4 @@
-"""This module converts duckraft errors to Quack error responses.
+"""duckraft errors are converted to Quack error responses.
 
 Quack has no fields for an SQLSTATE, detail or hint, so they go into the message. The exception types `FATAL` and
 `INTERNAL` are never used, because they make a client invalidate its attachment or database.

@@ -1,4 +1,4 @@
-"""This module handles the requests of one Quack session on the event loop, where many can wait concurrently.
+"""The requests of one Quack session are handled on the event loop, where many can wait concurrently.
 
 In version 3, a statement's rows stay available until they are fetched or canceled, whatever runs after it. At most
 `MAX_OPEN_QUERIES` statements stay open. A client that stops reading rows keeps its transaction. `attachment.py` manages

@@ -1,4 +1,4 @@
-"""This module reads a statement's result as Quack chunks, in the session's worker.
+"""A statement's result is read as Quack chunks, in the session's worker.
 
 Every result has at least one column, as clients require. Batches have about the same byte size whatever their rows
 contain. `batches.py` schedules the batches, and `wire` encodes the chunks.

@@ -1,4 +1,4 @@
-"""This module executes a Quack client's statements, in the session's worker.
+"""The runner executes a Quack client's statements, in the session's worker.
 
 A scan either has the types that the client has cached or fails. A COMMIT that rolls back fails. `attachment.py` handles
 threads and cancellation.

@@ -1,4 +1,4 @@
-"""This module tracks a server's Quack sessions by ID. It runs on the event loop.
+"""A server's Quack sessions are tracked by ID, on the event loop.
 
 An ID is unguessable, since it is a request's only credential. A client whose session has ended is told the reason once.
 `attachment.py` authenticates clients, and `request_handler.py` handles their requests.

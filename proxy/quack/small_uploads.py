@@ -1,4 +1,4 @@
-"""This module converts a few uploaded rows to INSERT parameters, which is ten times faster than loading Arrow.
+"""An upload of a few rows is converted to INSERT parameters, which is ten times faster than loading Arrow.
 
 Only values that Python represents exactly take this path.
 """

@@ -1,4 +1,4 @@
-"""This module translates the statement forms that a DuckDB client can parse or print into duckraft's syntax.
+"""The statement forms that a DuckDB client can parse or print are translated into duckraft's syntax.
 
     CALL duckraft('any statement')
     CREATE TABLE t (…) PARTITIONED BY (k) WITH (shards = 4, colocate_with = 'other')

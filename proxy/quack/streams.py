@@ -1,4 +1,4 @@
-"""This module buffers the rows that a version 3 client uploads for `scan_data_from_quack_client('id', …)`.
+"""A stream buffers the rows that a version 3 client uploads for `scan_data_from_quack_client('id', …)`.
 
 `runner.py` runs the statement only once all rows have arrived. It therefore holds no lock while the client uploads,
 and meanwhile the session can serve the rows from which the client computes the upload.

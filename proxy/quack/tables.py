@@ -1,4 +1,4 @@
-"""This module describes tables to a client with a CREATE TABLE that any plain DuckDB can bind.
+"""A table is described to a client with a CREATE TABLE that any plain DuckDB can bind.
 
 One definition that a client cannot bind fails its whole ATTACH. So a definition has only columns, unaliased types, NOT
 NULL, the primary key, built-in collations and literal defaults. The server enforces the constraints.

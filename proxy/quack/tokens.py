@@ -1,4 +1,4 @@
-"""This module parses a client's token: `USER:PASSWORD` or `USER/DATABASE:PASSWORD`. `attachment.py` verifies it."""
+"""A client's token is parsed as `USER:PASSWORD` or `USER/DATABASE:PASSWORD`. `attachment.py` verifies it."""
 
 from __future__ import annotations
 

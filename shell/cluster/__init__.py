@@ -1,1 +1,1 @@
-"""This package implements `duckraft start`, which runs one node, and `duckraft cluster`, for a local cluster."""
+"""`duckraft start` runs one node, and `duckraft cluster` manages a local cluster."""

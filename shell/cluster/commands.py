@@ -1,4 +1,4 @@
-"""This module implements `duckraft cluster`, which starts, stops and injects faults into a cluster on this machine.
+"""`duckraft cluster` starts, stops and injects faults into a cluster on this machine.
 
 It signals only processes that it has started. `local.py` manages the directory and processes, and `start.py` runs a
 node of a cluster on several machines.

@@ -1,4 +1,4 @@
-"""This module builds a node's options from its TOML file, the environment and the command line, which wins.
+"""A node's options come from its TOML file, the environment and the command line, which takes precedence.
 
 The environment overrides the file. An unknown key or invalid value raises an error that names the file, the key and
 what is expected. Paths in a file are relative to that file. `settings.py` lists the settings, and `duckraft.proxy`

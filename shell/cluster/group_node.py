@@ -1,4 +1,4 @@
-"""This module is the entry point of a replication group's process, which its parent node starts with `python -m`.
+"""The entry point of a replication group's process is run by its parent node with `python -m`.
 
 The process logs like its parent, adding the group's name. It receives its options through a pipe
 (`duckraft.proxy.node.groups.child`).

@@ -1,4 +1,4 @@
-"""This module manages a cluster whose nodes are local processes with their files in one directory.
+"""A local cluster's nodes are processes on this machine, with their files in one directory.
 
     secret     the cluster secret
     n1.toml    the configuration of node n1, which the user may edit

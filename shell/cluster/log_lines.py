@@ -1,4 +1,4 @@
-r"""This module formats logs with exactly one line per event, even if the event contains client input.
+r"""Logs have exactly one line per event, even if the event contains client input.
 
 A cluster node writes space-separated `key=value` pairs, followed by any `extra` fields of the call. Values with spaces,
 quotes or `=` are quoted as in JSON:

@@ -1,4 +1,4 @@
-"""This module queries a node over the line protocol with almost no imports.
+"""The probe queries a node over the line protocol with almost no imports.
 
 It supports neither passwords nor TLS; the full client in `duckraft.proxy.client` does.
 """

@@ -1,4 +1,4 @@
-"""This module starts background processes that later invocations can identify and signal.
+"""Background processes are started in such a way that later invocations can identify and signal them.
 
 A process is identified by its ID and start time, since the system reuses IDs. No other process is ever signaled, not
 even one that takes over the ID at that very moment. `local.py` maps processes to nodes.

@@ -1,4 +1,4 @@
-"""This module defines all settings of a node in one table.
+"""All settings of a node are defined in one table.
 
 The options of `duckraft start`, the keys of its configuration file and their reference
 (`tests/generated_docs/settings.py`) are generated from it, so an option and its key accept the same values and give the

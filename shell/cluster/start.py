@@ -1,4 +1,4 @@
-"""This module implements `duckraft start`, which runs one cluster node in the foreground.
+"""`duckraft start` runs one cluster node in the foreground.
 
 Standard output gets one line per client listener, and standard error gets the log. `duckraft.proxy.node.process` runs
 the node, and `configuration.py` reads its settings.

@@ -1,4 +1,4 @@
-"""This module runs the SQL with which `duckraft cluster` forms groups and performs a rolling restart.
+"""`duckraft cluster` runs SQL to form groups and to perform a rolling restart.
 
 It connects with the cluster secret, as nodes do, so it needs no user's password.
 `duckraft.proxy.node.groups.maintenance` decides which nodes form each group.

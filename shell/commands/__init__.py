@@ -1,4 +1,4 @@
-r"""This package holds the shell commands: `\…` as in psql and `.…` as in DuckDB. A registry generates their help."""
+r"""Shell commands are written `\…` as in psql or `.…` as in DuckDB. A registry generates their help."""
 
 from .command import ArgumentStyle, Command, Completions, Group, Names
 from .registry import COMMANDS, completions, run_command, spellings

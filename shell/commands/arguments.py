@@ -1,4 +1,4 @@
-"""This module splits the arguments of a shell command, following psql's rules.
+"""The arguments of a shell command are split by psql's rules.
 
 Whitespace separates words, `'…'` and `"…"` group them, and a doubled quote is a literal quote. Outside quotes,
 variables are substituted (`variables.py`), a backquoted program is replaced by its output, and a backslash begins the

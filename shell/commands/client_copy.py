@@ -1,4 +1,4 @@
-r"""This module implements `\copy` and `.import`, which use local files even if the database is on a server."""
+r"""`\copy` and `.import` use local files even if the database is on a server."""
 
 from __future__ import annotations
 

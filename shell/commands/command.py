@@ -1,4 +1,4 @@
-"""This module defines the data type of a shell command."""
+"""All shell commands are described by one data type."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-r"""This module implements `\if`, `\elif`, `\else` and `\endif`, which may also appear inside a statement."""
+r"""The conditionals `\if`, `\elif`, `\else` and `\endif` may appear between statements or inside one."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-r"""This module implements the connection commands `\conninfo`, `\c` and `\password`."""
+r"""The connection commands are `\conninfo`, `\c` and `\password`."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module implements the commands that change how results are displayed."""
+"""The display commands change how results are shown."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module implements `.schema` and `.dump`, which print a script that recreates the database.
+"""`.schema` and `.dump` print a script that recreates the database.
 
 A dump reads distributed tables from one consistent snapshot, and all other tables from another. Every value is exact,
 even from a server. `duckraft.definitions` supplies the DDL, and `formats/insert.py` the INSERT statements.

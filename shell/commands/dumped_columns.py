@@ -1,4 +1,4 @@
-"""This module decides how `.dump` writes each column, so that its script restores the same values.
+"""`.dump` writes each column in a form from which its script restores the same values.
 
 Most values are written as text. Text does not identify a UNION's member or a VARIANT's type, so these are written as
 the text of a struct that does. `dump.py` generates the statements.
@@ -101,8 +101,8 @@ def _variant(query: Query, table: str, name: str) -> DumpedColumn:
         raise _undumpable_error(table, name)
     sent = f"CAST({name} AS STRUCT(kind VARCHAR, text VARCHAR))"
     cases = "".join(
-        f" WHEN {quote_string(name)} THEN CAST(CAST(({sent}).text AS {_VARIANT_TYPE_NAMES.get(name, name)}) AS VARIANT)"
-        for name in type_names
+        f" WHEN {quote_string(kind)} THEN CAST(CAST(({sent}).text AS {_VARIANT_TYPE_NAMES.get(kind, kind)}) AS VARIANT)"
+        for kind in type_names
     )
     packed = f"struct_pack(kind := variant_typeof({name}), text := CAST({name} AS VARCHAR))"
     return DumpedColumn(

@@ -1,4 +1,4 @@
-r"""This module implements the editing commands `\e` and `\vi`."""
+r"""The editing commands are `\e` and `\vi`."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module implements the commands that read scripts from files and write results to files."""
+"""The file commands read scripts from files and write results to files."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module implements the commands that quit the shell and show the history or the last error."""
+"""The general commands quit the shell and show the history or the last error."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module generates help for shell commands and SQL statements from their registries."""
+"""Help for shell commands and SQL statements is generated from their registries."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-r"""This module handles the name patterns of `\d` and similar commands: `flights`, `main.f*`, `"Odd.Name"`."""
+r"""`\d` and similar commands take name patterns: `flights`, `main.f*`, `"Odd.Name"`."""
 
 from __future__ import annotations
 

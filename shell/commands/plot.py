@@ -1,4 +1,4 @@
-r"""This module implements `\plot`, which draws a result as a chart."""
+r"""`\plot` draws a result as a chart."""
 
 from __future__ import annotations
 

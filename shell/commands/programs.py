@@ -1,4 +1,4 @@
-"""This module runs external programs from the shell."""
+"""External programs can be run from the shell."""
 
 from __future__ import annotations
 

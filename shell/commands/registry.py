@@ -1,4 +1,4 @@
-r"""This module registers all shell commands. psql's names are canonical, and DuckDB's dot commands are aliases.
+r"""The registry holds all shell commands. psql's names are canonical, and DuckDB's dot commands are aliases.
 
 `run_command()` executes a line, `\?` and the reference page list the commands, and `completions()` serves the prompt.
 To add a command, define a `Command` in a module of this package and list that module below.

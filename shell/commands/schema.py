@@ -1,4 +1,4 @@
-"""This module implements the commands that list database objects and shard placements."""
+"""The schema commands list database objects and shard placements."""
 
 from __future__ import annotations
 

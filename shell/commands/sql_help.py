@@ -1,4 +1,4 @@
-r"""This module holds the `\h` help for SQL statements. Admin commands have theirs in the engine's registry.
+r"""`\h` shows help for SQL statements. Admin commands have theirs in the engine's registry.
 
 The grammars cover common usage, not everything that DuckDB accepts.
 """

@@ -1,4 +1,4 @@
-r"""This module implements commands that act on the query buffer, such as `\watch`, `\gexec` and `\gdesc`."""
+r"""Commands such as `\watch`, `\gexec` and `\gdesc` act on the query buffer."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-r"""This module implements `\top`, which shows live database activity."""
+r"""`\top` shows live database activity."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module implements the commands that set variables, directly or from a query, and print text."""
+"""The variable commands set variables, directly or from a query, and print text."""
 
 from __future__ import annotations
 

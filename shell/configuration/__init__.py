@@ -1,1 +1,1 @@
-"""This package handles user setup: the configuration file, the startup script and system shell completion."""
+"""User setup consists of the configuration file, the startup script and system shell completion."""

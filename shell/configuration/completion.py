@@ -1,4 +1,4 @@
-"""This module implements `duckraft completion`, which provides tab completion for bash, zsh and fish."""
+"""`duckraft completion` provides tab completion for bash, zsh and fish."""
 
 from __future__ import annotations
 

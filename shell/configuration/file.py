@@ -1,4 +1,4 @@
-"""This module locates and reads the user's `config.toml`.
+"""The shell locates and reads the user's `config.toml`.
 
     [shell]                     # command-line options, by their long names
     format = "box"

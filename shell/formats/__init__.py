@@ -1,4 +1,4 @@
-"""This package has one module per output format, registered by name in `FORMATS` and `BINARY_FORMATS`.
+"""Each output format has its own module, and is registered by name in `FORMATS` or `BINARY_FORMATS`.
 
 A format is a function over columns of strings. The strings are built from Python values or, for large results, from
 Arrow. Importing Arrow takes 0.15 s, so `-c 'SELECT 1'` avoids it.

@@ -1,4 +1,4 @@
-"""This module renders all rows in aligned columns, with plain or box-drawing lines.
+"""The aligned formats render all rows in columns, with plain or box-drawing lines.
 
 The first `SAMPLE_ROWS` or more rows are buffered to fix the column widths. Later rows are streamed, and a wider value
 overflows its column. A live result is never buffered: its columns grow, and the header is repeated. `fitted.py` renders

@@ -1,4 +1,4 @@
-"""This module formats Arrow rows without creating Python objects: DuckDB makes the strings, and Arrow joins them.
+"""Arrow rows are formatted without creating Python objects: DuckDB makes the strings, and Arrow joins them.
 
 Python handles individual values only if they need escaping, or if display widths are needed for non-ASCII text.
 """

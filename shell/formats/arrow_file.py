@@ -1,4 +1,4 @@
-"""This module writes files in Arrow's IPC format, also known as Feather."""
+"""Arrow files are written in the IPC format, also known as Feather."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module defines the columns of strings that formats work on, whether rows are Python values or Arrow.
+"""Formats work on columns of strings, whether rows are Python values or Arrow.
 
 Each format is thus written once and is fast for both. Values are converted only on demand, so rows that are merely
 counted are almost free. `value_batch.py` and `arrow_batch.py` are the implementations, and `batch_reader.py` chooses

@@ -1,4 +1,4 @@
-"""This module fetches a result as batches for the formats, by the fastest path that is exact.
+"""A result is fetched as batches for the formats, by the fastest path that is exact.
 
 Python cannot represent all DuckDB values: it lacks an INTERVAL's months, and a TIMESTAMP's nanoseconds and infinity.
 Arrow has them but is slow to import. So Arrow is used for such types, for results expected to be large, and whenever it

@@ -1,4 +1,4 @@
-"""This module defines a binary format as a function that writes one result to a file."""
+"""A binary format is a function that writes one result to a file."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-r"""This module measures, pads, truncates and escapes text for a terminal.
+r"""Text is measured, padded, truncated and escaped for a terminal.
 
 Control characters in a value never reach the terminal. They appear as `\x1b`, `\n` and so on, as do bidirectional text
 controls. The table of character widths is loaded only for non-ASCII text.

@@ -1,4 +1,4 @@
-"""This module renders a table that fits the terminal by omitting rows and columns.
+"""A table is fitted to the terminal by omitting rows and columns.
 
 The middle rows are omitted. The first columns stay, as they are the most informative, and so does the last, which is
 often what a query adds to `*`.

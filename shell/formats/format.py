@@ -1,4 +1,4 @@
-"""This module defines a text format as a function from columns and batches of rows to pieces of text.
+"""A text format is a function from columns and batches of rows to pieces of text.
 
 Formats perform no I/O. They yield newline-terminated text as rows arrive, so a large result needs memory for only a few
 batches, apart from the sample in `aligned.py`. `output.py` writes the text, and `values.py` and

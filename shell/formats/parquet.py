@@ -1,4 +1,4 @@
-"""This module writes Parquet files through DuckDB."""
+"""Parquet files are written through DuckDB."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module defines the shell's color themes as escape codes."""
+"""The shell's color themes are defined as escape codes."""
 
 from __future__ import annotations
 

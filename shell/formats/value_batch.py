@@ -1,4 +1,4 @@
-"""This module formats rows of Python values as columns of strings, without any slow imports."""
+"""Rows of Python values are formatted as columns of strings, without any slow imports."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module parses DuckDB type names as far as printing needs: lists, structs, maps and their elements."""
+"""DuckDB type names are parsed as far as printing needs: lists, structs, maps and their elements."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-r"""This module formats single values as DuckDB's text and as JSON.
+r"""Single values are formatted as DuckDB's text and as JSON.
 
 `text_encoder` and `json_encoder` return a function for the non-NULL values of a type. Both are exact: integers and
 decimals keep all their digits, and a FLOAT gets the fewest digits that round-trip.

@@ -1,1 +1,1 @@
-"""This package is the interactive prompt over the interpreter, with completion, syntax highlighting and history."""
+"""The interactive prompt wraps the interpreter with completion, syntax highlighting and history."""

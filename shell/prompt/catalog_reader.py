@@ -1,4 +1,4 @@
-"""This module reads the names for completion in a background thread, so that no keystroke waits for them.
+"""The names for completion are read in a background thread, so that no keystroke waits for them.
 
 `names` returns the last known names immediately. They are read again only when the catalog version has changed, and
 stay as they are if the database is unavailable or denies access.

@@ -1,4 +1,4 @@
-"""This module decides whether typed input is complete, and which bracket or quote is still open.
+"""The completeness check decides whether typed input is complete, and which bracket or quote is still open.
 
 A semicolon inside a quote, a comment or an open bracket does not complete the input.
 """

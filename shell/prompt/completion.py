@@ -1,4 +1,4 @@
-"""This module computes the completions at the cursor, for Tab and for the automatic menu.
+"""Completion computes the candidates at the cursor, for Tab and for the automatic menu.
 
 It never queries the database or blocks, so it is as fast with 10,000 tables as with ten. `catalog_reader.py` supplies
 the names, `cursor.py` the syntactic context, `scope.py` the tables in scope, and `matcher.py` the ranking.

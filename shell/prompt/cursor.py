@@ -1,4 +1,4 @@
-"""This module finds the syntactic context of the cursor: its statement, the preceding words and the current word.
+"""Cursor analysis finds the syntactic context: the cursor's statement, the preceding words and the current word.
 
 It accepts any text, valid or not. `scope.py` resolves names, and `completion.py` produces the candidates.
 """

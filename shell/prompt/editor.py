@@ -1,4 +1,4 @@
-"""This module is the line editor, which adapts prompt-toolkit to SQL.
+"""The line editor adapts prompt-toolkit to SQL.
 
 Enter runs complete input, and otherwise starts a new line. Pasted text arrives unchanged, in one piece. No keystroke
 waits for the database.

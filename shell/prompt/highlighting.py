@@ -1,4 +1,4 @@
-"""This module highlights keywords, functions, strings, numbers, comments and unclosed quotes in the input.
+"""Syntax highlighting marks keywords, functions, strings, numbers, comments and unclosed quotes in the input.
 
 It uses the engine's lexer, so the colors agree with how the text will be parsed. The theme names are those of
 `../formats/theme.py`.

@@ -1,4 +1,4 @@
-"""This module stores the input history in one file that all shell sessions share.
+"""The input history is stored in one file that all shell sessions share.
 
 An entry is written as soon as it is entered, and other sessions see it at their next prompt. The file is readable only
 by its owner and is bounded in size. Passwords in SQL and URLs are masked, and input that begins with a space is not

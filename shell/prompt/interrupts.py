@@ -1,4 +1,4 @@
-"""This module makes Ctrl-C in the interactive shell stop the running work, but never the shell itself.
+"""Ctrl-C in the interactive shell stops the running work, but never the shell itself.
 
 SIGINT raises KeyboardInterrupt only inside `run`, and only once there. Elsewhere the signal is just recorded, because
 an exception between two steps of the prompt could end the program.

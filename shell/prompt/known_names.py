@@ -1,4 +1,4 @@
-"""This module reads a database's names for completion: tables, columns, functions, types, settings and keywords.
+"""A database's names are read for completion: tables, columns, functions, types, settings and keywords.
 
 The values are immutable, so any thread may use them. Reading them takes a few queries and no lock. `catalog_reader.py`
 decides when to read them, and `completion.py` selects among them.

@@ -1,4 +1,4 @@
-"""This module is the interactive loop, which reads input and runs it until the user quits.
+"""The interactive loop reads input and runs it until the user quits.
 
 Ctrl-C clears the line or cancels the statement, and never quits; Ctrl-D quits. The shell sends no escape codes to a
 terminal that does not support them, and no requests whose answers could end up in the input. `editor.py` edits lines,

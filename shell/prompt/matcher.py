@@ -1,4 +1,4 @@
-"""This module filters and ranks completion candidates by case-insensitive fuzzy matching.
+"""Completion candidates are filtered and ranked by case-insensitive fuzzy matching.
 
 A name matches if it contains the typed letters in order. Prefixes rank first, then prefixes of words within the name,
 then other substrings, and then scattered letters.

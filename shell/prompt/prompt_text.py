@@ -1,4 +1,4 @@
-"""This module builds the prompt from the database, the user, the transaction state and the consistency level.
+"""The prompt is built from the database, the user, the transaction state and the consistency level.
 
 For example:
 

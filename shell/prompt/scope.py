@@ -1,4 +1,4 @@
-"""This module finds the tables, aliases and CTEs in scope at a position in an unfinished statement.
+"""Scope analysis finds the tables, aliases and CTEs that are visible at a position in an unfinished statement.
 
 It accepts any text, even if no parser would. A subquery sees the enclosing scopes, but not the reverse.
 `known_names.py` supplies the tables and columns, and `completion.py` produces the candidates.

@@ -1,4 +1,4 @@
-"""This module lists the SQL keywords and phrases that completion offers."""
+"""The vocabulary lists the SQL keywords and phrases that completion offers."""
 
 from __future__ import annotations
 

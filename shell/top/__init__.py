@@ -1,1 +1,1 @@
-r"""This package implements `\top`, a live view of the activity of a database or cluster."""
+r"""`\top` is a live view of the activity of a database or cluster."""

@@ -1,4 +1,4 @@
-r"""This module lays out `\top` as a few tables that fit a window of any size."""
+r"""`\top` is laid out as a few tables that fit a window of any size."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-r"""This module samples the system tables for `\top`, and computes the rates between two samples.
+r"""`\top` samples the system tables, and computes the rates between two samples.
 
 Statements that read system tables, including its own, are excluded. `layout.py` renders the samples, and `screen.py`
 schedules them.

@@ -1,4 +1,4 @@
-r"""This module runs the `\top` screen, redrawing it for each sample and window size until the user presses q.
+r"""The `\top` screen is redrawn for each sample and window size until the user presses q.
 
 The terminal is restored afterwards, and no keystroke waits for the database.
 """

@@ -1,1 +1,1 @@
-"""This package implements `duckraft tour`, a guided tour that uses the flights from New York in 2013."""
+"""`duckraft tour` is a guided tour that uses the flights from New York in 2013."""

@@ -1,4 +1,4 @@
-"""This module holds the tour's content: chapters of statements and commands with their explanations."""
+"""The tour consists of chapters of statements and commands with their explanations."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module presents a chapter: it explains each step, runs it and shows its result."""
+"""The guide presents a chapter: it explains each step, runs it and shows its result."""
 
 from __future__ import annotations
 

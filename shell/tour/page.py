@@ -1,4 +1,4 @@
-"""This module prints the tour: as plain lines to files and pipes, and with color and boxes to a terminal."""
+"""The tour is printed as plain lines to files and pipes, and with color and boxes to a terminal."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module runs the tour: it starts a cluster, shows the chapters and cleans up.
+"""The tour starts a cluster, shows the chapters and cleans up.
 
 Without a terminal, the tour prints plain text, never pauses, and exits with 0 on success. Whatever happens, the
 processes and directory of its temporary cluster are removed at the end.

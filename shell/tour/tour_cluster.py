@@ -1,4 +1,4 @@
-"""This module manages the tour's cluster and its users' sessions. `close` never leaves a process running."""
+"""The tour's cluster is managed together with its users' sessions. `close` never leaves a process running."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module emulates what DuckDB's ALTER TABLE lacks: multiple actions, PostgreSQL's types and serial columns.
+"""ALTER TABLE is extended with what DuckDB lacks: multiple actions, PostgreSQL's types and serial columns.
 
     ALTER TABLE t ADD COLUMN a JSONB, ADD COLUMN b VARCHAR(50), ALTER COLUMN c TYPE NUMERIC
     ALTER TABLE t ADD COLUMN seq SERIAL                              existing rows are numbered

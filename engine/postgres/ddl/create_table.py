@@ -1,4 +1,4 @@
-"""This module emulates what DuckDB's CREATE TABLE lacks: serial columns and PostgreSQL's types.
+"""CREATE TABLE is extended with what DuckDB lacks: serial columns and PostgreSQL's types.
 
 SERIAL and GENERATED … AS IDENTITY become a default that uses the column's own sequence (`serial_columns.py`). A
 GENERATED … STORED column is computed when it is read. An UNLOGGED table is as durable as any other.

@@ -1,4 +1,4 @@
-"""This module emulates the DO blocks that migrations use for conditional DDL.
+"""DO blocks are emulated in the forms that migrations use for conditional DDL.
 
     DO $$ BEGIN CREATE TYPE mood AS ENUM ('ok'); EXCEPTION WHEN duplicate_object THEN null; END $$
     DO $$ BEGIN IF NOT EXISTS (SELECT …) THEN CREATE TYPE mood AS ENUM ('ok'); END IF; END $$

@@ -1,4 +1,4 @@
-"""This module accepts CREATE and DROP EXTENSION for built-in extensions, which migrations run before using them."""
+"""CREATE and DROP EXTENSION are accepted for built-in extensions, which migrations create before using them."""
 
 from __future__ import annotations
 

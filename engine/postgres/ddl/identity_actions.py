@@ -1,4 +1,4 @@
-"""This module alters identity columns, and drops the sequence of a dropped column.
+"""Identity columns can be altered, and a column's sequence is dropped with the column.
 
     ALTER COLUMN id DROP IDENTITY [IF EXISTS]
     ALTER COLUMN id SET GENERATED ALWAYS SET INCREMENT BY 2 RESTART WITH 100

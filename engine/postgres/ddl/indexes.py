@@ -1,4 +1,4 @@
-"""This module emulates PostgreSQL's forms of CREATE INDEX, and ALTER INDEX … RENAME.
+"""PostgreSQL's forms of CREATE INDEX are emulated, as is ALTER INDEX … RENAME.
 
 An unnamed index gets the name that PostgreSQL would give it. Tuning clauses are dropped: CONCURRENTLY, operator
 classes, INCLUDE and storage parameters. DuckDB forgets the sort order of keys and has no partial indexes, so both are

@@ -1,4 +1,4 @@
-"""This module recognizes the DDL that has to be emulated, and removes words that have no effect here."""
+"""DDL is checked for forms that have to be emulated, and stripped of words that have no effect here."""
 
 from __future__ import annotations
 

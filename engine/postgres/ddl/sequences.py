@@ -1,4 +1,4 @@
-"""This module emulates PostgreSQL's DROP SEQUENCE, and the renaming of a sequence.
+"""Sequences are dropped and renamed as in PostgreSQL.
 
 CASCADE drops the defaults that use the sequence, and never a table as DuckDB's would. An owned sequence can be dropped
 unless it belongs to an identity column. A renamed sequence continues with its next value, and the defaults that use it

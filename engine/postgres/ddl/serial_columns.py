@@ -1,4 +1,4 @@
-"""This module parses SERIAL and GENERATED … AS IDENTITY columns, and manages their sequences.
+"""SERIAL and GENERATED … AS IDENTITY columns are parsed, and backed by sequences.
 
 Each such column has its own sequence, which is named as in PostgreSQL and owned by the table. `create_table.py` and
 `alter_table.py` set the column default. `duckraft.engine.postgres.dialect.additions.identities` rejects explicit values

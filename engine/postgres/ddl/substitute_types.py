@@ -1,4 +1,4 @@
-"""This module replaces types that DuckDB lacks in DDL, so that a PostgreSQL dump loads with all its rows.
+"""Types that DuckDB lacks are replaced in DDL, so that a PostgreSQL dump loads with all its rows.
 
 `inet`, composite types and the like become text, a domain becomes its base type, and a numeric with more than 38 digits
 becomes a narrower one. Each substitution causes a warning that says what is lost, since a dump suppresses notices.

@@ -1,4 +1,4 @@
-"""This module names unaliased result columns as PostgreSQL does: after a function, or the operand of a cast.
+"""Unaliased result columns are named as in PostgreSQL: after a function, or the operand of a cast.
 
 DuckDB uses the expression's text, which after rewriting is not even what the client wrote.
 """

@@ -1,6 +1,6 @@
-"""This module finds where an expression ends in a list of lexemes, by PostgreSQL's operator precedence.
+"""The end of an expression in a list of lexemes is found by PostgreSQL's operator precedence.
 
-It does not validate the SQL. `additions/missing_types.py` finds the operand before an operator.
+The SQL is not validated. `additions/missing_types.py` finds the operand before an operator.
 """
 
 from __future__ import annotations

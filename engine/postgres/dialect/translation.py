@@ -1,4 +1,4 @@
-"""This module applies dialect edits to a statement, and maps positions in the result back to the original.
+"""A translation applies dialect edits to a statement, and maps positions in the result back to the original.
 
 The edits themselves come from `differences`.
 """

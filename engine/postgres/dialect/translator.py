@@ -1,4 +1,4 @@
-"""This module translates a session's statements from PostgreSQL's dialect into DuckDB's SQL.
+"""The translator converts a session's statements from PostgreSQL's dialect into DuckDB's SQL.
 
 The rules are in `additions`, `operators` and `differences`.
 """

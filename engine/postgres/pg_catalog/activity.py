@@ -1,4 +1,4 @@
-"""This module presents sessions and locks in PostgreSQL's catalog.
+"""Sessions and locks appear in PostgreSQL's catalog.
 
 A session's PID is its number, so `s12` has PID 12. Embedded clients are included.
 """

@@ -1,4 +1,4 @@
-"""This module defines the contents of `pg_catalog` as queries over duckraft's catalog.
+"""The contents of `pg_catalog` are defined as queries over duckraft's catalog.
 
 `sources` copies DuckDB's lists of user objects, with each object once. The `DEFINITIONS` build on these and on each
 other, in order. An entry with a PostgreSQL name fills that relation, and its query supplies only the meaningful

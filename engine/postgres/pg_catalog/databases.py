@@ -1,4 +1,4 @@
-"""This module presents the databases of a server in PostgreSQL's catalog."""
+"""The databases of a server appear in PostgreSQL's catalog."""
 
 from __future__ import annotations
 

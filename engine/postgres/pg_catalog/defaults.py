@@ -1,4 +1,4 @@
-"""This module formats column defaults as PostgreSQL does.
+"""Column defaults are formatted as in PostgreSQL.
 
 Clients parse this text: Rails reads a string without its cast as nil.
 """

@@ -1,4 +1,4 @@
-"""This module implements PostgreSQL's system functions as macros over the emulated catalog.
+"""PostgreSQL's system functions are implemented as macros over the emulated catalog.
 
 Each macro returns what PostgreSQL would for this database, including NULL. Functions that DuckDB already has with the
 same name and behavior are omitted. `dialect/additions` redirects calls to the macros.

@@ -1,4 +1,4 @@
-"""This module defines the contents of `information_schema`, and of the convenience views in `pg_catalog`.
+"""The emulated catalog includes `information_schema` and the convenience views in `pg_catalog`.
 
 They are derived from the relations that `contents.py` fills.
 """

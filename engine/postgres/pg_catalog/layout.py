@@ -1,4 +1,4 @@
-"""This module loads the columns of PostgreSQL's catalog relations, and its built-in types, from data files.
+"""The columns of PostgreSQL's catalog relations, and its built-in types, are loaded from data files.
 
 `relations.txt` has a line for each relation: its name (qualified for the information schema), its OID (0 for a view in
 PostgreSQL), and its columns with their types. `builtin_types.txt` has a line for each type. `contents.py` and

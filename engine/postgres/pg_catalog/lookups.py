@@ -1,4 +1,4 @@
-"""This module defines the lookup tables that the macros for PostgreSQL's functions read.
+"""Lookup tables hold the data that the macros for PostgreSQL's functions read.
 
 Their columns are named `duckraft_…` to avoid clashes: DuckDB substitutes a macro's arguments into its body, where a
 name binds to the nearest matching column.

@@ -1,4 +1,4 @@
-"""This module creates the relations of PostgreSQL's catalog, and fills them from duckraft's.
+"""The relations of PostgreSQL's catalog are created, and then filled from duckraft's catalog.
 
 They are ordinary tables in the gateway's memory. Schema information is refilled after DDL. Sizes, functions and
 sessions are filled when a statement mentions them.

@@ -1,4 +1,4 @@
-"""This module presents roles, owners and grants in PostgreSQL's catalog.
+"""Roles, owners and grants appear in PostgreSQL's catalog.
 
 If no roles are defined, there is only the superuser `duckraft`. It owns all objects that have no other owner.
 """

@@ -1,4 +1,4 @@
-"""This module holds the static parts of PostgreSQL's catalog, and tables that are easier to build in Python."""
+"""Parts of PostgreSQL's catalog are built in Python, because they are static or easier to build that way."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module maps DuckDB types to the PostgreSQL types that clients see, and back for parameters.
+"""DuckDB types map to the PostgreSQL types that clients see, and back for parameters.
 
 Every DuckDB type has a mapping. One that PostgreSQL lacks is sent as text or JSON, never as something that looks like a
 different value. `duckraft.proxy.postgres.values` encodes values, and `static.py` fills `pg_type`.

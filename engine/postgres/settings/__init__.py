@@ -1,1 +1,1 @@
-"""This package gives settings PostgreSQL's names, statements and transactional behavior."""
+"""Settings have PostgreSQL's names, statements and transactional behavior."""

@@ -1,4 +1,4 @@
-"""This module lists the PostgreSQL settings that clients use, with their defaults and valid values.
+"""The PostgreSQL settings that clients use are listed with their defaults and valid values.
 
 Some have an effect, but most are only stored, so that a client reads back what it set. An unsupported value that would
 change an input or output format is rejected, because a client that relies on it would read wrong values.

@@ -1,4 +1,4 @@
-"""This module converts PostgreSQL's `search_path` to the engine's. Missing schemas are skipped, and none is implied.
+"""PostgreSQL's `search_path` is converted to the engine's. Missing schemas are skipped, and none is implied.
 
 `session_values.py` sets the path and rolls it back, and `engine/dispatch/name_resolution` resolves names with it.
 """

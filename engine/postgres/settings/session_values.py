@@ -1,4 +1,4 @@
-"""This module tracks one client's settings, and the values they will have when the open transaction ends.
+"""A client's settings are tracked along with the values they will have when the open transaction ends.
 
 As in PostgreSQL, ROLLBACK undoes a transaction's SET, and SET LOCAL lasts until the transaction ends. Some settings are
 stored by the engine, and the time zone by DuckDB. A custom setting such as `app.tenant` is also a session variable,

@@ -1,4 +1,4 @@
-"""This module runs a SELECT of only `set_config(…)` and `current_setting(…)`, which clients send on connecting.
+"""A SELECT of only `set_config(…)` and `current_setting(…)` is emulated. Clients send it on connecting.
 
 `set_config` is equivalent to SET and needs the same privileges. The dialect rejects it in any other statement.
 """

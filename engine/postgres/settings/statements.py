@@ -1,4 +1,4 @@
-"""This module parses and runs all forms of PostgreSQL's SET, SHOW and RESET.
+"""PostgreSQL's SET, SHOW and RESET are parsed and run in all their forms.
 
 DuckDB's own settings, and other statements that begin with these words, are left to the engine.
 """

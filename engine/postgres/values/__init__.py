@@ -1,4 +1,4 @@
-"""This package reads text as a value of a type, as PostgreSQL's input functions do.
+"""Text is read as a value of a type, by the rules of PostgreSQL's input functions.
 
 DuckDB's casts read some text differently, and in silence: they ignore `PM`, take `BST` for Bangladesh and `12/11/25`
 for the year 12, and round `1.5` to an integer. So every literal, parameter and COPY field is first *normalized*, which

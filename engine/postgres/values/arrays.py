@@ -1,4 +1,4 @@
-"""This module parses PostgreSQL's array text, such as `{a,"b c",NULL}`, and writes DuckDB's list literals."""
+"""Arrays are parsed from PostgreSQL's text, such as `{a,"b c",NULL}`, and written as DuckDB's list literals."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module writes SQL that casts text as PostgreSQL does, for text that is known only when a statement runs.
+"""Text that is known only when a statement runs is cast by generated SQL that follows PostgreSQL's rules.
 
 The SQL uses only DuckDB's deterministic functions, so it means the same in a view, in the WAL and on any node. It
 therefore cannot call the parsers of this package. It converts the common spellings, and refuses the others by making

@@ -1,4 +1,4 @@
-"""This module normalizes an Arrow column of text.
+"""Text in Arrow is normalized a column at a time.
 
 Plain text is recognized without a Python call per row, and a column that has nothing else is returned as it is. Each
 distinct other text is parsed once.

@@ -1,4 +1,4 @@
-"""This module parses dates, times and timestamps.
+"""The datetime parser reads dates, times and timestamps.
 
 It accepts the forms that PostgreSQL documents and that programs and people write, with the date before the time, and
 DuckDB's own output. PostgreSQL also accepts fields in almost any order, which is refused here rather than guessed.

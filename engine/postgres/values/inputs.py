@@ -1,4 +1,4 @@
-"""This module has the input function of each type, which normalizes a text or raises PostgreSQL's error."""
+"""Each type has an input function, which normalizes a text or raises PostgreSQL's error."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module parses intervals in PostgreSQL's styles and those of SQL and ISO 8601.
+"""Intervals are parsed in PostgreSQL's styles and those of SQL and ISO 8601.
 
 As in PostgreSQL, a fraction of a year is rounded to months, and that of a month (30 days), week or day is carried down
 to days and microseconds. Invalid syntax raises ValueError, and a field that is out of range OverflowError.

@@ -1,4 +1,4 @@
-"""This module parses Booleans, numbers, bytes, bits and UUIDs, and validates JSON.
+"""The scalar parsers read Booleans, numbers, bytes, bits and UUIDs, and validate JSON.
 
 Invalid syntax raises ValueError, and a number that is out of range OverflowError.
 """

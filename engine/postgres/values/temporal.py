@@ -1,4 +1,4 @@
-"""This module formats dates, times and intervals as PostgreSQL does, over DuckDB's full range.
+"""Dates, times and intervals are formatted as in PostgreSQL, over DuckDB's full range.
 
 Values are integers, as in DuckDB. A date is days since 1970-01-01, a timestamp is microseconds since then (in UTC if it
 has a time zone), and a time is microseconds since midnight. An interval is (months, days, microseconds).

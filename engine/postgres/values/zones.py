@@ -1,4 +1,4 @@
-"""This module reads the time zone of a timestamp: an offset, an abbreviation or the name of a region."""
+"""The time zone of a timestamp is read as an offset, an abbreviation or the name of a region."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module defines rebalancing advice, and formats the numbers in it."""
+"""Rebalancing advice has a common structure, and common formats for its numbers."""
 
 from __future__ import annotations
 

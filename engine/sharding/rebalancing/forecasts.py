@@ -1,4 +1,4 @@
-"""This module predicts full disks, and shards that will become too large or too busy.
+"""Forecasts predict full disks, and shards that will become too large or too busy.
 
 A forecast never triggers an action. Sizes are projected a week ahead, and loads a day. `trends.py` finds the trends,
 and `shards.py` handles shards that already exceed a limit.

@@ -1,4 +1,4 @@
-"""This module uses a sample of accessed keys to find the split point that moves part of a shard's load.
+"""A sample of accessed keys gives the split point that moves part of a shard's load.
 
 A split is proposed only if it would have divided the load in both halves of the measurement period. That excludes a
 single hot key and monotonically increasing keys, whose load would soon be on one side again.

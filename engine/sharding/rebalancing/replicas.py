@@ -1,4 +1,4 @@
-"""This module advises on replica placement: off leaving nodes, across zones, and evenly over nodes.
+"""Placement advice moves replicas off leaving nodes, and spreads them across zones and evenly over nodes.
 
 Following the advice terminates. Except for leaving nodes, no move reduces a group's zones. A move for zones adds one,
 and a move for evenness goes to a node that hosts at least two groups fewer. A group whose nodes an operator chose moves

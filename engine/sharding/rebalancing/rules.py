@@ -1,4 +1,4 @@
-"""This module collects all advice for a cluster state, in order of priority.
+"""All advice for a cluster state is collected in order of priority.
 
 The advice is a pure function of the state, and must be recomputed after any of it is followed. The rules are in
 `replicas.py`, `shares.py`, `shards.py` and `forecasts.py`. `schedule.py` decides when to follow them.

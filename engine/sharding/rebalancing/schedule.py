@@ -1,4 +1,4 @@
-"""This module decides which advice the automatic balancer follows next.
+"""The schedule decides which advice the automatic balancer follows next.
 
 A shard is split or moved for its load only after three consecutive checks, an interval apart, found it too busy. A
 table whose rows have moved is left alone for five intervals, unless groups are added or removed. Advice that fails or

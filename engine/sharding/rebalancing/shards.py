@@ -1,4 +1,4 @@
-"""This module advises splitting or moving shards that are too busy or too large.
+"""The shard rules advise splitting or moving shards that are too busy or too large.
 
 The advice never oscillates. Rows move only if the fuller of the two groups ends up clearly below the source's current
 level, and never if the target would exceed the other limit. A pinned table stays in its groups. If no statement helps,

@@ -1,4 +1,4 @@
-"""This module advises giving new groups their share of rows, and emptying and dropping spare groups.
+"""The share rules advise giving new groups their share of rows, and emptying and dropping spare groups.
 
 A group is spare if the cluster formed it, no table is pinned to it, and either all its nodes are leaving or another
 group has exactly the same nodes.

@@ -1,4 +1,4 @@
-"""This module defines the input of the rules: measurements of nodes, groups and tables, and their limits.
+"""The cluster state is the input of the rules: measurements of nodes, groups and tables, and their limits.
 
 Loads are in statements per second. A trend is growth per second, or None if unknown. `admin/measurements/survey.py`
 takes the measurements.

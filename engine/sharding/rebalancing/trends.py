@@ -1,4 +1,4 @@
-"""This module records metrics over the last day, and detects linear trends in them.
+"""Metrics are recorded over the last day, to detect linear trends in them.
 
 Memory is bounded per metric, and is freed when the metric disappears. A trend requires ten minutes of nearly linear
 data, so a step or an oscillation does not count. The caller decides when to measure, and `forecasts.py` interprets the

@@ -1,4 +1,4 @@
-"""This package stores a backup archive: base backups and the WAL that follows them. It needs no running database.
+"""A backup archive stores base backups and the WAL that follows them. It needs no running database.
 
 `objects.py` compresses, checksums and encrypts objects for a directory or S3. `timeline.py` implements the layout of
 docs/specifications/archive-format.md, and `changes.py` reads the WAL as complete transactions. Objects are immutable,

@@ -1,4 +1,4 @@
-"""This module reads a timeline's WAL as complete transactions and catalog changes, in order and once each.
+"""A timeline's WAL is read as complete transactions and catalog changes, in order and once each.
 
 A gap in the WAL raises an error and is never skipped. The operations of large transactions are spilled to files until
 their commit record is read. `backup/replay.py` executes the operations, and `catalog/store.py` parses the catalogs.

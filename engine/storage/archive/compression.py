@@ -1,4 +1,4 @@
-"""This module compresses and checksums data for the spool and the archive store.
+"""Data is compressed and checksummed for the spool and the archive store.
 
 `unpack` either returns exactly what `pack` was given or raises, and verifies the checksum before it trusts any byte.
 Both functions release the GIL while they work. `envelope.py` adds the object's identity and encryption.

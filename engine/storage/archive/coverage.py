@@ -1,4 +1,4 @@
-"""This module tracks which WAL positions an archive contains."""
+"""An archive's coverage is the set of WAL positions that it contains."""
 
 from __future__ import annotations
 

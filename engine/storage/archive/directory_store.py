@@ -1,4 +1,4 @@
-"""This module stores an archive in a directory. Each object is a file whose path is the object's key.
+"""A directory store holds each object of an archive as a file whose path is the object's key.
 
 Files are written atomically and durably, and only their owner may read them. Only `create` makes the directory, and it
 puts a marker file there. If the marker is missing, as on an unmounted disk, the store raises an error instead of

@@ -1,4 +1,4 @@
-"""This module wraps a packed object in an envelope that records its key and optionally encrypts it.
+"""An envelope wraps a packed object, records its key and optionally encrypts it.
 
 An object can be opened only under the key that it was written for. With a secret, only objects encrypted with that
 secret are accepted, and plaintext objects are not. Write access to the store is therefore not enough to inject

@@ -1,4 +1,4 @@
-"""This module reads and writes an archive's objects by key, independently of the kind of store.
+"""An archive's objects are read and written by key, independently of the kind of store.
 
 `get` returns what `put` stored under the key, or raises an error that names the object. `Objects` is thread-safe and
 raises only the errors of `errors.py`. An unreachable store never appears to be empty.

@@ -1,4 +1,4 @@
-"""This module encodes archived WAL records as segments, in the same format for a server and a cluster.
+"""Archived WAL records are encoded as segments, in the same format for a server and a cluster.
 
     format (1 byte), then each record:
     position (8), time (8), kind (1), length of the transaction's name (1), number of parts (4), the name,

@@ -1,4 +1,4 @@
-"""This module deletes the archive objects that no recovery within the retention period needs.
+"""Archive objects are deleted when no recovery within the retention period needs them.
 
 Every restorable point in the last `retention_s` seconds stays restorable, even if the deletion is interrupted. A
 manifest is deleted before the objects that it needs, and the WAL is deleted oldest first. Anything that cannot be read

@@ -1,4 +1,4 @@
-"""This module stores an archive in an S3-compatible bucket: `s3://bucket/prefix?endpoint=URL&region=NAME`.
+"""An S3 store holds an archive in an S3-compatible bucket: `s3://bucket/prefix?endpoint=URL&region=NAME`.
 
 Every request has a timeout, and transient errors are `retryable`. An object may exceed the size of one PUT. As with
 Amazon's tools, credentials come from the environment, the AWS files or the machine's role. They are reloaded after a

@@ -1,4 +1,4 @@
-"""This module spools segments on local disk until they are archived, so a store outage does not block the WAL.
+"""Segments are spooled on local disk until they are archived, so a store outage does not block the WAL.
 
 A segment is durable when `add` returns. The newest segment's file is always kept, because it determines where the next
 segment begins. The spool is thread-safe. `backup/relay.py` fills the segments and decides when to remove them.

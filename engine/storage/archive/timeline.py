@@ -1,4 +1,4 @@
-"""This module lays out a timeline, which is one history of a database: its base backups and WAL segments.
+"""A timeline is one history of a database, laid out as base backups and WAL segments.
 
     <timeline>/bases/<id>                           the manifest of a base backup, written last
     <timeline>/blocks/<id>/<number>                 the pieces of shard files that this backup uploaded

@@ -1,1 +1,1 @@
-"""This package handles the quirks of irregular CSV and JSON files, and what is inferred when reading them."""
+"""Irregular CSV and JSON files get special handling for their quirks, and for what is inferred when reading them."""

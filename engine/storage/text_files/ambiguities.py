@@ -1,4 +1,4 @@
-"""This module reports what DuckDB silently guesses about a CSV or JSON file that could be read another way.
+"""Notices report what DuckDB silently guesses about a CSV or JSON file that could be read another way.
 
 An unambiguous file produces no notice, and checking it runs no DuckDB query. Only if the raw text is ambiguous are its
 first rows compared with DuckDB's interpretation.

@@ -1,4 +1,4 @@
-"""This module finds and removes the blank lines that editors and spreadsheets leave in CSV files.
+"""The blank lines that editors and spreadsheets leave in CSV files are found and removed.
 
 A line of spaces is blank wherever it is. A row of only separators is blank at the end of the file; elsewhere it is a
 row of NULLs, unless the user says otherwise. A line inside a quoted value is never blank. A removed line is left empty,

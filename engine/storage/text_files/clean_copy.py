@@ -1,4 +1,4 @@
-"""This module writes cleaned copies of files that DuckDB would misread.
+"""A file that DuckDB would misread gets a cleaned copy.
 
 A copy is in UTF-8, and has no byte order mark, no trailing Ctrl-Z (from DOS) and none of the trailing NUL bytes with
 which some programs pad the last block.

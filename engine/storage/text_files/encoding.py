@@ -1,4 +1,4 @@
-"""This module resolves the names of text encodings, and detects an encoding from a file's bytes."""
+"""A text encoding is resolved from its name, or detected from a file's bytes."""
 
 from __future__ import annotations
 

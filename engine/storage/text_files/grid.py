@@ -1,4 +1,4 @@
-"""This module parses a sample of a CSV or JSON file into rows of raw text, without inferring types."""
+"""A sample of a CSV or JSON file is parsed into rows of raw text, without inferring types."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module finds a CSV file's header, which may be below a title, and matches it to a table's columns."""
+"""A CSV file's header is located, even below a title, and matched to a table's columns."""
 
 from __future__ import annotations
 

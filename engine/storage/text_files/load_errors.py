@@ -1,4 +1,4 @@
-"""This module rewrites a CSV load's error as one line with the line number, the cause and a remedy.
+"""A CSV load's error is rewritten as one line with the line number, the cause and a remedy.
 
 DuckDB lists every dialect that it has tried, and often reports a consequence: a title or a header in another order
 shows as a value that cannot be converted. The file is read again only after the load has failed.

@@ -1,4 +1,4 @@
-"""This module converts the 12-hour times in a CSV or JSON file, because DuckDB's cast to TIMESTAMP ignores AM and PM.
+"""The 12-hour times in a CSV or JSON file are converted, because DuckDB's cast to TIMESTAMP ignores AM and PM.
 
 The whole file is searched, since one such value may follow a million others. Only the fields of time columns change, so
 errors give the line numbers of the original.

@@ -1,4 +1,4 @@
-"""This module samples a bounded number of bytes from the start, middle and end of a file.
+"""A file is sampled by reading a bounded number of bytes from its start, middle and end.
 
 A sample never reads a large file in full, nor a source that can be read only once, such as a pipe. `mapped` and
 `open_decompressed` serve the few checks that need a whole file.

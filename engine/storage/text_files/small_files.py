@@ -1,4 +1,4 @@
-"""This module reads small hand-written text files, such as settings, scripts and passwords."""
+"""Small hand-written text files, such as settings, scripts and passwords, have shared readers."""
 
 from __future__ import annotations
 

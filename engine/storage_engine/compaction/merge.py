@@ -1,4 +1,4 @@
-"""This module merges row groups of a sorted table into one run, in steps of bounded size.
+"""Row groups of a sorted table are merged into one run, in steps of bounded size.
 
 The row groups are divided into *blocks*, which are opened in the order of their lowest keys. Each step moves the lowest
 rows of the open blocks, exactly as many as fill a row group. DuckDB gives these a row group of their own, so rows that

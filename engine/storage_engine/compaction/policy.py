@@ -1,4 +1,4 @@
-"""This module decides which rows of a table compaction moves, and in which steps.
+"""The compaction policy decides which rows of a table are moved, and in which steps.
 
 Amounts are measured by *weight*: 1 is a full row group or, if rows are wide, `_FULL_BYTES` of them. A step moves about
 that much. A table that fits into one step keeps the order of its rows.

@@ -1,4 +1,4 @@
-"""This module measures the tables of a shard and their row groups.
+"""The tables of a shard and their row groups are measured for compaction.
 
 Writes go on meanwhile, so the results are estimates. That is harmless, since any range of rowids can be moved safely.
 All functions raise errors.Error.

@@ -1,4 +1,4 @@
-"""This module runs compaction: on a throttled background thread, and at once for VACUUM and OPTIMIZE TABLE.
+"""Compaction runs on a throttled background thread, and at once for VACUUM and OPTIMIZE TABLE.
 
 The thread begins with a write, and ends when no shard has changed since its last pass, so an idle database has none.
 """

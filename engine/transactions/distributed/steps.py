@@ -1,4 +1,4 @@
-"""This module defines the requests that a distributed commit or snapshot sends to replication groups.
+"""Steps are the requests that a distributed commit or snapshot sends to replication groups.
 
 The protocols in this package are generators. They yield a request, and either receive its response or have an
 errors.Error thrown into them:

@@ -1,4 +1,4 @@
-"""This module renders the running statements and the lock waits."""
+"""The dashboard shows the running statements and the lock waits."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module renders SVG charts of the last 15 minutes. `static/page.js` shows the values under the pointer."""
+"""SVG charts cover the last 15 minutes. `static/page.js` shows the values under the pointer."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module renders the dashboard's static layout."""
+"""The HTML document holds the dashboard's static layout."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module formats times and numbers for display."""
+"""Times and numbers are formatted for display."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module renders the events, alerts, subscriptions, tables and configuration."""
+"""The dashboard lists the events, alerts, subscriptions, tables and configuration."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module renders the cluster's nodes, with their roles and replication lag."""
+"""The dashboard shows the cluster's nodes, with their roles and replication lag."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module renders the dashboard's dynamic parts from a snapshot."""
+"""The dashboard's dynamic parts are rendered from a snapshot."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module renders a statement's plan as a tree."""
+"""A statement's plan is rendered as a tree."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module renders HTML tables that scroll horizontally when they are too wide."""
+"""HTML tables scroll horizontally when they are too wide."""
 
 from __future__ import annotations
 

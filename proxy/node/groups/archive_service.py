@@ -1,4 +1,4 @@
-"""This module implements the archive requests that the metadata group's primary sends to a group's primary.
+"""The archive service handles the requests that the metadata group's primary sends to a group's primary.
 
 Requests are idempotent: a new timeline starts only if the location or key has changed.
 `proxy/node/archive_coordinator.py` decides when to send them, and `duckraft.engine.backup` implements the archive.

@@ -1,4 +1,4 @@
-"""This module starts a group's child process, and passes it its options through a pipe.
+"""A group's process is started as a child, and receives its options through a pipe.
 
     Child(program, "g1/n4", options, 2)  # in the parent
     name, options = take_options()       # in the child, whose standard input is the pipe

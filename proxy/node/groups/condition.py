@@ -1,4 +1,4 @@
-"""This module reports a group's condition to the metadata group, so that an idle group needs no queries.
+"""A group's condition is reported to the metadata group, so that an idle group needs no queries.
 
 `recovery.py` and `duckraft.engine.admin.measurements.inactive_alerts` act on it.
 """

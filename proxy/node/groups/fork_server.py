@@ -1,4 +1,4 @@
-"""This module forks the processes of a node's groups, so that they share its imported code and start at once.
+"""The processes of a node's groups are forked, so that they share its imported code and start at once.
 
 A process with threads cannot be forked safely. The node therefore forks a server before it starts any, and that forks
 each group's process. It forks twice, and the node adopts the orphan, so that the process is the node's own child.

@@ -1,4 +1,4 @@
-"""This module lets a node open sessions in a replication group without being a member of it.
+"""A group client lets a node open sessions in a replication group without being a member of it.
 
 A session for writes is opened on the group's primary, or on the member that was the primary a moment ago. The group's
 status is fetched on demand, so an unused client sends nothing. `groups.py` tracks which groups exist, and `sessions.py`

@@ -1,4 +1,4 @@
-"""This module runs this node's member of one replication group, in a separate process.
+"""A node's member of one replication group runs in a separate process.
 
 The group's first node bootstraps the group's cluster, exactly once. The other nodes join it, as does a new node that
 reuses a former node's name. A process that exits is restarted with exponential backoff, on the same port unless that

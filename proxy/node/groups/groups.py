@@ -1,4 +1,4 @@
-"""This module implements `duckraft.engine.gateway.services.groups.Groups` for a node of the metadata group.
+"""A node of the metadata group implements `duckraft.engine.gateway.services.groups.Groups`.
 
 A session opens as soon as its replication group has a primary. If a group has had none for a while, callers get an
 error at once instead of waiting.

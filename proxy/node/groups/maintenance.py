@@ -1,4 +1,4 @@
-"""This module is the maintenance that the metadata group's primary performs on all replication groups.
+"""The metadata group's primary performs maintenance on all replication groups.
 
 - Cluster settings are propagated to the groups, except those for alerts and balancing.
 - A drained node is also drained in each of its groups, unless all of that group's nodes are drained.

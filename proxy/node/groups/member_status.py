@@ -1,4 +1,4 @@
-"""This module reports a cluster's members, their liveness and its primary to non-members (`group_client.py`)."""
+"""A cluster's members, their liveness and its primary are reported to non-members (`group_client.py`)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module finishes work that a failed coordinator left in groups, and breaks deadlocks across groups.
+"""Recovery finishes work that a failed coordinator left in groups, and breaks deadlocks across groups.
 
 The primary searches for prepared transactions, including those in its own database, and finishes interrupted DDL. The
 other nodes search less often, to cover groups that the primary cannot reach. The first node to find a transaction

@@ -1,4 +1,4 @@
-"""This module spreads the groups of a restored cluster from its first node to the nodes that join.
+"""The groups of a restored cluster are spread from its first node to the nodes that join.
 
 The final number of nodes is unknown, so the groups are placed again whenever nodes have joined. This goes on for an
 hour, and beyond that until each group has its original number of replicas. After that the groups stay where they are,

@@ -1,4 +1,4 @@
-"""This module runs one child process for each replication group that has shards on this node.
+"""The supervisor runs one child process for each replication group that has shards on this node.
 
 Each process has the data directory `groups/ID/` under the node's directory (`directory.py`). The processes follow the
 group records in the coordination store, also after a restart. While the store is unavailable, the last known records

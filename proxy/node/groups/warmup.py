@@ -1,4 +1,4 @@
-"""This module warms up the code paths that a group's process will need as a primary.
+"""A group's process warms up the code paths that it will need as a primary.
 
 The first client may arrive during a failover, and would wait longer for this initialization than for the election. The
 group's data is not touched.

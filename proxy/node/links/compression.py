@@ -1,4 +1,4 @@
-"""This module compresses traffic between nodes when the network is slower than the CPU.
+"""Traffic between nodes is compressed when the network is slower than the CPU.
 
 Incompressible data is detected cheaply and sent as it is. Decompression never allocates more than the given limit.
 """

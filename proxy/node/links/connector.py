@@ -1,4 +1,4 @@
-"""This module dials and accepts connections between nodes, up to the end of the handshake.
+"""The connector dials and accepts connections between nodes, up to the end of the handshake.
 
 The peer of a returned connection has proved that it belongs to the cluster or is joining it. Every failure closes the
 socket and raises an actionable duckraft error. `wire.py` and `requests.py` use the connections, and `link.py` decides

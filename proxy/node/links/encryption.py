@@ -1,4 +1,4 @@
-"""This module wraps a TLS connection in a plain socket, so that encryption is transparent to its user.
+"""A TLS connection is wrapped in a plain socket, so that encryption is transparent to its user.
 
 The event loop encrypts and decrypts between the network and one end of a local socket pair. Threads or event loops use
 the other end like an unencrypted connection.

@@ -1,4 +1,4 @@
-"""This module encodes and decodes the frames that carry all traffic between nodes. It performs no I/O.
+"""Frames carry all traffic between nodes. Their encoding and decoding perform no I/O.
 
 Lengths are checked against their limits before anything is allocated, and a checksum detects corruption. A message is
 split into frames of `PIECE_BYTES`, and is delivered whole or not at all. Invalid input raises OperationalError (08P01),

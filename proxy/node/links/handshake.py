@@ -1,4 +1,4 @@
-"""This module defines the handshake, in which two nodes identify themselves and prove the cluster secret.
+"""In the handshake, two nodes identify themselves and prove that they know the cluster secret.
 
     dialer    HELLO  →               identity, purpose, versions, a nonce
               ←  HELLO   acceptor    the same

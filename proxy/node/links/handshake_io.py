@@ -1,4 +1,4 @@
-"""This module runs the node handshake over an asynchronous socket, and encodes errors as frames.
+"""The handshake driver runs the node handshake over an asynchronous socket, and encodes errors as frames.
 
 It reads no byte beyond the handshake, so the socket can be handed on. A rejected peer is sent the reason.
 `handshake.py` defines the messages, and `links.py` sets the timeouts.

@@ -1,4 +1,4 @@
-"""This module defines a node's identity and credentials, and the registry of its authenticated peers.
+"""A node has an identity, credentials, and a registry of its authenticated peers.
 
 `handshake.py` authenticates peers, and `engine/consensus/coordination` tracks cluster membership.
 """

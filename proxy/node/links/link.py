@@ -1,4 +1,4 @@
-"""This module maintains the two outgoing connections to a peer: one for short messages and one for long ones.
+"""A link maintains the two outgoing connections to a peer: one for short messages and one for long ones.
 
 Each node dials all others and sends only on the connections it has dialed, so nodes need not agree on who dials whom.
 

@@ -1,4 +1,4 @@
-"""This module manages a node's connections to the other nodes of its cluster.
+"""`Links` manages a node's connections to the other nodes of its cluster.
 
     links = Links(NodeIdentity(cluster, 1, "n1", directory_id), Credentials(secret))
     links.on_message(1, handler)                  # before peers can send

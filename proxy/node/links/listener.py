@@ -1,4 +1,4 @@
-"""This module accepts incoming connections on the node port. `connector.py` performs the handshake.
+"""The listener accepts incoming connections on the node port. `connector.py` performs the handshake.
 
 Unauthenticated connections are limited in number and duration. At the limit the oldest is dropped, so idle connections
 cannot lock a node out. Repeated rejections of a host are logged once a minute.

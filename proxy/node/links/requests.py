@@ -1,4 +1,4 @@
-"""This module exchanges a request and its response over a dedicated connection, with blocking I/O.
+"""A request and its response are exchanged over a dedicated connection, with blocking I/O.
 
 The response is a stream of byte strings that is produced as it is read, so a slow reader applies backpressure and
 memory stays bounded. An error on the peer is raised here with its SQLSTATE. A connection lost before the end raises

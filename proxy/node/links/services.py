@@ -1,4 +1,4 @@
-"""This module dispatches peers' requests and sockets to named handlers, each in a worker thread.
+"""Peers' requests and sockets are dispatched to named handlers, each in a worker thread.
 
 A joining node can reach only the services meant for it. An unknown name is rejected before any payload is sent.
 """

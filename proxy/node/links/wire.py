@@ -1,4 +1,4 @@
-"""This module implements a message connection between two nodes. The event loop reads it; any thread may write.
+"""A wire is a message connection between two nodes. The event loop reads it; any thread may write.
 
 The sending thread writes a short message directly to the socket, which avoids a trip through the event loop. Whatever
 the socket does not accept at once is queued, and the loop sends it in batches.

@@ -1,4 +1,4 @@
-"""This package implements the statements on protocol state: cursors, prepared statements and client-side COPY."""
+"""The statements that act on protocol state cover cursors, prepared statements and client-side COPY."""
 
 from .recognizer import find
 

@@ -1,4 +1,4 @@
-"""This module parses PostgreSQL's binary COPY format into rows.
+"""PostgreSQL's binary COPY format is parsed into rows.
 
 Most values become text for DuckDB to cast, as in the other formats. `bytea` and fixed-width numbers stay binary.
 """

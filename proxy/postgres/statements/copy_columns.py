@@ -1,4 +1,4 @@
-"""This module converts COPY FROM STDIN values to spool columns, and builds the SQL that casts them for the table.
+"""COPY FROM STDIN values are converted to spool columns, which generated SQL casts for the table.
 
 `duckraft.engine.postgres.values` reads the text. An invalid value is reported with its line number, before or while the
 spool is loaded.

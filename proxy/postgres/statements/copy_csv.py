@@ -1,4 +1,4 @@
-"""This module parses CSV data into rows by PostgreSQL's rules."""
+"""CSV data is parsed into rows by PostgreSQL's rules."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module holds the logic shared by the COPY readers in `copy_text.py` and `copy_csv.py`.
+"""The COPY readers in `copy_text.py` and `copy_csv.py` share their line-based logic.
 
 Most data takes the fast path, in which Arrow's CSV reader parses a block at a time. Malformed data, and escapes that
 Arrow cannot handle, take the exact path in Python, which parses field by field and produces the error messages.

@@ -1,4 +1,4 @@
-"""This module defines the batches that the readers of COPY FROM STDIN produce.
+"""The readers of COPY FROM STDIN produce batches of rows.
 
 A batch has one text column per target column, and one with each row's line number for error messages. DuckDB interprets
 the text when the spool is loaded.

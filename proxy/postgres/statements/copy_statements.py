@@ -1,4 +1,4 @@
-"""This module executes COPY … FROM STDIN and COPY … TO STDOUT. `backend.py` transports the data.
+"""COPY … FROM STDIN loads a client's rows, and COPY … TO STDOUT exports rows. `backend.py` transports the data.
 
 COPY FROM parses and spools the data as it arrives, and then loads it with one INSERT … SELECT. Locks are therefore held
 only during the load, and either all rows are inserted or none. COPY TO streams the rows of a query.

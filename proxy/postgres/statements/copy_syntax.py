@@ -1,4 +1,4 @@
-"""This module parses COPY … FROM STDIN and COPY … TO STDOUT, in PostgreSQL's current and legacy syntax.
+"""COPY … FROM STDIN and COPY … TO STDOUT are parsed in PostgreSQL's current and legacy syntax.
 
 Conflicting options and invalid values are rejected as in PostgreSQL. The engine handles COPY with a file.
 """

@@ -1,4 +1,4 @@
-"""This module parses PostgreSQL's text COPY format into rows."""
+"""PostgreSQL's text COPY format is parsed into rows."""
 
 from __future__ import annotations
 

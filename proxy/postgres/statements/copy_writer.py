@@ -1,6 +1,6 @@
-"""This module uses Arrow to encode the rows of COPY TO STDOUT in PostgreSQL's text, CSV and binary formats.
+"""The COPY writer uses Arrow to encode the rows of COPY TO STDOUT in PostgreSQL's text, CSV and binary formats.
 
-Values are encoded as in any other result (`values`). This module adds delimiters, quotes and escapes.
+Values are encoded as in any other result (`values`). The writer adds delimiters, quotes and escapes.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""This module implements DECLARE, FETCH, MOVE and CLOSE.
+"""Cursors support DECLARE, FETCH, MOVE and CLOSE.
 
 A cursor wraps a `Result` of the session, which leaves the rows in DuckDB, or spools them to a file when other
 statements run. Memory is bounded, even for FETCH ALL. Unless it is declared WITH HOLD, a cursor ends with its

@@ -1,4 +1,4 @@
-"""This module recognizes the statements about the protocol's own objects, and leaves all others to the engine."""
+"""The recognizer picks out the statements about the protocol's own objects, and leaves all others to the engine."""
 
 from __future__ import annotations
 

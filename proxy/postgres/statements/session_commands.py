@@ -1,4 +1,4 @@
-"""This module implements DISCARD, DEALLOCATE and LISTEN, and warns of a misplaced BEGIN, COMMIT or ROLLBACK."""
+"""Session commands cover DISCARD, DEALLOCATE and LISTEN, and warn of a misplaced BEGIN, COMMIT or ROLLBACK."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module builds the PostgreSQL command tags that CommandComplete reports."""
+"""PostgreSQL's command tags are built for CommandComplete to report."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This package encodes and decodes every DuckDB type in PostgreSQL's text and binary formats.
+"""Every DuckDB type is encoded and decoded in PostgreSQL's text and binary formats.
 
 `fields` and `RowEncoder` encode results, and `decode` decodes parameters. `takes_arrow` and `wants_arrow` report
 whether a result's rows may, or must, be supplied as Arrow.

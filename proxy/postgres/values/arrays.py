@@ -1,4 +1,4 @@
-"""This module encodes PostgreSQL arrays in text and binary format, and parses the binary one.
+"""PostgreSQL arrays are encoded in text and binary format, and parsed from the binary one.
 
 Arrays round-trip with any values and dimensions. Input is validated before memory is allocated for it. The caller
 encodes and decodes the elements.

@@ -1,4 +1,4 @@
-"""This module encodes an Arrow batch as DataRow messages with vectorized operations."""
+"""An Arrow batch is encoded as DataRow messages with vectorized operations."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module encodes Arrow columns in PostgreSQL's text or binary format, vectorized where possible.
+"""Arrow columns are encoded in PostgreSQL's text or binary format, vectorized where possible.
 
 The output is byte for byte that of `scalars.py`. Values that Arrow formats differently from PostgreSQL (numbers with an
 exponent, years after 9999, infinite dates) are encoded one by one. `rows.takes_arrow` handles types that lose

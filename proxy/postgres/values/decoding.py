@@ -1,4 +1,4 @@
-"""This module decodes text and binary parameters into values that DuckDB's client binds with the same meaning.
+"""Text and binary parameters are decoded into values that DuckDB's client binds with the same meaning.
 
 Every type that can occur in a result is accepted in both formats. `duckraft.engine.postgres.values` parses text, and
 invalid binary input raises DataError (22P03). Intervals, and dates and times that Python cannot represent, become typed

@@ -1,4 +1,4 @@
-"""This module enforces the size limit of a row message."""
+"""A row message is checked against its size limit."""
 
 from __future__ import annotations
 

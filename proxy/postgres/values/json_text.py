@@ -1,4 +1,4 @@
-"""This module encodes structs, maps, unions and nested lists as JSON without losing precision."""
+"""Structs, maps, unions and nested lists are encoded as JSON without losing precision."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module encodes floating-point numbers as PostgreSQL's text, and `numeric` as text and binary.
+"""Floating-point numbers are encoded as PostgreSQL's text, and `numeric` as text and binary.
 
 A floating-point number gets the fewest digits that round-trip. A decimal keeps all its digits.
 """

@@ -1,4 +1,4 @@
-"""This module encodes result rows as messages of PostgreSQL's protocol.
+"""Result rows are encoded as messages of PostgreSQL's protocol.
 
 An encoder is built once per statement and is cheap for a few rows. Large results arrive as Arrow and are encoded a
 batch at a time. `scalars.py`, `arrays.py` and `json_text.py` encode the values, and `backend.py` sends the messages.

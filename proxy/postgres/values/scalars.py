@@ -1,4 +1,4 @@
-"""This module encodes single values in PostgreSQL's text and binary formats, one function per type and format.
+"""Single values are encoded in PostgreSQL's text and binary formats, by one function per type and format.
 
 A value comes from DuckDB's client or from Arrow through `columns.py`. In the latter case dates and times are integers
 and intervals are tuples, as in `engine/postgres/values/temporal.py`. DuckDB's client returns text for values outside

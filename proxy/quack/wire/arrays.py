@@ -1,4 +1,4 @@
-"""This module converts between Arrow and NumPy arrays without copying, honoring slice offsets."""
+"""Arrays are converted between Arrow and NumPy without copying, honoring slice offsets."""
 
 from __future__ import annotations
 

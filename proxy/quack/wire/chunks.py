@@ -1,4 +1,4 @@
-"""This module encodes and decodes chunks of rows: {100: row count, 101: types, 102: one vector per type}.
+"""A chunk of rows has the wire format {100: row count, 101: types, 102: one vector per type}.
 
 An outgoing chunk is never empty and never exceeds `CHUNK_ROWS` rows, which would crash a client. An incoming chunk may
 be larger, as the ADBC driver's are, if its message has at least one byte per row. `vector_writer.py` and

@@ -1,4 +1,4 @@
-"""This module encodes and decodes whole messages: a header, a body and, for some, trailing chunks.
+"""The codec encodes and decodes whole messages: a header, a body and, for some, trailing chunks.
 
 Any input yields a message or an `errors.Error`: 08P01 if it is malformed, 54000 if it is too large, and 0A000 for an
 unknown type. The chunks of a SEND_DATA_REQUEST raise these when they are iterated. The caller tracks each session's

@@ -1,4 +1,4 @@
-"""This module defines the parts of the message layouts in `layouts.py`: numbered fields and value encodings."""
+"""Numbered fields and value encodings make up the message layouts in `layouts.py`."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module lists the fields of every message in version 1 (DuckDB 1.5) and version 3 (DuckDB 2.0).
+"""Layouts list the fields of every message in version 1 (DuckDB 1.5) and version 3 (DuckDB 2.0).
 
 A body does not state its version and readers reject unknown fields, so each client must be sent exactly these.
 """

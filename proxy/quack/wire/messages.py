@@ -1,4 +1,4 @@
-"""This module defines Quack's messages independently of the protocol version.
+"""Quack's messages are defined independently of the protocol version.
 
 A field that a version lacks keeps its default value. `layouts.py` defines the encoding.
 """

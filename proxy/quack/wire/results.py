@@ -1,4 +1,4 @@
-"""This module encodes the rows of an engine result as chunks.
+"""The rows of an engine result are encoded as chunks.
 
 All values are exact if the statement was run with `wants_arrow`. The caller handles statements without columns, groups
 the chunks into batches, and closes the result.

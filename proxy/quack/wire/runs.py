@@ -1,4 +1,4 @@
-"""This module handles the two parts of vectors that have varints per row: list-form strings and list entries.
+"""Two parts of vectors have varints per row: list-form strings and list entries.
 
 NumPy and Arrow kernels encode and decode many rows at once. `vector_writer.py` and `vector_reader.py` handle the
 enclosing fields.

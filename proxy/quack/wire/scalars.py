@@ -1,4 +1,4 @@
-"""This module converts fixed-size values between Arrow and the raw data of a vector.
+"""Fixed-size values are converted between Arrow and the raw data of a vector.
 
 A NULL is written as DuckDB writes it, never as whatever Arrow's buffer happens to contain. Only values that DuckDB
 could have produced are accepted. `upload_types.py` defines the Arrow types.

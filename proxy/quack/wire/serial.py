@@ -1,4 +1,4 @@
-"""This module implements DuckDB's binary serialization: objects of numbered fields, varints, strings and lists.
+"""DuckDB's binary serialization consists of objects of numbered fields, varints, strings and lists.
 
 A `Reader` is strict, names the unexpected field, and raises only `errors.Error`. The decoded size of a message is
 bounded, however much it expands: callers must charge `Reader.charge` before they allocate.

@@ -1,4 +1,4 @@
-"""This module encodes and decodes logical types: {100: ID, 101: extra type info}.
+"""A logical type has the wire format {100: ID, 101: extra type info}.
 
 A decoded type is one that DuckDB could have produced, and is nested no deeper than Arrow allows. `types.py` determines
 which types a client supports.

@@ -1,4 +1,4 @@
-"""This module models DuckDB's logical types for Quack: parsing, SQL names and support by client version.
+"""DuckDB's logical types are modeled for Quack, with their parsing, SQL names and support by client version.
 
 As in DuckDB, type equality ignores collations. `type_bytes.py` encodes types, and `vector_writer.py` and
 `vector_reader.py` handle their values.

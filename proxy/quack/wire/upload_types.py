@@ -1,4 +1,4 @@
-"""This module defines the Arrow types of uploaded values, and the SQL that restores their DuckDB types.
+"""Uploaded values are held in Arrow types, and SQL restores their DuckDB types.
 
 Most types use DuckDB's lossless Arrow representation. The exceptions are those that Arrow would alter:
 

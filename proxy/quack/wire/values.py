@@ -1,4 +1,4 @@
-"""This module converts Python values, as DuckDB's client and the engine return them, to encodable Arrow arrays.
+"""A converter turns Python values, as DuckDB's client and the engine return them, into encodable Arrow arrays.
 
 It serves the few rows that are already Python values: counts, results of admin commands, and locking reads. A type
 whose Python values are ambiguous is rejected rather than guessed. `engine/gateway/results/arrow.py` converts the values

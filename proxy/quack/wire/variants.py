@@ -1,4 +1,4 @@
-"""This module converts VARIANT values between DuckDB's internal members and Parquet's encoding, which Arrow uses.
+"""VARIANT values are converted between DuckDB's internal members and Parquet's encoding, which Arrow uses.
 
 For each row, DuckDB stores a list of nodes with their types and byte offsets, a list of the children of all objects and
 arrays, and a list of keys. Parquet stores one tree of bytes and a separate list of keys.

@@ -1,4 +1,4 @@
-"""This module decodes flat, constant, dictionary and sequence vectors, nested in any way, into Arrow arrays.
+"""Flat, constant, dictionary and sequence vectors, nested in any way, are decoded into Arrow arrays.
 
 Input is untrusted. Every count, index and length is checked before it is used to allocate or look up anything, and the
 expanded size of a constant or dictionary is first charged to `Reader.charge`. The arrays are valid Arrow, with the

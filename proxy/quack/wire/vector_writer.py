@@ -1,7 +1,7 @@
-"""This module encodes Arrow arrays as flat vectors.
+"""The vector writer encodes Arrow arrays as flat vectors.
 
 A whole array is converted at once, and each chunk's vector is sliced from the result, so no Python code runs per value
-except for VARIANT. It accepts the Arrow types of `engine/gateway/results/lossless.py` and `upload_types.py`.
+except for VARIANT. The writer accepts the Arrow types of `engine/gateway/results/lossless.py` and `upload_types.py`.
 
 The members of a NULL are written as NULL, as DuckDB requires. `chunks.py` limits the rows per vector.
 """

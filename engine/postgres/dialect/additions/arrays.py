@@ -1,4 +1,4 @@
-"""This module translates PostgreSQL's array literals and multi-argument `unnest` for DuckDB's lists.
+"""PostgreSQL's array literals and multi-argument `unnest` are translated for DuckDB's lists.
 
     '{1,2}'::int[]                            ['1', '2']::int[]
     n = ANY('{1,2}'), n <> ALL('{1,2}')       n IN ('1', '2'), n NOT IN ('1', '2')

@@ -1,4 +1,4 @@
-"""This module normalizes text expressions that are assigned to date and timestamp columns without a cast.
+"""Text expressions are normalized when they are assigned to date and timestamp columns without a cast.
 
     INSERT INTO events SELECT * FROM staged_as_text
 

@@ -1,4 +1,4 @@
-r"""This module translates PostgreSQL's `bytea` literals and casts into DuckDB's escape syntax.
+r"""PostgreSQL's `bytea` literals and casts are translated into DuckDB's escape syntax.
 
     '\x4142'::bytea, bytea '\101\000'           'AB'::bytea, bytea 'A\x00'
     note::bytea, where `note` is a string       an expression that decodes it at run time

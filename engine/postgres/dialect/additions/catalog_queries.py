@@ -1,4 +1,4 @@
-"""This module rewrites queries of PostgreSQL's catalog to use the emulated relations and functions.
+"""Queries of PostgreSQL's catalog are rewritten to use the emulated relations and functions.
 
 Only names, types and a few constructs that DuckDB's grammar lacks are changed.
 

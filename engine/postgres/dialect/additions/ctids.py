@@ -1,4 +1,4 @@
-"""This module emulates `ctid`, which clients use to read a table in ranges and to find rows again for writes.
+"""The emulated `ctid` lets clients read a table in ranges, and find rows again for writes.
 
 DuckDB's postgres extension reads `ctid BETWEEN '(0,0)'::tid AND '(1000,0)'::tid`, and deletes and updates rows by the
 ctids that it has read. Rows have no stable location here, so a ctid is derived from the primary key, or from all

@@ -1,4 +1,4 @@
-r"""This module rewrites PostgreSQL constructs that catalog queries use and DuckDB lacks.
+r"""Catalog queries are rewritten where they use PostgreSQL constructs that DuckDB lacks.
 
     FROM f(x) [AS a]                      a scalar function becomes a row with one column
     SELECT generate_series(1, n)          one row per value

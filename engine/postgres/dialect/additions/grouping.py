@@ -1,4 +1,4 @@
-"""This module lets a query that groups by a primary key select the table's other columns, as in PostgreSQL.
+"""A query that groups by a primary key may select the table's other columns, as in PostgreSQL.
 
     SELECT a.id, a.name, count(b.id) FROM a JOIN b … GROUP BY a.id
     SELECT a.id, a.name, count(b.id) FROM a JOIN b … GROUP BY a.id, a.name

@@ -1,4 +1,4 @@
-"""This module rejects explicit values for GENERATED ALWAYS AS IDENTITY columns, unless OVERRIDING is given.
+"""GENERATED ALWAYS AS IDENTITY columns reject explicit values, unless OVERRIDING is given.
 
     INSERT INTO t (id, n) OVERRIDING SYSTEM VALUE VALUES (7, 'a')      INSERT INTO t (id, n) VALUES (7, 'a')
     INSERT INTO t (id, n) OVERRIDING USER VALUE VALUES (7, 'a')        INSERT INTO t (id, n) VALUES (DEFAULT, 'a')

@@ -1,4 +1,4 @@
-r"""This module normalizes string literals for their target types, so that DuckDB reads them as PostgreSQL does.
+r"""String literals are normalized for their target types, so that DuckDB reads them as PostgreSQL does.
 
     INSERT INTO photos VALUES (1, '\x4142')      'AB', for a bytea column
     UPDATE posts SET tags = '{a,b}'              ['a', 'b'], for an array column

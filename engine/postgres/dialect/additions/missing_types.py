@@ -1,4 +1,4 @@
-"""This module rewrites casts to types that DuckDB lacks, as casts to its own types or as OID lookups."""
+"""Casts to types that DuckDB lacks are rewritten as casts to its own types or as OID lookups."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module normalizes the parameters that are given as strings where a statement needs another type.
+"""Parameters are normalized if they are given as strings where a statement needs another type.
 
 `duckraft.proxy.postgres.values` decodes the parameters whose types are declared or were reported to the client.
 """

@@ -1,4 +1,4 @@
-"""This module reads from DuckDB's bound plan the types to which it casts each string constant.
+"""DuckDB's bound plan shows the types to which each string constant is cast.
 
 One plan answers for all constants of a statement, also where only their presence selects a function's overload.
 """

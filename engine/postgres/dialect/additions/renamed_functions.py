@@ -1,4 +1,4 @@
-"""This module translates PostgreSQL functions that DuckDB has under another name or in another form.
+"""PostgreSQL functions are translated if DuckDB has them under another name or in another form.
 
     jsonb_build_object('a', b)            json_object('a', b)
     json_agg(a ORDER BY b)                to_json(array_agg(a ORDER BY b))

@@ -1,4 +1,4 @@
-"""This module quotes names that DuckDB reserves and PostgreSQL does not, such as `at` in `pg_attribute at`.
+"""Names are quoted if DuckDB reserves them and PostgreSQL does not, such as `at` in `pg_attribute at`.
 
 The next token distinguishes a name from the keyword, because different tokens can follow each.
 """

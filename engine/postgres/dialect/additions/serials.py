@@ -1,4 +1,4 @@
-"""This module resolves `pg_get_serial_sequence` inside calls of sequence functions.
+"""`pg_get_serial_sequence` is resolved inside calls of sequence functions.
 
     setval(pg_get_serial_sequence('orders', 'id'), 7)      setval('"main"."orders_id_seq"', 7)
 

@@ -1,4 +1,4 @@
-"""This module gives a column list to an INSERT that has fewer values than its table has columns.
+"""An INSERT gets a column list if it has fewer values than its table has columns.
 
     INSERT INTO t VALUES (1, 'a')      INSERT INTO t ("id", "name") VALUES (1, 'a')
 

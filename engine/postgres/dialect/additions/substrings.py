@@ -1,4 +1,4 @@
-"""This module translates PostgreSQL's `substring` with a regular expression.
+"""PostgreSQL's `substring` with a regular expression is translated for DuckDB.
 
     substring(a FROM 'x=([0-9]*)')        regexp_extract_all(a, 'x=([0-9]*)', 1)[1]
 

@@ -1,4 +1,4 @@
-"""This module resolves the names of tables and sequences in a statement before it is translated."""
+"""The names of tables and sequences in a statement are resolved before it is translated."""
 
 from __future__ import annotations
 

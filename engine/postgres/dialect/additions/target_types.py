@@ -1,4 +1,4 @@
-"""This module finds the *target types* of a statement's strings and parameters: those to which they are cast.
+"""The *target types* of a statement's strings and parameters are the types to which they are cast.
 
 A cast, a column's definition or the columns of an INSERT give them directly. For all other places, DuckDB
 binds the statement once. `literals.py` and `parameters.py` cache the answers, and convert the texts.

@@ -1,4 +1,4 @@
-"""This module converts PostgreSQL's date templates, such as 'YYYY-MM-DD HH24:MI', to `strftime` formats.
+"""PostgreSQL's date templates, such as 'YYYY-MM-DD HH24:MI', are converted to `strftime` formats.
 
 A format gives the same result as PostgreSQL. A template that `strftime` cannot express has no format.
 """

@@ -1,4 +1,4 @@
-"""This module adds a session's temporary tables to `information_schema.tables` and `.columns`, for dbt.
+"""A session's temporary tables are added to `information_schema.tables` and `.columns`, for dbt.
 
 The emulated relations are shared by all sessions, so the rewritten statement reads these rows from DuckDB itself. The
 caller must translate a statement again after the session creates its first temporary table.

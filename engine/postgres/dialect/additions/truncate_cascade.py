@@ -1,4 +1,4 @@
-"""This module expands TRUNCATE … CASCADE to name every affected table, so that privileges are checked on each."""
+"""TRUNCATE … CASCADE is expanded to name every affected table, so that privileges are checked on each."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module translates the parameter types of PREPARE, which DuckDB lacks, into casts.
+"""The parameter types of PREPARE, which DuckDB lacks, are translated into casts.
 
 PREPARE add (int, bytea) AS INSERT INTO t VALUES ($1, $2)
 PREPARE add AS INSERT INTO t VALUES (CAST($1 AS int), CAST($2 AS bytea))

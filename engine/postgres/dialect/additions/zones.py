@@ -1,4 +1,4 @@
-"""This module emulates time zone abbreviations such as CET, which `to_char` has and `strftime` lacks.
+"""Time zone abbreviations such as CET are emulated, because `to_char` has them and `strftime` does not.
 
 `strftime` writes the zone's name and offset between two markers, and enclosing calls replace them by the abbreviation.
 If the expression is evaluated in another zone, as can happen in a view, that zone's full name is shown.

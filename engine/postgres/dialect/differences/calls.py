@@ -1,4 +1,4 @@
-"""This module translates functions whose results differ in DuckDB, and common ones that DuckDB lacks."""
+"""Functions whose results differ in DuckDB are translated, as are common ones that DuckDB lacks."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module translates casts to `varchar(n)` and `char(n)`, which truncate in PostgreSQL."""
+"""Casts to `varchar(n)` and `char(n)` are translated so that they truncate, as in PostgreSQL."""
 
 from __future__ import annotations
 

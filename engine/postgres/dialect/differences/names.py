@@ -1,4 +1,4 @@
-"""This module names unaliased columns as PostgreSQL does, and quotes names that DuckDB reserves."""
+"""Unaliased columns are named as in PostgreSQL, and names that DuckDB reserves are quoted."""
 
 from __future__ import annotations
 

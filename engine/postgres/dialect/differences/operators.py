@@ -1,4 +1,4 @@
-"""This module translates operators and clauses that look the same in both dialects but behave differently."""
+"""Operators and clauses are translated if they look the same in both dialects but behave differently."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module translates the backslash escapes of LIKE, and the patterns of SIMILAR TO.
+"""The backslash escapes of LIKE and the patterns of SIMILAR TO are translated for DuckDB.
 
 A SIMILAR TO pattern is rewritten as a regular expression, so it must be a literal.
 """

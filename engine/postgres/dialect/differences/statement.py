@@ -1,4 +1,4 @@
-"""This module applies translation rules to the lexemes of a statement.
+"""A statement is translated by applying rules to its lexemes.
 
 The rules are in `patterns.py`, `casts.py`, `calls.py` and `operators.py`.
 """

@@ -1,4 +1,4 @@
-"""This package translates PostgreSQL's operators according to their operand types.
+"""PostgreSQL's operators are translated according to their operand types.
 
 `d || x` merges two documents, appends to an array or concatenates strings, and `level > 'low'` follows an enum's order;
 the SQL alone does not say which. `parser.py` finds the expressions, `operand_types.py` gets their types from DuckDB's

@@ -1,4 +1,4 @@
-"""This module implements PostgreSQL's array operators on DuckDB's lists. They differ mostly in NULL handling."""
+"""PostgreSQL's array operators are implemented on DuckDB's lists, which differ mostly in NULL handling."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module defines the typed calls that rules receive, and helpers for generating SQL."""
+"""Rules receive typed calls, and generate SQL with shared helpers."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module implements PostgreSQL's date, time and interval arithmetic, and its time zone names."""
+"""Date, time and interval arithmetic and time zone names follow PostgreSQL's rules."""
 
 from __future__ import annotations
 

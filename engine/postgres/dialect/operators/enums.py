@@ -1,4 +1,4 @@
-"""This module casts untyped operands to the other operand's enum type. DuckDB would compare both as text."""
+"""An untyped operand is cast to the other operand's enum type. DuckDB would compare both as text."""
 
 from __future__ import annotations
 

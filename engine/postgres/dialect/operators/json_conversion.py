@@ -1,4 +1,4 @@
-"""This module converts SQL values to JSON as PostgreSQL does, in `to_json`, `json_agg` and their relatives.
+"""`to_json`, `json_agg` and related functions convert SQL values to JSON as in PostgreSQL.
 
 DuckDB writes bytes with its own escapes, timestamps without ISO 8601's `T`, and NaN as invalid JSON. Such values are
 replaced, also inside arrays and rows, before DuckDB's function gets them.

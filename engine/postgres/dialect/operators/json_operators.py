@@ -1,4 +1,4 @@
-"""This module translates PostgreSQL's operators and functions for `json` and `jsonb`.
+"""PostgreSQL's operators and functions for `json` and `jsonb` are translated for DuckDB.
 
 A modified document keeps every digit of its numbers. In PostgreSQL's dialect a `jsonb` result is formatted as in
 PostgreSQL, except inside a table or index definition. `json_text.py` does the formatting, and `json_values.py` the

@@ -1,4 +1,4 @@
-"""This module builds SQL that preserves the digits of JSON numbers, and prints `jsonb` as PostgreSQL does.
+"""Generated SQL preserves the digits of JSON numbers, and prints `jsonb` as PostgreSQL does.
 
 DuckDB's JSON functions turn every fractional number into a DOUBLE. So a document is *protected* first: each number
 becomes a string that begins with U+0000, which PostgreSQL does not allow in `jsonb`.

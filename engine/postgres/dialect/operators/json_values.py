@@ -1,4 +1,4 @@
-"""This module builds SQL for the equality, order and containment of `jsonb`, which DuckDB stores as text.
+"""The equality, order and containment of `jsonb`, which DuckDB stores as text, are expressed in SQL.
 
 Containment is exact if one side is a known value. Otherwise it checks two levels, and fails if the answer depends on
 deeper ones, since each further level quadruples DuckDB's planning time. Fractional numbers compare as DOUBLE.

@@ -1,4 +1,4 @@
-"""This module implements `to_char` of a number, for templates of `9`, `0`, `,`, `.`, `G`, `D`, `FM`, `S` and `MI`.
+"""`to_char` of a number supports templates of `9`, `0`, `,`, `.`, `G`, `D`, `FM`, `S` and `MI`.
 
 `additions/renamed_functions.py` handles date templates, and rejects all others.
 """

@@ -1,4 +1,4 @@
-"""This module gets the types of operands from DuckDB's binder.
+"""The types of operands come from DuckDB's binder.
 
 A statement with an untranslated operator may not bind, so its plan cannot be read. Instead each such operator is
 replaced by a *probe*: a call that binds its operands and then fails with an error that names their types. The binder

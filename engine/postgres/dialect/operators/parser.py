@@ -1,4 +1,4 @@
-"""This module finds the expressions in a statement, with PostgreSQL's operator precedence.
+"""The expressions in a statement are parsed with PostgreSQL's operator precedence.
 
 The parser never fails and needs no statement grammar: it skips whatever is not an operand or an operator. It does not
 recurse into brackets, so nesting depth is unlimited. It does not validate the statement, and `rules.py` gives operators

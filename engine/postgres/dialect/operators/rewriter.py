@@ -1,4 +1,4 @@
-"""This module rewrites the operators of one statement.
+"""The rewriter translates the operators of one statement.
 
 If no rule applies, the same object is returned, within microseconds if the statement's shape is cached. The rest of the
 dialect translation is applied to the result.

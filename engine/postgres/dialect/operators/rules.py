@@ -1,4 +1,4 @@
-"""This module selects the rule for an operator or function, by its name and operand types."""
+"""The rule for an operator or function is selected by its name and operand types."""
 
 from __future__ import annotations
 

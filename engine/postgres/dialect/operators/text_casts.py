@@ -1,4 +1,4 @@
-"""This module translates casts of text expressions to other types. `additions/literals.py` handles literals."""
+"""Casts of text expressions to other types are translated for DuckDB. `additions/literals.py` handles literals."""
 
 from __future__ import annotations
 

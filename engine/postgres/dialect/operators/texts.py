@@ -1,4 +1,4 @@
-"""This module translates PostgreSQL's operators for text, `char(n)` and `bytea`, and its casts to text."""
+"""PostgreSQL's operators for text, `char(n)` and `bytea`, and its casts to text, are translated for DuckDB."""
 
 from __future__ import annotations
 
