@@ -1,4 +1,4 @@
-"""This module buffers rows that a program appends singly or as Arrow, and inserts them in bulk."""
+"""An appender buffers rows that a program appends singly or as Arrow, and inserts them in bulk."""
 
 from __future__ import annotations
 

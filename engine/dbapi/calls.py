@@ -1,4 +1,4 @@
-"""This module wraps each call on a connection with locking, error translation and progress display."""
+"""Each call on a connection is wrapped with locking, error translation and progress display."""
 
 from __future__ import annotations
 

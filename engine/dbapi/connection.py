@@ -1,4 +1,4 @@
-"""This module implements the DB-API 2.0 connection: one session and its transaction."""
+"""A DB-API 2.0 connection holds one session and its transaction."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module provides `connect`, and the default connection that the `duckraft` module functions use."""
+"""`connect` opens a connection, and the `duckraft` module functions use a default one."""
 
 from __future__ import annotations
 

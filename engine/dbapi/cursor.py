@@ -1,4 +1,4 @@
-"""This module implements the DB-API 2.0 cursor."""
+"""`Cursor` implements the DB-API 2.0 cursor."""
 
 from __future__ import annotations
 

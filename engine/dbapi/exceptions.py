@@ -1,4 +1,4 @@
-"""This module provides the exception classes of DuckDB's client, so that existing `except` clauses work.
+"""The exception classes match those of DuckDB's client, so that existing `except` clauses work.
 
 An error that leaves a connection, embedded or remote, has the class that DuckDB would have raised, as far as its
 SQLSTATE and message show. It also keeps its class from `errors.py`. Errors that an Arrow reader raises after it has

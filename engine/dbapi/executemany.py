@@ -1,4 +1,4 @@
-"""This module implements `executemany`, combining the parameter sets into one statement where that is equivalent.
+"""`executemany` combines its parameter sets into one statement where that is equivalent.
 
 `INSERT INTO t VALUES (?, ?)` gets its rows as Arrow, or as multi-row VALUES lists if the database is remote. For 2,000
 rows of two columns on two shards, a row took 620 µs singly, 230 µs in lists of 500, and 12 µs as Arrow.

@@ -1,4 +1,4 @@
-"""This module has the fetch methods that cursors, connections and relations share."""
+"""Cursors, connections and relations share their fetch methods."""
 
 from __future__ import annotations
 

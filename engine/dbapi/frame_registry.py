@@ -1,4 +1,4 @@
-"""This module exposes the caller's frames to its session as temporary tables, per statement or by registration.
+"""The caller's frames appear in its session as temporary tables, per statement or by registration.
 
 An embedded DuckDB reads a frame in place, through a view. Frames for a server are copied, and so are streams, which a
 statement may need to read twice. Either way the engine sees an ordinary temporary object: the WAL and replicas get

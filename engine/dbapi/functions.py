@@ -1,4 +1,4 @@
-"""This module makes Python functions callable from SQL, in an embedded database.
+"""In an embedded database, a Python function can be called from SQL.
 
 The function is registered with DuckDB under a random name, and the session gets a temporary macro that calls it. As
 with any temporary macro, no table can depend on it, and the WAL records the rows that it produced, never the call.

@@ -1,4 +1,4 @@
-"""This module defines the members of `duckraft` that mirror those of the `duckdb` module.
+"""The `duckraft` module mirrors the members of the `duckdb` module.
 
 Its functions call methods of the default connection, or of the one passed as `connection=`.
 """

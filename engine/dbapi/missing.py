@@ -1,4 +1,4 @@
-"""This module reports unsupported members of DuckDB's Python client by name, and suggests an alternative."""
+"""Unsupported members of DuckDB's Python client are reported by name, with a suggested alternative."""
 
 from __future__ import annotations
 

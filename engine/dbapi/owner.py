@@ -1,4 +1,4 @@
-"""This module names what cursors, relations, appenders, partitions and subscriptions use of their connection."""
+"""Cursors, relations, appenders, partitions and subscriptions use their connection through an interface."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module splits a query's rows into partitions that threads, processes and machines read in parallel.
+"""A query's rows can be split into partitions that threads, processes and machines read in parallel.
 
     with connection.partitions("SELECT * FROM orders") as parts:
         tables = list(pool.map(Partition.to_arrow_table, parts))

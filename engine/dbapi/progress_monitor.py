@@ -1,4 +1,4 @@
-"""This module shows progress and handles Ctrl-C for interactive calls, in a notebook or the Python REPL.
+"""Interactive calls, in a notebook or the Python REPL, show their progress and respond to Ctrl-C.
 
 A call that takes over two seconds shows its elapsed time and, if known, its progress, until it ends. Ctrl-C cancels the
 statement, and is raised once that has been rolled back. A second Ctrl-C is raised immediately.

@@ -1,4 +1,4 @@
-"""This module guards a connection's named relations: registered ones, and views of relations over frames.
+"""A connection guards its named relations: registered ones, and views of relations over frames.
 
 The session does not know them, because `relations/substitution.py` inlines them into statements. No statement may
 modify a table that one of them shadows, and DROP VIEW removes one.

@@ -1,4 +1,4 @@
-"""This module passes a connection's statements to its session.
+"""The runner passes a connection's statements to its session.
 
 It serializes calls across threads, and begins transactions when `autocommit` is off. For several statements in one
 string, it returns the result of the last one that has rows. `fetch_methods.py` reads the rows.

@@ -1,4 +1,4 @@
-"""This module defines the interfaces that a connection needs from an embedded or remote database and session."""
+"""A connection uses its database and session through the same interfaces, whether embedded or remote."""
 
 from __future__ import annotations
 

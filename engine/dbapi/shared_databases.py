@@ -1,4 +1,4 @@
-"""This module shares on-disk and named in-memory databases among the connections of a process.
+"""The connections of a process share on-disk and named in-memory databases.
 
 A directory is one database however its path is spelled. It stays open from its first `DatabaseHandle` until the last
 one is closed or garbage-collected. A forked process inherits none of its parent's databases. `storage/directory.py`

@@ -1,4 +1,4 @@
-"""This module loads one table atomically from many threads, processes and machines in parallel.
+"""A sink loads one table atomically from many threads, processes and machines in parallel.
 
     with connection.sink("orders") as sink:
         receipts = list(pool.map(sink.write, frames))

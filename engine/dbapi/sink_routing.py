@@ -1,4 +1,4 @@
-"""This module splits the rows of a sink's writer by replication group, and stages each part at the group's owner.
+"""A sink's writer splits its rows by replication group, and stages each part at the group's owner.
 
 Rows that it cannot place, or whose owner fails, go to the sink's own node. A receipt names only complete files, so a
 failed attempt adds no rows. `cluster/partitions/direct_sinks.py` describes the owners and inserts the rows.

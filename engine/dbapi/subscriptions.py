@@ -1,4 +1,4 @@
-"""This module is the Python API for change streams.
+"""A Python program reads a change stream through a subscription.
 
     with connection.subscribe("orders", after=stored) as subscription:
         for transaction in subscription:

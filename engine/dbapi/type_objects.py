@@ -1,4 +1,4 @@
-"""This module has the type objects and constructors of DB-API 2.0 (PEP 249).
+"""The type objects and constructors follow DB-API 2.0 (PEP 249).
 
 A type code in `Cursor.description` is a DuckDB type name, such as `DECIMAL(9, 2)`. It compares equal to the type object
 of its category. Nested types such as lists and structs have no category.

@@ -1,4 +1,4 @@
-"""This module finds the caller's Python variables that a statement's table names may refer to.
+"""A statement's table names may refer to the caller's Python variables.
 
 A statement that names no such variable costs only a cache lookup or a text scan, and is not parsed. Only DB-API
 connections use this module, so a server never inspects its own variables. `frame_registry.py` gives precedence to a

@@ -1,4 +1,4 @@
-"""This module makes the cached plans of a session's handles, and decides when they are valid."""
+"""A session's handles get cached plans, which are used only while they are valid."""
 
 from __future__ import annotations
 

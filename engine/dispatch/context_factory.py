@@ -1,4 +1,4 @@
-"""This module assembles the parts of a new session, and connects the callbacks of its transactions to them."""
+"""A new session is assembled from its parts, and the callbacks of its transactions are connected to them."""
 
 from __future__ import annotations
 

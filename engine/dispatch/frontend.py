@@ -1,4 +1,4 @@
-"""This module turns a client's SQL into DuckDB's, with resolved names, and hands it to the pipeline.
+"""The frontend turns a client's SQL into DuckDB's, with resolved names, and hands it to the pipeline.
 
 Lower layers see neither a dialect nor a search path.
 """

@@ -1,4 +1,4 @@
-"""This module maps each kind of statement to the function that runs it on this node."""
+"""Each kind of statement has a handler, the function that runs it on this node."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module emulates `default_transaction_invalidation_policy` and `current_transaction_invalidation_policy`.
+"""`default_transaction_invalidation_policy` and `current_transaction_invalidation_policy` are emulated.
 
 They decide whether a syntax or name error aborts a transaction. If it does not, each statement costs a savepoint, and
 the rows of a query are read before it returns.

@@ -1,4 +1,4 @@
-"""This module takes a session's statements from their start to their last row, by a cached plan or the pipeline.
+"""A session's statement runs from its start to its last row through either a cached plan or the pipeline.
 
 Either way a statement is cancelable, reported to the monitor, and fails with the same errors.
 """

@@ -1,4 +1,4 @@
-"""This module tracks a session's partly read results, and the connections that they occupy."""
+"""A session tracks its partly read results, and the connections that they occupy."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module decides whether to retry a statement that has run out of memory.
+"""A statement that has run out of memory may qualify for a retry.
 
 DuckDB fails whichever statement allocates next once its pool is full, which need not be the one that has filled it. An
 autocommit statement is therefore retried for a short time while other statements are running.

@@ -1,4 +1,4 @@
-"""This module handles a DuckDB restart for a session: it waits, reconnects and chooses the client's errors.
+"""When DuckDB restarts, a session waits, reconnects and chooses the errors that its client sees.
 
 A session reconnects only between statements, so no statement sees two instances.
 """

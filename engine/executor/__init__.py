@@ -1,4 +1,4 @@
-"""This package executes queries (`queries/`) and writes (`dml/`), and checks their privileges (`privileges/`).
+"""The executor runs queries (`queries/`) and writes (`dml/`), and checks their privileges (`privileges/`).
 
 A prepared statement is a `Handle`. It runs in a `Context`, which refers to the state of its session, its transaction
 and itself, to the settings (`settings/`) and to the sessions on other nodes (`remote/`). The other modules make

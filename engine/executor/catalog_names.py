@@ -1,4 +1,4 @@
-"""This module decides from a statement's words alone whether it may name a relation or advance a sequence."""
+"""A statement's words alone show whether it may name a relation or advance a sequence."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module guards the tables whose rows come from elsewhere: mirrors of PostgreSQL, and materialized views.
+"""Derived tables get their rows from elsewhere: they are mirrors of PostgreSQL, or materialized views.
 
 Only its subscription or a refresh may write to such a table. Indexes, sort keys, comments, privileges and resharding
 change no rows, and stay allowed. The checks raise errors.Error.

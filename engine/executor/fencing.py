@@ -1,4 +1,4 @@
-"""This module rejects the statements of a session that relies on a stale catalog (`SET duckraft_catalog_version`).
+"""Fencing rejects the statements of a session that relies on a stale catalog (`SET duckraft_catalog_version`).
 
 A rejected statement has no effect, and an open transaction continues. DDL, settings, COMMIT and ROLLBACK are never
 rejected. `remote/stale_plans.py` explains which sessions rely on this.

@@ -1,4 +1,4 @@
-"""This module implements PostgreSQL's `lastval()`, the session's most recent sequence value.
+"""As in PostgreSQL, `lastval()` returns the session's most recent sequence value.
 
 DuckDB's `currval` reports the draws of all sessions, so it cannot be used. Instead, the value is recorded where
 duckraft sees it: for an INSERT of VALUES that draws for one column, and for a query that only calls `nextval`. Any

@@ -1,4 +1,4 @@
-"""This module makes statements wait while a table switches to a new layout, and then replans them.
+"""Statements wait while a table switches to a new layout, and are then replanned.
 
 A statement records the layout number when it begins (`Attempt.layout`). A write checks it again once it holds the
 catalog lock, which excludes switches. A query checks it once it has its snapshot.

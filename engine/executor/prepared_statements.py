@@ -1,4 +1,4 @@
-"""This module implements PREPARE, EXECUTE and DEALLOCATE.
+"""PREPARE, EXECUTE and DEALLOCATE manage a session's prepared statements.
 
 A prepared statement is stored as SQL. EXECUTE runs it with its arguments like any other statement, so it is routed by
 their values and replanned after DDL. DuckDB validates the SQL at PREPARE, and parses and evaluates the arguments of

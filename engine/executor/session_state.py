@@ -1,4 +1,4 @@
-"""This module holds what lasts as long as a session on its own node. `remote/nodes.py` has its sessions on others."""
+"""Session state lasts as long as a session on its own node. `remote/nodes.py` has its sessions on other nodes."""
 
 from __future__ import annotations
 

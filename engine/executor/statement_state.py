@@ -1,4 +1,4 @@
-"""This module holds what lasts for one statement: the arguments of its call, and its progress."""
+"""Statement state lasts for one statement, and holds the arguments of its call and its progress."""
 
 from __future__ import annotations
 

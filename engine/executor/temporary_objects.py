@@ -1,4 +1,4 @@
-"""This module records what a session has created on its own DuckDB connection: tables, views, macros and frames."""
+"""A session records what it has created on its own DuckDB connection: tables, views, macros and frames."""
 
 from __future__ import annotations
 

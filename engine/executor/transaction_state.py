@@ -1,4 +1,4 @@
-"""This module holds what a session keeps for its open transaction, besides its locks, writes and snapshots."""
+"""Transaction state is what a session keeps for its open transaction, besides locks, writes and snapshots."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module detects SQL that was translated for table definitions that have since changed.
+"""Translated SQL becomes stale when the table definitions that it was translated for change.
 
 The translation of PostgreSQL's SQL depends on the catalog: operand types select operators, and lengths and identity
 columns become checks. DDL can commit after the translation and before the statement has its locks. Such a statement is

@@ -1,4 +1,4 @@
-"""This module makes statements wait for another transaction's uncommitted DDL on the objects that they use.
+"""Statements wait for another transaction's uncommitted DDL on the objects that they use.
 
 A statement checks the catalog before it begins, and again once it has its table locks or, if it takes none, its
 snapshot.

@@ -1,4 +1,4 @@
-"""This module defines the SQL names of the archive settings, and parses and formats their values.
+"""Each archive setting has an SQL name, and rules to parse and format its value.
 
 `catalog/archive_settings.py` stores them, and `admin/commands/backups.py` has the statements that change them.
 """

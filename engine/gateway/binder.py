@@ -1,4 +1,4 @@
-"""This module uses the gateway's DuckDB to bind, parse and estimate queries for the planner."""
+"""The binder uses the gateway's DuckDB to bind, parse and estimate queries for the planner."""
 
 from __future__ import annotations
 

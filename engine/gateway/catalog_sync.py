@@ -1,4 +1,4 @@
-"""This module synchronizes the gateway's objects with a catalog that was replaced as a whole.
+"""When the catalog is replaced as a whole, the gateway's objects are synchronized with it.
 
 After `sync_with_catalog`, the gateway has exactly the tables, views, macros, types, schemas, sequences and comments of
 the current catalog. The contents of shards and the positions of sequences are out of scope.

@@ -1,4 +1,4 @@
-"""This module finds the tables that have a column with an explicit collation.
+"""Tables that have a column with an explicit collation need special handling.
 
 Arrow does not carry collations, and equal strings of such a column may have different hashes. These tables are
 therefore read from their attached shards, and never shuffled. Rows of distributed tables get their collations back

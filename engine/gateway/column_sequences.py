@@ -1,4 +1,4 @@
-"""This module finds the auto-increment columns, whose default is exactly the next value of a sequence."""
+"""An auto-increment column is one whose default is exactly the next value of a sequence."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module reads the column defaults and generated columns that a write needs from DuckDB.
+"""The column defaults and generated columns that a write needs are read from DuckDB.
 
 The catalog's copy of the columns has neither. They are read from the shards again whenever a table has changed.
 """

@@ -1,4 +1,4 @@
-"""This module composes SQL from pieces of the user's statement and generated text.
+"""Composed SQL consists of pieces of the user's statement and generated text.
 
 The position of a DuckDB error is mapped back to the user's statement, or removed if it is in generated text. Internal
 names do not appear in the message.

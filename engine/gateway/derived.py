@@ -1,4 +1,4 @@
-"""This module caches what sessions derive from a database's catalog, and discards it when the catalog changes.
+"""Data that sessions derive from a database's catalog is cached until the catalog changes.
 
 Everything here can be computed again at any time. No cache needs a rule of validity of its own: after DDL or a change
 of privileges, which both raise the catalog's version, every session sees only empty ones.

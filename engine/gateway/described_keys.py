@@ -1,4 +1,4 @@
-"""This module marks key columns in the DESCRIBE of a query or a view.
+"""DESCRIBE of a query or a view marks the key columns.
 
 DuckDB traces each column to its table, but finds no key on a bare shard. So the statement is first bound against empty
 temporary tables with the declared definitions. If that fails, it runs as it is, and reports its own error.

@@ -1,4 +1,4 @@
-"""This module keeps a session's temporary objects from changing the meaning of views and macros.
+"""A session's temporary objects must not change the meaning of views and macros.
 
 DuckDB resolves their names on every use, and finds the session's temporary relations, macros and types first. Fully
 qualified names prevent that, but a view drops the name of its own database, whereas a macro keeps it. Each view's fully

@@ -1,4 +1,4 @@
-"""This module holds the settings that all sessions of a database share, and counts the changes of any setting."""
+"""All sessions of a database share its global settings, and a counter of the changes to any setting."""
 
 from __future__ import annotations
 

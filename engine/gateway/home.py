@@ -1,3 +1,3 @@
-"""This module names the DuckDB database that contains the gateway's views and definitions."""
+"""One named DuckDB database contains the gateway's views and definitions."""
 
 HOME = "memory"

@@ -1,6 +1,6 @@
-"""This module opens a gateway's DuckDB instance, with the schemas and macros that every gateway has.
+"""A gateway's DuckDB instance is opened with the schemas and macros that every gateway has.
 
-It imports little of the engine, so a program can open the instance in a thread while it loads the rest.
+Opening it imports little of the engine, so a program can open the instance in a thread while it loads the rest.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""This module describes the catalog's keys and indexes for the catalog functions in `user_catalog.py`, and for dumps.
+"""The catalog's keys and indexes are described for the catalog functions in `user_catalog.py`, and for dumps.
 
 The description is JSON in the comment of the table's view at the gateway, which nothing else reads. So it appears and
 disappears with the view, on every node.

@@ -1,4 +1,4 @@
-"""This module uses DuckDB's parser to find the relations, functions and types that a query names, with positions.
+"""DuckDB's parser finds the relations, functions and types that a query names, with their positions.
 
 Names of common table expressions are omitted, since they mean nothing outside the query. Nothing is bound or resolved.
 """

@@ -1,4 +1,4 @@
-"""This module validates the names of new tables, and qualifies type names for use on a shard."""
+"""The names of new tables are validated, and type names are qualified for use on a shard."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module builds the *outline* of a database: an in-memory DuckDB database with its schema and no rows.
+"""The *outline* of a database is an in-memory DuckDB database with its schema and no rows.
 
 DuckDB exports and copies databases as they are attached. The outline has what a plain DuckDB database would have:
 schemas, types, sequences, tables, macros, views and indexes, and no shards. `commands/files/export_database.py` and

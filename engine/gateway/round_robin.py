@@ -1,4 +1,4 @@
-"""This module chooses the shards for new rows of tables without a shard key, so that they stay evenly filled.
+"""New rows of tables without a shard key are distributed so that the shards stay evenly filled.
 
 A short insert goes to the shard that has received the fewest rows. It locks a unique number in place of a key, so it
 waits for a lock on the whole shard but never for another insert.

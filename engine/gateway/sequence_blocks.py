@@ -1,4 +1,4 @@
-"""This module makes sequences durable by reserving blocks of values in the catalog.
+"""Sequences are made durable by reserving blocks of values in the catalog.
 
 A value is exposed when a row that contains it commits, or when it is returned to the user. Before either, `settle`
 checks each sequence, and saves a new block in the catalog if the sequence has left its block. One save thus covers a

@@ -1,4 +1,4 @@
-"""This module keeps the public import path of `Client` for `Database.session`. New code uses `services/sessions.py`."""
+"""`Client` keeps this public import path for `Database.session`. New code uses `services/sessions.py`."""
 
 from .services.sessions import Client
 

@@ -1,4 +1,4 @@
-"""This module exposes the settings of `engine/settings.py` through `current_setting()` and `duckdb_settings()`."""
+"""`current_setting()` and `duckdb_settings()` also show the settings of `engine/settings.py`."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module reads the row counts, sizes and column bounds of shards from DuckDB's own statistics.
+"""The row counts, sizes and column bounds of shards come from DuckDB's own statistics.
 
 Estimates are at least as recent as the last write to any shard. Bounds cover every row that was committed when they
 were read, and record the shard's write count at that time. DuckDB widens them with each row, and prunes by them itself.

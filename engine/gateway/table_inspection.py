@@ -1,4 +1,4 @@
-"""This module rewrites statements that inspect one table, so that they show the table instead of its gateway view.
+"""Statements that inspect one table are rewritten to show the table instead of its gateway view.
 
 - `DESCRIBE t` and `SHOW t`, also in a subquery, show the table as one of its shards has it, with its keys.
 - `PRAGMA table_info('t')` and `pragma_table_info('t')` do the same.

@@ -1,4 +1,4 @@
-"""This module lists duckraft's triggers, which DuckDB does not know, in a constant view for `duckdb_triggers()`."""
+"""A constant view lists duckraft's triggers, which DuckDB does not know, for `duckdb_triggers()`."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module presents DuckDB's catalog as the user defined it: each table once, with its keys, and no shards.
+"""DuckDB's catalog is presented as the user defined it: each table once, with its keys, and no shards.
 
 DuckDB's catalog functions (`duckdb_tables()`, …) would list the tables of every attached shard, and a gateway view for
 each table. Macros of the same names shadow them, in a schema on the search path of each session's gateway connection.

@@ -1,4 +1,4 @@
-"""This module creates the catalog's objects at the gateway: a view per table, and user views, macros and types.
+"""The catalog's objects are created at the gateway: a view per table, and user views, macros and types.
 
 A definition that references a missing object waits, and is retried whenever other objects are created.
 `sequence_blocks.py` handles sequences, and the callers decide when to create what.

@@ -1,4 +1,4 @@
-"""This module defines metrics and exposes them to Prometheus through prometheus-client.
+"""Metrics are exposed to Prometheus through prometheus-client.
 
 Each metric is defined once, with the function that reads it. `/metrics`, `duckraft.metrics` and the reference page are
 all generated from these definitions.

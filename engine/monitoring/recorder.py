@@ -1,4 +1,4 @@
-"""This module records per-shard costs and progress while a statement runs.
+"""The recorder tracks per-shard costs and progress while a statement runs.
 
 EXPLAIN ANALYZE uses the costs for writes and streamed fragments. The overhead is negligible without an active recorder.
 Worker threads are recorded if they run in their statement's context.

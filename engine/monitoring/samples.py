@@ -1,4 +1,4 @@
-"""This module samples the last minute's statements and parameters, to estimate the load on shards and keys.
+"""The last minute's statements and parameters are sampled, to estimate the load on shards and keys.
 
 All statements in a five-second slot are equally likely to be sampled. A skipped statement costs an addition and two
 comparisons, and memory is bounded. There are no locks, so a race may leave a statement uncounted.

@@ -1,4 +1,4 @@
-"""This module normalizes statements that differ only in values to one shape: a fingerprint, text and kind.
+"""Statements that differ only in values are normalized to one shape: a fingerprint, text and kind.
 
 Memory is bounded. A repeated text costs one lookup, and one with new literals a few microseconds. The length of a value
 list, as in `IN (…)` or `VALUES …`, does not affect the shape.

@@ -1,4 +1,4 @@
-"""This module defines the statement metrics: counts, latency, errors and resource use."""
+"""Statement metrics cover counts, latency, errors and resource use."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module aggregates executions into counts, sums and a latency histogram of bounded size.
+"""Executions are aggregated into counts, sums and a latency histogram of bounded size.
 
 The histogram has eight buckets per doubling, so percentiles are accurate to within 5%.
 """

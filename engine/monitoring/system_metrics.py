@@ -1,4 +1,4 @@
-"""This module defines process and host metrics, which psutil reads on demand."""
+"""Process and host metrics are read on demand with psutil."""
 
 from __future__ import annotations
 

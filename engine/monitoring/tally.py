@@ -1,4 +1,4 @@
-"""This module aggregates statement statistics by shape, for all time and for the last minute, hour and day.
+"""Statement statistics are aggregated by shape, for all time and for the last minute, hour and day.
 
 Memory is bounded. With too many shapes, those with the least total time are merged by statement kind, so totals stay
 correct.

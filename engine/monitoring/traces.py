@@ -1,4 +1,4 @@
-"""This module creates an OpenTelemetry span for each statement.
+"""Tracing creates an OpenTelemetry span for each statement.
 
 Child spans cover its separately timed parts: fragments and writes per shard, and commit phases. A background thread
 creates the spans, so statements never wait; overflow counts as lost. Spans are bounded in size and contain no values. A

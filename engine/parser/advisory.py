@@ -1,4 +1,4 @@
-"""This module parses calls of PostgreSQL's advisory lock functions, such as `SELECT pg_advisory_lock(42)`.
+"""Calls of PostgreSQL's advisory lock functions, such as `SELECT pg_advisory_lock(42)`, are parsed as statements.
 
 DuckDB has no blocking functions, so each call must be a separate statement. Its arguments may be any expressions.
 `commands/locks.py` evaluates them and executes the call.

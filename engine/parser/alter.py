@@ -1,4 +1,4 @@
-"""This module parses the action of an ALTER TABLE or ALTER VIEW.
+"""An ALTER TABLE or ALTER VIEW is parsed to find its action.
 
 A keyword counts only where the grammar has it, so a column may be called `type`, `if` or `cascade`. An unknown or
 malformed action is `OTHER`, and DuckDB reports what is wrong with it. Only DROP and RENAME CONSTRAINT, which DuckDB

@@ -1,4 +1,4 @@
-"""This module parses ALTER SEQUENCE, of which DuckDB implements almost nothing."""
+"""ALTER SEQUENCE has its own parser, because DuckDB implements almost none of it."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module locates the queries and expressions that CREATE VIEW and CREATE MACRO store."""
+"""A body is the query or expression that CREATE VIEW or CREATE MACRO stores."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module classifies statements by their leading lexemes.
+"""Statements are classified by their leading lexemes.
 
 Every text gets exactly one `StatementKind`, even if it does not parse; the rest of the grammar is checked elsewhere. A
 WITH has the kind of its main statement. A leading parenthesis or unknown word counts as a query, so that DuckDB

@@ -1,4 +1,4 @@
-"""This module parses duckraft's own clauses of CREATE TABLE and removes them from the statement.
+"""The clauses that duckraft adds to CREATE TABLE are parsed and removed from the statement.
 
     CREATE TABLE t (…) SHARD BY HASH (k) [SHARDS n] | CONSISTENT HASH (k) [SHARDS n]
                          | RANGE (k) (VALUES LESS THAN (10), …, MAXVALUE)

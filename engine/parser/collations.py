@@ -1,4 +1,4 @@
-"""This module extracts column collations, which DuckDB exposes only in a table's DDL."""
+"""Column collations are extracted from a table's DDL, the only place where DuckDB exposes them."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module parses SET, RESET, USE and PRAGMA. It never raises: DuckDB checks their syntax.
+"""The parser for SET, RESET, USE and PRAGMA never raises: DuckDB checks their syntax.
 
 Whatever follows the name counts as the value, so that no spelling can hide a query from the privilege check.
 """

@@ -1,4 +1,4 @@
-"""This module splits a condition at its outermost ANDs."""
+"""A condition is split into conjuncts at its outermost ANDs."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module defines a cluster's read consistency levels. Every session has one, even outside a cluster."""
+"""A cluster has several read consistency levels. Every session has one, even outside a cluster."""
 
 from __future__ import annotations
 

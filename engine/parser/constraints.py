@@ -1,4 +1,4 @@
-"""This module parses foreign keys and unique keys in CREATE TABLE and ALTER TABLE … ADD.
+"""Foreign keys and unique keys are parsed from CREATE TABLE and ALTER TABLE … ADD.
 
 Each clause carries its span, so that it can be removed from the text. An *item* is one column definition or table
 constraint. DuckDB parses all other constraints, and `commands/ddl` resolves the names.

@@ -1,4 +1,4 @@
-"""This module parses COPY … TO."""
+"""COPY … TO is parsed into its parts."""
 
 from __future__ import annotations
 

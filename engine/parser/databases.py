@@ -1,4 +1,4 @@
-"""This module parses CREATE DATABASE and DROP DATABASE, which `commands/databases.py` executes.
+"""CREATE DATABASE and DROP DATABASE are parsed for `commands/databases.py`, which executes them.
 
 Options that duckraft cannot honor are rejected.
 """

@@ -1,4 +1,4 @@
-"""This module tracks the column types that DDL declares, where they differ from what DuckDB stores.
+"""The column types that DDL declares are tracked where they differ from what DuckDB stores.
 
 DuckDB drops the length of VARCHAR(50), and its FLOAT and NUMERIC differ from PostgreSQL's. A qualified name such as
 `postgresql.float` therefore selects PostgreSQL's type in any dialect.

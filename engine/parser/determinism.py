@@ -1,4 +1,4 @@
-"""This module decides whether a write's SQL is deterministic, and so can be replayed on a replica or in recovery.
+"""A write's SQL can be replayed on a replica or in recovery if it is deterministic.
 
 The check is conservative. It accepts only constructs and functions on an allowlist, so it may reject deterministic SQL
 but never accepts nondeterministic SQL.

@@ -1,4 +1,4 @@
-"""This module defines the SQL dialects, which can be set per session, user or server."""
+"""The SQL dialect can be set per session, user or server."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module parses UPDATE, DELETE and MERGE into pieces of the user's text with their offsets.
+"""UPDATE, DELETE and MERGE are parsed into pieces of the user's text with their offsets.
 
 UPDATE and DELETE are represented as a MERGE with one WHEN MATCHED clause. Unrecognized forms give None. Validation and
 name resolution happen elsewhere.

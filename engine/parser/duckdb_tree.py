@@ -1,4 +1,4 @@
-"""This module reads names and CTE scopes from DuckDB's parse tree (`json_serialize_sql`).
+"""Names and CTE scopes are read from DuckDB's parse tree (`json_serialize_sql`).
 
 The caller obtains the tree and resolves the names.
 """

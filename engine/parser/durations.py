@@ -1,4 +1,4 @@
-"""This module parses and formats PostgreSQL's duration settings: `500`, `'5s'`, `'1.5 min'`."""
+"""Duration settings are parsed and formatted as in PostgreSQL: `500`, `'5s'`, `'1.5 min'`."""
 
 from __future__ import annotations
 

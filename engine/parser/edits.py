@@ -1,4 +1,4 @@
-"""This module replaces parts of a text all at once, so that each edit can use the offsets of the original."""
+"""Edits replace parts of a text all at once, so that each can use the offsets of the original."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module parses the forms of ALTER TYPE that change an enum, and computes its new labels.
+"""An ALTER TYPE that changes an enum is parsed to compute the enum's new labels.
 
     ALTER TYPE name ADD VALUE [IF NOT EXISTS] 'label' [BEFORE | AFTER 'label']
     ALTER TYPE name RENAME VALUE 'label' TO 'label'

@@ -1,7 +1,7 @@
-"""This module extracts the equalities that a condition requires of a table's columns, for key map lookups.
+"""Key map lookups use the equalities that a condition requires of a table's columns.
 
-It works on lexemes, because it also runs on WAL records, which name shard tables that the planner does not know. Every
-row that satisfies the condition satisfies the equalities. Unrecognized forms are omitted.
+Their extraction works on lexemes, because it also runs on WAL records, which name shard tables that the planner does
+not know. Every row that satisfies the condition satisfies the equalities. Unrecognized forms are omitted.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""This module rejects statements that grow too large when DuckDB inlines their references.
+"""A statement is rejected if it grows too large when DuckDB inlines its references.
 
 DuckDB inlines column aliases within a SELECT, and CTEs that are not materialized. Each one that references its
 predecessor twice doubles the statement, so 30 of them would never finish, and the work cannot be canceled.

@@ -1,4 +1,4 @@
-"""This module parses the options of EXPLAIN: `EXPLAIN [ANALYZE] [(ANALYZE, FORMAT json)] …`."""
+"""EXPLAIN takes its options in the form `EXPLAIN [ANALYZE] [(ANALYZE, FORMAT json)] …`."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module rejects expressions on which DuckDB's optimizer would spend too long.
+"""Expressions are rejected if DuckDB's optimizer would spend too long on them.
 
 Its time is cubic in the length of an operator chain (half a second for 500, four seconds for 900), and it cannot be
 canceled. Accepted statements take at most a few seconds. AND, OR and lists do not form chains.

@@ -1,4 +1,4 @@
-"""This module finds the CSV and JSON files that a statement reads, with their options.
+"""A search of a statement finds the CSV and JSON files that it reads, with their options.
 
 It does not cover COPY … FROM (`insert.py`), or files named in views or prepared statements.
 """

@@ -1,4 +1,4 @@
-"""This module finds the table references of a query for which a subquery may stand, such as one that skips rows."""
+"""Some table references of a query can be replaced by a subquery, such as one that skips rows."""
 
 from __future__ import annotations
 

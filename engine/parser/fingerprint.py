@@ -1,4 +1,4 @@
-"""This module computes a statement's shape, which is its text with the literals replaced by placeholders.
+"""A statement's shape is its text with the literals replaced by placeholders.
 
 Texts of one shape have the same lexemes, apart from literal values, whitespace and comments. A number never matches a
 string. No constant is left in a shape: text with one that the pattern cannot read, such as `.5`, has no shape.

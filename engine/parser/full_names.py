@@ -1,4 +1,4 @@
-"""This module qualifies the DuckDB functions that duckraft's internal macros call.
+"""The DuckDB functions that duckraft's internal macros call get qualified names.
 
 DuckDB resolves a macro's calls at each use, and user macros take precedence over built-in functions, so a user macro
 named `lower` would change internal results. SQL generated for a single statement uses qualified names directly.

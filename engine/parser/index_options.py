@@ -1,4 +1,4 @@
-"""This module stores the PostgreSQL index properties that DuckDB drops as options in the index's DDL.
+"""PostgreSQL index properties that DuckDB drops are stored as options in the index's DDL.
 
     CREATE INDEX live ON posts (title, due) WITH (declared_orders = 'DESC,', declared_condition = 'status = 1')
 

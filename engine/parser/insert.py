@@ -1,4 +1,4 @@
-"""This module parses INSERT and COPY … FROM into parts of the user's own text.
+"""INSERT and COPY … FROM are parsed into parts of the user's own text.
 
 Unrecognized forms give None, and are left for DuckDB to validate.
 """

@@ -1,4 +1,4 @@
-"""This module defines the transaction isolation levels and their names."""
+"""Transaction isolation levels are identified by their names."""
 
 from __future__ import annotations
 

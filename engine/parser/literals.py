@@ -1,4 +1,4 @@
-"""This module recognizes constant queries, such as the keepalive `SELECT 1`."""
+"""Constant queries, such as the keepalive `SELECT 1`, are recognized from their text."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module parses LOCK, UNLOCK and SELECT … FOR UPDATE.
+"""The lock parser reads LOCK, UNLOCK and SELECT … FOR UPDATE.
 
 Locking clauses are blanked out, so the rest of the user's text keeps its offsets. Syntax errors raise ProgrammingError
 with a position. Lookalikes, such as the column in `substring(x FOR share)`, are left alone.

@@ -1,4 +1,4 @@
-"""This module parses CHECKPOINT, VACUUM, ANALYZE and OPTIMIZE TABLE. DuckDB checks the syntax of all but the last."""
+"""CHECKPOINT, VACUUM, ANALYZE and OPTIMIZE TABLE share a parser. DuckDB checks the syntax of all but the last."""
 
 from __future__ import annotations
 

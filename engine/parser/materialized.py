@@ -1,4 +1,4 @@
-"""This module translates materialized view statements into statements on backing tables or ordinary views.
+"""Materialized view statements are translated into statements on backing tables or ordinary views.
 
     CREATE MATERIALIZED VIEW [IF NOT EXISTS] name [(column, …)] [sharding] [REFRESH EVERY 'interval']
         AS query [WITH [NO] DATA]

@@ -1,4 +1,4 @@
-"""This module reads and compares qualified names."""
+"""Qualified names are read from SQL and compared."""
 
 from __future__ import annotations
 

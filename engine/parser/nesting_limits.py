@@ -1,4 +1,4 @@
-"""This module rejects statements on which DuckDB's parser would spend too long.
+"""Statements are rejected if DuckDB's parser would spend too long on them.
 
 On invalid SQL the parser backtracks. Its time is quadratic in nested parentheses and consecutive signs, and grows
 sixfold with each level of nested CTEs. Meanwhile it holds the GIL and cannot be canceled, so a server stops responding.

@@ -1,4 +1,4 @@
-"""This module parses the ON COMMIT clause of CREATE TEMPORARY TABLE, which DuckDB only partly supports."""
+"""The ON COMMIT clause of CREATE TEMPORARY TABLE has its own parser, because DuckDB only partly supports it."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module rewrites a write of one row into one that takes each set of its parameters from a row of a relation."""
+"""A write of one row is rewritten to take each set of its parameters from a row of a relation."""
 
 from __future__ import annotations
 

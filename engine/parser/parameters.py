@@ -1,4 +1,4 @@
-"""This module selects and checks a statement's parameters, and maps positions back across their numbering.
+"""A statement's parameters are selected and checked, and positions are mapped back across their numbering.
 
 `fingerprint.py` numbers the parameters, and DuckDB binds their values.
 """

@@ -1,4 +1,4 @@
-"""This module parses the statements with which Python programs and nodes use partitions and sinks.
+"""Python programs and nodes use partitions and sinks through dedicated statements.
 
     PARTITIONS OF 'query'                       takes the query's parameters; returns a row per partition
     PARTITIONS READ 'ticket'                    returns a partition as Arrow, in any session of the same user

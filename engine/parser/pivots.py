@@ -1,4 +1,4 @@
-"""This module rewrites PIVOT without a value list, which DuckDB runs as several statements and cannot export.
+"""PIVOT without a value list is rewritten, because DuckDB runs it as several statements and cannot export it.
 
 `with_values` produces one equivalent statement that lists the values DuckDB would have looked up.
 """

@@ -1,4 +1,4 @@
-"""This module parses the statements that configure row-level security. It raises ProgrammingError (42601)."""
+"""The parser for the statements that configure row-level security raises ProgrammingError (42601)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module parses PREPARE, EXECUTE and DEALLOCATE."""
+"""PREPARE, EXECUTE and DEALLOCATE are parsed into a `PreparedCommand`."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module gives statement parsers random access to lexemes and their nesting depths.
+"""A reader gives statement parsers random access to lexemes and their nesting depths.
 
 Extracted pieces are the user's exact text, with their offsets.
 """

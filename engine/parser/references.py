@@ -1,4 +1,4 @@
-"""This module finds a statement's references to relations, functions, types, sequences and indexes.
+"""The reference scan finds the relations, functions, types, sequences and indexes that a statement names.
 
 It works on lexemes, because DuckDB exposes parse trees only for queries, and it never fails. References to CTEs in
 scope are omitted. It may mistake a keyword for a name, such as `NULL` for a type, which is harmless because no object

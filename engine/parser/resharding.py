@@ -1,4 +1,4 @@
-"""This module parses resharding statements and those that control resharding tasks.
+"""The resharding parser reads the statements that reshard, and those that control resharding tasks.
 
 Syntax errors raise ProgrammingError (42601) with a position. Values stay as SQL text. `classify.py` recognizes the
 statements, and `cluster/resharding` executes them.

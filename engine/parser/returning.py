@@ -1,4 +1,4 @@
-"""This module finds the RETURNING clause of any write, including forms that only DuckDB can parse."""
+"""The RETURNING clause is located in any write, including forms that only DuckDB can parse."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module finds the relations from which a statement reads rows, without binding it.
+"""The relations from which a statement reads rows are found without binding it.
 
 The answer is an estimate for admission control. Privileges and locks must not rely on it.
 """

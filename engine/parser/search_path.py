@@ -1,4 +1,4 @@
-"""This module represents a search path, the list of schemas in which unqualified names are looked up.
+"""A search path is the list of schemas in which unqualified names are looked up.
 
 `executor/settings/paths.py` checks that the schemas exist, and `dispatch/name_resolution` resolves names.
 """

@@ -1,4 +1,4 @@
-"""This module finds and rewrites the sequence calls `nextval('name')` and `setval('name', …)`.
+"""The sequence calls `nextval('name')` and `setval('name', …)` are located and rewritten.
 
 Sequences belong to the gateway, so a shard cannot use them. On shards, a default that calls `nextval` or `currval` is
 stored as a placeholder call that fails and names the sequence: `mask_nextval` writes it, and `unmask_nextval` restores

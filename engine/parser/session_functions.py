@@ -1,4 +1,4 @@
-"""This module finds where an expression reads the session's role or one of its custom settings."""
+"""An expression is searched for reads of the session's role or of its custom settings."""
 
 from __future__ import annotations
 

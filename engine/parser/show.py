@@ -1,4 +1,4 @@
-"""This module turns `SHOW x [WHERE …]` into a query on system table x. SHOW SHARDS also takes `FROM table`."""
+"""`SHOW x [WHERE …]` becomes a query on system table x. SHOW SHARDS also takes `FROM table`."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module represents a table's sort key, as `SORTED BY (…)` declares it and ORDER BY applies it."""
+"""A table's sort key is declared by `SORTED BY (…)` and applied by ORDER BY."""
 
 from __future__ import annotations
 

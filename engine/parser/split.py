@@ -1,4 +1,4 @@
-"""This module splits a script into statements at its semicolons, without validating them.
+"""A script is split into statements at its semicolons, without validation.
 
 Each statement's text is verbatim. Semicolons inside quotes or comments are ignored, and comment-only statements are
 omitted.

@@ -1,4 +1,4 @@
-"""This module parses SUBSCRIBE and defines the format of its rows.
+"""SUBSCRIBE has its own syntax and row format.
 
     SUBSCRIBE TO table [, …] [FROM position] [WITH SNAPSHOT] [UNTIL NOW]
     SUBSCRIBE POSITION [OF table [, …]]

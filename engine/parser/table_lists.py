@@ -1,4 +1,4 @@
-"""This module parses the table lists of TRUNCATE and DROP TABLE. DuckDB validates unrecognized forms."""
+"""TRUNCATE and DROP TABLE take lists of tables. DuckDB validates unrecognized forms."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module finds the name and position of the target of a DML or DDL statement."""
+"""A DML or DDL statement is searched for the name and position of its target."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module memoizes functions that depend only on an SQL text.
+"""Functions that depend only on an SQL text are memoized.
 
 Splitting, classifying and checking an analytical query takes a millisecond, a tenth of DuckDB's time for a short one.
 The caches are thread-safe and bounded, and store neither very long texts nor exceptions.

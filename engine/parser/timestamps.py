@@ -1,4 +1,4 @@
-"""This module parses times and intervals such as `'10 minutes ago'`, `'2026-01-31 12:00:00+01'` and `'7 days'`.
+"""Times and intervals are parsed from text such as `'10 minutes ago'`, `'2026-01-31 12:00:00+01'` and `'7 days'`.
 
 Times have microsecond precision. Ambiguous and nonexistent local times are rejected. `durations.py` handles
 PostgreSQL-style duration settings.

@@ -1,4 +1,4 @@
-"""This module parses transaction control statements, which `commands/transactions.py` executes.
+"""The transaction parser reads the control statements that `commands/transactions.py` executes.
 
 It covers BEGIN, COMMIT, ROLLBACK, savepoints, SET TRANSACTION, SET CONSTRAINTS, prepared transactions and HOLD. As in
 PostgreSQL and DuckDB, WORK and TRANSACTION are noise words, and commas may separate modes. Syntax errors raise

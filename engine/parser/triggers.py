@@ -1,4 +1,4 @@
-"""This module parses CREATE TRIGGER and DROP TRIGGER.
+"""CREATE TRIGGER and DROP TRIGGER are parsed into their parts.
 
 The body stays the user's exact text. Unrecognized forms give None, and are left for DuckDB to validate.
 """

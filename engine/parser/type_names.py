@@ -1,4 +1,4 @@
-"""This module parses DuckDB type names.
+"""DuckDB type names are parsed into their parts.
 
 `parse_type` accepts every column type that DuckDB prints, and the common aliases of scalar types. An unknown name is a
 type without parts, not an error. Wire formats are handled elsewhere.

@@ -1,4 +1,4 @@
-"""This module removes VALUES rows that are shaped like the first, whose parameters need the same types."""
+"""VALUES rows that are shaped like the first can be removed, since their parameters need the same types."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module parses CALL, COMMENT ON, DETACH, SHOW, and the statements that transfer whole databases.
+"""The utility parser reads CALL, COMMENT ON, DETACH, SHOW, and the statements that transfer whole databases.
 
 It never raises. A form that it does not know has empty parts or gives None, and DuckDB reports what is wrong with it.
 """

@@ -1,4 +1,4 @@
-"""This module finds a long list of literals or parameters in a write, and splits it into columns without a lexer.
+"""A long list of literals or parameters in a write is found and split into columns without a lexer.
 
 Such a list follows VALUES or IN. Lexing it would take ten times as long, and every stage of a statement would do so
 again, so they get the statement without it.

@@ -1,4 +1,4 @@
-"""This module reads the rows of `INSERT … VALUES` with regular expressions, for callers that batch or skip them.
+"""The rows of `INSERT … VALUES` are read with regular expressions, for callers that batch or skip them.
 
 DuckDB parses such a list many times more slowly, using memory of over a hundred times the text's size. A list is
 accepted only if each literal equals its text cast to the column's type, and no number is out of range. Few types

@@ -1,4 +1,4 @@
-"""This module provides the token cursor on which the parsers of duckraft's own statements are built.
+"""The parsers of duckraft's own statements are built on a token cursor.
 
 Unexpected input raises ProgrammingError (42601) with the token and its position, as in PostgreSQL. Statements with
 embedded expressions use `reader.py` instead.

@@ -1,4 +1,4 @@
-"""This module finds data-modifying CTEs by their lexemes, without validating the statement."""
+"""Data-modifying CTEs are found by their lexemes, without validating the statement."""
 
 from __future__ import annotations
 

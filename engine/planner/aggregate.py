@@ -1,4 +1,4 @@
-"""This module finds a block's grouping keys and aggregates, and whether each group is confined to one shard.
+"""A block is analyzed for its grouping keys and aggregates, and whether each group is confined to one shard.
 
 `mergeable.py` merges partial aggregates.
 """

@@ -1,4 +1,4 @@
-"""This module parses a statement and finds its table references, with their spans, scopes and aliases.
+"""Analysis parses a statement and finds its table references, with their spans, scopes and aliases.
 
 DuckDB would resolve each reference to the same catalog table. Views, files, table functions and CTEs are distinguished
 from tables. Offsets refer to the parsed text. `route.py` selects the shards for each reference.

@@ -1,4 +1,4 @@
-"""This module finds the SELECTs that each shard can run independently, and renders them with table slots.
+"""The SELECTs that each shard can run independently are identified and rendered with table slots.
 
 A *block* is a SELECT that joins only tables, such that the full join equals the union of the per-shard joins. Its
 sharded tables are aligned (`colocation.py`), and no reference table is on a side of an outer join that would repeat its

@@ -1,4 +1,4 @@
-"""This module decides whether table references can be joined within each shard.
+"""Co-location determines whether table references can be joined within each shard.
 
 Two references are *aligned* if their tables are co-located and the statement equates their whole shard keys, so that
 matching rows are always on the same shard.

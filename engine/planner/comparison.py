@@ -1,4 +1,4 @@
-"""This module represents conditions that compare one column with constants.
+"""A comparison is a condition that compares one column with constants.
 
 Constants are literals or parameters, so a `Comparison` can be reevaluated for new values without parsing. It follows
 SQL semantics, including NULL, and reports uncertain cases as unknown. `conditions.py` selects the relevant conditions,

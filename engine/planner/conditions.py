@@ -1,4 +1,4 @@
-"""This module collects the filters and join equalities that apply to each table reference.
+"""The planner collects the filters and join equalities that apply to each table reference.
 
 A condition applies to a reference only if a row that fails it cannot affect the result, taking outer joins into
 account. Missing a condition costs time, never rows.

@@ -1,4 +1,4 @@
-"""This module corrects DuckDB's cardinality estimates with feedback from execution.
+"""The planner corrects DuckDB's cardinality estimates with feedback from execution.
 
 It stores the error as a factor, which stays valid as tables grow, both for the exact SQL and for its shape. Memory is
 bounded. A roughly correct estimate, and its plan, stay unchanged. Estimates affect only performance, never results.

@@ -1,4 +1,4 @@
-"""This module renders a plan for EXPLAIN, as a text tree or as JSON-serializable values.
+"""EXPLAIN renders a plan as a text tree or as JSON-serializable values.
 
 Without costs, the text is deterministic. The JSON fields are documented in docs/explain.md, and are never renamed or
 removed. `executor/queries/profile.py` and `monitoring/recorder.py` measure the costs, and `shell/` adds colors.

@@ -1,4 +1,4 @@
-"""This module renders a plan in DuckDB's other EXPLAIN formats: YAML, Graphviz, Mermaid and HTML.
+"""A plan can be rendered in DuckDB's other EXPLAIN formats: YAML, Graphviz, Mermaid and HTML.
 
 Each format has the same content and field names as the JSON from `explain.py`.
 """

@@ -1,4 +1,4 @@
-"""This module links the constants of a plan to the positions of a statement's literals, so that it fits other values.
+"""Slots link a plan's constants to the positions of a statement's literals, so that the plan fits other values.
 
 A constant is found by its value, which must be unique among the literals. Whoever may analyze a shape again first puts
 *markers* in place of its literals, which makes all of them unique.

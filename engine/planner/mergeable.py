@@ -1,4 +1,4 @@
-"""This module defines how each aggregate's partial results merge: by value, by state, or not at all.
+"""An aggregate's partial results merge by value, by state, or not at all.
 
 DuckDB can export aggregate states (`sum(x) EXPORT_STATE`), so `finalize(combine_aggr(state))` merges nearly all
 aggregates. The most common merge from plain values, which is faster: TPC-H query 1 takes 1.06 times as long as on one

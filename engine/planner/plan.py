@@ -1,4 +1,4 @@
-"""This module defines plans: fragments, the SQL that merges them, and the reason for each choice.
+"""A plan consists of fragments, the SQL that merges them, and the reason for each choice.
 
 A *fragment* is a relation: the part of a query that one node can answer alone, once per shard. The merge SQL is
 ordinary SQL over fragments. An *exchange*, such as a shuffle or broadcast, delivers rows to a fragment's shards as

@@ -1,4 +1,4 @@
-"""This module converts conditions to a form that has the same value on a shard as in the original statement."""
+"""The portable form of a condition has the same value on a shard as in the original statement."""
 
 from __future__ import annotations
 

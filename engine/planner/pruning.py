@@ -1,4 +1,4 @@
-"""This module prunes shards whose statistics show that no row can satisfy a query's conditions.
+"""A shard is pruned if its statistics show that no row can satisfy a query's conditions.
 
 The decision holds as of when the statistics were read. The route records what it relied on, and the executor must check
 that this is still current.

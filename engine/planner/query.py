@@ -1,4 +1,4 @@
-"""This module defines the planner's view of a query after its tables and conditions are analyzed."""
+"""The planner's view of a query holds its analyzed tables and conditions."""
 
 from __future__ import annotations
 

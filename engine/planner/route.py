@@ -1,4 +1,4 @@
-"""This module selects the shards that each table reference needs, and explains why.
+"""Routing selects the shards that each table reference needs, and explains why.
 
 It never selects too few: a reference without a usable condition needs all shards. A router can be reevaluated for other
 parameters and literals of the same shape without parsing, so the plan cache stores routers.

@@ -1,4 +1,4 @@
-"""This module rewrites `rowid` to be unique within a table, whereas DuckDB's is unique only within a shard.
+"""`rowid` is rewritten to be unique within a table, whereas DuckDB's is unique only within a shard.
 
 A rowid is DuckDB's rowid plus `SHARD_STEP` times the shard number. Gapless numbers would be closer to plain DuckDB, but
 every insert would reassign rowids that clients have already read.

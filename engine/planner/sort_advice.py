@@ -1,4 +1,4 @@
-"""This module suggests, from their filters, the sort key with which queries would skip the most row groups."""
+"""The filters of queries suggest the sort key with which they would skip the most row groups."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module parses statements with sqlglot, unless that would cost more than planning could save.
+"""Statements are parsed with sqlglot, unless that would cost more than planning could save.
 
 sqlglot copies or inspects the operand before each subscript and dot call, so a chain of them takes at least quadratic
 time, and cannot be canceled. Counting lexemes first ensures that any accepted text parses in linear time.

@@ -1,4 +1,4 @@
-"""This module defines the shard statistics that the planner uses without reading rows.
+"""Shard statistics inform the planner without reading any rows.
 
 Estimates only choose among correct plans. Bounds prune shards, so they must hold for every row that the query could
 see.

@@ -1,4 +1,4 @@
-"""This module pushes aggregating subqueries down to the shards while the rest of a statement is gathered.
+"""Aggregating subqueries are pushed down to the shards while the rest of a statement is gathered.
 
 A subquery's span is the innermost parenthesized SELECT that contains exactly its tables. DuckDB's parser confirms the
 match, and binding the span alone proves that it is uncorrelated.

@@ -1,4 +1,4 @@
-"""This module records the equalities under which a query reads a table.
+"""A table filter records the equalities under which a query reads a table.
 
 A write to any other row cannot change the query's result.
 """

@@ -1,4 +1,4 @@
-"""This module applies semi-join reduction to UPDATE and DELETE, to find the rows that can match the target.
+"""Semi-join reduction finds the rows that can match the target of an UPDATE or DELETE.
 
 The target's own filters select its rows, and each equality propagates that selection to one more table. A row that a
 resulting condition rejects has no effect on the statement.

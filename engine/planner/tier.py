@@ -1,4 +1,4 @@
-"""This module names the planner's tiers, so that code can report them without the slow import of plans."""
+"""The planner's tiers are named separately, so that code can report them without the slow import of plans."""
 
 from __future__ import annotations
 

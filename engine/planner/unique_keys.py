@@ -1,4 +1,4 @@
-"""This module extracts key values from conditions on a unique key that does not include the shard key.
+"""Key values are extracted from conditions on a unique key that does not include the shard key.
 
 If values are returned, every matching row has one of them. `gateway/constraints/locator.py` finds their shards.
 """

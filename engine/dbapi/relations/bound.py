@@ -1,4 +1,4 @@
-"""This module has the base class of relations, which fetches, shows and writes their rows.
+"""The base class of relations fetches, shows and writes their rows.
 
 A relation is a query with its parameters and frames, on one connection. Creating it runs nothing, but binds its names
 and types, so a mistake is raised where it was written. Each use runs it again on current data. `relation.py` derives

@@ -1,4 +1,4 @@
-"""This module builds SQL expressions with Python operators, as in `ColumnExpression("price") * 2 > 10`.
+"""SQL expressions can be built with Python operators, as in `ColumnExpression("price") * 2 > 10`.
 
 An expression is immutable: its SQL, plus an alias for select lists and a direction for ORDER BY. Any other operand,
 including a str, is a constant. DuckDB checks whether the expression binds.

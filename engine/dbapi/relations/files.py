@@ -1,4 +1,4 @@
-"""This module builds SQL to read and write files from the keyword arguments of DuckDB's client.
+"""The SQL to read and write files is built from the keyword arguments of DuckDB's client.
 
 Many of these come from pandas. DuckDB validates and interprets the options. A server reads its own files.
 """

@@ -1,4 +1,4 @@
-"""This module writes Python values as SQL literals, for expressions, views and file options.
+"""Python values are written as SQL literals in expressions, views and file options.
 
 Parameters are not allowed there. A literal has the value that the parameter would have had, and its content is never
 interpreted as SQL.

@@ -1,4 +1,4 @@
-"""This module wraps the result of a non-query statement, which runs immediately, as a materialized relation."""
+"""A non-query statement runs immediately, and its result becomes a materialized relation."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module stores a relation's query as clauses, so that a further step can extend the same SELECT.
+"""A relation's query is stored as clauses, so that a further step can extend the same SELECT.
 
 The planner routes and splits a plain SELECT, but gathers for one that reads a subquery. So `filter("id = 7")` must give
 `… WHERE id = 7`. A step is merged into the SELECT only if that is equivalent to reading from it. Otherwise the query

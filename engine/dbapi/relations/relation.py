@@ -1,4 +1,4 @@
-"""This module derives relations from other relations, with steps such as filter, project, aggregate and join.
+"""Steps such as filter, project, aggregate and join derive relations from other relations.
 
 Relations are immutable, and each step returns a new one. The SQL stays a single SELECT as long as the steps allow
 (`query.py`), and row order is preserved wherever DuckDB preserves it.

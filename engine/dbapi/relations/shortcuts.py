@@ -1,4 +1,4 @@
-"""This module has the relation methods named after aggregate and window functions, such as `sum` and `rank`.
+"""Shortcuts are the relation methods named after aggregate and window functions, such as `sum` and `rank`.
 
 They share their arguments. `expression` is an SQL expression or a comma-separated list of them. `groups` is a GROUP BY
 list, and `window_spec` an `OVER (…)` clause to use instead. `projected_columns` precede the function's values in the

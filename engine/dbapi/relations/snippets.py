@@ -1,4 +1,4 @@
-"""This module inspects the SQL snippets passed to relation methods, such as conditions and column lists.
+"""SQL snippets passed to relation methods, such as conditions and column lists, are inspected before use.
 
 A snippet that `checked_fragment` returns can be embedded without changing the meaning of the surrounding SQL. DuckDB
 checks whether it is valid.

@@ -1,4 +1,4 @@
-"""This module creates relations from queries, tables, values, files and frames."""
+"""Relations are created from queries, tables, values, files and frames."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module inlines the relations and frames that a statement names as tables.
+"""Relations and frames are inlined into the statements that name them as tables.
 
 A relation is replaced by its query, so that the planner sees all of it. A frame gets a unique name, so that a relation
 keeps reading it even if the variable changes or a table is created later. `runner.py` decides which names refer

@@ -1,4 +1,4 @@
-"""This module compiles SQLAlchemy's types, queries and DDL, including the sharding clauses.
+"""SQLAlchemy's types, queries and DDL are compiled to SQL, including the sharding clauses.
 
 An integer primary key without a default takes its values from the sequence that `sequence_of` names. JSON keys may
 contain any characters. `dialect.py` creates and drops the sequences, and manages connections.

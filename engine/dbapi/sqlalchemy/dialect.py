@@ -1,4 +1,4 @@
-"""This module is the SQLAlchemy dialect: `create_engine("duckraft:///directory")`.
+"""The SQLAlchemy dialect is selected by URL: `create_engine("duckraft:///directory")`.
 
     duckraft://                       in memory, also duckraft:///:memory:
     duckraft:///data                  a directory; an absolute path has four slashes: duckraft:////srv/data

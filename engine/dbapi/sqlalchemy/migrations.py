@@ -1,4 +1,4 @@
-"""This module adds Alembic support. Alembic finds it by the dialect's name once `dialect.py` is loaded.
+"""Alembic finds duckraft's migration support by the dialect's name, once `dialect.py` is loaded.
 
 Each migration runs in its own transaction, so a failed one has no effect.
 """

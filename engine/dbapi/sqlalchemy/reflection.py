@@ -1,4 +1,4 @@
-"""This module serves SQLAlchemy's inspector from DuckDB's catalog functions, which list tables but no shards."""
+"""SQLAlchemy's inspector is served from DuckDB's catalog functions, which list tables but no shards."""
 
 from __future__ import annotations
 

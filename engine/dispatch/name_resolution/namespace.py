@@ -1,4 +1,4 @@
-"""This module looks up the objects that a session can name: in the catalog, attached databases and `temp`.
+"""A session's namespace has the objects that it can name: in the catalog, attached databases and `temp`.
 
 DuckDB is queried only for what the catalog does not track, and its answer is cached until the next DDL.
 """

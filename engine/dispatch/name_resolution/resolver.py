@@ -1,4 +1,4 @@
-"""This module rewrites a session's SQL so that it means the same in any session.
+"""The resolver rewrites a session's SQL so that it means the same in any session.
 
 Result column names and error positions still correspond to the user's original text.
 """

@@ -1,4 +1,4 @@
-"""This module finds the objects named at the start of DDL, GRANT and admin statements, outside any query clause.
+"""DDL, GRANT and admin statements name their target objects at the start, outside any query clause.
 
 `parser/references.py` handles the rest of the statement.
 """

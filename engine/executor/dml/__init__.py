@@ -1,4 +1,4 @@
-"""This package executes DML: it chooses an execution path, loads in bulk, and computes writes at the gateway.
+"""The DML executor chooses an execution path, loads in bulk, and computes writes at the gateway.
 
 - `changes.py` opens the transaction, locks what `targets.py` reports, and continues in `dml.py`.
 - `point` runs statements by primary key on a write set, without DuckDB. `batches` does so for every other write that

@@ -1,4 +1,4 @@
-"""This module decides cheaply whether a write may be a change batch (`batches`), before Arrow is imported for it."""
+"""A cheap check decides whether a write may be a change batch (`batches`), before Arrow is imported for it."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module decides which loads lock their keys instead of their table (`gateway/participants/batches.py`)."""
+"""Eligible loads lock their keys instead of their table (`gateway/participants/batches.py`)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module handles writes that no shard can evaluate alone, by computing their rows in one gateway query.
+"""If no shard can evaluate a write alone, its rows are computed in one gateway query.
 
 The query reads the target with each row's shard and rowid, and performs the statement's joins. For every affected row
 it returns the identity, the step that applies, and the new values, computed from the user's own expressions. The rest

@@ -1,4 +1,4 @@
-"""This module runs COPY … FROM, streaming a file's rows to their shards in a single pass."""
+"""COPY … FROM streams a file's rows to their shards in a single pass."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module reports duplicate keys in an upsert's input, of which DuckDB silently keeps only the first row."""
+"""Duplicate keys in an upsert's input are reported, because DuckDB silently keeps only the first row of each."""
 
 from __future__ import annotations
 

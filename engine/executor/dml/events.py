@@ -1,4 +1,4 @@
-"""This module describes a write as trigger events: its table, its operation and the triggers that it fires.
+"""Trigger events describe a write: its table, its operation and the triggers that it fires.
 
 `triggers.py` fires them.
 """

@@ -1,4 +1,4 @@
-"""This module defines a bulk load's job and outcome, and the SQL that both load paths share.
+"""Both bulk load paths share the definitions of a job and its outcome, and some SQL.
 
 `load.py` streams the rows as Arrow batches, and `staged_load.py` handles the types that Arrow would alter.
 """

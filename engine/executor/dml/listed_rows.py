@@ -1,4 +1,4 @@
-"""This module runs a write with a long list of values as a short statement that reads them from Arrow."""
+"""A write with a long list of values runs as a short statement that reads them from Arrow."""
 
 from __future__ import annotations
 

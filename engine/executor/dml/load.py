@@ -1,4 +1,4 @@
-"""This module bulk-loads a query's rows in one pass, distributing them as Arrow to one writer per shard.
+"""A bulk load distributes a query's rows in one pass, as Arrow, to one writer per shard.
 
 A reader runs the query and partitions each batch (`scatter.py`). A bounded queue feeds each shard's writer thread,
 which inserts through the table's participant. A small load needs no threads.

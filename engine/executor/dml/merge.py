@@ -1,4 +1,4 @@
-"""This module runs MERGE INTO as one join at the gateway, which determines the action for each row.
+"""MERGE INTO runs as one join at the gateway, which determines the action for each row.
 
 Each clause is a step. A matched pair or an unmatched row takes the first step of its kind whose condition holds. The
 same query computes its new values, and `staged_change.py` applies them to the shards.

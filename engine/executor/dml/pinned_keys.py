@@ -1,6 +1,6 @@
-"""This module finds the shard keys that a write is restricted to by its VALUES or its WHERE clause.
+"""A write's VALUES or WHERE clause can restrict it to certain shard keys.
 
-It records the positions of the constants, so the keys can be recomputed for other parameters and literals without
+The positions of the constants are recorded, so the keys can be recomputed for other parameters and literals without
 parsing.
 
 If keys are returned, every row that the statement can write has one of them. Otherwise the result is None. Keys are

@@ -1,4 +1,4 @@
-"""This module applies a `RowGuard` to the staged rows of a write, before any shard changes."""
+"""The staged rows of a write are checked against a `RowGuard` before any shard changes."""
 
 from __future__ import annotations
 

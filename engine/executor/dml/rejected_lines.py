@@ -1,4 +1,4 @@
-"""This module warns about the CSV lines that COPY … FROM skips with IGNORE_ERRORS."""
+"""COPY … FROM warns about the CSV lines that it skips with IGNORE_ERRORS."""
 
 from __future__ import annotations
 

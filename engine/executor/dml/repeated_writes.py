@@ -1,4 +1,4 @@
-"""This module runs the executions of one write with many sets of parameters as one change batch.
+"""The executions of one write with many sets of parameters run as one change batch.
 
 Each set becomes a row of the statement's source. That has the effect of the single executions as long as no two name
 the same row, so a batch ends before the first repetition. Whatever is no change batch runs one by one.

@@ -1,4 +1,4 @@
-"""This module delivers the rows of RETURNING in the form that the client wants.
+"""The rows of RETURNING are delivered in the form that the client wants.
 
 They are Python values, unless the client needs exact ones. Then they stay in Arrow, and each row is passed on as a
 reference to its table and position, until `exact_result` assembles the result.

@@ -1,4 +1,4 @@
-"""This module caches the shapes of small single-shard writes. A shape is the SQL without its values.
+"""The shape cache serves small single-shard writes, by their SQL without its values (their shape).
 
 It records the target table and the positions of the shard key values, so the next statement's shard and lock are found
 in microseconds, without parsing.

@@ -1,4 +1,4 @@
-"""This module runs single-shard writes of a cached shape in DuckDB, skipping parsing and planning.
+"""A single-shard write of a cached shape skips parsing and planning, and runs in DuckDB.
 
 Such a write makes the same participant call as in `changes.py`, and has the same effect. `shapes.py` caches the shapes,
 and `point` handles the writes that need no DuckDB.

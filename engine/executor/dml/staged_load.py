@@ -1,4 +1,4 @@
-"""This module bulk-loads through a staging table at the gateway, for types that do not survive Arrow unchanged.
+"""Types that do not survive Arrow unchanged are bulk-loaded through a staging table at the gateway.
 
 Unions lose a NULL member, lists of enums cannot be empty, nested structs cannot be sliced, and JSON, BIT and BIGNUM
 have no gather kernel. Such rows are staged once with their shard numbers, and each shard reads its own. Loads with

@@ -1,4 +1,4 @@
-"""This module runs a statement's successive writes in one transaction, and passes rows between them.
+"""A statement's successive writes run as steps of one transaction, and pass rows to each other.
 
 The steps commit atomically, and each sees the effects of earlier ones. Passed rows keep their exact values and types,
 and are dropped when the statement ends. `triggers.py` decides which steps there are.

@@ -1,4 +1,4 @@
-"""This module wraps the steps of a compound statement in transactions and savepoints, on any node.
+"""A compound statement wraps its steps in transactions and savepoints, on any node.
 
 It issues SQL statements as a client would, so that they are forwarded to the primary.
 """

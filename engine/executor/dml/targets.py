@@ -1,4 +1,4 @@
-"""This module finds what a DML statement can write, and so must lock: tables, shards and, if few, shard keys.
+"""A DML statement's targets are what it can write, and so must lock: tables, shards and, if few, shard keys.
 
 The targets are a superset of what is written. Two statements that could write the same row share a shard, and also a
 key if both have keys. Rows that DuckDB reads to check foreign keys count as written. `transactions` takes the locks,

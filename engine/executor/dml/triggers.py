@@ -1,4 +1,4 @@
-"""This module runs a write in steps: BEFORE triggers, the write and AFTER triggers. It also runs DML inside WITH.
+"""A write with triggers runs in steps: BEFORE triggers, the write and AFTER triggers. DML in WITH is a step too.
 
 Each step is an ordinary write with its own locks, execution path and WAL entries, and all share one transaction. A
 trigger fires once per statement, however many shards are written. Triggers of the same timing fire in name order.

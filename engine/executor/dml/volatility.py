@@ -1,7 +1,7 @@
-"""This module recognizes volatile and stable functions, whose values would differ between shards.
+"""Volatile and stable functions must be recognized, because their values would differ between shards.
 
-It lists every DuckDB function whose stability is not CONSISTENT, which a test verifies, and the keywords that call such
-a function.
+The list has every DuckDB function whose stability is not CONSISTENT, which a test verifies, and the keywords that call
+such a function.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""This module describes what a write can touch, and so must lock before it runs. `targets.py` computes that."""
+"""A write target describes what a write can touch, and so must lock before it runs. `targets.py` computes it."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module provides the helpers that the privilege checks of all statement kinds share.
+"""The checker has the helpers that the privilege checks of all statement kinds share.
 
 `object_checks.py` resolves names, and `kinds.py` selects the check for each kind.
 """

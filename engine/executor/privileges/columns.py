@@ -1,4 +1,4 @@
-"""This module finds out whether a parsed statement may read certain columns of a table.
+"""A column search determines whether a parsed statement may read certain columns of a table.
 
 Nothing is bound, so it errs toward yes: wherever the table is in scope, a bare name that one of these columns has
 counts as that column.

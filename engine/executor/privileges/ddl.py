@@ -1,4 +1,4 @@
-"""This module checks CREATE, ALTER, DROP and COMMENT, which need `Privilege.DEFINE` or ownership of the object."""
+"""CREATE, ALTER, DROP and COMMENT need `Privilege.DEFINE` or ownership of the object."""
 
 from __future__ import annotations
 

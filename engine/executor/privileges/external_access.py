@@ -1,4 +1,4 @@
-"""This module detects whether a query or write accesses anything outside the database, such as files or secrets.
+"""The external access check detects whether a query or write reaches outside the database, as for files or secrets.
 
 It examines what the statement uses, also through views and macros, rather than its leading keywords. If DuckDB's parser
 cannot report that, it searches the tokens. `object_checks.py` decides whether the access is permitted, and

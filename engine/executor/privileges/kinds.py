@@ -1,4 +1,4 @@
-"""This module maps each statement kind to its privilege check."""
+"""Each statement kind maps to its privilege check."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module checks privileges on objects: relations and functions by name, views and macros by their bodies.
+"""Privileges on relations and functions are checked by name, and those for views and macros by their bodies.
 
 A view runs with its owner's privileges, and a macro with its caller's. Inside a view, a macro is also limited to the
 privileges of its own owner. A name that is not a relation may be a file path, and needs the privilege to read files.

@@ -1,4 +1,4 @@
-"""This module remembers successful privilege checks, until a GRANT, a REVOKE or DDL changes the catalog."""
+"""Successful privilege checks are cached until a GRANT, a REVOKE or DDL changes the catalog."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module checks the privileges for queries and DML, based on what DuckDB's parser reports about them."""
+"""The privileges for queries and DML are checked against what DuckDB's parser reports about them."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module checks the privileges for settings, pragmas, extensions and administrative commands."""
+"""Settings, pragmas, extensions and administrative commands have their own privilege checks."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This package executes queries: it binds fragments to their shards, and streams the results.
+"""The query executor binds fragments to their shards, and streams the results.
 
 - `streamed_binding.py` binds fragments through per-shard connections. If a plan has several, they are materialized
   first, because DuckDB estimates a stream at one row when it orders joins.

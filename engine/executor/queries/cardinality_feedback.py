@@ -1,4 +1,4 @@
-"""This module reports actual row counts for the estimates that a plan was chosen by.
+"""Cardinality feedback reports actual row counts for the estimates that a plan was chosen by.
 
 It uses only counts that execution yields anyway, and runs, profiles and reads nothing extra. Counts of partly read
 results are ignored. `planner/estimates.py` applies the feedback.

@@ -1,4 +1,4 @@
-"""This module provides a bounded channel with several producers and consumers, any of which may close it.
+"""A bounded channel connects several producers and consumers, any of which may close it.
 
 A channel never holds more than `capacity` items, which must not be None. Closing it wakes all waiters, and nothing
 polls.

@@ -1,4 +1,4 @@
-"""This module narrows a query that selects few rows of a large table by key or index to the key maps' candidates."""
+"""A query that selects few rows of a large table by key or index is narrowed to the key maps' candidates."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module finds the rows that SELECT … FOR UPDATE or FOR SHARE may lock, and adds their keys as extra columns.
+"""SELECT … FOR UPDATE or FOR SHARE gets extra columns with the keys of the rows that it may lock.
 
 A row is locked by its shard key, as in single-row writes. If the table has no shard key, or Python cannot determine the
 key exactly, all of the table's rows on its shards are locked. No write to a locked row can therefore get through.

@@ -1,4 +1,4 @@
-"""This module lets a query of one shard read that shard's memtable in the same DuckDB call, without a flush.
+"""A query of one shard can read that shard's memtable in the same DuckDB call, without a flush.
 
 Each reference to a written table becomes a subquery: its stored rows without those that were replaced, and the new
 ones. Only the writes that the query's filters on key columns allow are passed, so its filters still reach the scan and

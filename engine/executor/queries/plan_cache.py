@@ -1,4 +1,4 @@
-"""This module keeps what the planner has found for all sessions: routes by shape, and whole plans by text.
+"""The plan cache keeps the planner's results for all sessions: routes by shape, and whole plans by text.
 
 A route omits only the values of literals and parameters, and is evaluated again for those each time.
 """

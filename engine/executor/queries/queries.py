@@ -1,4 +1,4 @@
-"""This module plans a query, starts it, and returns its streaming result."""
+"""A query is planned and started, and returns a streaming result."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module decides which other nodes of the cluster, if any, read shards for a query.
+"""Other nodes of the cluster may be chosen to read shards for a query.
 
 Without a cluster, or with the `attached` binding, this costs nothing. `planner/replica_scan_cost.py` estimates whether
 it pays off, and `replica_scan.py` executes it.

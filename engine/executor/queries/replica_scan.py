@@ -1,4 +1,4 @@
-"""This module lets several nodes of a cluster read the shards of one query, from a consistent snapshot.
+"""In a replica scan, several nodes of a cluster read the shards of one query from a consistent snapshot.
 
 Every node has all shards, so any node can run a fragment on any shard, including its exchanges. The coordinating node
 also has snapshots of all shards, and reads whatever another node fails to read. All parts see the same commits. The

@@ -1,4 +1,4 @@
-"""This module takes snapshots at the same Raft log position on several nodes, so that they can share a query.
+"""Several nodes take snapshots at the same Raft log position, so that they can share a query.
 
 Every node applies a MARK entry (a marker) in order with the commits. The marker's request says which node is to read
 which shards. Each of these nodes takes its snapshots at that point, and later runs parts of the query on them. The

@@ -1,4 +1,4 @@
-"""This module runs a query on the one shard that the cached route of its shape selects, without planning it."""
+"""A routed query runs without planning, on the one shard that the cached route of its shape selects."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module runs SELECT … FOR UPDATE and FOR SHARE.
+"""SELECT … FOR UPDATE and FOR SHARE lock the rows that they return.
 
 The query runs, and the keys of its rows are locked. It is repeated as long as another transaction may have written
 between its snapshot and the last lock, so every returned row is current under its lock. With SKIP LOCKED, more rows

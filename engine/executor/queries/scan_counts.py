@@ -1,4 +1,4 @@
-"""This module counts the rows that streamed fragments scan and match, wherever they run, for EXPLAIN ANALYZE.
+"""EXPLAIN ANALYZE counts the rows that streamed fragments scan and match, wherever they run.
 
 A fragment runs once, with DuckDB's profiler on. Another node then reports its counts in answer to `LastScans`. If a
 fragment stops early or its node reports nothing, there are no totals, because they would be too low.

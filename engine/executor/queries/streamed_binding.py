@@ -1,4 +1,4 @@
-"""This module implements the streamed binding: fragments run on per-shard connections, and return Arrow.
+"""In the streamed binding, fragments run on per-shard connections and return Arrow.
 
 A fragment is registered with the gateway's DuckDB as a relation. Every scan of it runs the fragment again, a few shards
 at a time. If a plan has several fragments, all are materialized before the merge begins, because DuckDB estimates a

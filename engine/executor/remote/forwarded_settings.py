@@ -1,4 +1,4 @@
-"""This module expresses a session's settings as statements that reproduce them in another session."""
+"""A session's settings are expressed as statements that reproduce them in another session."""
 
 from __future__ import annotations
 

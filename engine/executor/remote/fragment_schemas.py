@@ -1,4 +1,4 @@
-"""This module obtains the row schemas of fragments from DuckDB, and caches them per session and plan.
+"""The row schemas of fragments come from DuckDB, and are cached per session and plan.
 
 The cache is bounded, and is cleared when any setting changes. Each entry belongs to one plan, which is valid for one
 catalog and one set of parameter types.

@@ -1,4 +1,4 @@
-"""This module holds a session's sessions on other nodes, and makes its reads wait for what those have written."""
+"""A session has remote sessions on other nodes, and its reads wait for what those have written."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module manages a session's remote session on the primary, which runs what its own node cannot.
+"""A session's remote session on the primary runs what the session's own node cannot.
 
 The remote session is opened on first use, for the same client and with the same settings, also after a failover. An
 unanswered request that may have had an effect is never retried. A session that has lost a transaction or locks with its

@@ -1,1 +1,1 @@
-"""This package applies DuckDB's settings to a session's connections, and emulates those that cannot reach them."""
+"""DuckDB's settings are applied to a session's connections, or emulated if they cannot reach them."""

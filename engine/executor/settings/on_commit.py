@@ -1,4 +1,4 @@
-"""This module implements the ON COMMIT clause of temporary tables.
+"""Temporary tables support the ON COMMIT clause.
 
 No later statement of the session sees what the clause removes. The action is deferred until the next statement begins,
 so that the rows of the previous one can still be read.

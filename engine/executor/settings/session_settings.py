@@ -1,4 +1,4 @@
-"""This module holds the settings of one session that are not DuckDB's. `commands/settings.py` validates them."""
+"""Each session has settings that are not DuckDB's. `commands/settings.py` validates them."""
 
 from __future__ import annotations
 

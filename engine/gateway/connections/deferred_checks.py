@@ -1,4 +1,4 @@
-"""This module schedules a transaction's key constraint checks: after the statement, or deferred until COMMIT.
+"""A transaction's key constraint checks run after the statement, or are deferred until COMMIT.
 
 `executor/dml/keys/` decides which checks are needed, and `constraints/checks.py` implements them.
 """

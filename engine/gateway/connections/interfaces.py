@@ -1,4 +1,4 @@
-"""This module names what the parts of a session's connections use of each other, so that imports point one way."""
+"""The parts of a session's connections use each other through interfaces, so that imports point one way."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module describes the rows of a table that a statement locks before it writes."""
+"""A statement specifies the rows of a table that it locks before it writes."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module lets a query see committed writes without a flush, during a checkpoint or where that is cheaper.
+"""An overlay lets a query see committed writes without a flush, during a checkpoint or where that is cheaper.
 
 The writes become temporary relations, and a temporary view shadows the gateway's view of each written table. It
 has the stored rows without those that were changed, the updated rows, and the new ones. Filters still reach the scans.

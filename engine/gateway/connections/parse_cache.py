@@ -1,4 +1,4 @@
-"""This module caches the statements of a session that DuckDB has already parsed.
+"""A session caches the statements that DuckDB has already parsed.
 
 Parameterized statements and the SQL of plans recur verbatim. Parsing takes DuckDB a quarter of the time of a single-row
 select, and several milliseconds for a query with many branches.

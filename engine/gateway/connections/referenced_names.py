@@ -1,4 +1,4 @@
-"""This module finds the tables that SQL may read at the gateway, directly or through views and macros.
+"""A name search finds the tables that SQL may read at the gateway, directly or through views and macros.
 
 It never misses a table: the SQL must contain its name, or that of a view or macro that does. SQL that constructs names
 at run time is assumed to read everything.

@@ -1,4 +1,4 @@
-"""This module copies the rows of queries on some connections into a table on another connection.
+"""A row transfer copies the rows of queries on some connections into a table on another connection.
 
 A transaction's uncommitted rows on a shard are visible on only one connection, so any other connection needs a copy.
 Values arrive unchanged. Only a few batches are in memory, and DuckDB can spill the table. A source's error is raised

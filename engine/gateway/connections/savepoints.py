@@ -1,4 +1,4 @@
-"""This module records the savepoints of a transaction, with the position of each shard's writer.
+"""Each savepoint of a transaction records the position of each shard's writer.
 
 DuckDB has no savepoints. To roll back to one, each writer discards its later operations, restarts its DuckDB
 transaction, and replays the rest (`transactions.py`). Locks taken since the savepoint are retained.

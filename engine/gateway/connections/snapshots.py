@@ -1,4 +1,4 @@
-"""This module manages the snapshots through which a session's connections see the shards.
+"""A session's connections see the shards through snapshots.
 
 A DuckDB transaction takes its snapshot of each shard file separately, on first access. To see a multi-shard commit on
 all shards or on none, connections take all their snapshots together, inside the commit gate.

@@ -1,4 +1,4 @@
-"""This module defines the table locks, which keep DDL and the users of the same tables apart.
+"""Table locks keep DDL and the users of the same tables apart.
 
 A transaction locks a table or view in INTENTION SHARED mode to read it and in INTENTION EXCLUSIVE mode to write it. DDL
 locks what it changes in EXCLUSIVE mode, and tables whose rows must not change in SHARED mode. All of them also share

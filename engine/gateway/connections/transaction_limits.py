@@ -1,4 +1,4 @@
-"""This module aborts a transaction from outside its session, on a timeout or for KILL TRANSACTION.
+"""A timeout or KILL TRANSACTION aborts a transaction from outside its session.
 
 The timeouts are `transaction_timeout` and `idle_in_transaction_session_timeout`. The transaction is rolled back
 promptly and its locks are released, even if its session is idle. Every statement then fails with the reason until the

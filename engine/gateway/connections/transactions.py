@@ -1,4 +1,4 @@
-"""This module begins and ends a session's transactions, and manages their locks and writers.
+"""A session begins and ends its transactions, and manages their locks and writers.
 
 A write runs in the session's explicit transaction, or else in an implicit one. On each shard that it writes, the
 session's connection becomes a *writer* inside a DuckDB transaction. However a transaction ends, no connection is left

@@ -1,4 +1,4 @@
-"""This module keeps an undo log for a transaction's changes to temporary objects and attached databases.
+"""An undo log records a transaction's changes to temporary objects and attached databases.
 
 DuckDB commits these changes immediately, because an open DuckDB transaction would hide other sessions' commits. Objects
 are identified by their OIDs, since names can be swapped or reused.

@@ -1,4 +1,4 @@
-"""This module buffers a transaction's point writes in write sets, until it commits or needs them in DuckDB.
+"""A transaction buffers its point writes in write sets, until it commits or needs them in DuckDB.
 
 Any other statement first *spills* them into the transaction's writers. After that, only runs of inserts are buffered.
 `executor/dml/point` decides which statements qualify, and `dispatch/execution.py` triggers the spill.

@@ -1,4 +1,4 @@
-"""This module searches for key values in the latest committed rows and the transaction's own writes.
+"""The finder searches for key values in the latest committed rows and the transaction's own writes.
 
 At REPEATABLE READ, searches see the transaction's snapshot, and its locks detect what that snapshot misses. `checks.py`
 takes the locks that keep a result valid.

@@ -1,4 +1,4 @@
-"""This module finds the shards that may have a value of a global key, from their key maps and memtables.
+"""Key maps and memtables show which shards may have a value of a global key.
 
 A shard that is not returned has no committed row with the value. A distributed table has no maps in this process. All
 functions raise errors.Error.

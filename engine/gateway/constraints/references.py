@@ -1,4 +1,4 @@
-"""This module locks and looks up the parent values of new rows, where it can without a query."""
+"""The parent values of new rows are locked and looked up, without a query where possible."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module builds the queries with which CHECK TABLE verifies a table's keys against its rows.
+"""CHECK TABLE verifies a table's keys against its rows with generated queries.
 
 Each is an ordinary query of the user's tables, so it reads one snapshot and works on distributed tables. No query
 relies on what it verifies: values are compared across all shards and without any index.

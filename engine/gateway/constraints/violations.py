@@ -1,7 +1,7 @@
-"""This module infers the violated constraint from DuckDB's error message, which seldom names it.
+"""The violated constraint is inferred from DuckDB's error message, which seldom names it.
 
-It reports the user's name for a constraint, or else PostgreSQL's default name, and omits whatever is uncertain. The
-errors for keys that duckraft enforces already name their constraint (`checks.py`).
+The error reports the user's name for a constraint, or else PostgreSQL's default name, and omits whatever is uncertain.
+The errors for keys that duckraft enforces already name their constraint (`checks.py`).
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""This module lets bulk loads into a local table lock their keys instead of the table, so that they run concurrently.
+"""Bulk loads into a local table can lock their keys instead of the table, so that they run concurrently.
 
 A load locks all its keys at once, or none. A large one does so after it has written its rows, which no other
 transaction can see until then. Smaller loads are usually change batches (`executor/dml/batches`), which lock alike.

@@ -1,4 +1,4 @@
-"""This module captures the changes of statements that DuckDB runs (see `catalog/capture.py`).
+"""Change capture records the changes of statements that DuckDB runs (see `catalog/capture.py`).
 
 `executor/dml/point` captures those of point statements. Captured rows are part of the transaction that wrote them, and
 are logged as values. Appending to a delta table takes no lock, so a view never makes writers wait for each other or for

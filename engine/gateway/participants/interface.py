@@ -1,4 +1,4 @@
-"""This module defines the calls by which DML and constraints reach the shards of a table, wherever they are.
+"""DML and constraints reach the shards of a table through calls to a participant, wherever the shards are.
 
 Every call is part of the session's open transaction, and raises errors.Error. Tables are those of `Gateway.placed`, and
 a shard is an index into a table's placements.

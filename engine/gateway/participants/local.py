@@ -1,4 +1,4 @@
-"""This module implements the participant for the shard files of this process.
+"""The local participant serves the shard files of this process.
 
 A write runs on the transaction's writer for its shard, which records it for the WAL so that replay produces the same
 rows. Only a writer sees its own changes, so a scan queries each written shard through its writer, and all other shards

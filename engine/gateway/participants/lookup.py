@@ -1,4 +1,4 @@
-"""This module selects the participant that stores the shards of a table."""
+"""Each table maps to the participant that stores its shards."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module answers the calls that a coordinator sends to a replication group, using its local participant.
+"""A replication group answers a coordinator's calls through its local participant.
 
 Writes travel as SQL. These are the calls that SQL cannot express: locks without a write, and scans of the rows that a
 transaction has inserted. To the coordinator the group is one shard, so each call here covers all local shards.

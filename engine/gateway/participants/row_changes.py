@@ -1,4 +1,4 @@
-"""This module computes the rows that operations add to and remove from one shard of a table, in a transaction.
+"""Row changes are the rows that a transaction's operations add to and remove from one shard of a table.
 
 Before an operation runs, the rows that it may affect are copied. Afterwards they are read again, along with all rows
 that the transaction has inserted since. DuckDB gives those a separate rowid range, so neither step scans the table.

@@ -1,4 +1,4 @@
-"""This module runs one DML statement on the shards of a local table, and enforces the local keys."""
+"""A DML statement runs on the shards of a local table with the local keys enforced."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module runs DML that DuckDB executes entirely on one connection."""
+"""Some DML runs entirely in DuckDB, on one connection."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module delivers the rows of a result as Arrow, with the types that DuckDB's own client exports.
+"""A result delivers its rows as Arrow with the types that DuckDB's own client exports.
 
 Rows that are pending in DuckDB are exported batch by batch, and never become Python values. Rows that already are
 Python values, because duckraft produced them, or they were partly read or buffered for another statement, are

@@ -1,4 +1,4 @@
-"""This module has the result of a query whose rows another node has encoded for the client's protocol."""
+"""An encoded result has a query's rows as another node has encoded them for the client's protocol."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module decides, without importing Arrow, which Python values convert to DuckDB's Arrow without loss."""
+"""Whether Python values convert to DuckDB's Arrow without loss is decided without importing Arrow."""
 
 from __future__ import annotations
 

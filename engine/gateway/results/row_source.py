@@ -1,4 +1,4 @@
-"""This module defines the interface of a result's row source, and the batch sizes for fetching."""
+"""A result fetches its rows through the row source interface, in batches of defined sizes."""
 
 from __future__ import annotations
 

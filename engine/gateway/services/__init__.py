@@ -1,4 +1,4 @@
-"""This package has the services that a database's sessions share, and interfaces to components around the engine.
+"""A database's sessions share services, and interfaces to the components around the engine.
 
 - `sessions.py` lists the connected sessions, and `access_control.py` decides who may connect.
 - `cluster.py`, `groups.py`, `server.py` and `databases.py` are implemented by `proxy/`; `backups.py` and `standby.py`

@@ -1,4 +1,4 @@
-"""This module implements `database.access`, which manages logins, roles and auditing.
+"""`database.access` manages logins, roles and auditing.
 
 A role change applies to the next statement of every session. A login attempt does not reveal whether a user exists.
 

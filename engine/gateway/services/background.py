@@ -1,4 +1,4 @@
-"""This module defines how statements reach the services that need sessions of their own, and so lie above them."""
+"""Services that need sessions of their own are in a higher layer, so statements reach them through interfaces."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module defines the interface through which statements inspect and control the backup archive.
+"""Statements inspect and control the backup archive through an interface.
 
 `Services.backups` loads the implementation, from `backup`, on first use. `admin` defines the commands and their
 privileges. The caller must run them on the primary.

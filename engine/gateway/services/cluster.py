@@ -1,4 +1,4 @@
-"""This module defines the engine's interface to its cluster. An embedded database has no `Gateway.cluster`.
+"""`Gateway.cluster` is the engine's interface to its cluster. An embedded database has none.
 
 Every node has a replica of the whole database. Writes run on the primary and reach the other nodes through one Raft
 log. Positions are indexes into that log. They only grow, and replicas that have applied the same position have the same

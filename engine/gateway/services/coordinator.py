@@ -1,4 +1,4 @@
-"""This module holds what a node remembers between the statements that it coordinates on distributed tables."""
+"""A node keeps state between the statements that it coordinates on distributed tables."""
 
 from __future__ import annotations
 

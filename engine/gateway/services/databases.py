@@ -1,4 +1,4 @@
-"""This module defines the engine's interface to a server's main database and those from CREATE DATABASE.
+"""One interface gives the engine access to a server's main database and those from CREATE DATABASE.
 
 A served database reaches it through `Gateway.databases`; an embedded database has none. `proxy/databases.py` manages
 the files and clients, and `commands/databases.py` implements the statements.

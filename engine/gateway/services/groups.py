@@ -1,4 +1,4 @@
-"""This module defines the engine's interface to replication groups.
+"""The engine reaches replication groups through an interface.
 
 Each group is a cluster with its own duckraft database. The database that is distributed over the groups treats each as
 one large shard. `duckraft.proxy.node` runs the groups, and `cluster/distributed` decides what to send them.

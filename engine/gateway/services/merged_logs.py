@@ -1,4 +1,4 @@
-"""This module merges an embedded database's WAL and catalog changes into one log for the archive.
+"""An embedded database's WAL and catalog changes are merged into one log for the archive.
 
 One clock timestamps every record and catalog version, and the timestamp is the position. Catalog versions are stored in
 files named by timestamp.

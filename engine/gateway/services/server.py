@@ -1,4 +1,4 @@
-"""This module defines the interface through which the engine inspects and controls its server.
+"""The engine inspects and controls its server through an interface.
 
 A served database reaches it through `Gateway.server`; an embedded database has none. `proxy` implements the server, and
 `admin` has the commands that use it.

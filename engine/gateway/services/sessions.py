@@ -1,4 +1,4 @@
-"""This module is the registry through which sessions observe and cancel each other.
+"""Sessions observe and cancel each other through a registry.
 
 `session.py` implements cancellation, and `admin/system_tables/activity.py` displays the activity.
 """

@@ -1,4 +1,4 @@
-"""This module defines the standby interface for the layers below `backup`."""
+"""The layers below `backup` reach the standby through an interface."""
 
 from __future__ import annotations
 

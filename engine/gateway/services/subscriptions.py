@@ -1,4 +1,4 @@
-"""This module defines the subscription interface for the layers below `cdc`."""
+"""The layers below `cdc` reach subscriptions through an interface."""
 
 from __future__ import annotations
 

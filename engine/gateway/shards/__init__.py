@@ -1,4 +1,4 @@
-"""This package is the interface to the shards. It hides their files and attachment names from callers.
+"""The interface to the shards hides their files and attachment names from callers.
 
 `names.py` gives a table's name on a shard, `definitions.py` its definition there as DuckDB reports it, and `binding.py`
 turns a plan into one query.

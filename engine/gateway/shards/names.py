@@ -1,4 +1,4 @@
-"""This module builds the SQL names of tables and schemas on a shard. They are valid on any node."""
+"""The SQL names of tables and schemas on a shard are valid on any node."""
 
 from __future__ import annotations
 

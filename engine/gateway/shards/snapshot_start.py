@@ -1,4 +1,4 @@
-"""This module starts DuckDB snapshots, which are taken at the first access to a file and not at BEGIN."""
+"""DuckDB snapshots are started explicitly, because DuckDB takes them at the first access to a file, not at BEGIN."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module stores a standby's replay position in a reference shard row that each of its commits updates.
+"""A standby stores its replay position in a reference shard row that each of its commits updates.
 
     duckraft.followed    timeline VARCHAR, position BIGINT, resume BIGINT, time_us BIGINT
 

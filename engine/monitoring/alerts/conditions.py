@@ -1,4 +1,4 @@
-"""This module evaluates alert conditions as queries, in read-only sessions with a timeout.
+"""Alert conditions are evaluated as queries, in read-only sessions with a timeout.
 
 Any failure is returned in `Evaluation.error`, and a closed session is replaced. A condition runs with exactly the
 privileges of its rule's owner. `watch.py` schedules the evaluations, and `database.py` opens the sessions.

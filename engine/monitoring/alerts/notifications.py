@@ -1,4 +1,4 @@
-"""This module delivers the alert events of `board.py` to the log, to callbacks and to a webhook.
+"""The alert events of `board.py` are delivered to the log, to callbacks and to a webhook.
 
 The sender never blocks on a receiver. Each callback gets the events in order, in its own thread. If its queue
 overflows, it misses events and a warning is logged.

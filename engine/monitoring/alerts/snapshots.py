@@ -1,4 +1,4 @@
-"""This module serializes the alert state that one cluster node sends to the others.
+"""A snapshot is the serialized alert state that one cluster node sends to the others.
 
 `decode(encode(snapshot)) == snapshot` holds. A malformed or incompatible message raises ValueError, KeyError or
 TypeError. `proxy/node/alerts.py` sends the snapshots.

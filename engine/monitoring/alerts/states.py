@@ -1,4 +1,4 @@
-"""This module is the alert state machine. It has no clock, database or thread.
+"""The alert state machine has no clock, database or thread.
 
     ok ─ true ─> pending ─ true for long enough ─> firing ─ not true ─> ok
     any ─ evaluation fails ─> failing ─ evaluation succeeds ─> as from ok, or from firing if `fired` was sent

@@ -1,4 +1,4 @@
-"""This module evaluates a database's alert rules periodically in a background thread.
+"""A background thread evaluates a database's alert rules periodically.
 
 No statement waits for it. A rule is evaluated five times per FOR duration, at least once a minute and at most once a
 second. Slow rules are evaluated less often, so that none uses more than a tenth of a thread. A failing rule does not

@@ -1,4 +1,4 @@
-"""This module posts alerts to a webhook in the widely supported JSON format of Prometheus's Alertmanager.
+"""Alerts are posted to a webhook in the widely supported JSON format of Prometheus's Alertmanager.
 
 Each alert is a separate group and message. The sender never blocks on the receiver, and failed deliveries are retried
 (`outbox.py`). The URL comes from a setting.

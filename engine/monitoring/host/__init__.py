@@ -1,1 +1,1 @@
-"""This package measures the memory and CPU that the host or container makes available to this process."""
+"""Host monitoring measures the memory and CPU that the host or container makes available to this process."""

@@ -1,4 +1,4 @@
-"""This module finds the Linux cgroups (v1 and v2) of this process, including their ancestors.
+"""The Linux cgroups (v1 and v2) of this process are located together with their ancestors.
 
 `memory.py` and `cpu.py` interpret their files.
 """

@@ -1,6 +1,6 @@
-"""This module measures recent idle CPU, within this process's CPU affinity and its container's quota.
+"""Recent idle CPU is measured within this process's CPU affinity and its container's quota.
 
-It measures only on demand, and counts unknown usage as busy.
+It is measured only on demand, and unknown usage counts as busy.
 """
 
 from __future__ import annotations

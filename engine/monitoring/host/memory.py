@@ -1,6 +1,7 @@
-"""This module measures free memory under the container's limit or, without one, on the host.
+"""Free memory is measured under the container's limit or, without one, on the host.
 
-Reclaimable page cache counts as free. It honors cgroup v1 and v2 limits, including those of ancestor groups.
+Reclaimable page cache counts as free. The measurement honors cgroup v1 and v2 limits, including those of ancestor
+groups.
 """
 
 from __future__ import annotations

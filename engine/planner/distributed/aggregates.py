@@ -1,4 +1,4 @@
-"""This module plans GROUP BY so that each location aggregates its own rows and only partial results move.
+"""GROUP BY is planned so that each location aggregates its own rows and only partial results move.
 
 `planner/mergeable.py` defines which functions can be merged, and how.
 """

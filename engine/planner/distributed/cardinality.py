@@ -1,4 +1,4 @@
-"""This module estimates the row counts of operators.
+"""The cardinality estimator predicts the row counts of operators.
 
 Table filter selectivities and distinct counts are measured, but only when a decision needs them. Joins assume that the
 side with fewer distinct keys has a subset of the other's. Estimates only choose among equivalent plans.

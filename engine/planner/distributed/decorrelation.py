@@ -1,4 +1,4 @@
-"""This module turns correlated subqueries into plain joins.
+"""Decorrelation turns correlated subqueries into plain joins.
 
 DuckDB evaluates a correlated subquery for a *domain*: the distinct values of the outer columns that it uses. The domain
 ties the subquery to the outer rows, which would both have to move. Any duplicate-free superset of the domain gives the

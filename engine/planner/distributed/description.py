@@ -1,4 +1,4 @@
-"""This module describes a fragment's operators for EXPLAIN."""
+"""EXPLAIN shows a description of each fragment's operators."""
 
 from __future__ import annotations
 

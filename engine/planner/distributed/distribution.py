@@ -1,4 +1,4 @@
-"""This module decides where each operator runs, and inserts an exchange wherever its input is elsewhere.
+"""Each operator is assigned where to run, with an exchange wherever its input is elsewhere.
 
 Operators run where their rows are, as long as that is correct. Nondeterministic operators are evaluated only once.
 `joins.py` places joins, and `aggregates.py` aggregates.

@@ -1,4 +1,4 @@
-"""This module defines the distributed planner's interfaces to DuckDB and the cluster."""
+"""The environment is the distributed planner's interface to DuckDB and the cluster."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module parses the fully parenthesized expressions in DuckDB's exported SQL.
+"""The expression reader parses the fully parenthesized expressions in DuckDB's exported SQL.
 
 Calls that are constant within a statement, such as `now()`, become literals, so that all groups use one value.
 `reader.py` parses clauses and relations.

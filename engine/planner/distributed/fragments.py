@@ -1,4 +1,4 @@
-"""This module splits a distributed operator tree into the fragments and exchanges of a `Plan`."""
+"""A distributed operator tree is split into the fragments and exchanges of a `Plan`."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module flattens a tree of inner joins into lists of relations and conditions."""
+"""A join graph is a tree of inner joins, flattened into lists of relations and conditions."""
 
 from __future__ import annotations
 

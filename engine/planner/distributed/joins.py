@@ -1,4 +1,4 @@
-"""This module chooses the join order, and which input of each join is shuffled or broadcast.
+"""Join planning chooses the join order, and which input of each join is shuffled or broadcast.
 
 The order only determines the exchanges. DuckDB reorders the joins between two exchanges itself, unless an optimization
 fence (`OFFSET 0`) stops it.

@@ -1,4 +1,4 @@
-"""This module defines the immutable relational operators of a distributed plan.
+"""A distributed plan consists of immutable relational operators.
 
 Unless stated otherwise, an operator passes its input columns through with the same identity. There is no projection
 operator: each consumer requests the columns that it needs.

@@ -1,4 +1,4 @@
-"""This module describes where an operator's rows are, and builds the exchanges that move them.
+"""A placement describes where an operator's rows are, and exchanges move them.
 
 A *location* is a replication group or the coordinator. An exchange does not name its destinations: its rows go to
 wherever the operators above it are finally evaluated.

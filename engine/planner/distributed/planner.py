@@ -1,4 +1,4 @@
-"""This module turns DuckDB's bound plan into fragments for the groups and merge SQL for the coordinator."""
+"""The distributed planner turns DuckDB's bound plan into fragments for the groups and the coordinator's merge SQL."""
 
 from __future__ import annotations
 

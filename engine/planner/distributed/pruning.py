@@ -1,4 +1,4 @@
-"""This module removes the columns, computed values, CTEs and sorts that the result does not depend on."""
+"""Pruning removes the columns, computed values, CTEs and sorts that the result does not depend on."""
 
 from __future__ import annotations
 

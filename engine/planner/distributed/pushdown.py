@@ -1,4 +1,4 @@
-"""This module pushes filters as close to the scans as possible, so that rejected rows never move.
+"""Pushdown puts filters as close to the scans as possible, so that rejected rows never move.
 
 It also derives implied conditions, and simplifies filtered joins: a mark join becomes a semi or anti join, and an outer
 join an inner join.

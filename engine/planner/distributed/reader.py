@@ -1,4 +1,4 @@
-"""This module parses the SQL that `EXPLAIN (SQL)` exports for a bound plan into operators.
+"""The SQL that `EXPLAIN (SQL)` exports for a bound plan is parsed into operators.
 
 DuckDB has already expanded stars, views and macros, resolved types and parameters, and turned subqueries into joins,
 which leaves a small, uniform language. An unknown construct raises UnsupportedError; nothing is guessed.

@@ -1,4 +1,4 @@
-"""This module selects the groups that can have the rows of a filtered table."""
+"""Routing selects the groups that can have the rows of a filtered table."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module tokenizes DuckDB's exported SQL, with navigation by bracket level."""
+"""DuckDB's exported SQL is split into tokens that can be navigated by bracket level."""
 
 from __future__ import annotations
 

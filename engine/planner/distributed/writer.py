@@ -1,4 +1,4 @@
-"""This module writes the operators between two exchanges as one SQL query.
+"""The operators between two exchanges are written as one SQL query.
 
 Joins stay in one FROM clause wherever possible, since DuckDB does not reorder them across subqueries.
 """

@@ -1,4 +1,4 @@
-"""This module builds the SELECT for eager aggregation: the derived table, its join, and the final aggregates.
+"""The SELECT for eager aggregation consists of the derived table, its join, and the final aggregates.
 
 `eager_aggregation.py` decides whether the rewrite is valid and worthwhile.
 """

@@ -1,4 +1,4 @@
-"""This module extracts a SELECT's joined tables, and the tables that each condition uses."""
+"""A SELECT's join is reduced to its tables, and the tables that each condition uses."""
 
 from __future__ import annotations
 

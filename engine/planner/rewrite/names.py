@@ -1,4 +1,4 @@
-"""This module answers what rewrite rules must know about names and functions before they move a subtree.
+"""Rewrite rules must check properties of names and functions before they move a subtree.
 
 All answers are conservative: a property that cannot be proven is reported as false.
 """

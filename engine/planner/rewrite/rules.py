@@ -1,4 +1,4 @@
-"""This module applies rewrite rules to a statement before it is gathered.
+"""Rewrite rules are applied to a statement before it is gathered.
 
 Over a union of shards DuckDB loses some optimizations that it has for a table: shared scans of correlated subqueries,
 distinct counts, and aggregates pushed below joins. The rules rewrite statements so that they do not depend on these.

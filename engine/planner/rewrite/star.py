@@ -1,4 +1,4 @@
-"""This module recognizes star joins and estimates their size.
+"""The planner recognizes star joins and estimates their size.
 
 A star join has a sharded fact table, and dimensions that each join it on one integer key. A dimension is a reference
 table, or a sharded table that is much smaller than the fact table.

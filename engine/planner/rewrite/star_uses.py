@@ -1,4 +1,4 @@
-"""This module finds the columns and decomposable aggregates that a SELECT needs from its star join.
+"""Usage analysis finds the columns and decomposable aggregates that a SELECT needs from its star join.
 
 It handles only a SELECT that aggregates or whose duplicates are irrelevant, and only if every name in it can be
 resolved with certainty. `star_parts.py` does the rewrite.

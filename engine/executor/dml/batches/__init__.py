@@ -1,4 +1,4 @@
-"""This package runs every write that names its rows by value as a change batch (`storage/change_batches.py`).
+"""Every write that names its rows by value runs as a change batch (`storage/change_batches.py`).
 
 Whatever its syntax, such a write has a *source* of rows that reads no table, and finds its target rows by a unique key.
 `syntax.py` reduces it to one form, and `execution.py` takes the same steps for all of them:

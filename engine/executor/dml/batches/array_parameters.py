@@ -1,4 +1,4 @@
-"""This module passes the arrays that a source unnests as Arrow. DuckDB converts a parameter element by element."""
+"""Arrays that a source unnests are passed as Arrow, because DuckDB converts a parameter element by element."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module adds the outcome of a statement to the transaction's write sets, with its captured changes.
+"""A statement's outcome is added to the transaction's write sets, with its captured changes.
 
 Nothing here may fail for a reason in the data, so that a statement is buffered whole or not at all.
 """

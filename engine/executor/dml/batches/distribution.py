@@ -1,4 +1,4 @@
-"""This module runs a change batch on a distributed table: each replication group gets only the rows that it stores.
+"""A change batch on a distributed table sends each replication group only the rows that the group stores.
 
 The coordinator evaluates the source once, and checks foreign keys last. A group gets the statement with those rows as
 its source, and runs it like any other: as a change batch if it can. If the groups cannot all take their rows at once,

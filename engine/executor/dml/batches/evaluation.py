@@ -1,4 +1,4 @@
-"""This module runs the queries of a change batch in the session's DuckDB connection, under its settings."""
+"""The queries of a change batch run in the session's DuckDB connection, under its settings."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module runs a statement as a change batch, or leaves it to DuckDB without any effect.
+"""A statement either runs as a change batch, or falls back to DuckDB without having had any effect.
 
 In the second case its uploaded rows can still be read.
 """

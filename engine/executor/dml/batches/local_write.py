@@ -1,4 +1,4 @@
-"""This module applies a change batch to a local table: it locks, reads, computes, checks and buffers the rows.
+"""A change batch on a local table locks, reads, computes, checks and buffers its rows.
 
 If it leaves the statement to DuckDB, it has changed nothing and released the locks that it took.
 """

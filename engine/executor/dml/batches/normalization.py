@@ -1,4 +1,4 @@
-"""This module rewrites what ORMs generate into the forms that `syntax.py` reads, with the same meaning."""
+"""SQL that ORMs generate is rewritten into the equivalent forms that `syntax.py` reads."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module decides whether a statement is a change batch, and caches its plan for one version of the catalog."""
+"""If a statement qualifies as a change batch, its plan is cached for one version of the catalog."""
 
 from __future__ import annotations
 

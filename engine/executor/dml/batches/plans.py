@@ -1,4 +1,4 @@
-"""This module builds the DuckDB queries of a change batch. They read Arrow or the statement's source, and no table.
+"""The DuckDB queries of a change batch read Arrow or the statement's source, and no table.
 
 Each query returns one row for each input row, in order, because DuckDB gives a single Arrow batch to one thread.
 """

@@ -1,4 +1,4 @@
-"""This module locks the rows of a change batch: a few like any statement, and many as one sorted array of hashes."""
+"""A change batch locks a few rows as any statement does, and many rows as one sorted array of hashes."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module reduces INSERT, UPDATE, DELETE and MERGE to one form: a source, a key, and WHEN clauses.
+"""INSERT, UPDATE, DELETE and MERGE are reduced to one form: a source, a key, and WHEN clauses.
 
 Expressions stay text. All functions raise UnsupportedError for a statement that does not name its rows by value.
 """

@@ -1,4 +1,4 @@
-"""This module describes tables for change batches, and says why a table cannot take them."""
+"""A table has either a description for change batches, or a reason why it cannot take them."""
 
 from __future__ import annotations
 

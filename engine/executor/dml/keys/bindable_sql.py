@@ -1,4 +1,4 @@
-"""This module rewrites DML into a form that DuckDB can bind, to describe or prepare it.
+"""To be described or prepared, DML is rewritten into a form that DuckDB can bind.
 
 A shard lacks the keys that duckraft enforces itself. A distributed table has no shard here and its name is a view, so
 its empty stand-in becomes the target.

@@ -1,6 +1,6 @@
-"""This module extracts key values from an INSERT's VALUES list before it runs.
+"""Key values are extracted from an INSERT's VALUES list before it runs.
 
-It records the positions of the constants, so the values can be recomputed for each statement of the same shape. An
+The positions of the constants are recorded, so the values can be recomputed for each statement of the same shape. An
 uncertain result is None.
 """
 

@@ -1,4 +1,4 @@
-"""This module takes a write's locks where constraints allow less than a table lock, or require a lock order.
+"""A write's constraints may allow less than a table lock, or require a lock order.
 
 A statement that selects rows by a unique key locks only those rows, as with the shard key. If no row has the value, the
 value itself is locked, so that none can appear.

@@ -1,4 +1,4 @@
-"""This module infers from a statement's text what it may do to its target's rows. In doubt, it assumes more."""
+"""A statement's possible effects on its target's rows are inferred from its text, and overestimated in doubt."""
 
 from __future__ import annotations
 

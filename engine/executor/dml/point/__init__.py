@@ -1,4 +1,4 @@
-"""This package is the fast path that runs statements by primary key in Python, without calling DuckDB.
+"""The fast path runs statements by primary key in Python, without calling DuckDB.
 
 A point write goes into its transaction's write set, at commit into the WAL and the memtable, and later into DuckDB in a
 batch. That flush must never fail, so everything here is an allow-list: of tables (`tables.py`), types and values

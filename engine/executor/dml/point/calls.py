@@ -1,4 +1,4 @@
-"""This module compiles function calls, CASE, lambdas, lists and structs, of which the `jsonb` operators are made.
+"""The fast path compiles function calls, CASE, lambdas, lists and structs, which make up the `jsonb` operators.
 
 No argument is cast implicitly: it has the type that its place requires, or the statement is left to DuckDB. A struct is
 a tuple, and its type is the JSON text of its fields' types. The variables of a lambda are appended to the row.

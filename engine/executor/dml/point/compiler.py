@@ -1,4 +1,4 @@
-"""This module compiles point statements: SELECT, UPDATE or DELETE by the whole primary key, and INSERT … VALUES.
+"""The compiler accepts point statements: SELECT, UPDATE or DELETE by the whole primary key, and INSERT … VALUES.
 
 A SELECT may name several keys, by IN or BETWEEN on one column of the key. Any unrecognized clause makes a statement
 unsupported. The compiler does not check that DuckDB accepts the statement.

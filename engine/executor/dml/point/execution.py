@@ -1,4 +1,4 @@
-"""This module runs point statements on the transaction's write sets, the memtables and the row caches.
+"""Point statements run on the transaction's write sets, the memtables and the row caches.
 
 A statement has the same effect and result as in DuckDB. If it falls back to DuckDB, it has changed nothing, and holds
 no lock that DuckDB's path would not take. `try_point` neither waits nor calls DuckDB.

@@ -1,4 +1,4 @@
-"""This module compiles a small subset of SQL expressions to Python functions.
+"""A small subset of SQL expressions compiles to Python functions.
 
 A function returns DuckDB's result or raises UnsupportedError, for example on overflow. It evaluates all operands, so
 that it does not miss an error that DuckDB finds by constant folding.

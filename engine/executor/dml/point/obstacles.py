@@ -1,4 +1,4 @@
-"""This module decides whether the state of a session allows it to run a point statement."""
+"""The state of a session can prevent it from running a point statement."""
 
 from __future__ import annotations
 

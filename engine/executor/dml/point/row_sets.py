@@ -1,4 +1,4 @@
-"""This module applies aggregates, DISTINCT, ORDER BY and LIMIT to the few rows that a query has found by key.
+"""The fast path applies aggregates, DISTINCT, ORDER BY and LIMIT to the few rows that a query has found by key.
 
 The result equals DuckDB's under its default order settings, or UnsupportedError is raised. `compiler.py` reads the
 query's clauses, and `execution.py` provides the consistent snapshot.

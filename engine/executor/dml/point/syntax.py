@@ -1,4 +1,4 @@
-"""This module parses SQL for the fast path, without the normalizations that sqlglot makes for other dialects."""
+"""The fast path parses SQL without the normalizations that sqlglot makes for other dialects."""
 
 from __future__ import annotations
 

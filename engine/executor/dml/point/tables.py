@@ -1,4 +1,4 @@
-"""This module describes tables for point statements, provided that their constraints can be checked without DuckDB."""
+"""A table is described for point statements only if its constraints can be checked without DuckDB."""
 
 from __future__ import annotations
 
