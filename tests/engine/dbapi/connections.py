@@ -1,4 +1,4 @@
-"""This module connects to a new database, either embedded or through a server."""
+"""Tests connect to a new database, either embedded or through a server."""
 
 from __future__ import annotations
 

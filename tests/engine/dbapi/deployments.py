@@ -1,4 +1,4 @@
-"""This module connects to a new database in each kind of deployment."""
+"""Tests connect to a new database in each kind of deployment."""
 
 from __future__ import annotations
 

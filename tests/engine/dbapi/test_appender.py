@@ -1,4 +1,4 @@
-"""Rows that are collected, one by one or as Arrow, and inserted together."""
+"""An appender buffers single rows or Arrow data, and inserts them together."""
 
 from __future__ import annotations
 
@@ -64,7 +64,7 @@ def test_rows_and_arrow_of_several_schemas_go_in_together(place: str) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("autocommit", [True, False])
-def test_a_flush_is_part_of_the_transaction_of_the_program(con: Connection, autocommit: bool) -> None:
+def test_a_flush_joins_the_callers_transaction(con: Connection, autocommit: bool) -> None:
     con.autocommit = autocommit
     if autocommit:
         con.begin()
@@ -92,7 +92,7 @@ def test_batches_may_have_dictionaries_that_do_not_fit_into_one(con: Connection)
         (pa.table({"k": [1]}), "expected 2 values per row, got 1"),
     ],
 )
-def test_what_does_not_fit_is_refused_at_once(con: Connection, rows: object, message: str) -> None:
+def test_invalid_arrow_input_is_rejected_immediately(con: Connection, rows: object, message: str) -> None:
     with con.appender("t") as appender, pytest.raises(duckraft.InvalidInputException, match=message):
         appender.append_arrow(rows)
     assert keys(con) == []

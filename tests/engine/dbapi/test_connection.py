@@ -1,4 +1,4 @@
-"""What a connection has beyond PEP 249."""
+"""A connection has extensions to PEP 249."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ def con() -> Iterator[Connection]:
         yield connection
 
 
-def test_it_gives_the_rows_of_its_last_execute_until_its_next_statement(con: Connection) -> None:
+def test_the_last_result_is_fetchable_until_the_next_statement(con: Connection) -> None:
     cursor = con.execute("FROM range(4)")
     assert (cursor.fetchone(), con.fetchone(), con.description[0][0]) == ((0,), (1,), "range")
     con.cursor().execute("SELECT 1")
@@ -28,7 +28,7 @@ def test_it_gives_the_rows_of_its_last_execute_until_its_next_statement(con: Con
 
 
 @pytest.mark.slow
-def test_a_change_gives_its_count_but_not_to_a_cursor_of_pep_249(con: Connection) -> None:
+def test_dml_returns_a_count_row_except_on_a_pep_249_cursor(con: Connection) -> None:
     con.executemany("INSERT INTO t (k) VALUES (?)", [[1], [2]])
     assert (con.description, con.rowcount, con.fetchall(), con.fetchall(), con.rowcount) == (
         None,
@@ -42,7 +42,7 @@ def test_a_change_gives_its_count_but_not_to_a_cursor_of_pep_249(con: Connection
 
 
 @pytest.mark.slow
-def test_rows_that_nobody_has_read_are_in_nobodys_way(con: Connection) -> None:
+def test_an_unread_result_does_not_block_other_connections(con: Connection) -> None:
     con.execute("CREATE TYPE mood AS ENUM ('calm'); INSERT INTO t (k) FROM range(20_000)")
     con.execute("FROM t").fetchone()
     with con.duplicate() as other:
@@ -54,7 +54,7 @@ def test_rows_that_nobody_has_read_are_in_nobodys_way(con: Connection) -> None:
 
 
 @pytest.mark.slow
-def test_duplicates_of_one_that_only_reads_only_read(tmp_path: Path) -> None:
+def test_duplicates_of_a_read_only_connection_are_read_only(tmp_path: Path) -> None:
     with duckraft.connect(tmp_path) as writer, duckraft.connect(tmp_path, True) as reader:
         writer.execute("CREATE TABLE t AS SELECT 1")
         for connection in (reader, reader.duplicate()):

@@ -1,4 +1,4 @@
-"""Frames into tables, by the modes of ADBC."""
+"""A cursor ingests data frames into tables in each ADBC mode."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""DuckDB's names for errors catch what they catch there."""
+"""DuckDB's exception classes catch the same errors as in DuckDB."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ def both() -> Iterator[tuple[Any, Any]]:
         "SELECT CASE WHEN range = 500_000 THEN 'x' ELSE '1' END::INTEGER FROM range(600_000)",
     ],
 )
-def test_the_name_is_that_which_duckdb_has(both: tuple[Any, Any], sql: str) -> None:
+def test_the_exception_class_matches_duckdb(both: tuple[Any, Any], sql: str) -> None:
     plain, ours = both
     with pytest.raises(duckdb.Error) as expected:
         plain.execute(sql).fetchall()
@@ -56,7 +56,7 @@ def test_the_name_is_that_which_duckdb_has(both: tuple[Any, Any], sql: str) -> N
         ours.execute(sql).fetchall()
 
 
-def test_all_names_are_there() -> None:
+def test_all_exception_classes_exist() -> None:
     names = [name for name in dir(duckdb) if name.endswith("Exception")]
     assert len(names) > 20
     assert all(issubclass(getattr(duckraft, name), duckraft.Error) for name in names)
@@ -69,7 +69,7 @@ def test_an_error_stays_what_it_was_and_can_be_pickled() -> None:
     assert (str(error), error.hint, error.sqlstate, error.retryable) == ("both wait", "Again.", "40P01", True)
 
 
-def test_a_closed_connection_is_told() -> None:
+def test_using_a_closed_connection_raises() -> None:
     connection = duckraft.connect()
     relation = connection.sql("SELECT 1")
     connection.close()

@@ -1,4 +1,4 @@
-"""Which sets of parameters are put together, and into how many statements."""
+"""`executemany` combines parameter sets into fewer statements where that is safe."""
 
 from __future__ import annotations
 
@@ -14,14 +14,14 @@ INSERT = "INSERT INTO t VALUES (?, ?)"
 
 
 class Recorder:
-    """A session on a server, as far as `run_many` needs one: it notes what is run."""
+    """This fake remote session records what `run_many` executes."""
 
     def __init__(self) -> None:
         self.texts: list[str] = []
         self.values: list[Any] = []
 
     def execute(self, sql: str, parameters: Sequence[Any]) -> Result:
-        """Note it."""
+        """Record the statement."""
         self.texts.append(sql)
         self.values += parameters
         return Result((), "INSERT", rowcount=len(parameters) // 2)
@@ -43,7 +43,7 @@ class Recorder:
         ("UPDATE t SET v = ? WHERE k = ?", [("x", n) for n in range(20)], 20),
     ],
 )
-def test_rows_are_put_together_where_that_means_the_same(
+def test_rows_are_batched_only_when_equivalent(
     sql: str, sets: list[tuple[object, ...]], statements: int
 ) -> None:
     session = Recorder()

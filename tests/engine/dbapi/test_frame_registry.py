@@ -1,4 +1,4 @@
-"""Frames of the caller in SQL, beside one DuckDB that reads the same variables."""
+"""SQL reads the caller's data frames as plain DuckDB does."""
 
 from __future__ import annotations
 
@@ -133,9 +133,7 @@ def test_each_kind_has_the_types_and_values_that_duckdb_reads(
         ("CREATE TEMP TABLE df AS SELECT id * 2 AS id FROM df", "df"),
     ],
 )
-def test_statements_do_what_they_do_in_duckdb(
-    ours: Connection, statement: str, table: str, in_transaction: bool
-) -> None:
+def test_statements_match_duckdb(ours: Connection, statement: str, table: str, in_transaction: bool) -> None:
     def run(connection: Any) -> Any:
         df = ARROW.to_pandas()  # noqa: F841
         if in_transaction:
@@ -150,7 +148,7 @@ def test_statements_do_what_they_do_in_duckdb(
         assert run(ours) == run(plain)
 
 
-def test_a_frame_is_joined_to_the_rows_that_change(ours: Connection) -> None:
+def test_dml_can_join_a_frame(ours: Connection) -> None:
     df = ARROW  # noqa: F841
     update = "UPDATE items SET name = df.name FROM df WHERE df.id = items.id"
     assert ours.execute(update).rowcount == 2
@@ -171,7 +169,7 @@ def test_a_failed_transaction_leaves_no_frame_behind(ours: Connection) -> None:
         ours.execute("FROM df")
 
 
-def test_a_transaction_that_only_reads_reads_frames(ours: Connection) -> None:
+def test_a_read_only_transaction_reads_frames(ours: Connection) -> None:
     df = ARROW  # noqa: F841
     ours.execute("BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY")
     for _ in range(2):
@@ -179,7 +177,7 @@ def test_a_transaction_that_only_reads_reads_frames(ours: Connection) -> None:
     ours.commit()
 
 
-def test_one_text_is_planned_for_the_frame_that_it_has(ours: Connection) -> None:
+def test_the_same_sql_is_replanned_for_each_frame(ours: Connection) -> None:
     query = "SELECT * FROM items NATURAL JOIN df ORDER BY ALL"
     with closing(ours.duplicate()) as other:
         for connection, df, expected in (  # noqa: B007
@@ -190,7 +188,7 @@ def test_one_text_is_planned_for_the_frame_that_it_has(ours: Connection) -> None
             assert connection.execute(query).fetchall() == expected
 
 
-def test_tables_go_before_variables_and_registered_frames_before_both(ours: Connection) -> None:
+def test_lookup_order_is_registered_frames_then_tables_then_variables(ours: Connection) -> None:
     items = ARROW.slice(2)
     assert ours.execute("SELECT count(*) FROM items").fetchall() == [(3,)]
     ours.register("Items", ARROW)
@@ -203,7 +201,7 @@ def test_tables_go_before_variables_and_registered_frames_before_both(ours: Conn
         ours.register("items", {"id": [1]})
 
 
-def test_a_table_can_be_made_of_the_frame_of_its_name(ours: Connection) -> None:
+def test_a_table_can_be_created_from_a_frame_of_the_same_name(ours: Connection) -> None:
     made = ARROW  # noqa: F841
     ours.execute("CREATE TABLE made AS SELECT id, made.name FROM made JOIN items USING (id) WHERE id < 3")
     assert ours.execute("FROM made").fetchall() == [(2, "x")]
@@ -291,7 +289,7 @@ def test_a_dataset_is_read_only_where_it_is_needed(tmp_path: Path) -> None:
         assert (tmp_path / "out.csv").read_text() == "name,id\nx,2\n,3\n"
 
 
-def test_the_session_lets_go_of_a_frame() -> None:
+def test_the_session_releases_a_frame() -> None:
     with duckraft.connect() as connection:
         df = ARROW.to_pandas()
         watched = weakref.ref(df)
@@ -304,7 +302,7 @@ def test_the_session_lets_go_of_a_frame() -> None:
         assert not connection.session.context.temporaries.has_state
 
 
-def test_the_log_has_the_rows(tmp_path: Path) -> None:
+def test_the_wal_contains_the_rows_of_a_frame(tmp_path: Path) -> None:
     df = ARROW  # noqa: F841
     with duckraft.connect(tmp_path / "open", shards=2) as connection:
         connection.execute(f"CREATE TABLE {ITEMS} SHARD BY HASH (id); {FILL}; CHECKPOINT")

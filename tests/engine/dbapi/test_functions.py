@@ -1,4 +1,4 @@
-"""Functions of Python in SQL."""
+"""SQL can call Python user-defined functions (UDFs)."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ def twice(number: int) -> int:
 
 
 @pytest.mark.slow
-def test_what_a_function_has_written_is_there_after_a_crash_without_it(tmp_path: Path) -> None:
+def test_crash_recovery_does_not_need_the_udf(tmp_path: Path) -> None:
     with duckraft.connect(tmp_path / "db", shards=2) as connection:
         connection.create_function("twice", twice)
         connection.execute("CREATE TABLE t (k BIGINT PRIMARY KEY, v BIGINT)")
@@ -31,7 +31,7 @@ def test_what_a_function_has_written_is_there_after_a_crash_without_it(tmp_path:
         assert connection.table("t").order("k").fetchall() == [(0, 0), (1, 4), (3, 6)]
 
 
-def test_neither_tables_nor_other_sessions_know_it() -> None:
+def test_a_udf_is_invisible_to_tables_and_other_sessions() -> None:
     with duckraft.connect() as connection, connection.duplicate() as other:
         connection.create_function("twice", twice)
         with pytest.raises(duckraft.CatalogException):
@@ -43,7 +43,7 @@ def test_neither_tables_nor_other_sessions_know_it() -> None:
         assert connection.sql("SELECT twice(1)").fetchall() == [(2,)]
 
 
-def test_what_goes_wrong_is_told() -> None:
+def test_udf_errors_are_reported() -> None:
     with duckraft.connect() as connection:
         connection.create_function("inverse", lambda n: 1 / n, ["BIGINT"], "DOUBLE")
         with pytest.raises(duckraft.Error, match="ZeroDivisionError"):
@@ -54,7 +54,7 @@ def test_what_goes_wrong_is_told() -> None:
             connection.remove_function("other")
 
 
-def test_a_server_has_none() -> None:
+def test_udfs_are_unsupported_on_a_server() -> None:
     with (
         Database.open() as database,
         serving(database, LinesConnection) as server,
@@ -64,7 +64,7 @@ def test_a_server_has_none() -> None:
         connection.create_function("twice", twice)
 
 
-def test_no_lasting_definition_calls_it() -> None:
+def test_persistent_ddl_cannot_call_a_udf() -> None:
     with duckraft.connect() as connection:
         connection.create_function("twice", twice)
         for definition in (
@@ -81,7 +81,7 @@ def test_no_lasting_definition_calls_it() -> None:
 
 
 @pytest.mark.parametrize("sql", ["SELECT noted(a), INTERVAL '1 month' FROM t", "FROM v", "EXECUTE p"])
-def test_one_with_side_effects_is_called_once_for_a_row(sql: str) -> None:
+def test_a_udf_with_side_effects_is_called_once_per_row(sql: str) -> None:
     calls: list[int] = []
 
     def noted(number: int) -> int:

@@ -1,4 +1,4 @@
-"""The module `duckraft` in the place of the module `duckdb`."""
+"""The `duckraft` module is a drop-in replacement for the `duckdb` module."""
 
 from __future__ import annotations
 
@@ -14,15 +14,17 @@ import duckraft
 
 
 def members_of(theirs: Any) -> list[str]:
-    """Of the module, those that it has when it is imported: what other tests make it load becomes one, too."""
+    """Return the members. A module's are those right after import, since submodules that other tests load would add
+    more.
+    """
     if theirs is not duckdb:
         return dir(theirs)
     command = [sys.executable, "-c", "import duckdb; print(*dir(duckdb))"]
     return subprocess.run(command, capture_output=True, text=True, check=True, timeout=120).stdout.split()
 
 
-def unanswered(theirs: Any, ours: Any) -> list[str]:
-    """The members of the one about which the other has nothing to say."""
+def missing_members(theirs: Any, ours: Any) -> list[str]:
+    """Return the DuckDB members that duckraft neither implements nor reports as unsupported."""
     names = []
     for name in (name for name in members_of(theirs) if not name.startswith("_")):
         try:
@@ -35,12 +37,12 @@ def unanswered(theirs: Any, ours: Any) -> list[str]:
     return names
 
 
-def test_every_member_of_duckdb_is_there_or_says_that_it_is_not() -> None:
+def test_every_duckdb_member_exists_or_is_reported_as_unsupported() -> None:
     with duckraft.connect() as connection:
-        assert unanswered(duckdb, duckraft) == []
-        assert unanswered(duckdb.DuckDBPyConnection, connection) == []
-        assert unanswered(duckdb.DuckDBPyRelation, connection.sql("SELECT 1")) == []
-        assert unanswered(duckdb.Expression, duckraft.col("a")) == []
+        assert missing_members(duckdb, duckraft) == []
+        assert missing_members(duckdb.DuckDBPyConnection, connection) == []
+        assert missing_members(duckdb.DuckDBPyRelation, connection.sql("SELECT 1")) == []
+        assert missing_members(duckdb.Expression, duckraft.col("a")) == []
     assert not hasattr(duckraft, "no_such_thing")
     assert {"sql", "connect", "CatalogException"} <= set(dir(duckraft))
 

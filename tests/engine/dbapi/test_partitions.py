@@ -1,4 +1,4 @@
-"""Partitions of a database in this process and on a server: together they are the query, as of their moment."""
+"""The partitions of a query, embedded or remote, add up to its result at one snapshot."""
 
 from __future__ import annotations
 
@@ -138,7 +138,7 @@ def state_of(run):
 @pytest.mark.quick_cases(24)
 @pytest.mark.quick
 @pytest.mark.parametrize("sql", QUERIES)
-def test_the_parts_together_are_what_one_duckdb_answers(shared, plain, sql):
+def test_the_union_of_the_partitions_matches_duckdb(shared, plain, sql):
     expected = plain.sql(sql).to_arrow_table()
     with shared.partitions(sql) as parts:
         assert (None if parts[0].shard is None else len(parts)) == QUERIES[sql]
@@ -158,7 +158,7 @@ def test_every_type_comes_as_duckdb_exports_it(connection, plain):
 
 
 @pytest.mark.parametrize("sql", ["FROM t", "FROM t ORDER BY k"])
-def test_what_comes_later_does_not_show(connection, sql):
+def test_later_writes_are_invisible(connection, sql):
     with connection.partitions(sql) as parts:
         before = rows_in(connection.execute(sql).fetch_arrow_table())
         for later in (
@@ -187,7 +187,7 @@ def test_the_query_keeps_its_meaning(connection):
         assert (len(parts), rows_of(parts)) == (4, before)
 
 
-def test_a_frame_of_the_caller(connection):
+def test_a_partitioned_query_can_read_a_frame(connection):
     wanted = pa.table({"k": [3, 4]})  # noqa: F841  (the query names it)
     with connection.partitions("SELECT v FROM t JOIN wanted USING (k)") as parts:
         assert rows_of(parts) == Counter([("v3",), ("v4",)])
@@ -207,7 +207,7 @@ def test_a_connection_is_not_idle_while_others_may_read():
             assert rows_of(parts) == Counter([(1,)])
 
 
-def test_parameters_settings_and_the_search_path_hold_for_the_readers(connection):
+def test_parameters_settings_and_the_search_path_apply_to_the_readers(connection):
     connection.execute("CREATE SCHEMA shop")
     connection.execute("CREATE TABLE shop.t SHARD BY HASH (k) AS SELECT range AS k FROM range(3)")
     connection.execute("SET search_path = 'shop'; SET TimeZone = 'Asia/Tokyo'")
@@ -229,14 +229,14 @@ def test_parameters_settings_and_the_search_path_hold_for_the_readers(connection
         ("CREATE TEMP VIEW v AS SELECT k FROM t WHERE k < 2", "FROM v", [0, 1]),
     ],
 )
-def test_what_no_shard_would_see_is_one_part(connection, before, sql, expected):
+def test_a_query_on_session_local_data_has_one_partition(connection, before, sql, expected):
     connection.execute(before)
     with connection.partitions(sql) as parts:
         assert rows_of(parts) == Counter((one,) for one in expected)
         assert [part.shard for part in parts] == [None]
 
 
-def test_a_transaction_keeps_its_own_moment_and_one_without_any_has_all_parts(connection):
+def test_partitions_use_the_transactions_snapshot_if_it_has_one(connection):
     connection.execute("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT count(*) FROM t")
     with connection.duplicate() as other:
         other.execute("DELETE FROM t WHERE k >= 100")
@@ -247,7 +247,7 @@ def test_a_transaction_keeps_its_own_moment_and_one_without_any_has_all_parts(co
     assert (len(parts), rows_of(parts).total()) == (4, 100)
 
 
-def test_no_part_shows_half_of_a_transaction(connection):
+def test_no_partition_sees_a_partial_transaction(connection):
     connection.execute("CREATE TABLE a SHARD BY HASH (id) AS SELECT range AS id, 0 AS balance FROM range(20)")
     over = threading.Event()
 
@@ -269,7 +269,7 @@ def test_no_part_shows_half_of_a_transaction(connection):
         thread.join()
 
 
-def test_other_processes_read_them(shared):
+def test_other_processes_can_read_partitions(shared):
     with (
         shared.partitions("FROM t") as parts,
         ProcessPoolExecutor(1, multiprocessing.get_context("spawn")) as pool,
@@ -284,12 +284,12 @@ def test_readers_that_stop_early_cost_no_snapshot(connection):
     connection.execute("CREATE TABLE big SHARD BY HASH (k) SHARDS 1 AS SELECT range AS k FROM range(600000)")
     with connection.partitions("FROM big") as [part]:
         for _ in range(2 * snapshots.COPIES):
-            assert patiently(lambda: next(part.batches())).num_rows
-        assert patiently(part.to_arrow_table).num_rows == 600000
+            assert retry_while_in_use(lambda: next(part.batches())).num_rows
+        assert retry_while_in_use(part.to_arrow_table).num_rows == 600000
 
 
-def patiently(read):
-    """A server may not have noticed yet that the readers before have gone."""
+def retry_while_in_use(read):
+    """Retry a read until the server has noticed that earlier readers have disconnected."""
     while True:
         try:
             return read()
@@ -306,7 +306,7 @@ def test_a_snapshot_that_errors_have_ended_is_never_replaced_by_a_newer_one(conn
     assert states == ["22P02"] * snapshots.COPIES + ["55000"]
 
 
-def test_they_end_with_their_connection_but_not_with_the_last_mention_of_it():
+def test_partitions_end_when_their_connection_is_closed_not_when_it_is_unreferenced():
     with Database.open() as database, serving(database, LinesConnection) as running:
         connection = duckraft.connect(f"duckraft://127.0.0.1:{running.port}")
         connection.execute("CREATE TABLE t SHARD BY HASH (k) SHARDS 1 AS SELECT 1 AS k")
@@ -327,7 +327,7 @@ def test_closing_leaves_no_file(tmp_path):
         assert not list(tmp_path.glob("**/partitions-*"))
 
 
-def test_a_session_has_only_so_many(connection, monkeypatch):
+def test_open_partitions_are_limited_per_session(connection, monkeypatch):
     monkeypatch.setattr(registry, "MAX_OPEN", 2)
     first, _ = connection.partitions("FROM t"), connection.partitions("FROM t")
     assert state_of(lambda: connection.partitions("FROM t")) == "53400"
@@ -336,7 +336,7 @@ def test_a_session_has_only_so_many(connection, monkeypatch):
 
 
 @pytest.mark.quick
-def test_mistakes_are_told_as_of_the_query(shared):
+def test_errors_refer_to_the_users_query(shared):
     with pytest.raises(duckraft.ProgrammingError) as caught:
         shared.partitions("SELECT kk FROM t")
     assert (caught.value.sqlstate, caught.value.position) == ("42703", 8)
@@ -365,11 +365,11 @@ def test_mistakes_are_told_as_of_the_query(shared):
         ("PARTITIONS WRITE 'x'", "55000"),
     ],
 )
-def test_statements_that_no_program_of_ours_sends(shared, sql, state):
+def test_invalid_partition_statements_are_rejected(shared, sql, state):
     assert state_of(lambda: shared.execute(sql)) == state
 
 
-def test_only_who_may_read_gets_parts_and_nobody_else_reads_them():
+def test_creating_and_reading_partitions_requires_authorization():
     with Database.open() as database, serving(database, LinesConnection) as running:
         with database.session() as session:
             for sql in (

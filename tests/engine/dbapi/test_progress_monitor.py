@@ -1,4 +1,4 @@
-"""The line of progress, and Ctrl-C."""
+"""A long call shows a progress line, and Ctrl-C cancels it."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from duckraft.engine.dbapi.progress_monitor import ProgressMonitor
 
 
 class Screen(io.StringIO):
-    """Tells when something was shown."""
+    """This fake terminal signals when it is written to."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -42,7 +42,7 @@ def test_a_long_call_shows_a_line_and_wipes_it(
     assert (wiped, rest) == (" " * len(line), "")
 
 
-def test_a_program_is_shown_nothing() -> None:
+def test_a_noninteractive_program_shows_no_progress() -> None:
     with duckraft.connect() as connection:
         assert (connection.shows_progress, connection.query_progress()) == (False, -1)
 
@@ -70,7 +70,7 @@ except KeyboardInterrupt:
 
 
 @pytest.mark.slow
-def test_ctrl_c_cancels_the_statement_and_leaves_the_connection_whole() -> None:
+def test_ctrl_c_cancels_the_statement_and_leaves_the_connection_usable() -> None:
     root = Path(duckraft.__file__).parent.parent
     ended = subprocess.run(
         [sys.executable, "-c", INTERRUPTED], cwd=root, capture_output=True, text=True, timeout=120

@@ -1,4 +1,4 @@
-"""Relations that a connection knows by a name."""
+"""Relations can be registered with a connection by name."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ def con(request: pytest.FixtureRequest) -> Iterator[Connection]:
 
 
 @pytest.mark.slow
-def test_a_table_that_is_hidden_is_not_changed(con: Connection) -> None:
+def test_a_shadowed_table_is_not_modified(con: Connection) -> None:
     con.register("u", con.sql("SELECT 77 AS a"))
     for sql in (
         *(
@@ -52,7 +52,7 @@ def test_a_table_that_is_hidden_is_not_changed(con: Connection) -> None:
 
 
 @pytest.mark.slow
-def test_a_table_can_be_made_of_one_by_its_name(con: Connection) -> None:
+def test_a_table_can_be_created_from_a_registered_relation_of_the_same_name(con: Connection) -> None:
     con.register("v", con.sql("SELECT 77 AS a"))
     with pytest.raises(duckraft.CatalogException, match="already exists"):
         con.execute("CREATE TEMP TABLE v (a INTEGER)")
@@ -68,7 +68,7 @@ def test_a_view_over_a_frame_hides_no_table(con: Connection, replace: bool) -> N
     assert con.execute("FROM u").fetchall() == [(1,)]
 
 
-def test_a_view_over_a_frame_is_replaced_and_dropped_as_any(con: Connection) -> None:
+def test_a_view_over_a_frame_can_be_replaced_and_dropped(con: Connection) -> None:
     con.from_df(FRAME).create_view("v", replace=False)
     with pytest.raises(duckraft.CatalogException, match="already exists"):
         con.from_df(FRAME).create_view("v", replace=False)

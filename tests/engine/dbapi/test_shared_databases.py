@@ -1,4 +1,4 @@
-"""Connections of one process that share a database."""
+"""Connections in one process share a database."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ def test_a_directory_is_one_database_until_its_last_connection_is_closed(tmp_pat
     assert not is_open(tmp_path / "shop")
 
 
-def test_a_name_in_memory_is_forgotten_with_its_last_connection() -> None:
+def test_a_named_in_memory_database_ends_with_its_last_connection() -> None:
     with duckraft.connect(":memory:a") as one, duckraft.connect(":memory:a") as two:
         one.execute("CREATE TABLE t AS SELECT 1")
         assert len(two.table("t")) == 1
@@ -76,7 +76,7 @@ def test_threads_connect_and_close_at_once(tmp_path: Path) -> None:
         assert len(connection.table("t")) == 12
 
 
-def test_garbage_gives_up_its_transaction_and_its_database(tmp_path: Path) -> None:
+def test_a_garbage_collected_connection_releases_its_transaction_and_database(tmp_path: Path) -> None:
     kept = duckraft.connect(tmp_path, shards=1)
     kept.execute("CREATE TABLE t (k INTEGER PRIMARY KEY)")
     duckraft.connect(tmp_path).execute("BEGIN; INSERT INTO t VALUES (1)")
@@ -87,7 +87,7 @@ def test_garbage_gives_up_its_transaction_and_its_database(tmp_path: Path) -> No
     assert not is_open(tmp_path)
 
 
-def test_what_a_program_has_got_outlives_its_connection(tmp_path: Path) -> None:
+def test_readers_and_database_handles_outlive_their_connection(tmp_path: Path) -> None:
     reader = duckraft.connect(tmp_path).execute("FROM range(300_000)").fetch_record_batch()
     gc.collect()
     assert is_open(tmp_path)
@@ -102,7 +102,7 @@ def test_what_a_program_has_got_outlives_its_connection(tmp_path: Path) -> None:
 
 
 @pytest.mark.quick
-def test_a_directory_that_was_removed_is_made_again(tmp_path: Path) -> None:
+def test_a_removed_directory_is_recreated(tmp_path: Path) -> None:
     with duckraft.connect(tmp_path / "db", shards=1) as old:
         shutil.rmtree(tmp_path / "db")
         with duckraft.connect(tmp_path / "db", shards=2) as new:
@@ -110,13 +110,13 @@ def test_a_directory_that_was_removed_is_made_again(tmp_path: Path) -> None:
 
 
 @pytest.mark.quick
-def test_nothing_is_made_to_be_read_only(tmp_path: Path) -> None:
+def test_read_only_mode_does_not_create_a_database(tmp_path: Path) -> None:
     with pytest.raises(duckraft.IOException, match="read-only: the database does not exist"):
         duckraft.connect(tmp_path / "typo", config={"access_mode": "READ_ONLY"})
     assert list(tmp_path.iterdir()) == []
 
 
-def test_a_program_may_end_while_garbage_is_closed(tmp_path: Path) -> None:
+def test_a_program_may_exit_while_a_collected_connection_is_closing(tmp_path: Path) -> None:
     program = (
         "import duckraft, sys; kept = duckraft.connect(':memory:x'); duckraft.sql('SELECT 1').fetchall();"
         "duckraft.connect(sys.argv[1]).execute('CREATE TABLE t AS SELECT 7')"

@@ -1,4 +1,4 @@
-"""Sinks of a database in this process and on a server: the rows of the receipts, all of them or none."""
+"""A sink, embedded or remote, commits the rows of its receipts atomically."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ def state_of(run):
     return caught.value.sqlstate
 
 
-def test_many_write_at_once_and_nothing_shows_before_the_commit(connection):
+def test_concurrent_writes_are_invisible_until_commit(connection):
     pieces = [keys(*range(start, start + 1000)) for start in range(0, 8000, 1000)]
     with (
         connection.sink("t") as sink,
@@ -56,7 +56,7 @@ def test_many_write_at_once_and_nothing_shows_before_the_commit(connection):
     assert rows(connection) == [(k, "none") for k in range(8000)]
 
 
-def test_a_task_that_ran_twice_or_broke_off_counts_once(connection):
+def test_a_retried_or_interrupted_task_counts_once(connection):
     def breaking():
         yield from keys(7, 8).to_batches()
         raise OSError("the worker's disk")
@@ -86,7 +86,7 @@ def test_rows_of_any_kind_and_of_different_columns(connection):
     assert rows(connection) == [(1, "one"), (2, None), (3, "none"), (4, "none"), (5, "five"), (6, "six")]
 
 
-def test_values_arrive_as_they_were(connection):
+def test_values_round_trip(connection):
     connection.execute(
         "CREATE TABLE w (k UUID, b BOOLEAN, d DECIMAL(30, 2), at_ TIMESTAMPTZ, l INTEGER[], s STRUCT(x BLOB))"
     )
@@ -99,7 +99,7 @@ def test_values_arrive_as_they_were(connection):
 
 
 @pytest.mark.parametrize("bad", [keys(1), pa.table({"k": ["many"]})], ids=["a duplicate", "another schema"])
-def test_one_bad_row_keeps_all_out_and_the_sink_open(connection, bad):
+def test_one_bad_row_fails_the_commit_and_leaves_the_sink_open(connection, bad):
     with connection.sink("t") as sink:
         good = sink.write(keys(*range(100)))
         assert state_of(lambda: sink.commit([good, sink.write(bad)])) in ("23505", "22P02")
@@ -115,7 +115,7 @@ def test_conflicts(connection, on_conflict, kept):
     assert rows(connection) == [(1, kept), (2, "new")]
 
 
-def test_it_is_part_of_the_transaction(connection):
+def test_a_sink_joins_the_open_transaction(connection):
     connection.execute("INSERT INTO t VALUES (1, 'old')")
     for end, expected in ((connection.rollback, [(1, "old")]), (connection.commit, [(2, "none")])):
         with connection.sink("t") as sink:
@@ -132,7 +132,7 @@ def test_it_is_part_of_the_transaction(connection):
 
 
 @pytest.mark.quick
-def test_a_block_that_forgets_the_commit_says_so(connection):
+def test_leaving_the_block_without_a_commit_is_reported(connection):
     with pytest.raises(duckraft.ProgrammingError, match="not committed"), connection.sink("t") as sink:
         receipt = sink.write(keys(1))
     assert state_of(lambda: sink.write(keys(2))) == "55000"
@@ -141,7 +141,7 @@ def test_a_block_that_forgets_the_commit_says_so(connection):
 
 
 @pytest.mark.quick
-def test_it_is_committed_once_and_only_with_its_own_receipts(connection):
+def test_a_sink_commits_once_and_only_with_its_own_receipts(connection):
     with connection.sink("t") as sink, connection.sink("t") as other:
         own, foreign = sink.write(keys(1)), other.write(keys(2))
         other.close()
@@ -156,7 +156,7 @@ def test_it_is_committed_once_and_only_with_its_own_receipts(connection):
 
 
 @pytest.mark.quick
-def test_mistakes_are_told_before_any_work(connection):
+def test_errors_are_reported_before_any_work(connection):
     assert state_of(lambda: connection.sink("nowhere")) == "42P01"
     assert state_of(lambda: connection.sink("t (k) VALUES (1); --")) == "42602"
     assert state_of(lambda: connection.sink("t", on_conflict="merge")) == "22023"
@@ -180,7 +180,7 @@ def test_a_temporary_table_of_the_same_name_gets_no_rows(connection):
     assert rows(connection) == [(1, "none")]
 
 
-def test_it_is_closed_in_a_transaction_that_has_failed(connection):
+def test_a_sink_can_be_closed_in_an_aborted_transaction(connection):
     sink = connection.sink("t")
     connection.begin()
     assert state_of(lambda: sink.commit([sink.write(keys(1, 1))])) == "23505"

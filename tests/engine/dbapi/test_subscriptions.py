@@ -1,4 +1,4 @@
-"""Subscriptions at a server: from Python, which connects again by itself, and in the shell."""
+"""Remote subscriptions work in the shell and from Python, which reconnects automatically."""
 
 from __future__ import annotations
 
@@ -37,14 +37,14 @@ def next_changes(subscription):
     return next(changes for one in subscription if (changes := [change_tuple(change) for change in one]))
 
 
-def wait_until_tidy(own):
+def wait_for_cleanup(own):
     ends_s = time.monotonic() + PATIENCE_S
     while copies(own):
         assert time.monotonic() < ends_s
         time.sleep(0.02)
 
 
-def test_a_server_that_stops_in_the_middle_of_a_transaction_costs_and_repeats_nothing(own):
+def test_a_server_stop_mid_transaction_loses_and_duplicates_nothing(own):
     # More than the sockets hold.
     run(own, f"INSERT INTO t SELECT range // 2, repeat('x', 1000) FROM range({ROWS})")
     with serving(own.database, LinesConnection, limits=Limits(drain_timeout_s=10 * PATIENCE_S)) as first:
@@ -60,11 +60,11 @@ def test_a_server_that_stops_in_the_middle_of_a_transaction_costs_and_repeats_no
         assert sorted(ids) == [number // 2 for number in range(ROWS)]
         assert subscription.position == snapshot.position
         assert next_changes(subscription) == [("insert", (-1, "later"))]
-    wait_until_tidy(own)
+    wait_for_cleanup(own)
 
 
 @pytest.mark.quick
-def test_kill_ends_a_subscription_for_good_and_so_does_a_server_that_stays_away(own):
+def test_kill_or_a_long_outage_ends_a_subscription_permanently(own):
     with serving(own.database, LinesConnection) as server, duckraft.connect(url_of(server)) as connection:
         killed, left = connection.subscribe("t"), connection.subscribe("main.t", patience_s=0.1)
         running = "SELECT session FROM duckraft.sessions WHERE statement = ?"
@@ -76,11 +76,11 @@ def test_kill_ends_a_subscription_for_good_and_so_does_a_server_that_stays_away(
         server.stop()
         with pytest.raises(duckraft.OperationalError):
             next_changes(left)
-    wait_until_tidy(own)
+    wait_for_cleanup(own)
 
 
 @pytest.mark.parametrize("is_remote", [False, True])
-def test_another_thread_may_close_it(own, is_remote):
+def test_another_thread_may_close_a_subscription(own, is_remote):
     with serving(own.database, LinesConnection) as server, duckraft.connect(url_of(server)) as remote:
         subscription = (remote if is_remote else own).subscribe("t")
         run(own, "INSERT INTO t VALUES (1, 'a')")
@@ -89,7 +89,7 @@ def test_another_thread_may_close_it(own, is_remote):
             rest = pool.submit(lambda: [change for one in subscription for change in one])
             subscription.close()
             assert rest.result(PATIENCE_S) == []
-        wait_until_tidy(own)
+        wait_for_cleanup(own)
 
 
 def test_the_next_statement_of_a_connection_ends_its_subscribe(own):
@@ -114,4 +114,4 @@ def test_the_shell_prints_rows_as_they_come_until_ctrl_c(own):
                 assert shell.wait(PATIENCE_S) == 128 + signal.SIGINT
             finally:
                 shell.kill()
-        wait_until_tidy(own)
+        wait_for_cleanup(own)

@@ -34,7 +34,7 @@ def warm(session):
     return session
 
 
-def tried(session, sql, *parameters):
+def run_cached(session, sql, *parameters):
     result = session.try_cached(session.prepare(sql), parameters)
     return result and (result.fetchall() or result.tag)
 
@@ -43,38 +43,38 @@ def test_a_transaction_runs_on_cached_plans_without_duckdb(database, monkeypatch
     session = warm(database.session())
     with monkeypatch.context() as patch:
         patch.setattr(duck, "execute", None)
-        assert tried(session, "BEGIN") == "BEGIN"
-        assert tried(session, WRITE, 5, 1) == "UPDATE 1"
-        assert tried(session, READ, 1) == [(5,)]
+        assert run_cached(session, "BEGIN") == "BEGIN"
+        assert run_cached(session, WRITE, 5, 1) == "UPDATE 1"
+        assert run_cached(session, READ, 1) == [(5,)]
     assert database.session().execute("SELECT sum(v) FROM t").fetchall() == [(0,)]
     session.execute("COMMIT")
     assert database.session().execute("SELECT sum(v) FROM t").fetchall() == [(5,)]
 
 
-def test_what_would_wait_commit_or_fail_is_declined_and_has_no_effect(database):
+def test_a_statement_that_would_wait_commit_or_fail_is_declined_without_effect(database):
     session, other = warm(database.session()), database.session()
-    assert tried(session, WRITE, 1, 1) is None  # It would commit.
-    assert tried(session, READ, 5000) is None  # It would ask DuckDB.
+    assert run_cached(session, WRITE, 1, 1) is None  # It would commit.
+    assert run_cached(session, READ, 5000) is None  # It would ask DuckDB.
     other.execute("BEGIN")
     other.execute(WRITE, [1, 1])
     session.execute("BEGIN")
-    assert tried(session, "BEGIN") is None
-    assert tried(session, WRITE, 1, 1) is None
+    assert run_cached(session, "BEGIN") is None
+    assert run_cached(session, WRITE, 1, 1) is None
     other.execute("ROLLBACK")
     session.execute(READ, [1]).fetchall()
-    assert tried(session, WRITE, 100, 1) is None
-    assert tried(session, WRITE, 1) is None
-    assert tried(session, READ, 1) == [(0,)]
+    assert run_cached(session, WRITE, 100, 1) is None
+    assert run_cached(session, WRITE, 1) is None
+    assert run_cached(session, READ, 1) == [(0,)]
     assert session.transaction_state == "open"
     with pytest.raises(Error, match="CHECK"):
         session.execute(WRITE, [100, 1])
-    assert tried(session, READ, 1) is None
+    assert run_cached(session, READ, 1) is None
 
 
 def test_a_cached_write_keeps_ddl_and_other_writers_out(database):
     session, other = warm(database.session()), database.session()
     session.execute("BEGIN")
-    assert tried(session, WRITE, 1, 1) == "UPDATE 1"
+    assert run_cached(session, WRITE, 1, 1) == "UPDATE 1"
     other.execute("SET lock_timeout = '10ms'")
     for sql in ("ALTER TABLE t ADD COLUMN w INT", "DELETE FROM t WHERE k = 1"):
         with pytest.raises(Error, match="lock timeout"):
@@ -95,7 +95,7 @@ def test_a_plan_is_not_used_when_its_text_means_something_else(database, change)
     session = database.session()
     session.execute("CREATE SCHEMA other")
     session.execute("CREATE TABLE other.t AS SELECT 1 AS k, 7 AS v")
-    assert tried(warm(session), READ, 1) == [(0,)]
+    assert run_cached(warm(session), READ, 1) == [(0,)]
     for sql in change.split(";"):
         session.execute(sql)
     assert session.execute(READ, [1]).fetchall() == [(7,)]
@@ -113,12 +113,12 @@ def test_a_snapshot_and_a_read_only_transaction_are_respected(database):
         session.execute(WRITE, [1, 1])
 
 
-def test_a_revoked_privilege_is_missed_at_once(database):
+def test_a_revoke_takes_effect_immediately(database):
     admin = database.session()
     admin.execute("CREATE USER ada PASSWORD 'secret'")
     admin.execute("GRANT SELECT, UPDATE ON t TO ada")
     session = warm(database.session(Client("ada", "lines")))
-    assert tried(session, READ, 1) == [(0,)]
+    assert run_cached(session, READ, 1) == [(0,)]
     admin.execute("REVOKE SELECT ON t FROM ada")
     with pytest.raises(Error, match="permission denied"):
         session.execute(READ, [1])
@@ -129,7 +129,7 @@ def test_a_killed_transaction_takes_no_cached_statement(database):
     session.execute("BEGIN")
     session.execute(WRITE, [1, 1])
     database.session().execute(f"KILL TRANSACTION '{session.transaction.id}'")
-    assert tried(session, WRITE, 1, 1) is None
+    assert run_cached(session, WRITE, 1, 1) is None
     assert database.session().execute(READ, [1]).fetchall() == [(0,)]
 
 
@@ -137,9 +137,9 @@ def test_a_transaction_that_is_idle_after_a_cached_statement_times_out(database)
     session = database.session()
     session.execute("SET idle_in_transaction_session_timeout = '1h'")
     warm(session).execute("BEGIN")
-    assert tried(session, WRITE, 1, 1) == "UPDATE 1"
+    assert run_cached(session, WRITE, 1, 1) == "UPDATE 1"
     session.context.limits.idle_timeout_s = 0.01
-    assert tried(session, READ, 1) == [(1,)]
+    assert run_cached(session, READ, 1) == [(1,)]
     until(lambda: session.transaction_state == "failed")
     with pytest.raises(Error, match="idle_in_transaction"):
         session.execute(READ, [1])
@@ -150,7 +150,7 @@ def test_texts_that_differ_in_their_literals_share_a_plan(database):
     for key in range(4):
         session.execute(f"UPDATE t SET v = {key + 10} WHERE k = {key}")
         session.execute(f"SELECT v FROM t WHERE k = {key}").fetchall()
-    assert [tried(session, f"SELECT v FROM t WHERE k = {key}") for key in (1, 3)] == [[(11,)], [(13,)]]
+    assert [run_cached(session, f"SELECT v FROM t WHERE k = {key}") for key in (1, 3)] == [[(11,)], [(13,)]]
 
 
 def test_an_outdated_translation_does_not_borrow_the_plan_of_its_shape(database):

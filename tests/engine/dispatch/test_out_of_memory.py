@@ -1,4 +1,4 @@
-"""A statement that runs out of memory beside others is retried, and leaves its session usable."""
+"""A statement that runs out of memory under concurrent load is retried, and leaves its session usable."""
 
 from __future__ import annotations
 
@@ -26,13 +26,13 @@ def session():
         yield session
 
 
-def with_a_rival(session, monkeypatch):
+def with_concurrent_statement(session, monkeypatch):
     rival = SimpleNamespace(is_executing=True)
     monkeypatch.setattr(session.database.gateway.sessions, "statements", lambda: [rival])
 
 
 def outcome(session, sql, tried, only=""):
-    """The SQLSTATE of a statement of which one call runs out of memory, and that call."""
+    """Run a statement in which one call runs out of memory, and return the SQLSTATE and that call."""
     injection = Injection("memory", tried, None, call_filter(is_statement_thread, only))
     with injection.active():
         try:
@@ -45,11 +45,11 @@ def outcome(session, sql, tried, only=""):
 @pytest.mark.parametrize(
     ("has_rival", "before", "expected"), [(True, "", "ok"), (False, "", "53200"), (True, "BEGIN", "53200")]
 )
-def test_only_an_autocommit_statement_with_rivals_is_retried(
+def test_only_an_autocommit_statement_under_concurrent_load_is_retried(
     session, monkeypatch, has_rival, before, expected
 ):
     if has_rival:
-        with_a_rival(session, monkeypatch)
+        with_concurrent_statement(session, monkeypatch)
     session.execute(before)
     assert outcome(session, INSERT, set(), "INSERT INTO duckraft_s")[0] == expected
     session.execute("ROLLBACK" if before else "")

@@ -1,4 +1,4 @@
-"""The stages read a statement once, and are not misled by what stands before it."""
+"""The pipeline stages read a statement once, and skip leading comments and semicolons."""
 
 import pytest
 

@@ -53,7 +53,7 @@ def one_slot(database, monkeypatch):
 
 @contextmanager
 def occupied(database, user="tester"):
-    """Counts one scan of a user as running."""
+    """Count one scan of a user as running."""
     running, gateway = Running(lambda: None), database.gateway
     gateway.admission.admit(running, Scan(gateway.access.identity_of(user), "", 2, Quota()), lambda: True)
     try:

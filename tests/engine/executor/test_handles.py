@@ -1,4 +1,4 @@
-"""No handle gives a stale answer: after any change it does what a statement does that nobody has seen before."""
+"""A statement handle is never stale: after any change, it behaves like an uncached statement."""
 
 from __future__ import annotations
 

@@ -22,7 +22,7 @@ def session(database: Database) -> Session:
     return session
 
 
-def test_it_is_the_last_value_of_this_session(database: Database, session: Session) -> None:
+def test_lastval_is_per_session(database: Database, session: Session) -> None:
     assert error_of(session, LAST).sqlstate == "55000"
     other = database.session()
     for key in (2, 5, 8):  # The later ones take the fast path.
@@ -36,7 +36,7 @@ def test_it_is_the_last_value_of_this_session(database: Database, session: Sessi
     assert rows(session, LAST) == [(11,)]
 
 
-def test_it_fails_instead_of_returning_an_outdated_value(session: Session) -> None:
+def test_lastval_fails_instead_of_returning_a_stale_value(session: Session) -> None:
     session.execute("CREATE VIEW drawing AS SELECT nextval('s')")
     for sql in ("INSERT INTO t (n) SELECT 1", "SELECT nextval('s') + 1", "SELECT * FROM drawing"):
         assert rows(session, "SELECT nextval('s')") == rows(session, LAST)

@@ -22,7 +22,7 @@ TABLE = (
 
 
 def fill(session: Session) -> None:
-    """t: twenty rows by hash of k."""
+    """Create t with twenty rows, hash-sharded on k."""
     for sql in TABLE:
         session.execute(sql)
 
@@ -34,7 +34,7 @@ def database(database_with) -> Database:
 
 @pytest.fixture
 def plain(plain_cursor) -> duckdb.DuckDBPyConnection:
-    """One DuckDB with the same table."""
+    """Provide plain DuckDB with the same table."""
     plain_cursor.execute("DROP TABLE IF EXISTS t")
     for sql in TABLE:
         plain_cursor.execute(sql)
@@ -70,7 +70,7 @@ def plain(plain_cursor) -> duckdb.DuckDBPyConnection:
         ("DELETE FROM t WHERE k >= $1", ["p(10)", "p(18)"]),
     ],
 )
-def test_what_is_executed_gives_what_duckdb_gives(
+def test_execute_matches_duckdb(
     session: Session, plain: duckdb.DuckDBPyConnection, prepared: str, executed: list[str]
 ) -> None:
     session.execute(f"PREPARE p AS {prepared}")
@@ -157,7 +157,7 @@ def test_a_statement_by_key_goes_to_one_shard(session: Session, monkeypatch: pyt
     assert set(asked) == {0, 1, 2}
 
 
-def test_a_change_of_definitions_is_seen(session: Session) -> None:
+def test_a_prepared_statement_sees_schema_changes(session: Session) -> None:
     session.execute("PREPARE p AS SELECT * FROM t WHERE k = $1")
     assert rows(session, "EXECUTE p(1)") == [(1, "v1")]
     session.execute("ALTER TABLE t ADD COLUMN w INTEGER DEFAULT 5")
@@ -172,7 +172,7 @@ def test_a_name_prepared_again_means_the_new_statement(session: Session) -> None
     assert rows(session, "EXECUTE p") == [(2,)]
 
 
-def test_deallocate_forgets(session: Session) -> None:
+def test_deallocate_removes_the_statement(session: Session) -> None:
     for sql in ("PREPARE p AS SELECT 1", "PREPARE q AS SELECT 1", "PREPARE r AS SELECT 1"):
         session.execute(sql)
     session.execute("DEALLOCATE p")
@@ -195,13 +195,13 @@ def test_copy_to_and_from_files(session: Session, tmp_path: Path) -> None:
     assert rows(session, "SELECT min(k) FROM t") == [(15,)]
 
 
-def test_another_session_does_not_know_them(database: Database, session: Session) -> None:
+def test_prepared_statements_are_private_to_their_session(database: Database, session: Session) -> None:
     session.execute("PREPARE p AS SELECT 1")
     with pytest.raises(Error, match="does not exist"):
         database.session().execute("EXECUTE p")
 
 
-def test_explain_of_execute_tells_of_the_statement_with_its_values(session: Session) -> None:
+def test_explain_execute_shows_the_statement_with_its_values(session: Session) -> None:
     session.execute("PREPARE p AS SELECT v FROM t WHERE k = $1")
     session.execute("PREPARE q AS UPDATE t SET v = $1 WHERE k = $2")
     assert rows(session, "EXPLAIN EXECUTE p(7)")[0][0].startswith("Route")
@@ -212,13 +212,13 @@ def test_explain_of_execute_tells_of_the_statement_with_its_values(session: Sess
 
 
 @pytest.mark.parametrize("argument", ["DATE 'infinity'", "[1, 2]", "NULL::DATE", "3"])
-def test_columns_are_called_as_in_the_prepared_text(session: Session, argument: str) -> None:
+def test_columns_are_named_as_in_the_prepared_text(session: Session, argument: str) -> None:
     session.execute("PREPARE named AS SELECT $1, k + 1, $1 AS a, typeof($2) FROM t WHERE k = 7")
     columns = session.execute(f"EXECUTE named({argument}, 1)").columns
     assert [column.name for column in columns] == ["$1", "(k + 1)", "a", "typeof($2)"]
 
 
-def test_columns_are_called_so_where_the_type_of_a_value_matters(session: Session) -> None:
+def test_column_names_are_kept_when_parameter_types_matter(session: Session) -> None:
     session.execute("PREPARE typed AS SELECT year($1), k FROM t WHERE k = 7")
     columns = session.execute("EXECUTE typed(DATE '-infinity')").columns
     assert [column.name for column in columns] == ['"year"($1)', "k"]
@@ -232,7 +232,7 @@ def test_columns_are_called_so_where_the_type_of_a_value_matters(session: Sessio
         "UPDATE own SET a = 7 WHERE a + 7 IN (SELECT k FROM t WHERE k = $1)",
     ],
 )
-def test_a_change_of_a_temporary_table_may_read_sharded_ones(session: Session, change: str) -> None:
+def test_a_write_of_a_temporary_table_may_read_sharded_ones(session: Session, change: str) -> None:
     session.execute("CREATE OR REPLACE TEMP TABLE own AS SELECT 0 AS a")
     session.execute(f"PREPARE changing AS {change}")
     assert session.execute("EXECUTE changing(7)").rowcount == 1

@@ -1,4 +1,4 @@
-"""What other sessions see of a transaction that has changed definitions: nothing, until it has committed."""
+"""A transaction's DDL is invisible to other sessions until it commits."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ TOTAL = "SELECT sum(v) FROM t"
 
 @pytest.fixture
 def other(database: Database, session: Session) -> Session:
-    """A second session, which does not wait long."""
+    """Provide a second session with a short lock timeout."""
     run(
         session,
         "CREATE TABLE t (id INTEGER PRIMARY KEY, v INTEGER)",
@@ -36,7 +36,7 @@ def is_waiting(database: Database) -> bool:
     return any(not lock.granted for lock in database.gateway.transactions.locks.snapshot())
 
 
-def test_what_is_new_is_not_there_for_others(session: Session, other: Session) -> None:
+def test_new_objects_are_invisible_to_other_sessions(session: Session, other: Session) -> None:
     run(session, "BEGIN", "CREATE TABLE fresh AS FROM t", "CREATE VIEW v AS FROM t")
     assert [error_of(other, f"FROM {name}").sqlstate for name in ("fresh", "main.v")] == ["42P01"] * 2
     assert rows(other, "WITH fresh AS (SELECT 1 AS v) SELECT fresh.v, 'fresh' FROM fresh, t LIMIT 1") == [
@@ -46,7 +46,7 @@ def test_what_is_new_is_not_there_for_others(session: Session, other: Session) -
     assert rows(other, "SELECT count(*) FROM fresh, v") == [(9,)]
 
 
-def test_only_readers_of_what_has_changed_wait(session: Session, other: Session) -> None:
+def test_only_readers_of_altered_objects_wait(session: Session, other: Session) -> None:
     point = "SELECT v FROM t WHERE id = 1"
     run(other, point, point, "CREATE TEMP VIEW mine AS FROM t", "PREPARE p AS FROM t")
     run(other, "ATTACH ':memory:' AS side", "CREATE VIEW side.v AS FROM memory.t", "SET VARIABLE n = 't'")
@@ -65,7 +65,7 @@ def test_only_readers_of_what_has_changed_wait(session: Session, other: Session)
 
 
 @pytest.mark.parametrize(("end", "total"), [("COMMIT", 60), ("ROLLBACK", 6)])
-def test_they_go_on_with_what_it_has_left(
+def test_waiters_resume_after_commit_or_rollback(
     database: Database, session: Session, other: Session, end: str, total: int
 ) -> None:
     run(session, "BEGIN", "ALTER TABLE t ALTER v TYPE BIGINT USING v * 10")
@@ -80,7 +80,7 @@ def test_they_go_on_with_what_it_has_left(
 
 
 @pytest.mark.parametrize("ends", [False, True])
-def test_a_query_that_is_overtaken_begins_again(
+def test_a_query_that_races_with_ddl_restarts(
     session: Session, other: Session, monkeypatch: pytest.MonkeyPatch, ends: bool
 ) -> None:
     general_path = execution._general_path
@@ -96,7 +96,7 @@ def test_a_query_that_is_overtaken_begins_again(
     assert rows(other, TOTAL) == [(6,)] if ends else error_of(other, TOTAL).sqlstate == "55P03"
 
 
-def test_a_definition_waits_for_who_has_written(database: Database, session: Session, other: Session) -> None:
+def test_ddl_waits_for_writers(database: Database, session: Session, other: Session) -> None:
     run(session, "BEGIN", "INSERT INTO u VALUES (1)")
     with BackgroundSession(database, "BEGIN", "ALTER TABLE u ADD x INTEGER", "COMMIT", "FROM u") as defining:
         until(lambda: is_waiting(database))
@@ -126,7 +126,7 @@ def test_repeatable_read_never_sees_what_others_have_committed_since(
 
 
 @pytest.mark.quick
-def test_repeatable_read_goes_back_to_savepoints(session: Session, other: Session) -> None:
+def test_repeatable_read_rolls_back_to_savepoints(session: Session, other: Session) -> None:
     run(session, "BEGIN ISOLATION LEVEL REPEATABLE READ", "INSERT INTO u VALUES (1)", "SAVEPOINT s", TOTAL)
     run(other, "UPDATE t SET v = v + 1")
     run(session, "ROLLBACK TO s")
@@ -136,7 +136,9 @@ def test_repeatable_read_goes_back_to_savepoints(session: Session, other: Sessio
     assert error_of(session, TOTAL).sqlstate == "40001"
 
 
-def test_others_change_what_it_has_left_alone(database: Database, session: Session, other: Session) -> None:
+def test_other_sessions_can_write_to_unaffected_tables(
+    database: Database, session: Session, other: Session
+) -> None:
     run(session, "CREATE TABLE child (t INTEGER REFERENCES t)", "CREATE TABLE grand (id INTEGER PRIMARY KEY)")
     run(session, "BEGIN", "ALTER TABLE child DROP CONSTRAINT child_t_fkey", "CREATE TABLE fresh AS FROM u")
     run(other, "INSERT INTO u VALUES (1)", "BEGIN", "INSERT INTO u VALUES (2)", "COMMIT")
@@ -159,7 +161,7 @@ def test_others_change_what_it_has_left_alone(database: Database, session: Sessi
     assert rows(other, "FROM u UNION ALL FROM v ORDER BY 1") == [(1,), (2,), (3,)]
 
 
-def test_a_change_that_a_definition_has_overtaken_waits_for_its_end(
+def test_a_write_that_races_with_ddl_waits_for_it_to_end(
     database: Database, session: Session, other: Session
 ) -> None:
     run(other, "BEGIN", "UPDATE t SET v = v")
@@ -178,7 +180,7 @@ def test_a_change_that_a_definition_has_overtaken_waits_for_its_end(
 
 
 @pytest.mark.quick
-def test_a_change_that_waits_for_its_rows_gives_way_to_a_definition(
+def test_a_write_waiting_for_its_rows_yields_to_ddl(
     database: Database, session: Session, other: Session
 ) -> None:
     run(session, "BEGIN", "UPDATE t SET v = 0")
@@ -189,7 +191,7 @@ def test_a_change_that_waits_for_its_rows_gives_way_to_a_definition(
     assert rows(other, TOTAL) == [(3,)]
 
 
-def test_what_is_being_undone_stays_closed_while_the_gateway_shows_it(
+def test_an_object_stays_locked_until_its_rollback_is_complete(
     session: Session, other: Session, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     show_change, states = rollback.sync_with_catalog, []
@@ -203,7 +205,7 @@ def test_what_is_being_undone_stays_closed_while_the_gateway_shows_it(
     assert (states, rows(other, "SELECT m()")) == (["55P03"], [(1,)])
 
 
-def test_a_table_is_closed_before_it_is_altered(
+def test_a_table_is_locked_before_it_is_altered(
     session: Session, other: Session, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     define, states = ddl.run, []
@@ -218,7 +220,7 @@ def test_a_table_is_closed_before_it_is_altered(
 
 
 @pytest.mark.quick
-def test_a_query_that_nothing_has_overtaken_keeps_its_rows(
+def test_a_query_without_a_ddl_race_keeps_its_rows(
     session: Session, other: Session, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     general_path = execution._general_path

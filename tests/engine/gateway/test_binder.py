@@ -1,4 +1,4 @@
-"""What the planner is told of functions: those of DuckDB are asked for once, a macro of the user is noticed."""
+"""The binder looks up DuckDB's functions once for the planner, and detects user macros."""
 
 from __future__ import annotations
 

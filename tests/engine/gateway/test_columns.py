@@ -1,4 +1,4 @@
-"""What the shards say of a table's columns."""
+"""Column metadata is read from the shards."""
 
 from __future__ import annotations
 

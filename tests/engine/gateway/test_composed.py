@@ -1,4 +1,4 @@
-"""Positions in composed SQL, brought back to the user's statement."""
+"""Positions in composed SQL are mapped back to the user's statement."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from duckraft.engine.gateway.composed import (
 )
 
 
-def test_positions_in_pieces_of_the_user_are_found_again() -> None:
+def test_positions_map_back_to_the_original_sql() -> None:
     user = "INSERT INTO t SELECT a FROM b"
     composed = ComposedSql((("EXPLAIN INSERT INTO x ", None), (user[14:], 14), ("\n) LIMIT 0", None)))
     made = composed.sql
@@ -30,7 +30,7 @@ def fail(position: int | None) -> None:
     raise ProgrammingError('table "internal" is bad', position=position)
 
 
-def test_errors_are_moved_and_named() -> None:
+def test_errors_get_adjusted_positions_and_names() -> None:
     with pytest.raises(ProgrammingError) as caught, part_of_statement(10):
         fail(3)
     assert caught.value.position == 13

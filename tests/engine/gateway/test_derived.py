@@ -1,4 +1,4 @@
-"""What is derived from a catalog lasts exactly as long as that is current."""
+"""A value derived from a catalog is cached exactly as long as that catalog is current."""
 
 from duckraft.engine.database import Database
 from duckraft.engine.gateway import derived
@@ -33,7 +33,7 @@ def test_a_part_is_found_by_shape_unless_it_was_made_for_an_older_catalog():
         assert part.find(gateway, "SELECT 1, 'a'") is None
 
 
-def test_only_so_many_shapes_are_kept(monkeypatch):
+def test_the_shape_cache_is_bounded(monkeypatch):
     monkeypatch.setattr(derived, "SHAPES_MAX", 2)
     part = ShapePart()
     with Database.open() as database:

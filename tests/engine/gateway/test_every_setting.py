@@ -1,4 +1,4 @@
-"""Every setting and every PRAGMA that DuckDB knows: applied wherever statements run, or refused with a reason."""
+"""Every DuckDB setting and PRAGMA is either applied wherever statements run, or rejected with a reason."""
 
 from __future__ import annotations
 
@@ -66,12 +66,12 @@ REFUSED_PRAGMAS = {"import_database": "58P01"}
 
 @pytest.fixture(autouse=True)
 def table(session: Session) -> None:
-    """t: ten rows by hash."""
+    """Create the hash-sharded table t with ten rows."""
     session.execute("CREATE TABLE t SHARD BY HASH (k) AS SELECT range AS k FROM range(10)")
 
 
 def another_value(name: str, before: object, kind: str) -> str:
-    """A value that the setting does not have."""
+    """Return a value that differs from the setting's current one."""
     if name in VALUES:
         return VALUES[name]
     if kind == "BOOLEAN":
@@ -164,14 +164,14 @@ def test_every_pragma_runs_or_is_refused(session: Session) -> None:
 
 
 @pytest.mark.quick
-def test_each_refusal_has_a_reason_and_a_way(session: Session) -> None:
+def test_each_refusal_has_a_reason_and_a_hint(session: Session) -> None:
     for name in REFUSED:
         error = error_of(session, f"SET {name} = {VALUES[name]}")
         assert error.sqlstate == "0A000"
         assert error.hint
 
 
-def test_without_external_access_tables_are_still_made(tmp_path: Path) -> None:
+def test_tables_can_be_created_without_external_access(tmp_path: Path) -> None:
     (tmp_path / "outside").write_text("secret")
     with Database.open(tmp_path / "data", shards=2, threads=2) as database:
         session = database.session()
@@ -185,7 +185,7 @@ def test_without_external_access_tables_are_still_made(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("name", sorted(SESSION_SETTINGS))
-def test_settings_of_our_own_are_read_like_others(database: Database, session: Session, name: str) -> None:
+def test_duckraft_settings_are_read_like_any_other(database: Database, session: Session, name: str) -> None:
     value = {
         "duckraft_binding": "streamed",
         "duckraft_catalog_version": "any",
@@ -278,7 +278,7 @@ def test_a_timeout_that_is_too_short_for_anything_can_be_lengthened(
 
 @pytest.mark.quick
 @pytest.mark.parametrize(("given", "shown"), [("true", "on"), ("ON", "on"), ("1", "on"), ("off", "off")])
-def test_whether_transactions_only_read_is_a_boolean(session: Session, given: str, shown: str) -> None:
+def test_the_read_only_setting_is_a_boolean(session: Session, given: str, shown: str) -> None:
     session.execute(f"SET default_transaction_read_only = {given}")
     assert rows(session, "SHOW default_transaction_read_only") == [(shown,)]
     assert session.context.connections.transactions.default_read_only is (shown == "on")
@@ -293,7 +293,7 @@ def test_whether_transactions_only_read_is_a_boolean(session: Session, given: st
         ("snapshot", "repeatable read"),
     ],
 )
-def test_the_level_of_new_transactions(session: Session, given: str, shown: str) -> None:
+def test_the_default_isolation_level(session: Session, given: str, shown: str) -> None:
     session.execute(f"SET default_transaction_isolation TO {given}")
     assert rows(session, "SHOW default_transaction_isolation") == [(shown,)]
     assert session.context.settings.default_isolation == shown
@@ -317,7 +317,7 @@ def test_the_level_of_new_transactions(session: Session, given: str, shown: str)
         ("SET VARIABLE duckraft_settings = 1", "42501"),
     ],
 )
-def test_what_cannot_be_set_changes_nothing(session: Session, sql: str, sqlstate: str) -> None:
+def test_a_rejected_set_changes_nothing(session: Session, sql: str, sqlstate: str) -> None:
     assert error_of(session, sql).sqlstate == sqlstate
     assert rows(session, "SHOW statement_timeout") == [("0",)]
     assert session.context.settings.binding == "auto"

@@ -1,4 +1,4 @@
-"""Views and macros mean what they meant when they were made, whatever temporary things a session has."""
+"""Names in views and macros are bound at creation, so a session's temporary objects cannot shadow them."""
 
 from __future__ import annotations
 
@@ -50,7 +50,7 @@ DEFINITIONS = [
 @pytest.mark.slow
 @pytest.mark.internals
 @pytest.mark.parametrize("reopen", [False, True])
-def test_temporary_twins_change_nothing(tmp_path: Path, reopen: bool) -> None:
+def test_temporary_objects_of_the_same_name_change_nothing(tmp_path: Path, reopen: bool) -> None:
     with Database.open(tmp_path, shards=2) as database:
         session = database.session()
         for sql in SETUP:
@@ -74,14 +74,14 @@ def check_with_twins(session: Session) -> None:
 
 @pytest.fixture
 def session(database: Database) -> Session:
-    """A session of a database with the setup."""
+    """Provide a session on a database where the setup has run."""
     session = database.session()
     for sql in SETUP:
         session.execute(sql)
     return session
 
 
-def test_the_text_of_a_view_is_that_of_its_user(session: Session) -> None:
+def test_a_view_shows_its_original_sql(session: Session) -> None:
     session.execute("CREATE VIEW v (a) AS SELECT how || '''s' FROM t")
     text = "CREATE VIEW v (a) AS SELECT (how || '''s') FROM t;"
     assert rows(session, "SELECT sql FROM duckdb_views() WHERE view_name = 'v'") == [(text,)]
@@ -90,7 +90,7 @@ def test_the_text_of_a_view_is_that_of_its_user(session: Session) -> None:
     ]
 
 
-def test_a_view_with_another_name_keeps_its_query(session: Session) -> None:
+def test_a_renamed_view_keeps_its_query(session: Session) -> None:
     session.execute("ALTER VIEW plain RENAME TO renamed")
     session.execute("CREATE VIEW plain AS SELECT 5 AS k FROM t")
     assert rows(session, "SELECT max(k) FROM renamed") == [(2,)]
@@ -102,7 +102,7 @@ def test_a_view_with_another_name_keeps_its_query(session: Session) -> None:
 @pytest.mark.parametrize(
     "what", ["VIEW v AS FROM t", "MACRO m() AS TABLE FROM main.t", "MACRO m() AS (SELECT k FROM plain)"]
 )
-def test_a_lasting_definition_names_no_hidden_relation(session: Session, what: str) -> None:
+def test_persistent_ddl_cannot_name_a_shadowed_relation(session: Session, what: str) -> None:
     for sql in TWINS:
         session.execute(sql)
     assert error_of(session, f"CREATE {what}").sqlstate == "0A000"
@@ -156,7 +156,9 @@ def test_the_text_of_any_view_is_listed(session: Session, name: str, query: str)
 
 @pytest.mark.slow
 @pytest.mark.internals
-def test_no_view_is_lost_for_its_full_names(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_view_still_loads_if_qualifying_its_names_fails(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     with Database.open(tmp_path, shards=2) as database:
         session = database.session()
         for sql in SETUP:
@@ -166,7 +168,7 @@ def test_no_view_is_lost_for_its_full_names(tmp_path: Path, monkeypatch: pytest.
         assert rows(database.session(), "SELECT sum(k) FROM plain") == [(3,)]
 
 
-def test_a_view_finds_what_its_schema_has_first(session: Session) -> None:
+def test_a_view_searches_its_own_schema_first(session: Session) -> None:
     for sql in (
         "SCHEMA s",
         "TABLE s.t AS SELECT 5 AS k",

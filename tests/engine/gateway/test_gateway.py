@@ -1,4 +1,4 @@
-"""Opening and closing a database, and what is said when its files are not right."""
+"""These tests cover opening and closing a database, and the errors for invalid files."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ pytestmark = pytest.mark.slow
 
 @pytest.fixture
 def path(tmp_path: Path) -> Path:
-    """A database of two shards with a table of ten rows, closed."""
+    """Create and close a database with two shards and a table of ten rows."""
     path = tmp_path / "db"
     with Database.open(path, shards=2) as database:
         database.session().execute("CREATE TABLE t SHARD BY HASH (k) AS SELECT range AS k FROM range(10)")
@@ -34,14 +34,14 @@ def path(tmp_path: Path) -> Path:
 
 
 def other_database(path: Path) -> Path:
-    """Another database of the same shape."""
+    """Create another database with the same layout."""
     other = path.with_name("other")
     with Database.open(other, shards=2) as database:
         database.session().execute("CREATE TABLE t (k INT) SHARD BY HASH (k)")
     return other
 
 
-def test_what_was_written_is_there_again(path: Path) -> None:
+def test_writes_survive_a_reopen(path: Path) -> None:
     for count in (10, 11, 12):
         with Database.open(path) as database:
             session = database.session()
@@ -81,7 +81,7 @@ def newer_format(path: Path) -> None:
         (newer_format, CatalogFileError, "catalog.json", "format 99"),
     ],
 )  # fmt: skip
-def test_files_that_are_not_right_are_named(
+def test_the_error_names_an_invalid_file(
     path: Path, damage: Callable[[Path], None], kind: type[Error], named: str, said: str
 ) -> None:
     damage(path)
@@ -139,7 +139,7 @@ def test_impossible_settings_make_no_directory(tmp_path: Path) -> None:
     assert not (tmp_path / "db").exists()
 
 
-def test_a_shard_that_cannot_be_made_is_taken_back(path: Path) -> None:
+def test_failed_shard_creation_is_rolled_back(path: Path) -> None:
     with Database.open(path) as database:
         session = database.session()
         blocked = path / "shards/0003.duckdb"
@@ -154,7 +154,7 @@ def test_a_shard_that_cannot_be_made_is_taken_back(path: Path) -> None:
         assert rows(database.session(), "FROM n") == [(1,)]
 
 
-def test_a_catalog_that_cannot_be_made_leaves_a_directory_that_can_be_used(
+def test_failed_catalog_creation_leaves_a_usable_directory(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     from duckraft.engine.catalog import store

@@ -1,4 +1,4 @@
-"""What a query mentions by name, and where."""
+"""The names that a query mentions are found with their locations."""
 
 from __future__ import annotations
 

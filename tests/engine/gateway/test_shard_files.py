@@ -1,4 +1,4 @@
-"""Shards that are made while statements run."""
+"""Shards can be created while statements run."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ def test_transactions_may_begin_at_each_step_and_stay_open(database: Database, m
         reader.close()
 
 
-def test_no_transaction_finds_a_shard_that_is_taken_back(database: Database, monkeypatch) -> None:
+def test_no_transaction_sees_a_rolled_back_shard(database: Database, monkeypatch) -> None:
     stores, found = database.gateway.transactions.stores, []
 
     def refuse(_catalog: object) -> None:

@@ -1,7 +1,7 @@
-"""Statistics of shards: what they say, and that no row is ever missed because of them.
+"""Shard statistics describe the rows, and pruning by them never misses a row.
 
-The table `events` has four shards by range of `id`, with moments that rise with it, so that a condition on the moment
-leaves few of the shards.
+The table `events` has four shards by range of `id`. Its timestamps increase with `id`, so a filter on the timestamp
+prunes most shards.
 """
 
 from __future__ import annotations
@@ -64,7 +64,7 @@ def test_rows_and_bytes_are_estimated_by_shard(session: Session) -> None:
     assert 20 * 100 <= statistics.bytes(table, 0) <= 40 * 100
 
 
-def test_texts_count_with_their_lengths(session: Session) -> None:
+def test_size_estimates_include_string_lengths(session: Session) -> None:
     for name, length in (("short", 1), ("long", 1000)):
         answer(session, f"CREATE TABLE {name} (id INTEGER, s VARCHAR) SHARD BY HASH (id)")
         answer(session, f"INSERT INTO {name} SELECT i, repeat('x', {length}) FROM range(100) r(i)")
@@ -85,7 +85,7 @@ def test_bounds_are_those_of_the_rows(session: Session) -> None:
 
 
 @pytest.mark.quick
-def test_shards_that_have_no_row_for_a_condition_are_left_out(session: Session) -> None:
+def test_shards_without_matching_rows_are_pruned(session: Session) -> None:
     plan = session.plan("SELECT count(*) FROM events WHERE moment >= '2024-01-10' AND moment < '2024-01-11'")
     assert plan.routes[0].shards == (2,)
     assert plan.tier is Tier.ROUTE
@@ -98,7 +98,7 @@ def test_shards_that_have_no_row_for_a_condition_are_left_out(session: Session) 
     assert shards_read(session, "SELECT * FROM events WHERE n < '500'") == (0,)
 
 
-def test_a_join_reads_the_shards_that_its_conditions_leave(session: Session) -> None:
+def test_a_join_reads_only_unpruned_shards(session: Session) -> None:
     sql = "SELECT count(*) FROM events a LEFT JOIN events b ON b.n = a.n * 4 AND b.n > 3000 WHERE a.n <= 990"
     plan = session.plan(sql)
     assert {route.name: route.shards for route in plan.routes} == {"a": (0,), "b": (3,)}
@@ -158,7 +158,7 @@ def test_a_plan_with_parameters_is_not_kept_for_other_values(session: Session) -
         assert session.execute(sql, [lower, lower + 10]).fetchall() == [(1,)]
 
 
-def test_of_few_shards_none_is_left_out_for_a_parameter(session: Session) -> None:
+def test_parameters_do_not_prune_a_table_with_few_shards(session: Session) -> None:
     assert session.plan("SELECT count(*) FROM events WHERE n < ?", [5]).routes[0].shards == (0, 1, 2, 3)
 
 
@@ -187,7 +187,7 @@ VALUES = {
 CONDITIONS = ("= {}", "< {}", "<= {}", "> {}", ">= {}", "IN ({}, {})", "BETWEEN {} AND {}", "IS NULL")
 
 
-def test_what_is_left_out_has_no_matching_row() -> None:
+def test_a_pruned_shard_has_no_matching_row() -> None:
     random = Random(20)
     names = [declaration.split()[0] for declaration in VALUES]
     with Database.open(shards=6, threads=2) as database, closing(connect_plain()) as plain:
@@ -236,7 +236,7 @@ WRITES = {
 
 
 @pytest.mark.parametrize("sql", WRITES.values(), ids=WRITES)
-def test_rows_that_a_change_puts_outside_the_bounds_are_found(
+def test_rows_that_a_write_puts_outside_the_bounds_are_found(
     sql: str, session: Session, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(tmp_path)
@@ -251,13 +251,13 @@ def test_rows_that_a_change_puts_outside_the_bounds_are_found(
 
 
 @pytest.mark.parametrize("sql", ["DELETE FROM events WHERE n < 500", "TRUNCATE events"])
-def test_rows_that_are_gone_are_not_counted(sql: str, session: Session) -> None:
+def test_deleted_rows_are_not_counted(sql: str, session: Session) -> None:
     assert answer(session, EARLY) == [(50, 0)]
     answer(session, sql)
     assert answer(session, EARLY) == [(0, None)]
 
 
-def test_a_change_that_is_rolled_back_leaves_nothing_wrong(session: Session) -> None:
+def test_statistics_stay_valid_after_a_rollback(session: Session) -> None:
     assert answer(session, LATE) == [(0,)]
     with pytest.raises(Exception, match="99999"):
         answer(session, "UPDATE events SET n = CASE WHEN id = 399 THEN error('99999') ELSE 99999 END")
@@ -265,14 +265,14 @@ def test_a_change_that_is_rolled_back_leaves_nothing_wrong(session: Session) -> 
     assert answer(session, EARLY) == [(50, 0)]
 
 
-def test_a_shard_that_is_being_changed_is_not_left_out(session: Session) -> None:
+def test_a_shard_being_written_is_not_pruned(session: Session) -> None:
     home = table_of(session).placements[1]
     with session.context.gateway.versions.changing([home]):
         assert shards_read(session, EARLY) == (0, 1)
     assert shards_read(session, EARLY) == (0,)
 
 
-def test_bounds_that_were_read_while_a_change_committed_are_not_kept(
+def test_bounds_that_were_read_while_a_write_committed_are_not_kept(
     session: Session, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     statistics, table = session.context.gateway.statistics, table_of(session)
@@ -293,7 +293,7 @@ def test_bounds_that_were_read_while_a_change_committed_are_not_kept(
 
 
 @pytest.mark.quick
-def test_a_change_between_planning_and_running_is_seen(
+def test_a_write_between_planning_and_running_is_seen(
     session: Session, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     run, other = queries._run, Session(session.database)
@@ -310,7 +310,7 @@ def test_a_change_between_planning_and_running_is_seen(
     assert len(runs) == 2
 
 
-def test_a_plan_that_is_kept_is_made_again_after_a_change(session: Session) -> None:
+def test_a_cached_plan_is_rebuilt_after_a_write(session: Session) -> None:
     assert answer(session, LATE) == [(0,)]
     answer(session, "UPDATE events SET name = 'x' WHERE id = 399")
     assert answer(session, LATE) == [(0,)]
@@ -318,8 +318,8 @@ def test_a_plan_that_is_kept_is_made_again_after_a_change(session: Session) -> N
     assert answer(session, LATE) == [(1,)]
 
 
-def test_readers_see_every_row_that_was_there_when_they_asked(session: Session) -> None:
-    """Rows come in with ever greater numbers, on shard after shard; readers ask for the greatest ones."""
+def test_readers_see_every_row_committed_before_their_query(session: Session) -> None:
+    """Rows with increasing numbers are inserted on successive shards, while readers query the highest numbers."""
     rounds, written = 60, 0
     failures: list[str] = []
     done = threading.Event()

@@ -12,7 +12,7 @@ pytestmark = pytest.mark.slow
 
 @pytest.fixture(autouse=True)
 def tables(session: Session) -> None:
-    """t in main, u in another schema."""
+    """Create t in main, and u in another schema."""
     session.execute("CREATE TABLE t (k INT PRIMARY KEY, v VARCHAR NOT NULL DEFAULT 'x')")
     session.execute("CREATE SCHEMA s")
     session.execute("CREATE TABLE s.u (a INT)")
@@ -44,12 +44,12 @@ def test_pragma_table_info(session: Session) -> None:
 
 
 @pytest.mark.parametrize("sql", ["SHOW ALL TABLES", "PRAGMA show_tables_expanded"])
-def test_all_tables_are_those_of_the_user(session: Session, sql: str) -> None:
+def test_only_user_tables_are_listed(session: Session, sql: str) -> None:
     assert [row[:3] for row in rows(session, sql)] == [("memory", "main", "t"), ("memory", "s", "u")]
 
 
 @pytest.mark.parametrize(("sql", "column"), [("SHOW DATABASES", 0), ("PRAGMA database_list", 1)])
-def test_databases_are_those_of_the_user(session: Session, sql: str, column: int) -> None:
+def test_only_user_databases_are_listed(session: Session, sql: str, column: int) -> None:
     session.execute("ATTACH ':memory:' AS other")
     assert sorted(row[column] for row in rows(session, sql)) == ["memory", "other"]
 

@@ -87,7 +87,7 @@ SIZES = re.compile(r"^SELECT count\(\*\), sum\(count\)")
 
 @pytest.fixture
 def plain() -> duckdb.DuckDBPyConnection:
-    """One DuckDB with the same definitions."""
+    """Provide plain DuckDB with the same schema."""
     connection = duckdb.connect()
     for sql in DEFINITIONS:
         connection.execute(sql)
@@ -96,12 +96,14 @@ def plain() -> duckdb.DuckDBPyConnection:
 
 @pytest.fixture(autouse=True)
 def defined(session: Session) -> None:
-    """The definitions on three shards."""
+    """Create the schema on three shards."""
     for sql in DEFINITIONS:
         session.execute(sql)
 
 
-def test_every_list_is_that_of_one_duckdb(session: Session, plain: duckdb.DuckDBPyConnection) -> None:
+def test_every_catalog_listing_matches_plain_duckdb(
+    session: Session, plain: duckdb.DuckDBPyConnection
+) -> None:
     for sql in QUERIES:
         result = session.execute(sql)
         expected = plain.execute(sql)
@@ -146,7 +148,7 @@ def test_an_attached_database_is_listed_and_temporary_tables_are_the_sessions(
     assert sorted(rows(session, "SHOW DATABASES")) == [("memory",), ("other",)]
 
 
-def test_a_table_of_the_users_may_be_called_as_one_of_duckdbs(session: Session) -> None:
+def test_a_user_table_may_be_named_like_a_duckdb_system_table(session: Session) -> None:
     session.execute("CREATE TABLE pg_class (x INTEGER)")
     session.execute("INSERT INTO pg_class VALUES (5)")
     assert rows(session, "FROM pg_class") == [(5,)]
@@ -160,7 +162,7 @@ def test_a_table_of_the_users_may_be_called_as_one_of_duckdbs(session: Session) 
     "sql",
     ["DROP MACRO TABLE duckdb_tables", "DROP MACRO duckraft_option", "DROP SCHEMA duckraft_lists CASCADE"],
 )
-def test_what_stands_in_front_of_duckdbs_lists_cannot_be_dropped(session: Session, sql: str) -> None:
+def test_catalog_wrapper_objects_cannot_be_dropped(session: Session, sql: str) -> None:
     assert error_of(session, sql).sqlstate == "42501"
     assert {name for (name,) in rows(session, "SELECT table_name FROM duckdb_tables()")} == {"t", "u", "mine"}
 
@@ -174,7 +176,7 @@ def test_duckdbs_own_functions_are_still_there(session: Session) -> None:
     assert rows(session, shards) == [(3,)]
 
 
-def test_what_is_made_while_a_statement_runs_is_not_listed(session: Session) -> None:
+def test_transient_objects_of_a_statement_are_not_listed(session: Session) -> None:
     session.execute("INSERT INTO t (a) VALUES (1), (2)")
     session.execute("SET duckraft_binding = 'streamed'")
     listed = (
@@ -183,13 +185,13 @@ def test_what_is_made_while_a_statement_runs_is_not_listed(session: Session) -> 
     assert rows(session, listed) == [("mine",), ("t",), ("u",)]
 
 
-def test_no_name_of_our_own_is_suggested(session: Session) -> None:
+def test_internal_names_are_never_suggested(session: Session) -> None:
     session.execute("CREATE TABLE books (id INTEGER PRIMARY KEY)")
     assert "duckraft_" not in error_of(session, "FROM authors").message
     assert 'Did you mean "books"?' in error_of(session, "FROM boks").message
 
 
 @pytest.mark.parametrize("argument", ["'FROM secret'", "no_argument := 'FROM secret'"])
-def test_a_list_takes_no_query_from_its_reader(session: Session, argument: str) -> None:
+def test_a_catalog_function_rejects_a_query_argument(session: Session, argument: str) -> None:
     session.execute("CREATE TABLE secret (a INTEGER)")
     assert "takes no arguments" in error_of(session, f"FROM duckdb_tables({argument})").message

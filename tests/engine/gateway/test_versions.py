@@ -1,4 +1,4 @@
-"""Changes of shards are counted, those that nobody spoke of too."""
+"""Shard versions count all writes, including undeclared ones."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ import pytest
 from duckraft.engine.gateway.versions import ShardVersions, WriteLock
 
 
-def test_a_shard_that_is_being_changed_has_no_number_and_then_another_one() -> None:
+def test_a_shard_has_no_version_during_a_write_and_a_new_one_after() -> None:
     versions = ShardVersions()
     before = versions.changes(1)
     assert before is not None
@@ -22,7 +22,7 @@ def test_a_shard_that_is_being_changed_has_no_number_and_then_another_one() -> N
     assert versions.unchanged([(3, before)])
 
 
-def test_a_change_counts_that_fails() -> None:
+def test_a_failed_write_increments_the_version() -> None:
     versions = ShardVersions()
     with pytest.raises(ZeroDivisionError), versions.changing([1]):
         raise ZeroDivisionError
@@ -38,7 +38,7 @@ def test_two_writers_of_a_shard_must_both_have_ended() -> None:
     assert versions.changes(1) == 2
 
 
-def test_who_holds_the_write_lock_and_says_nothing_has_changed_every_shard() -> None:
+def test_an_undeclared_write_under_the_write_lock_changes_every_shard() -> None:
     versions = ShardVersions()
     lock = WriteLock(versions)
     before = versions.changes(7)
@@ -47,7 +47,7 @@ def test_who_holds_the_write_lock_and_says_nothing_has_changed_every_shard() -> 
     assert versions.changes(7) != before
 
 
-def test_the_commit_of_another_thread_does_not_speak_for_who_holds_the_write_lock() -> None:
+def test_a_concurrent_commit_does_not_declare_shards_for_the_lock_holder() -> None:
     versions = ShardVersions()
 
     def commit() -> None:
@@ -59,7 +59,7 @@ def test_the_commit_of_another_thread_does_not_speak_for_who_holds_the_write_loc
     assert versions.changes(7) == 1
 
 
-def test_who_says_which_shards_change_has_changed_no_other() -> None:
+def test_a_declared_write_changes_only_its_shards() -> None:
     versions = ShardVersions()
     lock = WriteLock(versions)
     before = versions.changes(7)

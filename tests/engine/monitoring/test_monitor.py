@@ -1,4 +1,4 @@
-"""The monitor: what counts as a statement and when, from any thread; what a scraper is told."""
+"""The monitor counts statements from any thread, and exposes metrics to scrapers."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from duckraft.engine.session import Session
 
 
 def sample(text: bytes, name: str, **labels: str) -> float | None:
-    """The value of a sample in an exposition."""
+    """Return the value of a sample in a metrics exposition."""
     for family in text_string_to_metric_families(text.decode()):
         for found in family.samples:
             if found.name == name and found.labels == labels:
@@ -69,7 +69,7 @@ def test_a_statement_may_end_while_its_thread_counts_another() -> None:
     monitor = Monitor()
 
     class Forgotten:
-        """A result that nobody can read any more, which Python finds out at any moment."""
+        """This simulates an unreachable result, which the garbage collector may finalize at any time."""
 
         def __del__(self) -> None:
             monitor.finish(Execution("SELECT 2", "s1", 0.0), 0.1)
@@ -97,7 +97,7 @@ def test_many_threads_are_all_counted() -> None:
     assert monitor.kinds()["query"].calls == 4000
 
 
-def test_a_scraper_that_asks_all_the_time_is_told_the_same(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_rapid_scrapes_get_the_same_response(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(monitor_module, "_EXPOSITION_TTL_S", 60.0)
     monitor = Monitor()
     text = monitor.exposition()

@@ -1,4 +1,4 @@
-"""Counting what a statement does, while it does it."""
+"""The recorder tracks a statement's progress while it runs."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from duckraft.engine.monitoring.recorder import expect, recording, work
 from duckraft.engine.planner.costs import Step, StepState
 
 
-def test_steps_tell_how_far_each_shard_is() -> None:
+def test_steps_report_progress_per_shard() -> None:
     with recording() as recorder:
         expect("a", {0: "", 1: "n2"})
         with work("a", 0) as done:
@@ -23,7 +23,7 @@ def test_steps_tell_how_far_each_shard_is() -> None:
         assert recorder.steps()[0] == Step("a", (0,), StepState.DONE, "", 7, 50)
 
 
-def test_work_that_fails_is_not_under_way_any_more() -> None:
+def test_failed_work_is_no_longer_in_progress() -> None:
     with recording() as recorder:
         with pytest.raises(ValueError, match="broken"), work("a", 0):
             raise ValueError("broken")

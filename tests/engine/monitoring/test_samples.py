@@ -1,4 +1,4 @@
-"""The sample of statements."""
+"""Recent statements are sampled."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ def rates(samples: Samples, now: float) -> Counter[str]:
     return found
 
 
-def test_few_statements_are_all_there_and_leave_after_a_minute() -> None:
+def test_a_light_load_is_fully_sampled_and_expires_after_a_minute() -> None:
     samples = Samples()
     for at in range(100, 130):
         samples.add("ab"[at % 2], None, at)
@@ -24,7 +24,7 @@ def test_few_statements_are_all_there_and_leave_after_a_minute() -> None:
     assert samples.taken(190) == []
 
 
-def test_of_many_the_sample_is_small_and_fair_to_turns_and_to_the_beginning() -> None:
+def test_a_heavy_load_gives_a_small_unbiased_sample() -> None:
     samples = Samples()
     for count in range(120_000):
         samples.add("ab"[count % 2] + "xy"[count % 10_000 >= 2500], None, 100 + count / 2000)
@@ -35,7 +35,7 @@ def test_of_many_the_sample_is_small_and_fair_to_turns_and_to_the_beginning() ->
     assert found["ax"] + found["bx"] == pytest.approx(500, abs=220)
 
 
-def test_parameters_are_copied_without_what_is_large() -> None:
+def test_large_parameters_are_not_copied() -> None:
     samples, parameters = Samples(), [7, "x" * 1000, [1]]
     samples.add("a" * 10_000, parameters, 100)
     parameters[0] = 8
@@ -45,7 +45,7 @@ def test_parameters_are_copied_without_what_is_large() -> None:
     assert sample.parameters[0] == 7
 
 
-def test_it_begins_again_when_the_clock_is_set_back() -> None:
+def test_sampling_restarts_when_the_clock_is_set_back() -> None:
     samples = Samples()
     samples.add("a", None, 10_000)
     for at in range(100, 120):

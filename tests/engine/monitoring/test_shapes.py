@@ -1,4 +1,4 @@
-"""Shapes of statements: what has one fingerprint and what has not, what a shape shows, how much is remembered."""
+"""Statement shapes share a fingerprint across values, hide those values, and use bounded memory."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def test_statements_that_differ_in_values_only_have_one_fingerprint(one: str, ot
         ("INSERT INTO t VALUES (1)", "INSERT INTO t VALUES (1, 2)"),
     ],
 )
-def test_other_statements_have_others(one: str, other: str) -> None:
+def test_different_statements_have_different_fingerprints(one: str, other: str) -> None:
     assert shape_of(one).fingerprint != shape_of(other).fingerprint
 
 

@@ -1,4 +1,4 @@
-"""The slow-query log: what goes into it and how it looks, its settings, disks that take nothing."""
+"""These tests cover the slow-query log's contents, format and settings, and disk failures."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from duckraft.engine.storage.json_lines import JsonLines
 
 @pytest.fixture
 def logging_all(session: Session) -> Session:
-    """A session of a database with a table, in which every statement is slow from now on."""
+    """Provide a session on a database with one table, where every later statement counts as slow."""
     session.execute("CREATE TABLE t (a INTEGER, b INTEGER) SHARD BY HASH (a)")
     session.execute("INSERT INTO t SELECT range, range % 3 FROM range(300)")
     session.execute("SET slow_query_threshold = 0")
@@ -30,7 +30,7 @@ def logging_all(session: Session) -> Session:
 
 
 def last(session: Session, columns: str) -> tuple[Any, ...]:
-    """These columns of the last slow query before this."""
+    """Return these columns of the most recent slow query."""
     asked = f"SELECT {columns} FROM duckraft.slow_queries ORDER BY finished_at DESC LIMIT 1"
     return session.execute(asked).fetchall()[0]
 
@@ -47,7 +47,7 @@ def test_a_slow_query_has_its_plan_and_the_next_one_the_work_of_each_shard(loggi
         assert plan.count("rows scanned") == len(measured)
 
 
-def test_a_statement_for_one_shard_and_a_change_tell_their_shards(logging_all: Session) -> None:
+def test_single_shard_statements_and_writes_report_their_shards(logging_all: Session) -> None:
     for number in range(3):
         logging_all.execute("SELECT b FROM t WHERE a = ?", [number]).fetchall()
     parameters, plan, shards = last(logging_all, "parameters, plan, len(shards_ms)")
@@ -58,7 +58,7 @@ def test_a_statement_for_one_shard_and_a_change_tell_their_shards(logging_all: S
 
 
 @pytest.mark.slow
-def test_an_error_and_a_wait_are_told(database: Database, logging_all: Session) -> None:
+def test_an_error_and_a_wait_are_reported(database: Database, logging_all: Session) -> None:
     with pytest.raises(Error):
         logging_all.execute("SELECT nosuch FROM t")
     assert last(logging_all, "error, rows") == ("42703", 0)
@@ -94,14 +94,14 @@ def test_the_threshold_changes_for_all_sessions_while_they_run(
 
 
 @pytest.mark.parametrize("setting", ["slow_query_threshold = 'soon'", "slow_query_values = 'some'"])
-def test_values_that_cannot_be_are_refused(session: Session, setting: str) -> None:
+def test_invalid_setting_values_are_rejected(session: Session, setting: str) -> None:
     with pytest.raises(ProgrammingError) as caught:
         session.execute(f"SET {setting}")
     assert caught.value.sqlstate == "22023"
 
 
 @pytest.mark.slow
-def test_masked_values_are_nowhere(database: Database, logging_all: Session) -> None:
+def test_masked_values_never_appear(database: Database, logging_all: Session) -> None:
     # Values so long that no time or count has the same digits.
     logging_all.execute("SET slow_query_values = masked")
     for _ in range(2):
@@ -114,7 +114,7 @@ def test_masked_values_are_nowhere(database: Database, logging_all: Session) -> 
     assert told[-1].statement == "SELECT a, ? AS n FROM t WHERE b = ? OR b < ?"
 
 
-def test_all_go_to_a_file_and_to_the_log(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
+def test_slow_queries_go_to_a_file_and_to_the_log(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
     with caplog.at_level(logging.INFO, "duckraft.slow_queries"), Database.open(tmp_path / "db") as database:
         session = database.session()
         session.execute("SET slow_query_threshold = 0")
@@ -142,7 +142,7 @@ def test_a_full_disk_loses_lines_and_says_so_once(
     ]
 
 
-def test_a_disk_that_does_not_answer_holds_nobody_up(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_stalled_disk_blocks_no_statement(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     answers = threading.Event()
     monkeypatch.setattr(JsonLines, "append", lambda *_, **__: answers.wait())
     monkeypatch.setattr(slow_queries, "_MAX_QUEUED", 10)

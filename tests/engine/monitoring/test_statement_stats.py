@@ -1,4 +1,4 @@
-"""Figures: percentiles, merging, times that cannot be."""
+"""Statement statistics give percentiles, can be merged, and tolerate invalid durations."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from duckraft.engine.monitoring.shapes import shape_of
 from duckraft.engine.monitoring.statement_stats import StatementStats
 
 
-def figures_of(*durations_s: float) -> StatementStats:
+def stats_of(*durations_s: float) -> StatementStats:
     figures = StatementStats(shape_of("SELECT 1"))
     for duration_s in durations_s:
         figures.add(Execution("SELECT 1", "s1", 0.0, finished_at=1.0, duration_s=duration_s, rows=2))
@@ -21,22 +21,22 @@ def figures_of(*durations_s: float) -> StatementStats:
 def test_a_percentile_is_wrong_by_five_percent_at_most() -> None:
     chance = random.Random(7)
     durations = [chance.lognormvariate(-7, 2) for _ in range(5000)]
-    figures = figures_of(*durations)
+    figures = stats_of(*durations)
     for percent in (50, 95, 99):
         exact = sorted(durations)[len(durations) * percent // 100]
         assert figures.percentile_s(percent) == pytest.approx(exact, rel=0.05)
     assert figures.percentile_s(100) <= figures.max_s == max(durations)
 
 
-def test_what_was_counted_apart_is_merged_as_if_counted_together() -> None:
-    merged = figures_of(0.001, 0.2)
-    merged.merge(figures_of(0.03))
-    together = figures_of(0.001, 0.2, 0.03)
+def test_merged_statistics_equal_those_collected_together() -> None:
+    merged = stats_of(0.001, 0.2)
+    merged.merge(stats_of(0.03))
+    together = stats_of(0.001, 0.2, 0.03)
     for name in StatementStats.__slots__:
         assert getattr(merged, name) == getattr(together, name)
 
 
-def test_times_that_cannot_be_are_counted_all_the_same() -> None:
-    figures = figures_of(-1.0, 0.0, 1e300)
+def test_invalid_durations_are_still_counted() -> None:
+    figures = stats_of(-1.0, 0.0, 1e300)
     assert figures.calls == sum(figures.buckets.values()) == 3
     assert StatementStats(shape_of("SELECT 1")).percentile_s(50) == 0

@@ -1,4 +1,4 @@
-"""Tallies: windows, resetting, and how few shapes are kept however many there are."""
+"""Tallies support time windows and resets, and keep a bounded number of shapes."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ def calls(figures: list[StatementStats]) -> int:
     return sum(one.calls for one in figures)
 
 
-def test_a_window_has_what_has_ended_in_it() -> None:
+def test_a_window_counts_the_statements_that_ended_in_it() -> None:
     tallies = Tallies()
     start = 1_700_000_000.0
     for minute in range(30 * 60):
@@ -50,7 +50,7 @@ def test_a_clock_that_is_set_back_loses_nothing() -> None:
     assert calls(tallies.stats(4001.0)) == 4
 
 
-def test_of_too_many_shapes_the_costly_ones_stay_and_the_sums_are_right() -> None:
+def test_eviction_keeps_costly_shapes_and_correct_totals() -> None:
     small = Tally(10)
     for number in range(1000):
         shape = Shape(str(number), f"SELECT a{number}", "query")

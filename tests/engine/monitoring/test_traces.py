@@ -1,4 +1,4 @@
-"""What spans tell of statements, with the SDK's exporter into memory."""
+"""Statement spans are checked with the SDK's in-memory exporter."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ def tracing(spans: InMemorySpanExporter) -> Traces:
 def traced(
     database: Database, session: Session, tracing: Traces, spans: InMemorySpanExporter
 ) -> Iterator[Callable[..., Trace]]:
-    """Runs statements, of which there is one trace in the end: that of the last one."""
+    """Run statements, and keep only the trace of the last one."""
     session.execute("CREATE TABLE t (a INTEGER, b INTEGER) SHARD BY HASH (a)")
     session.execute("INSERT INTO t SELECT range, range % 3 FROM range(300)")
 
@@ -62,7 +62,7 @@ def _shards(parts: list[ReadableSpan]) -> set[str]:
 
 
 @pytest.mark.slow
-def test_a_span_tells_of_a_statement_without_its_values(traced: Callable[..., Trace]) -> None:
+def test_a_span_describes_a_statement_without_its_values(traced: Callable[..., Trace]) -> None:
     span, parts = traced("SELECT b FROM t WHERE a = 7 -- lucky")
     attributes = dict(span.attributes or {})
     assert (span.name, span.status.status_code, span.parent, parts) == ("SELECT", StatusCode.UNSET, None, [])
@@ -74,7 +74,7 @@ def test_a_span_tells_of_a_statement_without_its_values(traced: Callable[..., Tr
     assert 0 < span.end_time - span.start_time < 60e9
 
 
-def test_a_change_has_a_span_for_each_shard_and_each_phase_of_its_commit(
+def test_a_write_has_a_span_for_each_shard_and_each_phase_of_its_commit(
     traced: Callable[..., Trace],
 ) -> None:
     span, parts = traced("UPDATE t SET b = 4")
@@ -117,13 +117,13 @@ def test_a_query_that_is_measured_has_a_span_for_each_fragment_and_shard(
     assert all("duckraft.work_ms" in (part.attributes or {}) for part in parts)
 
 
-def test_a_statement_that_fails_tells_its_sqlstate(traced: Callable[..., Trace]) -> None:
+def test_a_statement_that_fails_reports_its_sqlstate(traced: Callable[..., Trace]) -> None:
     span, _ = traced("SELECT * FROM nowhere")
     assert (span.status.status_code, (span.attributes or {})["error.type"]) == (StatusCode.ERROR, "42P01")
 
 
 @pytest.mark.slow
-def test_what_is_no_sql_does_not_name_spans(traced: Callable[..., Trace]) -> None:
+def test_invalid_sql_is_not_used_as_a_span_name(traced: Callable[..., Trace]) -> None:
     assert traced("SELEKT 1")[0].name == "statement"
 
 

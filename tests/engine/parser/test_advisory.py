@@ -1,4 +1,4 @@
-"""Calls of advisory locks, taken apart."""
+"""These tests cover the parsing of advisory lock calls."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ def test_unlocking_all_takes_no_argument() -> None:
     assert (call.action, call.arguments) == (AdvisoryAction.UNLOCK_ALL, ())
 
 
-def test_arguments_are_expressions_with_their_places() -> None:
+def test_arguments_are_expressions_with_positions() -> None:
     text = "SELECT pg_advisory_lock(abs(-1, 2)::INT, $1) AS held"
     call = parse_advisory(text)
     assert call is not None

@@ -1,4 +1,4 @@
-"""Where the queries and expressions stand that a CREATE VIEW or CREATE MACRO keeps."""
+"""The parser locates the queries and expressions that CREATE VIEW and CREATE MACRO store."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Statement kinds, told from the first words."""
+"""A statement is classified by its leading keywords."""
 
 from __future__ import annotations
 
@@ -101,7 +101,7 @@ def test_the_kind_of_a_statement(text: str, kind: StatementKind) -> None:
     assert classify(text.upper()).kind is kind
 
 
-def test_what_is_behind_explain() -> None:
+def test_the_statement_after_explain_is_classified() -> None:
     for text, body in (
         ("explain select 1", "select 1"),
         ("explain /* now */ analyze select 1", "select 1"),

@@ -1,4 +1,4 @@
-"""Our clauses of CREATE TABLE, cut out of the statement."""
+"""The parser extracts duckraft's clauses from CREATE TABLE."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ def clause(text: str) -> ShardClause:
     return parse_create_table(f"CREATE TABLE t (a INT, b INT) {text}").clause
 
 
-def test_a_table_without_clauses_is_its_own_text() -> None:
+def test_a_statement_without_clauses_is_unchanged() -> None:
     text = 'create temp table if not exists s."my ""t""" (a int, b text default \'),\' /* ) */)'
     create = parse_create_table(text)
     assert create.name == ("s", 'my "t"')
@@ -68,7 +68,7 @@ def test_colocation_takes_a_qualified_name() -> None:
         ("CREATE TABLE t (a) AS VALUES (1) -- one", "VALUES (1)", True),
     ],
 )
-def test_the_query_behind_as(text: str, query: str, with_data: bool) -> None:
+def test_the_query_after_as(text: str, query: str, with_data: bool) -> None:
     create = parse_create_table(text)
     assert (create.query, create.with_data) == (query, with_data)
     assert text[create.query_start :].startswith(query)
@@ -89,7 +89,7 @@ def test_the_query_behind_as(text: str, query: str, with_data: bool) -> None:
         ("CREATE TABLE 'abc' (a INT)", "'abc'"),
     ],
 )
-def test_a_syntax_error_is_at_its_place(text: str, at: str) -> None:
+def test_a_syntax_error_has_its_position(text: str, at: str) -> None:
     with pytest.raises(ProgrammingError) as caught:
         parse_create_table(text)
     assert caught.value.sqlstate == "42601"
@@ -113,6 +113,6 @@ def test_a_mode_of_replication_is_read_by_create_and_alter(text: str, mode: str)
         parse_replication(f"ALTER TABLE t SET REPLICATION {text} soon", 5)
 
 
-def test_how_many_replicas_there_are_is_said_by_the_nodes() -> None:
+def test_a_replica_count_clause_is_rejected() -> None:
     with pytest.raises(NotSupportedError, match="every node"):
         clause("REPLICAS 2")

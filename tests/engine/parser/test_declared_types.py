@@ -1,4 +1,4 @@
-"""Types as definitions declare them: what DuckDB makes of them, and what PostgreSQL's clients are told."""
+"""A declared type maps to a DuckDB type, and to the type reported to PostgreSQL clients."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ from duckraft.engine.parser.declared_types import as_duckdb, numeric_for, writte
         ("postgresql.jsonb[]", "JSON []", "jsonb[]"),
     ],
 )
-def test_a_type_keeps_its_place(written: str, duckdb: str, declared: str) -> None:
+def test_rewriting_a_type_preserves_positions(written: str, duckdb: str, declared: str) -> None:
     for before, behind in (
         ('CREATE TABLE a.t (i INT, "B" ', " DEFAULT ('char'), CHECK (i > 0))"),
         ("ALTER TABLE IF EXISTS t ADD COLUMN IF NOT EXISTS b ", " DEFAULT NULL"),
@@ -57,7 +57,7 @@ def test_a_type_keeps_its_place(written: str, duckdb: str, declared: str) -> Non
         "CREATE VIEW t AS SELECT 1",
     ],
 )
-def test_what_gives_no_type_has_none(sql: str) -> None:
+def test_names_that_resemble_types_are_not_declarations(sql: str) -> None:
     assert [known for _, known in written_types(sql) if known is not None] == []
 
 
@@ -77,7 +77,7 @@ def test_a_number_has_a_type_with_all_its_digits(number: str, duckdb: str) -> No
     assert numeric_for(number) == duckdb
 
 
-def test_a_number_with_more_digits_than_there_are_is_refused() -> None:
+def test_a_number_beyond_the_maximum_precision_is_rejected() -> None:
     with pytest.raises(DataError) as caught:
         numeric_for("1234567890123456789012345678901234567.89")
     assert caught.value.sqlstate == "22003"

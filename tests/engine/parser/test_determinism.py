@@ -1,4 +1,4 @@
-"""Which texts may run again: what passes gives the same each time, and what could give something else does not pass."""
+"""A statement is replayable only if it is deterministic."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ _ZONED = {"TIMESTAMP WITH TIME ZONE", "TIMESTAMPTZ_NS"}
 
 
 @pytest.mark.slow
-def test_every_function_on_the_list_is_decided_by_its_arguments() -> None:
+def test_every_listed_function_is_deterministic() -> None:
     connection = duckdb.connect()
     found = connection.execute(
         "SELECT function_name, function_type, stability, macro_definition, parameter_types FROM duckdb_functions()"
@@ -61,7 +61,7 @@ def test_every_type_on_the_list_is_duckdbs_own() -> None:
         "DELETE FROM t WHERE (a, b) IN (SELECT unnest($1), CAST(unnest(string_split($2, ',')) AS INT))",
     ],
 )
-def test_plain_changes_of_one_table_may_run_again(sql: str) -> None:
+def test_plain_single_table_writes_are_replayable(sql: str) -> None:
     assert is_replayable(sql)
 
 
@@ -118,7 +118,7 @@ def test_plain_changes_of_one_table_may_run_again(sql: str) -> None:
         "UPDATE t SET a = (SELECT unnest([1, 2]))",
     ],
 )
-def test_what_could_give_something_else_may_not(sql: str) -> None:
+def test_nondeterministic_statements_are_not_replayable(sql: str) -> None:
     assert not is_replayable(sql)
 
 
@@ -129,7 +129,7 @@ def test_defaults_count_where_they_may_be_used() -> None:
     assert not is_replayable("UPDATE t SET a = DEFAULT", ["random()"])
 
 
-def test_what_the_user_has_defined_hides_what_is_duckdbs() -> None:
+def test_user_definitions_shadow_built_ins() -> None:
     assert not is_replayable("UPDATE t SET a = abs(a)", own=["abs"])
     assert not is_replayable("UPDATE t SET a = a + 1", own=["+"])
     assert not is_replayable("UPDATE t SET a = v::json", own=["json"])
@@ -145,14 +145,14 @@ def test_what_the_user_has_defined_hides_what_is_duckdbs() -> None:
         ("UPDATE t SET a = current_date.b, c = now(1)", []),
     ],
 )
-def test_calls_that_have_one_value_for_a_transaction_are_found(sql: str, calls: list[str]) -> None:
+def test_transaction_stable_calls_are_found(sql: str, calls: list[str]) -> None:
     found = clock_calls(sql)
     assert [one.sql for one in found] == calls
     without = [sql[one.start : one.end].lower().replace(" ", "") for one in found]
     assert without == calls
 
 
-def test_where_the_time_zone_may_matter() -> None:
+def test_time_zone_dependence_is_detected() -> None:
     assert not mentions_time_zone("UPDATE t SET a = 1", ["INTEGER"], [1, "x", None])
     assert mentions_time_zone("UPDATE t SET a = 1", ["TIMESTAMP WITH TIME ZONE[]"], None)
     assert mentions_time_zone("UPDATE t SET a = v::TIMESTAMPTZ", ["INTEGER"], None)

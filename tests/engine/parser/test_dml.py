@@ -1,4 +1,4 @@
-"""UPDATE, DELETE and MERGE taken apart."""
+"""These tests cover the parsing of UPDATE, DELETE and MERGE."""
 
 from __future__ import annotations
 
@@ -135,7 +135,7 @@ def test_actions_without_a_list(action: str, star: Star | None, columns: tuple[s
         "MERGE INTO t USING s ON true WHEN MATCHED THEN MOVE",
     ],
 )
-def test_what_is_no_known_form_is_none(text: str) -> None:
+def test_an_unknown_form_parses_to_none(text: str) -> None:
     assert parse_dml(text) is None
 
 

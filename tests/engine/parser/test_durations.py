@@ -1,4 +1,4 @@
-"""Durations of settings, read and written."""
+"""Duration settings are parsed and formatted."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ def test_a_duration_is_read_and_written(text: str, amount: int, again: str) -> N
 
 
 @pytest.mark.parametrize("text", ["", "soon", "-1", "1 week", "100000000d"])
-def test_what_is_no_duration_names_its_setting(text: str) -> None:
+def test_an_invalid_duration_error_names_its_setting(text: str) -> None:
     with pytest.raises(ProgrammingError, match='invalid value for "lock_timeout"') as caught:
         milliseconds(text, "lock_timeout")
     assert caught.value.sqlstate == "22023"

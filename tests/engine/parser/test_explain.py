@@ -1,4 +1,4 @@
-"""The options of EXPLAIN."""
+"""These tests cover the parsing of EXPLAIN options."""
 
 from __future__ import annotations
 
@@ -26,12 +26,12 @@ def test_options(sql: str, analyze: bool, form: str) -> None:
 
 
 @pytest.mark.parametrize("query", ["(SELECT 1)", "((SELECT 1) UNION (SELECT 2))", "(FROM t)", "(VALUES (1))"])
-def test_a_query_in_parentheses_is_no_list_of_options(query: str) -> None:
+def test_a_query_in_parentheses_is_not_a_list_of_options(query: str) -> None:
     assert parse_explain(f"EXPLAIN {query}").body_start == len("EXPLAIN ")
 
 
 @pytest.mark.parametrize("sql", ["EXPLAIN", "EXPLAIN ANALYZE", "EXPLAIN (FORMAT json)"])
-def test_without_a_statement_there_is_nothing_behind(sql: str) -> None:
+def test_explain_without_a_statement_has_an_empty_body(sql: str) -> None:
     assert sql[parse_explain(sql).body_start :] == ""
 
 
@@ -48,7 +48,7 @@ def test_without_a_statement_there_is_nothing_behind(sql: str) -> None:
         ("", "42601", ")"),
     ],
 )
-def test_what_is_no_option_is_refused_where_it_stands(options: str, sqlstate: str, at: str) -> None:
+def test_an_invalid_option_is_rejected_with_its_position(options: str, sqlstate: str, at: str) -> None:
     sql = f"EXPLAIN ({options}) SELECT 1"
     with pytest.raises(ProgrammingError) as caught:
         parse_explain(sql)

@@ -1,4 +1,4 @@
-"""Rows of operators are refused before DuckDB's optimiser would take minutes for them, and nothing else."""
+"""Operator chains are rejected only if DuckDB's optimizer would take minutes on them."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ def _refusal(text: str) -> Error | None:
         ("SELECT 1 WHERE a = 1 AND a", " * (b)"),
     ],
 )
-def test_operators_in_a_row_are_limited(before: str, repeated: str) -> None:
+def test_operator_chains_are_limited(before: str, repeated: str) -> None:
     at_most = before + repeated * (MAX_OPERATORS - 3)
     assert _refusal(at_most + " FROM t") is None
     refusal = _refusal(before + repeated * (MAX_OPERATORS + 1))
@@ -46,7 +46,7 @@ def test_operators_within_operands_count() -> None:
     assert _refusal(f"SELECT (1{half}){half}") is not None
 
 
-def test_a_statement_may_have_several_long_rows() -> None:
+def test_a_statement_may_have_several_long_chains() -> None:
     row = "1" + " + 1" * MAX_OPERATORS
     assert _refusal(f"SELECT {', '.join([row] * MAX_CHAINS)}") is None
     assert _refusal(f"SELECT {', '.join([row] * (MAX_CHAINS + 1))} FROM t") is not None
@@ -65,5 +65,5 @@ def test_a_statement_may_have_several_long_rows() -> None:
         f"SELECT '{'+' * 5_000}' /* {'-' * 5_000} */",
     ],
 )
-def test_what_generators_write_goes_on(text: str) -> None:
+def test_typical_generated_sql_is_accepted(text: str) -> None:
     assert _refusal(text) is None

@@ -1,4 +1,4 @@
-"""Shapes of statements, the values in them, and numbered parameters."""
+"""These tests cover statement shapes, their literal values, and parameter numbering."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ def test_other_lexemes_are_another_shape(other: str) -> None:
         r"select e'\\a'",
     ],
 )
-def test_what_is_unusual_has_no_shape(text: str) -> None:
+def test_unusual_syntax_has_no_shape(text: str) -> None:
     assert fingerprint(text) is None
 
 
@@ -97,5 +97,5 @@ def test_bare_parameters_get_numbers(text: str, numbered: str) -> None:
     assert number_parameters(text) == numbered
 
 
-def test_a_terminator_is_no_part_of_the_shape():
+def test_a_terminator_is_not_part_of_the_shape():
     assert fingerprint("SELECT ';' ;\n") == fingerprint("SELECT ';'") == ("SELECT '?'", ("';'",))

@@ -1,4 +1,4 @@
-"""Macros of users that have the names of functions which duckraft itself calls."""
+"""User macros cannot shadow the functions that duckraft itself calls."""
 
 from __future__ import annotations
 

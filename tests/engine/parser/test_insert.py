@@ -1,4 +1,4 @@
-"""INSERT and COPY … FROM taken apart."""
+"""These tests cover the parsing of INSERT and COPY … FROM."""
 
 from __future__ import annotations
 
@@ -59,7 +59,7 @@ def test_forms_of_the_rows(
         ("insert or ignore into t from u", False, True),
     ],
 )
-def test_what_becomes_of_rows_in_conflict(text: str, updates_several: bool, ignores: bool) -> None:
+def test_conflict_actions(text: str, updates_several: bool, ignores: bool) -> None:
     parts = parse_insert(text)
     assert parts is not None
     assert (parts.is_multirow_upsert, parts.ignores) == (updates_several, ignores)
@@ -86,7 +86,7 @@ def test_by_name_and_by_position() -> None:
         "select 1",
     ],
 )
-def test_what_is_no_insert_is_left_to_duckdb(text: str) -> None:
+def test_an_unrecognized_insert_is_left_to_duckdb(text: str) -> None:
     assert parse_insert(text) is None
 
 
@@ -96,7 +96,7 @@ def test_a_column_may_be_called_conflict() -> None:
     assert (parts.body, parts.tail) == ("select a from u join v on conflict = b", "on conflict do nothing")
 
 
-def test_an_unfinished_text_is_still_taken_apart() -> None:
+def test_an_incomplete_statement_is_still_parsed() -> None:
     parts = parse_insert("insert into t values ('a")
     assert parts is not None
     assert parts.body == "values ('a"
@@ -126,5 +126,5 @@ def test_the_parts_of_a_copy() -> None:
         "copy t from 'x' csv null",
     ],
 )
-def test_what_is_no_copy_is_left_to_duckdb(text: str) -> None:
+def test_an_unrecognized_copy_is_left_to_duckdb(text: str) -> None:
     assert parse_copy(text) is None

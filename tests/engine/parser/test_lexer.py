@@ -1,4 +1,4 @@
-"""The lexer: nothing is lost, and quotes, dollar quotes and comments are seen as DuckDB sees them."""
+"""The lexer is lossless, and treats quotes, dollar quotes and comments as DuckDB does."""
 
 from __future__ import annotations
 
@@ -67,12 +67,12 @@ def test_a_text_that_is_one_lexeme(text: str, kind: Kind) -> None:
 
 
 @pytest.mark.parametrize("end", ["\n", "\r"])
-def test_a_comment_ends_with_its_line_whatever_ends_that(end: str) -> None:
+def test_any_line_terminator_ends_a_comment(end: str) -> None:
     assert [lexeme.text for lexeme in scan(f"1 --;{end};2")] == ["1", "--;", ";", "2"]
 
 
 @pytest.mark.parametrize("blank", "\t\n\v\f\r \xa0\u2000\u200b\u202f\u205f\u2060\u3000\ufeff")
-def test_what_is_a_blank_to_duckdb_stands_between_lexemes(blank: str) -> None:
+def test_duckdb_whitespace_separates_lexemes(blank: str) -> None:
     assert [lexeme.text for lexeme in scan(f"a{blank}b")] == ["a", "b"]
 
 
@@ -99,7 +99,7 @@ def test_a_parameter_is_not_the_start_of_a_dollar_quote() -> None:
     assert [lexeme.text for lexeme in scan("$1b$$;2")] == ["$1", "b$$", ";", "2"]
 
 
-def test_upper_and_identifier_tell_words_from_names() -> None:
+def test_upper_and_identifier_distinguish_keywords_from_names() -> None:
     word, quoted, string = scan("""Select "Se""lect" 'select'""")
     assert (word.upper, quoted.upper, string.upper) == ("SELECT", "", "")
     assert (word.identifier, quoted.identifier) == ("Select", 'Se"lect')
@@ -128,7 +128,7 @@ def test_parentheses_are_matched_outside_of_quotes_and_comments() -> None:
         ('"name"', None),
     ],
 )
-def test_a_string_stands_for_its_text(literal: str, expected: str | None) -> None:
+def test_a_string_literal_is_decoded(literal: str, expected: str | None) -> None:
     (lexeme,) = scan(literal)
     assert lexeme.string == expected
 

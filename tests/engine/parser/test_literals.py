@@ -1,4 +1,4 @@
-"""Which queries give the same row whenever they are asked."""
+"""A query of only literals always returns the same row."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from duckraft.engine.parser.literals import selects_literals
         "select ''",
     ],
 )
-def test_literals_are_the_same_whenever_they_are_asked_for(text: str) -> None:
+def test_literal_queries_are_constant(text: str) -> None:
     assert selects_literals(text)
 
 
@@ -27,5 +27,5 @@ def test_literals_are_the_same_whenever_they_are_asked_for(text: str) -> None:
      "SELECT DATE '2020-01-01'", "SELECT E'a'", "SELECT 'a' 'b'", "INSERT INTO t VALUES (1)", "SELECT 1 AS x FROM t",
      "SELECT 1 -- comment", "SELECT '\\'"],
 )  # fmt: skip
-def test_whatever_may_differ_is_no_literal(text: str) -> None:
+def test_variable_expressions_are_not_literals(text: str) -> None:
     assert not selects_literals(text)

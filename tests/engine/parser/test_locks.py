@@ -1,4 +1,4 @@
-"""LOCK, UNLOCK, KILL and the locking clauses of queries, taken apart."""
+"""These tests cover the parsing of LOCK, UNLOCK, KILL and the locking clauses of queries."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ from duckraft.engine.parser.locks import (
         ),
     ],
 )
-def test_a_statement_is_read(text: str, statement: LockStatement) -> None:
+def test_a_statement_is_parsed(text: str, statement: LockStatement) -> None:
     assert parse_lock(text) == statement
 
 
@@ -64,13 +64,13 @@ def test_every_mode_of_lock_table(mode: TableMode) -> None:
         ("UNLOCK RESOURCE a", 'syntax error at or near "a"', 17),
     ],
 )
-def test_what_is_misspelt_is_an_error_at_its_place(text: str, message: str, position: int) -> None:
+def test_a_syntax_error_has_its_position(text: str, message: str, position: int) -> None:
     with pytest.raises(ProgrammingError) as caught:
         parse_lock(text)
     assert (caught.value.message, caught.value.position) == (message, position)
 
 
-def test_a_timeout_that_is_none_is_refused() -> None:
+def test_an_invalid_timeout_is_rejected() -> None:
     with pytest.raises(ProgrammingError, match='invalid value for "TIMEOUT"'):
         parse_lock("LOCK RESOURCE 'a' TIMEOUT 'soon'")
 
@@ -86,7 +86,7 @@ def test_a_timeout_that_is_none_is_refused() -> None:
         ("FOR /* all of it */ UPDATE", False, (), Wait.WAIT),
     ],
 )
-def test_a_locking_clause_is_cut_off(clause: str, shared: bool, tables: tuple[str, ...], wait: Wait) -> None:
+def test_a_locking_clause_is_stripped(clause: str, shared: bool, tables: tuple[str, ...], wait: Wait) -> None:
     query = "SELECT id FROM t ORDER BY id LIMIT 1 "
     found = parse_row_locks(f"{query}{clause};")
     assert found is not None
@@ -94,7 +94,7 @@ def test_a_locking_clause_is_cut_off(clause: str, shared: bool, tables: tuple[st
     assert found.locks == (RowLock(shared, tables, wait, len(query) + 1),)
 
 
-def test_several_clauses_are_cut_off_and_all_else_stays_where_it_was() -> None:
+def test_stripping_several_clauses_preserves_positions() -> None:
     text = "SELECT * FROM a, b FOR UPDATE OF a FOR SHARE OF b NOWAIT LIMIT 3"
     found = parse_row_locks(text)
     assert found is not None
@@ -118,7 +118,7 @@ def test_several_clauses_are_cut_off_and_all_else_stays_where_it_was() -> None:
         "UPDATE t SET a = 1",
     ],
 )
-def test_what_is_no_locking_clause_is_left_alone(text: str) -> None:
+def test_text_that_resembles_a_locking_clause_is_unchanged(text: str) -> None:
     assert parse_row_locks(text) is None
 
 

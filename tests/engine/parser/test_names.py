@@ -1,4 +1,4 @@
-"""Qualified names found in a statement."""
+"""The parser finds qualified names in a statement."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What DuckDB's parser would take too long for is refused before it is asked, and nothing else."""
+"""Nesting is rejected up front only if DuckDB's parser would take too long on it."""
 
 from __future__ import annotations
 
@@ -14,13 +14,13 @@ from duckraft.engine.session import Session
 
 @pytest.fixture(scope="module")
 def session() -> Iterator[Session]:
-    """Of an empty database."""
+    """Provide a session on an empty database."""
     with Database.open(None) as database, database.session() as session:
         yield session
 
 
 def _refusal(text: str) -> Error | None:
-    """What is said of a text that nests too deep."""
+    """Return the error for a statement that is nested too deeply."""
     try:
         check(text, lambda _: None)
     except Error as error:
@@ -41,7 +41,7 @@ _DEEPEST = [
 
 
 @pytest.mark.parametrize(("before", "repeated", "most"), _DEEPEST)
-def test_each_limit_is_kept_to_the_last_lexeme(before: str, repeated: str, most: int) -> None:
+def test_each_limit_is_exact(before: str, repeated: str, most: int) -> None:
     longest = before + repeated * most
     assert _refusal(longest) is None
     refusal = _refusal(longest + repeated)
@@ -64,7 +64,7 @@ def test_each_limit_is_kept_to_the_last_lexeme(before: str, repeated: str, most:
         f"SELECT 1 {')' * 1000}",
     ],
 )
-def test_what_does_not_nest_is_not_counted(text: str) -> None:
+def test_flat_constructs_do_not_count_as_nesting(text: str) -> None:
     assert _refusal(text) is None
 
 
@@ -83,7 +83,7 @@ def test_what_does_not_nest_is_not_counted(text: str) -> None:
         ("CREATE MACRO m() AS ((WITH a AS (SELECT 1) FROM a) + (WITH b AS (SELECT 2) FROM b))", []),
     ],
 )
-def test_tables_with_tables_are_parsed_by_themselves_from_the_innermost(text: str, tables: list[str]) -> None:
+def test_nested_ctes_are_parsed_separately_innermost_first(text: str, tables: list[str]) -> None:
     parsed: list[str] = []
     check(text, parsed.append)
     assert parsed == tables
@@ -93,7 +93,7 @@ def test_tables_with_tables_are_parsed_by_themselves_from_the_innermost(text: st
     "sql",
     [f"SELECT {'(' * 501}", f"SELECT {'- ' * 101}", f"SELECT {'(' * 501}1{')' * 501}", "WITH a AS (" * 60],
 )
-def test_a_session_refuses_what_nests_too_deep(session: Session, sql: str) -> None:
+def test_a_session_rejects_excessive_nesting(session: Session, sql: str) -> None:
     for ask in (session.execute, session.describe):
         with pytest.raises(Error) as caught:
             ask(sql)
@@ -101,7 +101,7 @@ def test_a_session_refuses_what_nests_too_deep(session: Session, sql: str) -> No
 
 
 @pytest.mark.parametrize("within", ["", "SELECT 1), b AS (", "((", "INSERT INTO b "])
-def test_a_mistake_in_many_withs_is_found_at_once(session: Session, within: str) -> None:
+def test_a_syntax_error_in_many_ctes_is_found_quickly(session: Session, within: str) -> None:
     sql = f"WITH a AS ({within}" * 20 + "SELEC 1"
     for ask in (session.execute, session.describe):
         with pytest.raises(Error) as caught:

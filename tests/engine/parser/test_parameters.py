@@ -1,4 +1,4 @@
-"""Which parameters a piece of a statement uses, and positions before numbering."""
+"""Each part of a statement gets the parameters that it uses, and positions map back to the unnumbered SQL."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def test_too_few_or_too_many_values_are_refused(parameters: Parameters, message:
     check_parameters("select $1, $2", [1, 2])
 
 
-def test_positions_are_found_again() -> None:
+def test_positions_map_back_to_the_original_sql() -> None:
     text = "select ?, a, ?, b" + ", ?" * 10 + ", c"
     numbered = number_parameters(text)
     for name in "abc":

@@ -1,4 +1,4 @@
-"""Lexemes with their depth in brackets and CASEs."""
+"""The reader tracks each lexeme's depth in brackets and CASE expressions."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ def test_words_inside_brackets_and_cases_are_not_found() -> None:
     assert reader.find(0, "FROM", end=found) is None
 
 
-def test_a_list_is_cut_at_its_own_commas() -> None:
+def test_a_list_is_split_at_top_level_commas() -> None:
     reader = Reader("f(a, b), [1, 2], CASE WHEN x THEN 1 END, 'a, b'")
     pieces = [reader.piece(*span) for span in reader.listed(0, reader.end)]
     assert [piece.text for piece in pieces if piece] == [
@@ -27,7 +27,7 @@ def test_a_list_is_cut_at_its_own_commas() -> None:
     ]
 
 
-def test_what_lies_outside_the_text_is_empty() -> None:
+def test_reading_out_of_bounds_gives_an_empty_value() -> None:
     reader = Reader("a ;")
     assert (reader.word(-1), reader.word(1), reader.symbol(1)) == ("", "", "")
     assert reader.piece(1, 1) is None
@@ -53,6 +53,6 @@ def test_assignments(text: str, columns: tuple[str, ...], values: list[str | Non
 
 
 @pytest.mark.parametrize("text", ["", "a", "a = ", "a.b = 1", "(a, b) = (1)", "(a, b) = f(1, 2)", "1 = a"])
-def test_what_is_no_list_of_assignments_is_none(text: str) -> None:
+def test_an_invalid_assignment_list_parses_to_none(text: str) -> None:
     reader = Reader(text)
     assert assignments(reader, 0, reader.end) is None

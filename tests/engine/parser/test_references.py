@@ -1,4 +1,4 @@
-"""Which words of a statement are names, and of what."""
+"""The parser finds the object names in a statement, and the kind of each."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ def test_relations(sql: str, relations: str) -> None:
     assert named(sql, ReferenceKind.RELATION) == relations
 
 
-def test_other_sorts() -> None:
+def test_other_object_kinds() -> None:
     sql = "SELECT f(a::one), CAST(b AS STRUCT(x two, y MAP(three, s.four))), nextval('s.\"n n\"') FROM g(1) AS h(a)"
     assert named(sql, ReferenceKind.TYPE) == "one STRUCT two MAP three s.four"
     assert named(sql, ReferenceKind.FUNCTION) == "f CAST nextval g"

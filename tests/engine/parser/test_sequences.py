@@ -1,4 +1,4 @@
-"""Calls of sequences in texts."""
+"""The parser finds and masks sequence calls in SQL."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from duckraft.engine.parser.sequences import (
         ("SELECT nextvalue", False),
     ],
 )
-def test_draws(text: str, expected: bool) -> None:
+def test_sequence_calls(text: str, expected: bool) -> None:
     assert may_advance_sequence(text) is expected
 
 
@@ -38,7 +38,7 @@ def test_names_of_sequences() -> None:
     "default",
     ["nextval('s')", "(nextval('a.b') * 10)", "nextval('\"it''s\".s')", "nextval('s') + nextval('t')", "7"],
 )
-def test_a_default_comes_back_from_the_shard_as_it_was(default: str) -> None:
+def test_a_masked_default_round_trips_through_a_shard(default: str) -> None:
     connection = duckdb.connect()
     connection.execute(f"CREATE TABLE t (k INT, v INT DEFAULT ({mask_nextval(default)}))")
     kept = connection.execute(
@@ -56,7 +56,7 @@ def test_a_default_comes_back_from_the_shard_as_it_was(default: str) -> None:
     assert connection.execute(in_sql).fetchall() == wanted
 
 
-def test_a_shard_cannot_use_such_a_default() -> None:
+def test_a_shard_cannot_evaluate_a_masked_default() -> None:
     connection = duckdb.connect()
     default = mask_nextval("nextval('s')")
     connection.execute(f"CREATE TABLE t (k INT, v INT DEFAULT {default})")

@@ -1,4 +1,4 @@
-"""`SHOW x` as a query on a system table."""
+"""`SHOW x` becomes a query on a system table."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ OF_ORDERS = f"({fold_sql('table_schema')}, {fold_sql('table_name')}) = "
         ),
     ],
 )
-def test_the_rest_of_the_statement_goes_on_behind_the_relation(sql: str, relation: str, rest: str) -> None:
+def test_trailing_clauses_follow_the_relation(sql: str, relation: str, rest: str) -> None:
     shown = parse_system_table_show(Statement(sql))
     assert (shown.relation, sql[shown.rest_start :]) == (relation, rest)
 

@@ -1,4 +1,4 @@
-"""Scripts cut into statements, and the check that a text is one statement."""
+"""Scripts are split into statements, and a single statement is checked to be only one."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from duckraft.engine.errors import ProgrammingError
 from duckraft.engine.parser.split import single_statement, split_script
 
 
-def test_semicolons_in_quotes_and_comments_do_not_cut() -> None:
+def test_semicolons_in_quotes_and_comments_do_not_split() -> None:
     script = split_script("select ';', \";\", $$;$$ -- ;\n; /* ; */ select 2;")
     assert [each.text for each in script.statements] == ["select ';', \";\", $$;$$ -- ;", "select 2"]
     assert script.rest == ""
@@ -25,7 +25,7 @@ def test_empty_statements_are_left_out() -> None:
     assert split_script(";;\n; -- nothing\n /* at all */;").all_statements() == ()
 
 
-def test_what_follows_the_last_semicolon_is_the_rest() -> None:
+def test_text_after_the_last_semicolon_is_the_remainder() -> None:
     script = split_script("select 1; select 2 -- two")
     assert script.rest == "select 2"
     assert [each.text for each in script.all_statements()] == ["select 1", "select 2"]
@@ -49,11 +49,11 @@ def test_a_text_that_ends_inside_a_quote_is_unfinished(text: str) -> None:
         ("  -- nothing", ""),
     ],
 )
-def test_one_statement_keeps_its_place(text: str, statement: str) -> None:
+def test_a_single_statement_keeps_its_offset(text: str, statement: str) -> None:
     assert single_statement(text) == statement
 
 
-def test_a_second_statement_is_refused_at_its_place() -> None:
+def test_a_second_statement_is_rejected_with_its_position() -> None:
     with pytest.raises(ProgrammingError) as caught:
         single_statement("select ';'; drop table t")
     assert (caught.value.sqlstate, caught.value.position) == ("42601", 13)

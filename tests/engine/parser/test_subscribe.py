@@ -1,4 +1,4 @@
-"""The text of SUBSCRIBE."""
+"""These tests cover the parsing of SUBSCRIBE."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""TRUNCATE and DROP TABLE of several tables, and what CREATE TABLE … WITH (…) says."""
+"""TRUNCATE and DROP TABLE accept several tables, and CREATE TABLE accepts WITH (…) options."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ pytestmark = pytest.mark.slow
 
 @pytest.fixture
 def session() -> Iterator[Session]:
-    """With three tables of ten rows, one of them temporary."""
+    """Provide a session with three tables of ten rows, one of them temporary."""
     with Database.open(None) as database, database.session() as session:
         session.execute("CREATE TABLE a (x INTEGER) SHARD BY HASH (x) SHARDS 2")
         session.execute("CREATE TABLE b (x INTEGER PRIMARY KEY) REFERENCE")
@@ -37,13 +37,13 @@ def _sqlstate(session: Session, sql: str) -> str:
 
 
 @pytest.mark.parametrize("behind", ["", " CONTINUE IDENTITY", " RESTRICT"])
-def test_truncate_takes_the_rows_of_all(session: Session, behind: str) -> None:
+def test_truncate_empties_all_listed_tables(session: Session, behind: str) -> None:
     result = session.execute(f"TRUNCATE TABLE a, main.b, c{behind}")
     assert (result.tag, result.rowcount) == ("TRUNCATE", 30)
     assert _counts(session) == [0, 0, 0]
 
 
-def test_truncate_in_a_transaction_is_part_of_it(session: Session) -> None:
+def test_truncate_is_transactional(session: Session) -> None:
     session.execute("BEGIN")
     session.execute("TRUNCATE a, b")
     assert _counts(session)[:2] == [0, 0]
@@ -51,19 +51,19 @@ def test_truncate_in_a_transaction_is_part_of_it(session: Session) -> None:
     assert _counts(session)[:2] == [10, 10]
 
 
-def test_truncate_of_what_is_not_there_changes_nothing(session: Session) -> None:
+def test_truncate_with_a_missing_table_changes_nothing(session: Session) -> None:
     assert _sqlstate(session, "TRUNCATE a, b, nosuch") == "42P01"
     assert _counts(session) == [10, 10, 10]
 
 
-def test_drop_takes_all(session: Session) -> None:
+def test_drop_removes_all_listed_tables(session: Session) -> None:
     assert session.execute("DROP TABLE a, c, b").tag == "DROP TABLE"
     for name in "abc":
         assert _sqlstate(session, f"FROM {name}") == "42P01"
     session.execute("DROP TABLE IF EXISTS a, b, c")
 
 
-def test_drop_of_what_is_not_there_drops_nothing(session: Session) -> None:
+def test_drop_with_a_missing_table_drops_nothing(session: Session) -> None:
     assert _sqlstate(session, "DROP TABLE a, c, nosuch") == "42P01"
     assert _counts(session) == [10, 10, 10]
     session.execute("DROP TABLE IF EXISTS nosuch, a")
@@ -87,12 +87,12 @@ def test_tables_that_refer_to_each_other_are_dropped_together(session: Session) 
         ("SELECT 'drop table a, b'", ["SELECT 'drop table a, b'"]),
     ],
 )
-def test_privileges_are_asked_for_each(sql: str, singles: list[str]) -> None:
+def test_privileges_are_checked_on_each_table(sql: str, singles: list[str]) -> None:
     assert list(split_by_table(sql)) == singles
 
 
 @pytest.mark.quick
-def test_how_postgresql_would_store_rows_says_nothing(session: Session) -> None:
+def test_postgresql_storage_parameters_are_ignored(session: Session) -> None:
     session.execute("CREATE TABLE d (x INTEGER) WITH (fillfactor = 70, autovacuum_enabled) SHARD BY HASH (x)")
     session.execute("CREATE TEMP TABLE e (x INTEGER) WITH (fillfactor=70)")
     assert _sqlstate(session, "CREATE TABLE f (x INTEGER) WITH (speed = 11)") == "22023"

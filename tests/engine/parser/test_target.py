@@ -1,4 +1,4 @@
-"""What a statement is about, told from its words."""
+"""A statement's target is found from its tokens."""
 
 from __future__ import annotations
 

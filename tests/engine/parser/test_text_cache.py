@@ -1,4 +1,4 @@
-"""Functions of a text that remember."""
+"""Functions of SQL text are memoized."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ def test_a_text_is_read_once_unless_it_is_long(length: int, times: int) -> None:
     assert len(read) == times
 
 
-def test_short_texts_do_not_push_out_longer_ones() -> None:
+def test_short_texts_do_not_evict_longer_ones() -> None:
     read: list[str] = []
     count = cached_by_text(lambda text: read.append(text) or len(text))
     for text in ("x" * 500, *map(str, range(1000)), "x" * 500):
@@ -23,7 +23,7 @@ def test_short_texts_do_not_push_out_longer_ones() -> None:
     assert read.count("x" * 500) == 1
 
 
-def test_what_is_refused_is_refused_each_time() -> None:
+def test_an_error_is_raised_on_every_call() -> None:
     number = cached_by_text(int)
     for _ in range(2):
         with pytest.raises(ValueError, match="invalid literal"):

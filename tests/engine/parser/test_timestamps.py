@@ -1,4 +1,4 @@
-"""Moments and spans of time as people say them."""
+"""Human-readable timestamps and durations are parsed."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ NOON = datetime(2026, 1, 31, 12, tzinfo=UTC)
     ("text", "before_us"),
     [("now", 0), ("10 minutes ago", 600_000_000), (" 1H 30min AGO", 5_400_000_000), ("0.25s ago", 250_000)],
 )
-def test_a_moment_may_be_counted_back_from_now(text: str, before_us: int) -> None:
+def test_a_timestamp_may_be_relative_to_now(text: str, before_us: int) -> None:
     assert parse_timestamp_us(text, now_us=NOW_US) == NOW_US - before_us
 
 
@@ -31,7 +31,7 @@ def test_a_moment_may_be_counted_back_from_now(text: str, before_us: int) -> Non
         "2026-01-31 07:00:00 America/New_York",
     ],
 )
-def test_a_time_is_of_the_zone_that_it_names_or_else_of_the_given_one(text: str) -> None:
+def test_an_explicit_time_zone_overrides_the_default(text: str) -> None:
     assert datetime_of(parse_timestamp_us(text, "Europe/Berlin")) == NOON
 
 
@@ -48,13 +48,13 @@ def test_microseconds_are_kept() -> None:
         *("2026-10-25 02:30", "2026-03-29 02:30"),
     ],
 )
-def test_what_is_not_one_moment_is_refused(text: str) -> None:
+def test_an_invalid_or_ambiguous_timestamp_is_rejected(text: str) -> None:
     with pytest.raises(DataError) as caught:
         parse_timestamp_us(text, "Europe/Berlin")
     assert caught.value.sqlstate == "22007"
 
 
-def test_a_span_needs_its_unit() -> None:
+def test_a_duration_needs_a_unit() -> None:
     assert [parse_interval_us(text) for text in ("90d", "2 weeks", "7", "")] == [
         7776 * 10**9,
         12096 * 10**8,

@@ -1,4 +1,4 @@
-"""Statements of transactions, taken apart."""
+"""These tests cover the parsing of transaction control statements."""
 
 from __future__ import annotations
 
@@ -65,7 +65,7 @@ from duckraft.engine.parser.transaction import (
         ),
     ],
 )
-def test_a_statement_is_read(text: str, statement: TransactionStatement) -> None:
+def test_a_statement_is_parsed(text: str, statement: TransactionStatement) -> None:
     assert parse_transaction(text) == statement
 
 
@@ -89,7 +89,7 @@ def test_a_statement_is_read(text: str, statement: TransactionStatement) -> None
         ("SET SESSION CHARACTERISTICS READ ONLY", 'syntax error at or near "READ"', 29),
     ],
 )
-def test_what_is_misspelt_is_an_error_at_its_place(text: str, message: str, position: int) -> None:
+def test_a_syntax_error_has_its_position(text: str, message: str, position: int) -> None:
     with pytest.raises(ProgrammingError) as caught:
         parse_transaction(text)
     assert (caught.value.message, caught.value.position) == (message, position)
@@ -97,7 +97,7 @@ def test_what_is_misspelt_is_an_error_at_its_place(text: str, message: str, posi
     assert caught.value.hint
 
 
-def test_names_of_levels_are_read_in_any_case() -> None:
+def test_isolation_levels_are_case_insensitive() -> None:
     assert isolation_level("Repeatable   READ") is Isolation.REPEATABLE_READ
     assert isolation_level("chaos") is None
     assert all(isolation_level(level) is level for level in Isolation)

@@ -1,4 +1,4 @@
-"""Names of types, taken apart."""
+"""These tests cover the parsing of type names."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ INTEGER, VARCHAR = Type("INTEGER"), Type("VARCHAR")
         ("SOMETHING NEW", Type("SOMETHING NEW")),
     ],
 )
-def test_a_name_of_a_type_is_taken_apart(text: str, expected: Type) -> None:
+def test_a_type_name_is_parsed(text: str, expected: Type) -> None:
     assert parse_type(text) == expected
 
 
@@ -45,7 +45,7 @@ def test_a_name_of_a_type_is_taken_apart(text: str, expected: Type) -> None:
     ["", "(", "INTEGER[", "INTEGER[x]", "DECIMAL(", "DECIMAL(a)", "MAP(", "STRUCT(a)", "INTEGER)", "'x'", "[" * 5000,
      "INTEGER" + "[]" * 3 + ")", "MAP(" * 5000],
 )  # fmt: skip
-def test_what_is_no_type_is_refused(text: str) -> None:
+def test_an_invalid_type_name_is_rejected(text: str) -> None:
     with pytest.raises(ProgrammingError) as caught:
         parse_type(text)
     assert caught.value.sqlstate == "42601"

@@ -1,4 +1,4 @@
-"""Which texts are long lists of plain literals."""
+"""The parser recognizes long VALUES lists of plain literals."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ _MORE = ", (2, 'b''), (', NULL, -2.5, true)" * 1_000
         ("INSERT INTO t VALUES ('\\x41')", "INSERT INTO t VALUES ('\\x41')"),
     ],
 )
-def test_constants_are_all_alike(text: str, expected: str) -> None:
+def test_constant_rows_collapse_to_one_placeholder_row(text: str, expected: str) -> None:
     assert without_rows(text) == expected
 
 

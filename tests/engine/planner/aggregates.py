@@ -1,4 +1,4 @@
-"""This module has deterministic calls of all of DuckDB's aggregates, and generates the manual's table of them.
+"""Deterministic calls of all of DuckDB's aggregates drive the tests and generate the manual's table of aggregates.
 
 Each call reads a table with the columns `COLUMNS` and the rows `ROWS`. If a function depends on row order, its
 arguments or a surrounding expression remove that dependence.

@@ -72,7 +72,7 @@ def sharded() -> Iterator[Sharded]:
 
 @pytest.mark.quick_cases(18)
 @pytest.mark.parametrize("call", CALLS, ids=str)
-def test_an_aggregate_answers_as_on_one_duckdb(
+def test_an_aggregate_answers_as_on_plain_duckdb(
     call: Call, sharded: Sharded, plain: duckdb.DuckDBPyConnection
 ) -> None:
     turn = count(CALLS.index(call))
@@ -91,7 +91,7 @@ def test_an_aggregate_answers_as_on_one_duckdb(
 
 
 @pytest.mark.parametrize("name", ["any_value", "arbitrary", "first", "last"])
-def test_a_function_that_picks_a_row_picks_one_of_the_group(name: str, sharded: Sharded) -> None:
+def test_a_function_that_picks_a_row_picks_one_of_its_group(name: str, sharded: Sharded) -> None:
     session = sharded.session
     rows = session.execute(
         f"SELECT g, {name}(id), {name}(id) FILTER (WHERE id > 30) FROM t GROUP BY g"
@@ -117,7 +117,7 @@ def test_states_that_a_user_merges_are_merged_at_the_gateway(sharded: Sharded) -
     assert merged == sharded.session.execute("SELECT sum(x) FROM t").fetchall()[0]
 
 
-def test_aggregates_of_several_ways_stand_side_by_side(
+def test_aggregates_with_different_merge_methods_can_be_combined(
     sharded: Sharded, plain: duckdb.DuckDBPyConnection
 ) -> None:
     asked = (

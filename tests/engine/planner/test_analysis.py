@@ -1,4 +1,4 @@
-"""What is parsed: which texts, and what in them."""
+"""These tests check which statements the planner parses, and how."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The plan cache: what it finds is what planning anew would give."""
+"""A cached plan is the same as a fresh one."""
 
 from __future__ import annotations
 
@@ -30,12 +30,12 @@ def session() -> Iterator[Session]:
 
 
 def shape_of(session: Session, sql: str) -> int | None:
-    """The shard that the cache knows for a statement."""
+    """Return the cached shard for a statement."""
     return routed_queries.cached_shard(session.context, sql, None)
 
 
 @pytest.mark.slow
-def test_a_known_shape_finds_the_row_of_every_other_key(session: Session) -> None:
+def test_a_cached_shape_routes_every_other_key(session: Session) -> None:
     session.execute("SELECT v FROM t WHERE k = 0")
     for key in range(ROWS):
         sql = f"SELECT v FROM t WHERE k = {key}"
@@ -43,7 +43,7 @@ def test_a_known_shape_finds_the_row_of_every_other_key(session: Session) -> Non
         assert session.execute(sql).fetchall() == [(f"v{key}",)]
 
 
-def test_a_known_shape_finds_negative_and_quoted_literals(session: Session) -> None:
+def test_a_cached_shape_routes_negative_and_quoted_literals(session: Session) -> None:
     session.execute("INSERT INTO t VALUES (-5, 'minus'), (5, 'plus')")
     session.execute("SELECT v FROM t WHERE k = -1")
     assert session.execute("SELECT v FROM t WHERE k = -5").fetchall() == [("minus",)]
@@ -58,13 +58,13 @@ def test_parameters_route_each_execution_again(session: Session) -> None:
         assert session.execute("SELECT v FROM t WHERE k = $key", {"key": key}).fetchall() == [(f"v{key}",)]
 
 
-def test_a_literal_that_means_no_certain_key_is_planned_again(session: Session) -> None:
+def test_a_literal_that_is_not_an_exact_key_is_replanned(session: Session) -> None:
     session.execute("SELECT count(*) FROM t WHERE k = 3")
     assert shape_of(session, "SELECT count(*) FROM t WHERE k = 3.5") is None
     assert session.execute("SELECT count(*) FROM t WHERE k = 3.5").fetchall() == [(0,)]
 
 
-def test_a_literal_that_stands_twice_is_not_taken_for_the_key(session: Session) -> None:
+def test_a_repeated_literal_is_not_mistaken_for_the_key(session: Session) -> None:
     session.execute("SELECT v FROM t WHERE k = 1 LIMIT 1")
     assert shape_of(session, "SELECT v FROM t WHERE k = 2 LIMIT 1") is None
     assert session.execute("SELECT v FROM t WHERE k = 2 LIMIT 1").fetchall() == [("v2",)]
@@ -77,7 +77,7 @@ def test_keys_on_several_shards_are_planned_again(session: Session) -> None:
 
 
 @pytest.mark.slow
-def test_a_change_of_definitions_makes_every_plan_stale(session: Session) -> None:
+def test_ddl_invalidates_every_plan(session: Session) -> None:
     sql = "SELECT count(*) FROM t WHERE k = 3"
     session.execute(sql)
     session.execute("SELECT count(*) FROM t")
@@ -115,7 +115,7 @@ def test_a_plan_is_kept_for_values_of_the_same_types_that_need_the_same_shards(s
 
 
 @pytest.mark.slow
-def test_a_kept_plan_is_not_used_for_values_of_which_only_the_rewritten_statement_knows(
+def test_a_plan_pruned_after_a_rewrite_is_not_reused_for_other_values(
     session: Session,
 ) -> None:
     session.execute("CREATE TABLE o (id INTEGER, a INTEGER) SHARD BY HASH (id) SHARDS 8")
@@ -143,7 +143,7 @@ def test_numbers_of_another_width_need_another_plan() -> None:
 
 
 @pytest.mark.slow
-def test_a_plan_that_is_kept_late_leads_no_query_of_a_newer_layout_to_another_shard(session: Session) -> None:
+def test_a_plan_cached_late_does_not_misroute_under_a_newer_layout(session: Session) -> None:
     sql, plans = "SELECT v FROM t WHERE k = ?", session.database.plans
     late = queries._run_planner(session.context, sql, [0])
     session.execute("ALTER TABLE t SHARD BY RANGE (k) (VALUES LESS THAN (50), (100), MAXVALUE)")

@@ -1,4 +1,4 @@
-"""Plans as YAML and as trees."""
+"""Plans are rendered as YAML and as trees."""
 
 from __future__ import annotations
 
@@ -37,6 +37,6 @@ def test_yaml() -> None:
         ),
     ],
 )
-def test_a_tree_has_each_part_and_no_text_breaks_out_of_it(form: str, merge: str, edge: str) -> None:
+def test_a_tree_has_every_part_and_escapes_its_text(form: str, merge: str, edge: str) -> None:
     assert merge in render_plan(PLAN, form)
     assert edge in render_plan(PLAN, form)

@@ -1,4 +1,4 @@
-"""Conditions on one table alone: which may be applied before its rows move, and which must not."""
+"""A single-table filter is pushed below a shuffle only where that is safe."""
 
 from __future__ import annotations
 
@@ -55,7 +55,7 @@ JOINED: tuple[tuple[str, list[str], list[str]], ...] = (
 
 @pytest.fixture(scope="module")
 def database() -> Iterator[Database]:
-    """a and b, which share no name of a column. One for all tests here: hardly any looks at rows."""
+    """Provide the tables a and b, with no column name in common. The tests share them, since few read rows."""
     with Database.open(shards=3, threads=2) as database, database.session() as session:
         session.execute("CREATE TABLE a (x INTEGER, y VARCHAR, d DATE) SHARD BY HASH (x)")
         session.execute("CREATE TABLE b (k INTEGER, v INTEGER) SHARD BY HASH (k)")
@@ -63,7 +63,7 @@ def database() -> Iterator[Database]:
 
 
 def filters(database: Database, text: str) -> dict[str, list[str]]:
-    """What may be applied to each table of a statement without a guard against errors."""
+    """Return the filters that can be pushed to each table of a statement without an error guard."""
     analysis = analyse(text, database.catalog)
     assert analysis is not None
     return {
@@ -88,7 +88,7 @@ def test_an_outer_join_decides_what_may_be_applied_early(
     assert filters(database, f"SELECT 1 FROM {sources}") == {"a": of_a, "b": of_b}
 
 
-def test_a_column_that_two_tables_may_have_is_nobodys(database: Database, session: Session) -> None:
+def test_an_ambiguous_column_belongs_to_no_table(database: Database, session: Session) -> None:
     session.execute("CREATE TABLE c (x INTEGER, z INTEGER) SHARD BY HASH (x)")
     assert filters(database, "SELECT 1 FROM a, c WHERE x = 1 AND z = 2") == {"a": [], "c": ["z = 2"]}
 
@@ -103,7 +103,7 @@ def test_a_column_that_two_tables_may_have_is_nobodys(database: Database, sessio
         "SELECT count(*) FROM a POSITIONAL JOIN b WHERE a.x = 3",
     ],
 )
-def test_rows_that_decide_on_others_are_not_dropped(text: str, database: Database) -> None:
+def test_rows_that_affect_other_rows_are_not_filtered_early(text: str, database: Database) -> None:
     assert filters(database, text)["a"] == []
 
 

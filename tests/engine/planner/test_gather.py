@@ -1,4 +1,4 @@
-"""Statements over fragments, where they are not quite the user's text."""
+"""The gather statement over fragments sometimes differs from the user's SQL."""
 
 from __future__ import annotations
 
@@ -19,9 +19,7 @@ def session() -> Iterator[Session]:
 
 
 @pytest.mark.parametrize("other", ["t", "t AS r", '"t" r'])
-def test_first_rows_of_a_full_join_are_taken_where_nothing_is_pushed_into_its_scans(
-    session: Session, other: str
-) -> None:
+def test_a_top_n_over_a_full_join_materializes_its_inputs(session: Session, other: str) -> None:
     name = other.split()[-1].strip('"')
     sql = f"SELECT l.b FROM t l FULL JOIN {other} ON l.k = {name}.k + 10 ORDER BY l.b NULLS FIRST LIMIT 11"
     merged = session.plan(sql).merge_sql(lambda fragment: fragment.name)
@@ -69,7 +67,7 @@ def test_summarize_and_table_read_a_whole_table(
         ("SELECT * FROM (TABLE wide)", "*"),
     ],
 )
-def test_a_star_asks_for_all_columns_of_the_tables_beside_it_only(sql: str, listed: str) -> None:
+def test_a_star_expands_only_the_tables_in_its_scope(sql: str, listed: str) -> None:
     with Database.open(shards=2) as database, database.session() as session:
         session.execute("CREATE TABLE wide SHARD BY HASH (b) AS SELECT 1 AS a, 2 AS b, 3 AS c")
         plan = session.plan(sql)

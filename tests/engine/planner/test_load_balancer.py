@@ -1,4 +1,4 @@
-"""Balancers: each shard has one reader, and each reader its share."""
+"""A load balancer assigns each shard to one reader, and gives each reader its share."""
 
 from __future__ import annotations
 
@@ -24,13 +24,13 @@ BUSY = Reader(3, "busy", zone="east", threads=4, running=40, health=50)
         (Balancer.NEAREST_ZONE, {"big": 11, "busy": 5}),
     ],
 )
-def test_each_balancer_shares_out_by_its_own_measure(balancer: Balancer, shares: dict[str, int]) -> None:
+def test_each_balancer_distributes_by_its_own_metric(balancer: Balancer, shares: dict[str, int]) -> None:
     dealt = assign_readers(balancer, range(16), [BIG, SMALL, BUSY])
     assert list(dealt) == list(range(16))
     assert Counter(reader.name for reader in dealt.values()) == shares
 
 
-def test_taking_turns_goes_on_with_the_next_query() -> None:
+def test_round_robin_continues_across_queries() -> None:
     readers = [BIG, SMALL, BUSY]
     first = [assign_readers(Balancer.ROUND_ROBIN, [7], readers, turn)[7] for turn in range(4)]
     assert first == [BIG, SMALL, BUSY, BIG]

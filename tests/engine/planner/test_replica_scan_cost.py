@@ -1,4 +1,4 @@
-"""When other nodes are asked to read for a query."""
+"""A cost model decides when replicas share a query's scan."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from duckraft.engine.planner.replica_scan_cost import (
 from duckraft.engine.session import Session
 
 
-def test_much_is_much_for_each_thread() -> None:
+def test_the_size_threshold_scales_with_threads() -> None:
     assert small_scan_reason(MIN_BYTES_PER_THREAD * 2, threads=2) is None
     why = small_scan_reason(MIN_BYTES_PER_THREAD * 2 - 1, threads=2)
     assert why is not None
@@ -28,7 +28,7 @@ def test_much_is_much_for_each_thread() -> None:
         ("SELECT k, row_number() OVER () FROM t", 4, False),
     ],
 )
-def test_what_is_read_and_whether_it_travels_is_told_by_the_plan(
+def test_the_plan_determines_scan_size_and_data_transfer(
     sql: str, parts: int, is_little: bool, session: Session
 ) -> None:
     session.execute("CREATE TABLE t (k BIGINT, g BIGINT) SHARD BY HASH (k) SHARDS 4")

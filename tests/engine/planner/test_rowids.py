@@ -35,7 +35,7 @@ STEPS = (
 
 
 @pytest.mark.parametrize("placement", ["REFERENCE", "SHARD BY HASH (a) SHARDS 1"])
-def test_on_one_shard_it_is_duckdbs(session: Session, placement: str) -> None:
+def test_rowid_matches_duckdb_on_one_shard(session: Session, placement: str) -> None:
     with duckdb.connect() as plain:
         for table in ("t", "u"):
             plain.execute(f"CREATE TABLE {table} (a INTEGER, b INTEGER); INSERT INTO {table} {ROWS}")
@@ -48,7 +48,7 @@ def test_on_one_shard_it_is_duckdbs(session: Session, placement: str) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("placement", ["SHARD BY HASH (a)", "SHARD BY EVENLY"])
-def test_over_shards_it_stays_with_its_row(session: Session, placement: str) -> None:
+def test_rowid_is_stable_on_a_sharded_table(session: Session, placement: str) -> None:
     session.execute(f"CREATE TABLE t (a INTEGER) {placement}")
     session.execute("INSERT INTO t SELECT range % 10 FROM range(60)")
     before = dict(rows(session, "SELECT rowid, a FROM t"))
@@ -64,6 +64,6 @@ def test_over_shards_it_stays_with_its_row(session: Session, placement: str) -> 
 @pytest.mark.parametrize(
     "query", ["SELECT t FROM t", "SELECT COLUMNS('.*') FROM t", "SELECT 1 FROM t NATURAL JOIN t AS u"]
 )
-def test_it_is_refused_where_it_would_count_as_a_column(session: Session, query: str) -> None:
+def test_rowid_is_rejected_where_it_would_count_as_a_column(session: Session, query: str) -> None:
     session.execute("CREATE TABLE t (a INTEGER)")
     assert error_of(session, f"{query} WHERE t.rowid = 1").sqlstate == "0A000"

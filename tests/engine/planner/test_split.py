@@ -1,4 +1,4 @@
-"""When aggregates go under the shards."""
+"""These tests check when aggregates are pushed down to the shards."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from duckraft.engine.planner.tier import Tier
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("groups", "tier"), [(10, Tier.SPLIT), (MAX_GROUPS * 8, Tier.GATHER)])
-def test_aggregates_with_many_groups_are_made_once(groups: int, tier: Tier) -> None:
+def test_aggregates_with_many_groups_run_in_one_phase(groups: int, tier: Tier) -> None:
     with Database.open() as database, database.session() as session:
         session.execute("CREATE TABLE t (k BIGINT, g BIGINT) SHARD BY HASH (k)")
         session.execute(f"INSERT INTO t SELECT range, range % {groups} FROM range({MAX_GROUPS * 16})")
@@ -25,7 +25,7 @@ def test_aggregates_with_many_groups_are_made_once(groups: int, tier: Tier) -> N
     "group",
     ["date_trunc('month', day)", "datetrunc('Month', day)", "datediff('week', DATE '2026-01-01', day)"],
 )
-def test_groups_by_parts_of_a_date_are_made_on_the_shards(group: str) -> None:
+def test_grouping_by_date_parts_is_pushed_down(group: str) -> None:
     with Database.open() as database, database.session() as session:
         session.execute("CREATE TABLE t (k BIGINT, day DATE) SHARD BY HASH (k)")
         session.execute("INSERT INTO t SELECT range, DATE '2026-01-01' + range::INT % 365 FROM range(4000)")
@@ -58,7 +58,7 @@ def test_a_macro_with_the_name_of_an_aggregate_leaves_the_others_to_the_shards()
         assert session.execute("SELECT max(k), count(*) FROM t").fetchall() == [(-1, 20)]
 
 
-def test_a_shard_does_not_say_what_its_database_is_called() -> None:
+def test_current_database_does_not_return_a_shard_name() -> None:
     with Database.open(shards=4) as database, database.session() as session:
         session.execute("CREATE TABLE t SHARD BY HASH (k) AS SELECT range AS k FROM range(20)")
         session.execute("SET duckraft_binding = 'streamed'")
@@ -77,7 +77,7 @@ def test_distinct_on_sees_the_groups_of_all_shards(binding: str) -> None:
         assert session.execute(query).fetchall() == [(0, 0, 1), (1, 1, 1)]
 
 
-def test_columns_named_by_their_place_are_those_of_the_whole_table() -> None:
+def test_positional_columns_refer_to_the_whole_table() -> None:
     with Database.open(shards=4) as database, database.session() as session:
         session.execute("CREATE TABLE t (k INTEGER, v INTEGER) SHARD BY HASH (k)")
         session.execute("INSERT INTO t SELECT range, 9 - range FROM range(10)")
@@ -85,7 +85,7 @@ def test_columns_named_by_their_place_are_those_of_the_whole_table() -> None:
         assert session.execute("SELECT v FROM t ORDER BY #1 LIMIT 2").fetchall() == [(0,), (1,)]
 
 
-def test_a_plan_is_that_of_the_settings_of_its_session() -> None:
+def test_a_plan_follows_session_settings() -> None:
     with Database.open(shards=4) as database, database.session() as session, database.session() as other:
         session.execute("CREATE TABLE t SHARD BY HASH (k) AS SELECT range AS k FROM range(10)")
         query = "SELECT sum(k / 2) FROM t"
@@ -95,7 +95,7 @@ def test_a_plan_is_that_of_the_settings_of_its_session() -> None:
         assert other.execute(query).fetchall() == [(20,)]
 
 
-def test_rows_that_are_sorted_upwards_are_so_whatever_the_default_is() -> None:
+def test_ascending_order_overrides_the_default_order() -> None:
     with Database.open(shards=4) as database, database.session() as session:
         session.execute("CREATE TABLE t SHARD BY HASH (k) AS SELECT range AS k FROM range(40)")
         session.execute("SET default_order = 'desc'")
@@ -103,7 +103,7 @@ def test_rows_that_are_sorted_upwards_are_so_whatever_the_default_is() -> None:
         assert session.execute("SELECT k FROM t ORDER BY k LIMIT 2").fetchall() == [(39,), (38,)]
 
 
-def test_the_number_of_a_column_to_sort_by_is_no_value() -> None:
+def test_an_order_by_ordinal_is_not_a_constant() -> None:
     with Database.open(shards=4) as database, database.session() as session:
         session.execute(
             "CREATE TABLE t SHARD BY HASH (k) AS SELECT range AS k, range % 3 AS v FROM range(40)"
@@ -113,7 +113,7 @@ def test_the_number_of_a_column_to_sort_by_is_no_value() -> None:
         assert [v for _, _, v in session.execute(query).fetchall()] == [2, 1, 0]
 
 
-def test_aggregates_that_only_look_alike_are_several() -> None:
+def test_similar_aggregates_are_not_merged() -> None:
     with Database.open(shards=4) as database, database.session() as session:
         session.execute("CREATE TABLE t (k INTEGER, j JSON) SHARD BY HASH (k)")
         session.execute("INSERT INTO t SELECT range, '[1, 2]' FROM range(10)")
@@ -132,7 +132,7 @@ def test_aggregates_that_only_look_alike_are_several() -> None:
         ("SELECT DISTINCT (SELECT max(g + k - k) FROM r) FROM t", [(7,)]),
     ],
 )
-def test_an_aggregate_of_outer_columns_in_a_subquery_is_one_of_all_shards(query, expected) -> None:
+def test_an_outer_aggregate_in_a_subquery_covers_all_shards(query, expected) -> None:
     with Database.open(shards=4) as database, database.session() as session:
         session.execute("CREATE TABLE t SHARD BY HASH (k) AS SELECT range AS k FROM range(100)")
         session.execute("CREATE TABLE r REFERENCE AS SELECT 7 AS g")
@@ -165,7 +165,7 @@ def test_a_large_reference_table_is_joined_once_and_not_on_each_shard(days: int,
         assert session.plan(query).tier is Tier.SPLIT
 
 
-def test_a_block_that_is_not_pushed_in_the_end_is_left_as_it_was_read() -> None:
+def test_an_abandoned_pushdown_leaves_its_block_unchanged() -> None:
     with Database.open(shards=2) as database, database.session() as session:
         session.execute("CREATE TABLE t SHARD BY HASH (k) AS SELECT 1 AS k, 2 AS v")
         query = "SELECT *, count(*) FROM t GROUP BY ALL"

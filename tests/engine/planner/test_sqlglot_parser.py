@@ -1,4 +1,4 @@
-"""What sqlglot would take too long for is not given to it."""
+"""Statements that sqlglot would parse too slowly are not passed to it."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from duckraft.engine.planner.sqlglot_parser import parse
         f"SELECT {'list_transform([1], lambda x: ' * 200}1{')' * 200}",
     ],
 )
-def test_what_grows_faster_than_its_text_is_not_parsed(text: str) -> None:
+def test_sql_with_superlinear_parse_time_is_not_parsed(text: str) -> None:
     assert parse(text) is None
 
 
@@ -32,5 +32,5 @@ def test_what_grows_faster_than_its_text_is_not_parsed(text: str) -> None:
         "SELECT a FROM t WHERE b = $1",
     ],
 )
-def test_what_people_write_is_parsed(text: str) -> None:
+def test_ordinary_sql_is_parsed(text: str) -> None:
     assert parse(text) is not None

@@ -1,4 +1,4 @@
-"""What columns take that PostgreSQL's clients have declared: all of a value, or an error that names the column."""
+"""A column declared by a PostgreSQL client stores a value losslessly, or raises an error that names the column."""
 
 from __future__ import annotations
 
@@ -68,7 +68,7 @@ FITS = [
 
 
 @pytest.mark.parametrize(("sql", "values"), FITS)
-def test_what_fits_is_written(session: Session, sql: str, values: tuple[object, ...]) -> None:
+def test_a_value_that_fits_is_stored(session: Session, sql: str, values: tuple[object, ...]) -> None:
     before = session.execute("SELECT * FROM rates").fetchall()
     run(session, sql, *values)
     assert session.execute("SELECT * FROM rates").fetchall() != before
@@ -105,7 +105,7 @@ LOSES = [
 
 
 @pytest.mark.parametrize(("sql", "values", "sqlstate"), LOSES)
-def test_what_would_lose_something_is_refused(
+def test_a_lossy_write_is_rejected(
     session: Session, sql: str, values: tuple[object, ...], sqlstate: str
 ) -> None:
     before = session.execute("SELECT * FROM rates").fetchall()
@@ -122,14 +122,14 @@ def test_a_number_keeps_its_digits_wherever_it_stands() -> None:
     assert fit_numeric_casts(text, values) == "SELECT CAST($1 AS DECIMAL(38,12)), $2::DECIMAL(38,10)"
 
 
-def test_an_update_of_other_columns_is_not_looked_at(session: Session) -> None:
+def test_an_update_of_other_columns_is_not_checked(session: Session) -> None:
     session.execute("CREATE TABLE marks (n INTEGER, word VARCHAR(3))")
     assert value_checks_for(session, "UPDATE marks SET n = n + 0.5", StatementKind.UPDATE) is None
     with pytest.raises(DataError, match="too long"):
         value_checks_for(session, """UPDATE marks SET n = 1, "WORD" = 'long'""", StatementKind.UPDATE)
 
 
-def test_a_known_text_is_looked_at_again_when_definitions_change(session: Session) -> None:
+def test_a_cached_statement_is_rechecked_after_ddl(session: Session) -> None:
     texts, sql = ValueCheckCache(), "INSERT INTO short (a) VALUES ($1)"
     session.execute("CREATE TABLE short (a VARCHAR(1))")
     kind = classify(sql).kind

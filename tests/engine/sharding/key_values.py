@@ -1,4 +1,4 @@
-"""This module has Hypothesis strategies and extreme values for each shard key type."""
+"""Each shard key type has Hypothesis strategies and extreme values."""
 
 from __future__ import annotations
 

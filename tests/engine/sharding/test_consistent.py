@@ -1,4 +1,4 @@
-"""Consistent hashing: even, and no more rows move than must."""
+"""Consistent hashing is balanced, and moves as few rows as possible."""
 
 from __future__ import annotations
 
@@ -35,13 +35,13 @@ def test_going_from_four_to_five_shards_moves_a_fifth_of_the_rows() -> None:
     assert 1800 < moved < 2200
 
 
-def test_the_table_is_as_it_was_published() -> None:
+def test_the_slot_table_matches_the_published_one() -> None:
     assert slot_table(3)[:3] == (0, 0, 0)
     assert (slot_table(3)[1365], slot_table(3)[1366], slot_table(3)[2048]) == (0, 2, 1)
     assert slot_table(3)[-1] == 2
 
 
-def test_a_number_of_shards_that_cannot_be_is_refused() -> None:
+def test_an_invalid_shard_count_is_rejected() -> None:
     with pytest.raises(ProgrammingError, match="must be between 1 and 1024"):
         ConsistentHashStrategy(KEY, 1025)
 

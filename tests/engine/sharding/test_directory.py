@@ -1,4 +1,4 @@
-"""Directory sharding: entries are checked, found and pruned, a few and thousands."""
+"""Directory sharding validates, looks up and prunes entries, whether there are few or thousands."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ def test_null_goes_to_the_default_if_it_has_no_entry(duck: duckdb.DuckDBPyConnec
         ((("a", 0),), 2, "22023"),
     ],
 )
-def test_a_map_that_cannot_be_is_refused(entries: Any, default: int | None, sqlstate: str) -> None:
+def test_an_invalid_map_is_rejected(entries: Any, default: int | None, sqlstate: str) -> None:
     with pytest.raises(ProgrammingError) as caught:
         DirectoryStrategy(KEY, 2, entries, default)
     assert caught.value.sqlstate == sqlstate

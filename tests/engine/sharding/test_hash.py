@@ -1,4 +1,4 @@
-"""Hash sharding: even, and pruned to the keys that predicates name."""
+"""Hash sharding is balanced, and prunes to the keys that predicates name."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ EVERY_SHARD = frozenset(range(16))
 
 
 @pytest.mark.parametrize("count", [0, -1, 4097])
-def test_a_number_of_shards_that_cannot_be_is_refused(count: int) -> None:
+def test_an_invalid_shard_count_is_rejected(count: int) -> None:
     with pytest.raises(ProgrammingError, match="must be between 1 and 4096") as caught:
         HashStrategy(ONE.key, count)
     assert caught.value.sqlstate == "22023"
@@ -68,7 +68,7 @@ def test_a_key_of_two_columns_is_pruned_when_both_are_named() -> None:
     assert TWO.shards_for({"a": [OneOf((1,))], "b": [OneOf(())]}) == frozenset()
 
 
-def test_too_many_combinations_are_not_counted_out() -> None:
+def test_too_many_combinations_are_not_enumerated() -> None:
     many = HashStrategy(TWO.key, 4096)
     texts = tuple(str(number) for number in range(33))
     asked = {"a": [OneOf(tuple(range(32)))], "b": [OneOf(texts)]}

@@ -1,4 +1,4 @@
-"""Per type: the Python form and the SQL form of the hash agree, and literals mean what DuckDB takes them for."""
+"""For each type, the Python and SQL hashes agree, and literals are interpreted as in DuckDB."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ def key_type_of(name: str) -> KeyType:
 
 
 def relation(type_name: str, values: list[Any]) -> str:
-    """A sub-select with these values in a column `k`, and their places in `i`."""
+    """Return a subquery with these values in column `k`, and their positions in `i`."""
     rows = ", ".join(
         f"({place}, CAST({sql_literal(value)} AS {type_name}))" for place, value in enumerate(values)
     )
@@ -163,7 +163,7 @@ def test_a_coerced_literal_compares_as_duckdb_compares_the_literal(
         ([1], "INTEGER[]"),
     ],
 )
-def test_a_literal_whose_meaning_is_not_certain_is_not_guessed(value: Any, type_name: str) -> None:
+def test_an_ambiguous_literal_is_not_coerced(value: Any, type_name: str) -> None:
     assert coerce(value, type_name) is UNDECIDED
 
 

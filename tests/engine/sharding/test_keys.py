@@ -1,4 +1,4 @@
-"""Which columns cannot be in a key, and what the user is told."""
+"""Invalid shard key columns are rejected with a helpful error."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from duckraft.engine.sharding import HashStrategy, KeyColumn
         "GEOMETRY",
     ],
 )
-def test_a_type_that_cannot_be_a_key_is_refused_with_its_column_and_what_to_do(type_name: str) -> None:
+def test_an_unsupported_key_type_is_rejected_with_its_column_and_a_hint(type_name: str) -> None:
     with pytest.raises(NotSupportedError) as caught:
         HashStrategy((KeyColumn("id", "BIGINT"), KeyColumn("tags", type_name)), 4)
     assert caught.value.sqlstate == "0A000"

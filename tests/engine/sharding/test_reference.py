@@ -1,4 +1,4 @@
-"""Reference tables: everything is on shard 0."""
+"""A reference table stores all its rows on shard 0."""
 
 from __future__ import annotations
 

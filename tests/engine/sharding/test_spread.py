@@ -1,4 +1,4 @@
-"""Spreading evenly: no value tells where a row is."""
+"""In a round-robin table, no value determines a row's shard."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ def test_every_shard_can_hold_every_row() -> None:
     assert SpreadStrategy(3).shards_for({"k": [OneOf((1,))]}) == {0, 1, 2}
 
 
-def test_no_value_and_no_expression_tells_the_shard() -> None:
+def test_no_value_or_expression_determines_the_shard() -> None:
     with pytest.raises(NotSupportedError) as caught:
         SpreadStrategy(3).shard_of((1,))
     assert caught.value.hint is not None
@@ -20,6 +20,6 @@ def test_no_value_and_no_expression_tells_the_shard() -> None:
         SpreadStrategy(3).shard_sql(["k"])
 
 
-def test_a_number_of_shards_that_cannot_be_is_refused() -> None:
+def test_an_invalid_shard_count_is_rejected() -> None:
     with pytest.raises(ProgrammingError, match="must be between 1 and 4096"):
         SpreadStrategy(0)

@@ -1,4 +1,4 @@
-"""The hash itself: the published vectors, and how well it spreads."""
+"""The stable hash matches the published test vectors, and distributes keys evenly."""
 
 from __future__ import annotations
 
@@ -19,14 +19,14 @@ COUNT = 20_000
 
 
 def published() -> list[tuple[list[str], list[str], int]]:
-    """(types, SQL values, hash) of each test vector of the page; composite keys have several types."""
+    """Return (types, SQL values, hash) for each test vector in the manual. Composite keys have several types."""
     return [
         (types.split("; "), values.split("; "), int(number, 16))
         for number, types, values in VECTOR.findall(PAGE.read_text())
     ]
 
 
-def test_the_page_has_vectors_for_every_family_of_types() -> None:
+def test_the_manual_has_vectors_for_every_type_family() -> None:
     types = {name for names, _, _ in published() for name in names}
     assert {"BIGINT", "HUGEINT", "DECIMAL(15,2)", "DOUBLE", "VARCHAR", "BLOB", "UUID", "BOOLEAN"} <= types
     assert {

@@ -1,4 +1,4 @@
-"""What every strategy promises: its three answers agree, and it survives JSON and DDL."""
+"""Every strategy routes consistently in Python, SQL and pruning, and round-trips through JSON and DDL."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ def canonical(type_name: str, value: Any) -> Any:
 
 
 def nameable(type_name: str, values: list[Any]) -> list[Any]:
-    """The values that can stand in a clause, in order and each once."""
+    """Return the sorted distinct values that are valid in a shard clause."""
     by_form = {canonical(type_name, value): value for value in values}
     if type_name == "DATE" or type_name.startswith("TIMESTAMP"):
         by_form = {form: value for form, value in by_form.items() if 2 < value.year < 9998}
@@ -49,7 +49,7 @@ def nameable(type_name: str, values: list[Any]) -> list[Any]:
 
 @st.composite
 def strategies(draw: st.DrawFn, type_name: str) -> Strategy:
-    """A strategy of any kind that has a key, of one column `k` of this type."""
+    """Generate any keyed sharding strategy on one column `k` of this type."""
     key = (KeyColumn("k", type_name),)
     named = nameable(type_name, draw(st.lists(KEY_VALUES[type_name], max_size=8)))
     kinds = ["hash", "consistent hash", "directory"] + ([] if type_name in UNORDERED else ["range"])
@@ -102,7 +102,7 @@ def predicates(draw: st.DrawFn, values: st.SearchStrategy[Any]) -> Predicate:
 
 
 def satisfied(duck: duckdb.DuckDBPyConnection, type_name: str, predicate: Predicate, value: Any) -> bool:
-    """Whether DuckDB finds a row of this key under the predicate."""
+    """Return whether a row with this key satisfies the predicate in DuckDB."""
 
     def typed(given: Any) -> str:
         return f"CAST({sql_literal(given)} AS {type_name})"

@@ -1,4 +1,4 @@
-"""Values that DuckDB has and Python has not are placed alike by both."""
+"""Python and SQL agree on the shard of temporal values that only DuckDB can represent."""
 
 from __future__ import annotations
 
@@ -50,7 +50,7 @@ def test_an_extreme_value_is_in_the_range_where_duckdb_sorts_it(
 
 
 @pytest.mark.parametrize("text", ["infinity", "0001-01-01", "9999-12-31"])
-def test_a_date_that_python_cannot_hold_apart_cannot_be_named_in_a_clause(
+def test_a_date_that_is_ambiguous_in_python_is_rejected_in_a_shard_clause(
     duck: duckdb.DuckDBPyConnection, text: str
 ) -> None:
     row = duck.execute(f"SELECT DATE '{text}'").fetchone()
@@ -71,7 +71,7 @@ def test_a_date_that_python_cannot_hold_apart_cannot_be_named_in_a_clause(
         ("TIMESTAMP", "9999-07-01", datetime(9999, 12, 31)),
     ],
 )
-def test_an_exclusive_upper_bound_that_shares_its_place_with_lesser_keys_loses_none(
+def test_an_exclusive_upper_bound_keeps_smaller_keys_that_round_to_it(
     duck: duckdb.DuckDBPyConnection, type_name: str, text: str, bound: Any
 ) -> None:
     key = (KeyColumn("k", type_name),)
@@ -93,7 +93,7 @@ def test_an_exclusive_upper_bound_that_shares_its_place_with_lesser_keys_loses_n
         ("DATE", "infinity", date(9999, 12, 31)),
     ],
 )
-def test_an_exclusive_lower_bound_that_shares_its_place_with_greater_keys_loses_none(
+def test_an_exclusive_lower_bound_keeps_greater_keys_that_round_to_it(
     duck: duckdb.DuckDBPyConnection, type_name: str, text: str, bound: Any
 ) -> None:
     strategy = HashStrategy((KeyColumn("k", type_name),), 64)
@@ -106,7 +106,7 @@ def test_an_exclusive_lower_bound_that_shares_its_place_with_greater_keys_loses_
     )
 
 
-def test_a_key_cut_off_to_a_bound_is_found_below_it(duck: duckdb.DuckDBPyConnection) -> None:
+def test_a_key_truncated_to_a_bound_is_found_below_it(duck: duckdb.DuckDBPyConnection) -> None:
     moment = datetime(1970, 1, 1)
     strategy = RangeStrategy((KeyColumn("k", "TIMESTAMP_NS"),), ((moment,),), True)
     key = "CAST('1969-12-31 23:59:59.999999999' AS TIMESTAMP_NS)"

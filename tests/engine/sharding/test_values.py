@@ -1,4 +1,4 @@
-"""Key values in JSON and in SQL."""
+"""Key values are serialized as JSON and as SQL."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ def test_a_value_survives_json_with_its_class(value: Any) -> None:
     assert type(again) is type(value)
 
 
-def test_a_value_that_can_be_no_key_is_no_json() -> None:
+def test_an_invalid_key_value_is_not_serialized() -> None:
     with pytest.raises(InternalError):
         to_json([1])
 
@@ -47,12 +47,12 @@ def test_a_value_that_can_be_no_key_is_no_json() -> None:
 @pytest.mark.parametrize(
     "damaged", [{}, [], 1.5, {"date": "x"}, {"date": 3}, {"colour": "red"}, {"decimal": "x"}]
 )
-def test_json_that_is_no_value_is_reported(damaged: Any) -> None:
+def test_json_that_encodes_no_value_is_reported(damaged: Any) -> None:
     with pytest.raises(CatalogFileError):
         from_json(damaged)
 
 
-def test_a_text_with_quotes_and_the_character_zero_is_one_sql_expression(
+def test_a_string_with_quotes_and_nul_is_one_sql_expression(
     duck: duckdb.DuckDBPyConnection,
 ) -> None:
     text = "a\0b'c"

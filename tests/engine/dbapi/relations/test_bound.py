@@ -1,4 +1,4 @@
-"""What is done with the rows of a relation: they are taken and shown."""
+"""A relation fetches and displays its rows lazily."""
 
 from __future__ import annotations
 
@@ -17,13 +17,13 @@ def test_nothing_runs_until_rows_are_asked_for(con: Connection) -> None:
     assert (drawing.columns, drawing.fetchall(), drawing.fetchall()) == (["n"], [(1,)], [(2,)])
 
 
-def test_rows_are_taken_in_parts_and_then_again(con: Connection) -> None:
+def test_rows_can_be_fetched_in_chunks_and_refetched(con: Connection) -> None:
     three = con.sql("FROM range(3)")
     assert (three.fetchone(), three.fetchmany(1), three.fetchall()) == ((0,), [(1,)], [(2,)])
     assert three.fetchall() == list(three.iter_rows(2)) == [(0,), (1,), (2,)]
 
 
-def test_a_mistake_is_raised_where_it_was_written(con: Connection) -> None:
+def test_an_error_is_raised_by_the_call_that_caused_it(con: Connection) -> None:
     with pytest.raises(duckraft.BinderException) as refused:
         con.sql("SELECT 1; SELECT nope FROM t")
     assert refused.value.position == 18
@@ -42,7 +42,7 @@ def test_a_mistake_is_raised_where_it_was_written(con: Connection) -> None:
         "FROM range(1_000_000_000_000)",
     ],
 )
-def test_the_box_is_duckdbs(con: Connection, plain: Any, sql: str) -> None:
+def test_box_rendering_matches_duckdb(con: Connection, plain: Any, sql: str) -> None:
     assert repr(con.sql(sql)) == repr(plain.sql(sql))
 
 
@@ -51,19 +51,19 @@ def cells(relation: Any) -> list[list[str]]:
     return [["".join(cell.itertext()) for cell in row] for row in page.iter("tr")]
 
 
-def test_nothing_is_taken_for_html(con: Connection) -> None:
+def test_html_output_is_escaped(con: Connection) -> None:
     relation = con.sql("""SELECT '<script>&' AS "<b>", NULL::ENUM ('<i>') AS e""")
     assert cells(relation) == [["<b>varchar", "eenum('<i>')"], ["<script>&", "NULL"]]
 
 
-def test_html_has_both_ends_of_what_has_an_end(con: Connection) -> None:
+def test_html_shows_the_head_and_tail_of_a_small_result(con: Connection) -> None:
     assert [row[0] for row in cells(con.sql("FROM range(50)"))[10:13]] == ["9", "⋮", "40"]
     endless = con.sql("FROM range(1_000_000_000_000)")
     assert cells(endless)[-2:] == [["9"], ["⋮"]]
     assert "10,000 rows or more" in endless._repr_mimebundle_()["text/html"]
 
 
-def test_what_is_no_query_runs_once_and_at_once(con: Connection) -> None:
+def test_a_non_query_runs_immediately_and_only_once(con: Connection) -> None:
     con.sql("CREATE TABLE once (n INTEGER)")
     added = con.sql("INSERT INTO once VALUES (1), (2) RETURNING n")
     assert con.sql("UPDATE once SET n = n + 1").fetchall() == [(2,)]

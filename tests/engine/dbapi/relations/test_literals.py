@@ -1,4 +1,4 @@
-"""Python's values as SQL."""
+"""Python values are rendered as SQL literals."""
 
 from __future__ import annotations
 
@@ -30,18 +30,18 @@ def test_a_literal_has_its_value(plain: Any, value: Any) -> None:
     assert plain.execute(f"SELECT {literal(value)}").fetchall() == [(value,)]
 
 
-def test_values_of_numpy_are_those_of_python() -> None:
+def test_numpy_values_are_treated_as_python_values() -> None:
     assert literal(np.array([1, 2])) == "[1, 2]"
     assert literal(np.float64(0.5)) == literal(0.5)
     assert literal(np.datetime64("2030-01-02T03:04:05", "ns")) == "TIMESTAMP '2030-01-02 03:04:05'"
 
 
-def test_what_is_no_value_is_refused() -> None:
+def test_unsupported_values_are_rejected() -> None:
     with pytest.raises(ProgrammingError, match="type set to an SQL value"):
         literal({1})
 
 
-def test_parameters_are_replaced_where_they_are_parameters() -> None:
+def test_only_real_placeholders_are_replaced() -> None:
     assert inline_parameters("SELECT ?, '?', ? -- ?", [1, "?"]) == "SELECT (1), '?', ('?') -- ?"
     assert inline_parameters("SELECT $2, $1, $2", (1, 2)) == "SELECT (2), (1), (2)"
     assert inline_parameters("SELECT $Name", {"name": None}) == "SELECT (NULL)"
@@ -67,6 +67,6 @@ def test_parameters_are_replaced_where_they_are_parameters() -> None:
     ],
     ids=repr,
 )
-def test_a_parameter_that_is_written_in_stays_what_it_was(plain: Any, value: Any) -> None:
+def test_an_inlined_parameter_keeps_its_value_and_type(plain: Any, value: Any) -> None:
     sql = "SELECT $1, typeof($1)"
     assert plain.execute(inline_parameters(sql, [value])).fetchall() == plain.execute(sql, [value]).fetchall()

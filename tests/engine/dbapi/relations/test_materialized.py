@@ -1,4 +1,4 @@
-"""The relation of a statement that has run."""
+"""A materialized relation stores the result of an executed statement."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ CREATE TABLE two AS FROM one LIMIT 0
 
 @pytest.mark.slow
 @pytest.mark.parametrize("place", DEPLOYMENTS)
-def test_what_a_change_returns_is_kept_exactly(place: str) -> None:
+def test_returning_rows_are_stored_losslessly(place: str) -> None:
     with connected(place) as connection, duckdb.connect() as plain:
         connection.execute(TABLES)
         plain.execute(TABLES)

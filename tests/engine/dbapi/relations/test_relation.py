@@ -1,4 +1,4 @@
-"""Steps from one relation to the next: their rows are DuckDB's, their plans those of the query written by hand."""
+"""Chained relation methods return DuckDB's rows, with the plan of the equivalent SQL query."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ STEPS = [
 
 
 def outcome(connection: Any, start: str, steps: list[tuple[Any, ...]]) -> Any:
-    """What is certain of a chain of steps: its columns and rows, these in their order if it has one."""
+    """Return the columns and rows of a method chain. Row order counts only if the chain defines one."""
     try:
         relation, is_ordered = connection.sql(start).set_alias("r"), "ORDER" in start
         for method, *arguments in steps:
@@ -54,7 +54,7 @@ def outcome(connection: Any, start: str, steps: list[tuple[Any, ...]]) -> Any:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(4))
-def test_chains_of_steps_give_what_duckdb_gives(con: Connection, plain: Any, seed: int) -> None:
+def test_method_chains_match_duckdb(con: Connection, plain: Any, seed: int) -> None:
     chance = random.Random(seed)
     for _ in range(25):
         start, steps = chance.choice(STARTS), chance.choices(STEPS, k=chance.randint(1, 5))
@@ -86,7 +86,7 @@ def test_chains_of_steps_give_what_duckdb_gives(con: Connection, plain: Any, see
         ),
     ],
 )
-def test_it_is_planned_as_the_query_written_by_hand(
+def test_a_relation_is_planned_like_the_equivalent_sql(
     con: Connection, build: Callable[..., Any], by_hand: str
 ) -> None:
     relation = build(con)
@@ -152,7 +152,7 @@ def test_columns_are_added_dropped_and_renamed(con: Connection) -> None:
     ],
     ids=itertools.count(),
 )
-def test_what_is_no_step_is_refused(con: Connection, step: Callable[..., Any], sqlstate: str) -> None:
+def test_invalid_operations_are_rejected(con: Connection, step: Callable[..., Any], sqlstate: str) -> None:
     with pytest.raises(duckraft.ProgrammingError) as refused:
         step(con.table("t"))
     assert refused.value.sqlstate == sqlstate
@@ -163,6 +163,6 @@ def test_a_relation_of_another_connection_is_refused(con: Connection) -> None:
         con.table("t").union(other.table("t"))
 
 
-def test_an_order_with_a_parameter_gives_way_to_another(con: Connection) -> None:
+def test_a_parameterized_order_by_can_be_overridden(con: Connection) -> None:
     backwards = con.sql("SELECT k FROM t ORDER BY k * ?", params=[-1])
     assert (backwards.fetchone(), len(backwards), backwards.order("k").fetchone()) == ((39,), 40, (0,))

@@ -1,4 +1,4 @@
-"""Relations and frames that later SQL names."""
+"""SQL can refer to relations and data frames by name."""
 
 from __future__ import annotations
 
@@ -25,18 +25,18 @@ from duckraft.engine.dbapi import Connection
         "TABLE few",
     ],
 )
-def test_a_relation_stands_where_a_table_does(con: Connection, sql: str) -> None:
+def test_a_relation_can_be_used_as_a_table(con: Connection, sql: str) -> None:
     few = con.sql("SELECT k FROM t WHERE k = ?", params=[3])
     assert con.sql(sql).fetchall() == con.execute(sql).fetchall() == few.fetchall() == [(3,)]
 
 
-def test_it_is_described_and_takes_parameters_beside_its_own(con: Connection) -> None:
+def test_a_query_on_a_relation_can_be_described_and_take_more_parameters(con: Connection) -> None:
     few = con.sql("SELECT k FROM t WHERE k < ?", params=[3])
     assert con.sql("DESCRIBE few").fetchall()[0][0] == few.columns[0]
     assert con.execute("FROM few WHERE k > ?", [1]).fetchall() == [(2,)]
 
 
-def test_a_relation_keeps_the_frame_that_it_was_made_of(con: Connection) -> None:
+def test_a_relation_keeps_its_source_frame(con: Connection) -> None:
     def of(number: int) -> duckraft.DuckDBPyRelation:
         frame = pd.DataFrame({"n": [number]})  # noqa: F841
         return con.sql("SELECT frame.n FROM frame")
@@ -45,13 +45,13 @@ def test_a_relation_keeps_the_frame_that_it_was_made_of(con: Connection) -> None
     assert two.order("n").fetchall() == con.sql("FROM two ORDER BY n").fetchall() == [(1,), (2,)]
 
 
-def test_a_table_of_a_relation_is_not_taken_for_one_of_with(con: Connection) -> None:
+def test_a_cte_does_not_shadow_a_table_inside_a_relation(con: Connection) -> None:
     few = con.table("t").limit(1)  # noqa: F841
     with pytest.raises(duckraft.NotSupportedError, match='reads table "t"'):
         con.sql("WITH t AS (SELECT 1) FROM few")
 
 
-def test_a_view_of_a_frame_is_this_connections_alone(con: Connection) -> None:
+def test_a_view_of_a_frame_is_private_to_its_connection(con: Connection) -> None:
     con.from_df(pd.DataFrame({"n": [4]})).create_view("lent")
     assert con.view("lent").fetchall() == con.execute("FROM lent").fetchall() == [(4,)]
     with con.duplicate() as other, pytest.raises(duckraft.CatalogException):
@@ -64,7 +64,7 @@ def test_a_temporary_view_over_a_frame_is_read(con: Connection) -> None:
     assert con.sql("FROM over_frame").fetchall() == con.view("over_frame").fetchall() == [(5,)]
 
 
-def test_what_is_made_or_changed_is_never_a_relation(con: Connection) -> None:
+def test_a_ddl_or_dml_target_never_resolves_to_a_relation(con: Connection) -> None:
     kept = con.table("t").filter("k = 3").project("k")
     con.sql("CREATE TABLE kept AS SELECT k + 1 AS k FROM kept")
     assert (kept.fetchall(), con.sql("FROM kept").fetchall()) == ([(3,)], [(4,)])

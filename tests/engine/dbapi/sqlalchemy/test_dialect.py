@@ -1,4 +1,4 @@
-"""SQLAlchemy over duckraft: definitions with shard clauses, reflection, ORM, transactions."""
+"""The SQLAlchemy dialect supports DDL with shard clauses, reflection, the ORM and transactions."""
 
 from __future__ import annotations
 
@@ -22,11 +22,11 @@ registry.register("duckraft", DuckraftDialect.__module__, DuckraftDialect.__name
 
 
 class Base(DeclarativeBase):
-    """The tables of the tests."""
+    """This is the declarative base of the test tables."""
 
 
 class Customer(Base):
-    """A customer, with a key of its own making."""
+    """A customer has a generated key."""
 
     __tablename__ = "customers"
     __table_args__ = ({"duckraft_shard_by": "HASH (id)", "duckraft_shards": 3, "comment": "who buys"},)
@@ -36,7 +36,7 @@ class Customer(Base):
 
 
 class Order(Base):
-    """An order, on the shard of its customer."""
+    """An order is stored on its customer's shard."""
 
     __tablename__ = "orders"
     __table_args__ = (
@@ -51,14 +51,14 @@ class Order(Base):
 
 @pytest.fixture
 def engine(tmp_path: Path) -> Iterator[sa.Engine]:
-    """An engine on a new database in a directory."""
+    """Provide an engine on a new on-disk database."""
     engine = sa.create_engine(f"duckraft:///{tmp_path / 'db'}?shards=2")
     yield engine
     engine.dispose()
 
 
 @pytest.mark.slow
-def test_objects_come_back_as_they_were(engine: sa.Engine) -> None:
+def test_orm_objects_round_trip(engine: sa.Engine) -> None:
     Base.metadata.create_all(engine)
     with Session(engine) as session:
         ada = Customer(name="Ada", orders=[Order(number=n, amount=decimal.Decimal(n) / 4) for n in range(3)])
@@ -102,7 +102,7 @@ def test_tables_are_sharded_as_their_options_say(engine: sa.Engine) -> None:
     assert inspector.get_table_options("countries") == {"duckraft_reference": True}
 
 
-def test_reflection_finds_what_was_made(engine: sa.Engine) -> None:
+def test_reflection_finds_created_objects(engine: sa.Engine) -> None:
     Base.metadata.create_all(engine)
     with engine.begin() as connection:
         connection.exec_driver_sql("CREATE VIEW rich AS SELECT * FROM customers")
@@ -145,7 +145,7 @@ def test_reflection_finds_what_was_made(engine: sa.Engine) -> None:
 
 
 @pytest.mark.slow
-def test_a_reflected_table_can_be_made_again(engine: sa.Engine) -> None:
+def test_a_reflected_table_can_be_recreated(engine: sa.Engine) -> None:
     Base.metadata.create_all(engine)
     reflected = sa.MetaData()
     reflected.reflect(engine)
@@ -183,7 +183,7 @@ VALUES: list[tuple[Any, Any]] = [
 ]
 
 
-def test_values_of_every_type_come_back(engine: sa.Engine) -> None:
+def test_every_type_round_trips(engine: sa.Engine) -> None:
     columns = [sa.Column(f"c{at}", kind) for at, (kind, _) in enumerate(VALUES)]
     table = sa.Table("t", sa.MetaData(), sa.Column("k", sa.Integer, primary_key=True), *columns)
     table.create(engine)
@@ -265,7 +265,7 @@ def test_patterns(engine: sa.Engine) -> None:
             assert connection.scalar(sa.select(asking)) == expected
 
 
-def test_what_is_no_name_is_no_table_and_ends_no_transaction(engine: sa.Engine) -> None:
+def test_an_invalid_table_name_is_not_found_and_aborts_no_transaction(engine: sa.Engine) -> None:
     with engine.begin() as connection:
         assert not sa.inspect(connection).has_table(sa.text("SELECT 1"))  # type: ignore[arg-type]
         assert connection.scalar(sa.text("SELECT 1")) == 1
@@ -312,7 +312,7 @@ def test_the_directory_is_free_when_the_engine_is_disposed_of(engine: sa.Engine)
     second.dispose()
 
 
-def test_a_host_makes_it_a_server() -> None:
+def test_a_url_with_a_host_connects_to_a_server() -> None:
     dialect = DuckraftDialect()
     parse = sa.engine.make_url
     assert dialect.create_connect_args(parse("duckraft://ada:pw@db.example.org:5433")) == (
@@ -332,7 +332,7 @@ def test_a_host_makes_it_a_server() -> None:
 
 
 @pytest.mark.parametrize("url", ["duckraft:///data?sslmode=require", "duckraft://ada:secret@/data"])
-def test_what_an_embedded_database_has_no_use_for_is_refused(url: str) -> None:
+def test_an_embedded_database_rejects_inapplicable_options(url: str) -> None:
     with pytest.raises(ProgrammingError, match="is not supported for an embedded database") as caught:
         sa.create_engine(url)
     assert caught.value.sqlstate == "22023"
@@ -342,6 +342,6 @@ def test_what_an_embedded_database_has_no_use_for_is_refused(url: str) -> None:
     ("sqlstate", "is_lost"),
     [("57P01", True), ("57P02", True), ("57P05", True), ("08006", True), ("57014", False), ("57P03", False)],
 )
-def test_what_is_a_lost_connection(sqlstate: str, is_lost: bool) -> None:
+def test_disconnect_detection(sqlstate: str, is_lost: bool) -> None:
     error = OperationalError("it has ended", sqlstate=sqlstate)
     assert DuckraftDialect().is_disconnect(error, None, None) == is_lost

@@ -1,4 +1,4 @@
-"""Alembic over duckraft: what it finds to change, and migrations that change data and definitions in turn."""
+"""Alembic detects schema differences, and runs migrations that interleave DML and DDL."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ def url(tmp_path: Path) -> str:
 
 @pytest.fixture
 def config(tmp_path: Path, url: str) -> Config:
-    """Of a directory with the migrations."""
+    """Provide the Alembic configuration of a directory with the migrations."""
     (tmp_path / "versions").mkdir()
     (tmp_path / "env.py").write_text(ENVIRONMENT)
     before = None
@@ -79,7 +79,7 @@ def connection(url: str) -> Iterator[sa.Connection]:
     engine.dispose()
 
 
-def test_migrations_change_data_and_definitions(config: Config, url: str) -> None:
+def test_migrations_mix_dml_and_ddl(config: Config, url: str) -> None:
     command.upgrade(config, "head")
     engine = sa.create_engine(url)
     with engine.connect() as connection:
@@ -90,7 +90,7 @@ def test_migrations_change_data_and_definitions(config: Config, url: str) -> Non
 
 
 @pytest.mark.slow
-def test_one_that_fails_leaves_nothing(config: Config, url: str, tmp_path: Path) -> None:
+def test_a_failed_migration_is_rolled_back(config: Config, url: str, tmp_path: Path) -> None:
     with (tmp_path / "versions/two.py").open("a") as migration:
         migration.write('    op.execute("DROP TABLE none")')
     with pytest.raises(sa.exc.ProgrammingError):
@@ -108,7 +108,7 @@ def test_migrations_can_be_written_as_a_script(config: Config, capsys: pytest.Ca
     assert script.index('CREATE SEQUENCE IF NOT EXISTS "t_id_seq"') < script.index("CREATE TABLE t")
 
 
-def test_there_is_nothing_to_change_in_what_was_made(connection: sa.Connection) -> None:
+def test_autogenerate_finds_no_changes_in_a_fresh_schema(connection: sa.Connection) -> None:
     metadata = sa.MetaData()
     table = sa.Table(
         "t",

@@ -1,4 +1,4 @@
-"""Which queries read the same in a second run."""
+"""A query is repeatable if a second run would read the same data."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def session() -> Iterator[Session]:
 @pytest.mark.parametrize(
     "sql", ["FROM t", "FROM main.of_t", "FROM all_of_t()", "WITH w AS (FROM t) FROM w, own"]
 )
-def test_tables_are_the_same_until_they_are_changed(session: Session, sql: str) -> None:
+def test_a_table_query_is_repeatable_until_a_write(session: Session, sql: str) -> None:
     context = session.context
     since = version_stamp(context.gateway)
     assert is_repeatable(context, sql, since)
@@ -48,7 +48,7 @@ def test_tables_are_the_same_until_they_are_changed(session: Session, sql: str) 
         *("SELECT current_date", "FROM of_chance", "SELECT chance()", "FROM duckraft.shards"),
     ],
 )
-def test_what_depends_on_more_is_not_repeated(session: Session, sql: str) -> None:
+def test_a_query_with_external_or_volatile_inputs_is_not_repeatable(session: Session, sql: str) -> None:
     assert not is_repeatable(session.context, sql, version_stamp(session.context.gateway))
 
 

@@ -1,4 +1,4 @@
-"""Names by a session's search path, where one DuckDB is no measure; `tests/compatibility` has the rest."""
+"""Names resolve by the search path. Cases that plain DuckDB can verify are in `tests/compatibility`."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ def tenant(database: Database, schema: str) -> Session:
 
 @pytest.mark.slow
 @pytest.mark.internals
-def test_sessions_with_one_text_and_other_paths_share_no_plan(database: Database) -> None:
+def test_sessions_with_different_search_paths_share_no_plan(database: Database) -> None:
     sessions = {schema: tenant(database, schema) for schema in "ab"}
     for key in range(4):  # From the second one on, the shapes are known.
         for schema, session in sessions.items():
@@ -46,7 +46,7 @@ def test_sessions_with_one_text_and_other_paths_share_no_plan(database: Database
 
 
 @pytest.mark.slow
-def test_the_log_has_what_names_meant(tmp_path: Path) -> None:
+def test_the_wal_records_resolved_names(tmp_path: Path) -> None:
     with Database.open(tmp_path / "db", shards=2, threads=1) as database:
         database.session().execute("CREATE TABLE t (k INTEGER PRIMARY KEY, v VARCHAR)")
         run(tenant(database, "a"), "INSERT INTO t VALUES (1, 'x'), (2, 'y'); UPDATE t SET v = upper(v)")
@@ -59,7 +59,7 @@ def test_the_log_has_what_names_meant(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-def test_a_node_sends_the_primary_what_names_mean() -> None:
+def test_a_node_forwards_resolved_names_to_the_primary() -> None:
     with two_nodes() as node, tenant(node.database, "a") as session:
         assert node.primary is not None
         run(session, "INSERT INTO t VALUES (1, 'a'); BEGIN; UPDATE t SET v = v || current_schema()")
@@ -71,7 +71,7 @@ def test_a_node_sends_the_primary_what_names_mean() -> None:
 
 
 @pytest.mark.internals
-def test_privileges_are_those_on_what_the_path_finds(database: Database) -> None:
+def test_privileges_are_checked_on_the_resolved_object(database: Database) -> None:
     owner = tenant(database, "hr")
     run(owner, "CREATE USER ada SUPERUSER; CREATE USER bob; CREATE TABLE main.t AS SELECT 'open' AS v")
     owner.execute("GRANT SELECT ON main.t TO bob")
@@ -86,7 +86,7 @@ def test_privileges_are_those_on_what_the_path_finds(database: Database) -> None
 
 
 @pytest.mark.internals
-def test_duckrafts_own_statements_go_by_the_path(database: Database) -> None:
+def test_duckraft_statements_follow_the_search_path(database: Database) -> None:
     session = tenant(database, "a")
     run(
         session,
@@ -100,12 +100,12 @@ def test_duckrafts_own_statements_go_by_the_path(database: Database) -> None:
     assert table.is_reference
 
 
-def test_an_error_is_where_the_user_wrote_it(database: Database) -> None:
+def test_error_positions_refer_to_the_original_sql(database: Database) -> None:
     sql = "SELECT current_schema() FROM t, t AS again WHERE nosuch"
     assert error_of(tenant(database, "a"), sql).position == sql.index("nosuch") + 1
 
 
-def test_an_open_result_outlasts_the_questions_about_names(database: Database) -> None:
+def test_an_open_result_survives_name_lookups(database: Database) -> None:
     session = run(
         database.session(), "ATTACH ':memory:' AS side; USE side; CREATE TABLE t AS FROM range(50000)"
     )
@@ -134,14 +134,14 @@ def test_any_text_is_resolved_and_only_once(session: Session, words: list[str]) 
 @pytest.mark.parametrize(
     "sql", ["SET search_path = 'duckraft_s0'", "ALTER DATABASE memory SET ALIAS TO other"]
 )
-def test_what_is_duckrafts_own_is_neither_searched_nor_renamed(session: Session, sql: str) -> None:
+def test_internal_objects_are_neither_searched_nor_renamed(session: Session, sql: str) -> None:
     session.execute("CREATE TABLE t AS SELECT 1 AS x")
     assert error_of(session, sql).sqlstate in ("3F000", "42501")
     assert rows(session, "FROM t") == [(1,)]
 
 
 @pytest.mark.parametrize("name", UNRESERVED_LISTS)
-def test_show_describes_a_table_that_is_called_like_a_later_list(session: Session, name: str) -> None:
+def test_show_prefers_a_table_to_an_unreserved_list_of_the_same_name(session: Session, name: str) -> None:
     run(session, f"CREATE SCHEMA other; CREATE TABLE other.{name} (mine INTEGER)")
     with suppress(OperationalError):  # There is no archive.
         assert "column_name" not in [column.name for column in session.execute(f"SHOW {name}").columns]

@@ -1,4 +1,4 @@
-"""UPDATE and DELETE that no shard can make alone, and what happens to rows whose shard key changes."""
+"""UPDATE and DELETE can depend on other shards, and rows move when their shard key changes."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ pytestmark = pytest.mark.sql
 
 
 def fill(session: Session) -> None:
-    """t: 12 rows over three shards; s: 6 rows spread evenly; r: a reference table."""
+    """Create t with 12 rows on three shards, the round-robin table s with 6 rows, and the reference table r."""
     for sql in (
         "CREATE TABLE t (k INT PRIMARY KEY, a INT DEFAULT 7 CHECK (a < 1000), v VARCHAR NOT NULL,"
         " g INT GENERATED ALWAYS AS (a * 2)) SHARD BY HASH (k)",
@@ -54,7 +54,7 @@ def database(database_with) -> Database:
         ("DELETE FROM t WHERE a < (SELECT count(*) FROM duckraft.nodes)", None, "DELETE 1", "SELECT min(k) FROM t", 1),
     ],
 )  # fmt: skip
-def test_a_change_reaches_the_rows_that_other_shards_decide_on(
+def test_dml_can_depend_on_rows_of_other_shards(
     session: Session, sql: str, parameters: Parameters, tag: str, check: str, expected: object
 ) -> None:
     session.execute("CREATE MACRO counted() AS (SELECT count(*) FROM t)")
@@ -99,7 +99,7 @@ def test_a_row_found_twice_is_changed_once(session: Session) -> None:
         ("DELETE FROM t WHERE a IN (SELECT nosuch FROM s)", "42703"),
     ],
 )
-def test_a_change_that_fails_anywhere_changes_nothing(
+def test_a_failure_on_any_shard_rolls_back_the_write(
     database: Database, session: Session, sql: str, sqlstate: str
 ) -> None:
     before = contents(database)
@@ -108,7 +108,7 @@ def test_a_change_that_fails_anywhere_changes_nothing(
     assert session.execute("UPDATE t SET a = a WHERE k IN (SELECT n FROM s)").rowcount == 6
 
 
-def test_positions_of_errors_are_those_of_the_users_text(session: Session) -> None:
+def test_error_positions_refer_to_the_original_sql(session: Session) -> None:
     for sql in (
         "UPDATE t SET v = ? || nosuch FROM s WHERE n = ?",
         "DELETE FROM t WHERE k = ? AND a IN (SELECT nosuch + ? FROM s)",
@@ -117,14 +117,14 @@ def test_positions_of_errors_are_those_of_the_users_text(session: Session) -> No
         assert error_of(session, sql, [1, 2]).position == sql.index("nosuch") + 1
 
 
-def test_parameters_too_many_or_too_few_are_refused(session: Session) -> None:
+def test_a_wrong_parameter_count_is_rejected(session: Session) -> None:
     sql = "DELETE FROM t WHERE a IN (SELECT n FROM s WHERE n > ?)"
     assert error_of(session, sql, [1, 2]).sqlstate == "08P01"
     assert error_of(session, sql).sqlstate == "08P01"
 
 
-def _holds(database: Database, session: Session) -> None:
-    """Each row of t is on the shard of its key: a routed query finds it."""
+def _check_placement(database: Database, session: Session) -> None:
+    """Check with routed queries that each row of t is on the shard of its key."""
     everywhere = rows(session, "SELECT k FROM t")
     assert all(rows(session, f"SELECT k FROM t WHERE k = {k}") == [(k,)] for (k,) in everywhere)
     assert sum(len(found) for (table, _), found in contents(database).items() if table == "t") == len(
@@ -139,19 +139,19 @@ def test_a_row_moves_to_the_shard_of_its_new_key(database: Database, session: Se
     )
     assert sorted(result.fetchall()) == [(k + 100, "moved", k * 2, [1, 2]) for k in range(9)]
     assert result.tag == "UPDATE 9"
-    _holds(database, session)
+    _check_placement(database, session)
 
 
 def test_a_key_passes_from_one_row_to_another(database: Database, session: Session) -> None:
     assert session.execute("UPDATE t SET k = 11 - k").tag == "UPDATE 12"
     assert rows(session, "SELECT count(*) FROM t WHERE k = 11 - a") == [(12,)]
-    _holds(database, session)
+    _check_placement(database, session)
 
 
 def test_a_row_moves_by_a_join_of_other_shards(database: Database, session: Session) -> None:
     session.execute("UPDATE t SET (k, v) = (n + 1000, text) FROM s WHERE s.n = t.a")
     assert rows(session, "SELECT v FROM t WHERE k = 1004") == [("s2",)]
-    _holds(database, session)
+    _check_placement(database, session)
 
 
 def test_a_row_without_a_shard_is_refused_with_its_key(database: Database, session: Session) -> None:
@@ -163,7 +163,7 @@ def test_a_row_without_a_shard_is_refused_with_its_key(database: Database, sessi
     assert contents(database) == before
 
 
-def test_macros_of_the_user_do_not_take_the_place_of_functions(session: Session) -> None:
+def test_user_macros_do_not_shadow_internal_function_calls(session: Session) -> None:
     for macro in ("encode(text, form)", "sum(a)", "stats(a)", "max(a)", "min(a)", "typeof(a)"):
         session.execute(f"CREATE MACRO {macro} AS error('not meant')")
     session.execute("CREATE TABLE spelled (v VARCHAR COLLATE NOCASE, n INTEGER) SHARD BY EVENLY SHARDS 3")

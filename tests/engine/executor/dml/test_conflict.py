@@ -1,4 +1,4 @@
-"""ON CONFLICT DO UPDATE that sets the shard key: rows in conflict move."""
+"""An ON CONFLICT DO UPDATE that sets the shard key moves the conflicting rows."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ pytestmark = pytest.mark.sql
 
 
 def fill(session: Session) -> None:
-    """t: 6 rows over three shards."""
+    """Create t with 6 rows on three shards."""
     session.execute("CREATE TABLE t (k INT PRIMARY KEY, a INT DEFAULT 7, v VARCHAR) SHARD BY HASH (k)")
     session.execute("INSERT INTO t SELECT range, range, 'v' FROM range(6)")
 
@@ -40,7 +40,7 @@ def test_a_condition_keeps_a_row_where_it_is(session: Session) -> None:
     assert session.execute(sql, [50, 3]).rowcount == 1
 
 
-def test_of_new_rows_with_one_key_the_first_counts(session: Session) -> None:
+def test_the_first_new_row_with_a_duplicate_key_wins(session: Session) -> None:
     new = "(4, 1, 'x'), (4, 2, 'y'), (8, 1, 'x'), (8, 2, 'y')"
     sql = f"INSERT INTO t VALUES {new} ON CONFLICT (k) DO UPDATE SET k = 70, a = excluded.a"
     assert session.execute(sql).tag == "INSERT 0 2"

@@ -1,4 +1,4 @@
-"""COPY … FROM: every format, as DuckDB's own COPY would read it; an error changes nothing."""
+"""COPY … FROM reads every format as DuckDB does, and an error changes nothing."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ pytestmark = pytest.mark.sql
 
 
 def fill(session: Session) -> None:
-    """t: two rows; g is made by DuckDB."""
+    """Create t with two rows and the generated column g."""
     session.execute(
         "CREATE TABLE t (k INT PRIMARY KEY, v VARCHAR DEFAULT 'd', g INT GENERATED ALWAYS AS (k * 2))"
     )
@@ -46,7 +46,7 @@ def test_csv(session: Session, tmp_path: Path, text: str, options: str, expected
 
 
 @pytest.mark.parametrize("ending", ["csv", "parquet", "json", "csv.gz"])
-def test_what_was_copied_out_can_be_copied_in(session: Session, tmp_path: Path, ending: str) -> None:
+def test_copy_to_and_copy_from_round_trip(session: Session, tmp_path: Path, ending: str) -> None:
     file = tmp_path / f"t.{ending}"
     assert session.execute(f"COPY (SELECT k, v FROM t) TO '{file}'").tag == "COPY 2"
     session.execute("DELETE FROM t")
@@ -93,7 +93,7 @@ def test_an_error_changes_nothing(
     assert error_of(session, f"COPY t FROM '{file}.nosuch'").sqlstate == "58030"
 
 
-def test_other_tables_are_duckdbs_own(session: Session, tmp_path: Path) -> None:
+def test_temporary_and_missing_tables_are_left_to_duckdb(session: Session, tmp_path: Path) -> None:
     file = tmp_path / "t.csv"
     file.write_text("a\n1\n")
     session.execute("CREATE TEMP TABLE mine (a INT)")
@@ -120,8 +120,8 @@ def test_a_file_must_have_the_columns_that_are_listed(
 
 
 @pytest.mark.parametrize("in_transaction", [False, True])
-def test_lines_that_are_left_out_are_told(session: Session, tmp_path: Path, in_transaction: bool) -> None:
-    """As many as DuckDB leaves out, which says nothing of them."""
+def test_skipped_lines_are_reported(session: Session, tmp_path: Path, in_transaction: bool) -> None:
+    """The count equals the number of lines that DuckDB skips silently."""
     file = tmp_path / "bad.csv"
     file.write_text("k,v\n5,x\nsix,y\n7,z\n8\n9,w\n")
     if in_transaction:
@@ -138,7 +138,7 @@ def test_lines_that_are_left_out_are_told(session: Session, tmp_path: Path, in_t
     assert session.take_notices() == []
 
 
-def test_lines_that_the_user_keeps_aside_stay_there(session: Session, tmp_path: Path) -> None:
+def test_store_rejects_keeps_rejected_lines(session: Session, tmp_path: Path) -> None:
     file = tmp_path / "bad.csv"
     file.write_text("k,v\n5,x\nsix,y\n")
     session.execute(f"COPY t (k, v) FROM '{file}' (STORE_REJECTS true)")

@@ -1,4 +1,4 @@
-"""UPDATE, DELETE and TRUNCATE on shards: what changes, what is refused, and that an error changes nothing."""
+"""UPDATE, DELETE and TRUNCATE are atomic across shards, and unsupported forms are rejected."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ pytestmark = pytest.mark.sql
 
 
 def fill(session: Session) -> None:
-    """t: 20 rows over three shards, co-located with u; r: a reference table."""
+    """Create t with 20 rows on three shards, the co-located table u, and the reference table r."""
     for sql in (
         "CREATE TABLE t (k INT, b INT, v VARCHAR NOT NULL, PRIMARY KEY (k, b), CHECK (b < 100)) SHARD BY HASH (k)",
         "INSERT INTO t SELECT range, range, 'v' FROM range(20)",
@@ -50,7 +50,7 @@ def database(database_with) -> Database:
         ("TRUNCATE TABLE main.t", None, "TRUNCATE", "SELECT count(*) FROM t", 0),
     ],
 )  # fmt: skip
-def test_a_change_reaches_all_its_rows(
+def test_dml_affects_all_matching_rows(
     session: Session, sql: str, parameters: list[int] | None, tag: str, check: str, expected: object
 ) -> None:
     assert session.execute(sql, parameters).tag == tag
@@ -82,7 +82,7 @@ def test_returning_has_its_columns_where_no_shard_is_touched(session: Session) -
         ("UPDATE t SET v = 'x' WHERE", "42601"),
     ],
 )
-def test_a_change_that_fails_on_one_shard_changes_none(
+def test_a_write_that_fails_on_one_shard_changes_none(
     database: Database, session: Session, sql: str, sqlstate: str
 ) -> None:
     before = contents(database)
@@ -98,7 +98,7 @@ def test_a_change_that_fails_on_one_shard_changes_none(
         ("UPDATE t SET b = 1 FROM u WHERE w = hash(t)", "all columns"),
     ],
 )
-def test_what_cannot_be_right_on_shards_is_refused(
+def test_dml_that_is_unsafe_on_shards_is_rejected(
     database: Database, session: Session, sql: str, message: str
 ) -> None:
     before = contents(database)
@@ -109,7 +109,7 @@ def test_what_cannot_be_right_on_shards_is_refused(
     assert contents(database) == before
 
 
-def test_what_duckdb_does_not_understand_has_its_message(session: Session) -> None:
+def test_invalid_sql_gets_duckdbs_error_message(session: Session) -> None:
     for sql, sqlstate in (
         ("DELETE FROM nosuch", "42P01"),
         ("WITH t AS (SELECT 1 AS k) DELETE FROM t", "42000"),
@@ -129,7 +129,7 @@ def test_truncate_counts_the_rows(session: Session) -> None:
     assert session.execute("TRUNCATE t").rowcount == 20
 
 
-def test_positions_of_errors_are_those_of_the_users_text(session: Session) -> None:
+def test_error_positions_refer_to_the_original_sql(session: Session) -> None:
     for sql in ("UPDATE t SET v = ? || nosuch WHERE k = ?", "DELETE FROM t WHERE k = ? AND nosuch = ?"):
         assert error_of(session, sql, [1, 2]).position == sql.index("nosuch") + 1
 

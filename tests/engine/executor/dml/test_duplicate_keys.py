@@ -1,4 +1,4 @@
-"""Upserts that give a key more than once: the user is told how many rows were lost, whatever road they took."""
+"""An upsert with duplicate keys reports how many rows it discarded, on every execution path."""
 
 from __future__ import annotations
 
@@ -13,8 +13,8 @@ NEW = "(1, 10), (1, 20), (6, 1), (6, 2), (6, 3), (7, 1), (8, 1)"
 UPSERT = "ON CONFLICT (k) DO UPDATE SET v = excluded.v"
 
 
-def lost(session: Session, sql: str) -> int:
-    """How many rows the statement has lost, as its one warning tells it."""
+def discarded_count(session: Session, sql: str) -> int:
+    """Return the number of discarded rows from the statement's only warning."""
     session.execute(sql)
     notices = session.take_notices()
     assert [notice.sqlstate for notice in notices] == ["01000"] * len(notices)
@@ -23,7 +23,7 @@ def lost(session: Session, sql: str) -> int:
 
 @pytest.fixture(params=["SHARD BY HASH (k) SHARDS 4", "SHARD BY HASH (k) SHARDS 1", "REFERENCE"])
 def session(session: Session, request: pytest.FixtureRequest) -> Session:
-    """One with a table that has some of the keys."""
+    """Provide a session with a table that already has some of the keys."""
     session.execute(f"CREATE TABLE t (k INT PRIMARY KEY, v INT) {request.param}")
     session.execute("INSERT INTO t VALUES (6, 0), (9, 50)")
     return session
@@ -46,14 +46,14 @@ def session(session: Session, request: pytest.FixtureRequest) -> Session:
         (f"INSERT INTO t VALUES (6, 1), (9, 2) {UPSERT}", 0),
     ],
 )
-def test_lost_rows_are_told(session: Session, sql: str, expected: int) -> None:
-    assert lost(session, sql) == expected
+def test_discarded_rows_are_reported(session: Session, sql: str, expected: int) -> None:
+    assert discarded_count(session, sql) == expected
     session.execute("DELETE FROM t")
     session.execute("INSERT INTO t VALUES (6, 0), (9, 50)")
-    assert lost(session, sql) == expected, "a statement whose shape is known"
+    assert discarded_count(session, sql) == expected, "a statement whose shape is known"
 
 
-def test_in_the_dialect_of_postgresql_it_is_an_error(session: Session) -> None:
+def test_duplicate_keys_are_an_error_in_the_postgresql_dialect(session: Session) -> None:
     session.execute("SET dialect = 'postgresql'")
     for source in (f"VALUES {NEW}", "VALUES (6, 1), (6, 2)", f"SELECT * FROM (VALUES {NEW}) AS new (a, b)"):
         assert error_of(session, f"INSERT INTO t {source} {UPSERT}").sqlstate == "21000"

@@ -41,13 +41,13 @@ def test_transactions_insert_into_the_same_tables_in_any_order(database: Databas
     assert rows(session, "SELECT id FROM a UNION ALL SELECT id FROM b ORDER BY 1") == [(1,), (2,), (3,), (5,)]
 
 
-def test_what_depends_on_the_order_of_drawing_is_left_to_duckdb(session: Session) -> None:
+def test_order_dependent_sequence_calls_are_left_to_duckdb(session: Session) -> None:
     assert rows(session, "INSERT INTO b VALUES (nextval('s'), NULL, currval('s')) RETURNING id, n") == [
         (1, 1)
     ]
     assert rows(session, "INSERT INTO b VALUES (7, NULL, nextval('s')) RETURNING id, n") == [(7, 2)]
 
 
-def test_an_error_behind_the_rows_has_its_place(session: Session) -> None:
+def test_an_error_after_the_values_list_has_the_right_position(session: Session) -> None:
     sql = "INSERT INTO a (v) VALUES ('x') RETURNING nosuch"
     assert error_of(session, sql).position == sql.index("nosuch") + 1

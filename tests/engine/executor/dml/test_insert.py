@@ -1,4 +1,4 @@
-"""INSERT: every row goes to the shard of its key, whatever the form of the statement; an error changes nothing."""
+"""Every form of INSERT routes each row to the shard of its key, and an error changes nothing."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ CREATE = (
 
 
 def fill(session: Session) -> None:
-    """An empty table t with defaults and a generated column."""
+    """Create an empty table t with defaults and a generated column."""
     session.execute(CREATE)
 
 
@@ -68,7 +68,7 @@ def test_every_row_is_on_the_shard_of_its_key(database: Database, session: Sessi
         assert {table.strategy.shard_of([k]) for k in found} == {shard}
 
 
-def test_a_key_of_bits_is_the_number_that_they_are(session: Session) -> None:
+def test_a_bit_string_key_is_routed_by_its_integer_value(session: Session) -> None:
     for bits in ("1010", "1011", "1100"):
         session.execute(f"INSERT INTO t (k) VALUES ('{bits}'::BIT)")
         assert rows(session, f"SELECT k FROM t WHERE k = {int(bits, 2)}") == [(int(bits, 2),)]
@@ -172,7 +172,7 @@ def test_an_error_leaves_every_shard_as_it_was(
         "EXPLAIN INSERT INTO temp.x SELECT nosuch",
     ],
 )
-def test_positions_of_errors_are_those_of_the_users_text(session: Session, sql: str) -> None:
+def test_error_positions_refer_to_the_original_sql(session: Session, sql: str) -> None:
     parameters = [1, 2] if "?" in sql else None
     error = error_of(session, sql, parameters)
     assert error.position in (None, sql.index("nosuch") + 1)
@@ -205,7 +205,7 @@ def test_user_macros_in_a_list_of_values_see_all_shards(session: Session) -> Non
     assert rows(session, "SELECT b FROM t WHERE k = 50") == [(10,)]
 
 
-def test_a_table_spread_evenly_stays_even(database: Database, session: Session) -> None:
+def test_a_round_robin_table_stays_balanced(database: Database, session: Session) -> None:
     session.execute("CREATE TABLE e (a INT)")
     session.execute("INSERT INTO e SELECT range FROM range(100000)")
     for number in range(5):
@@ -215,7 +215,7 @@ def test_a_table_spread_evenly_stays_even(database: Database, session: Session) 
     assert max(counts) - min(counts) <= 1
 
 
-def test_of_new_rows_with_one_key_the_first_is_kept(session: Session) -> None:
+def test_the_first_new_row_with_a_duplicate_key_wins(session: Session) -> None:
     session.execute("CREATE TABLE firsts (k INT PRIMARY KEY, n INT)")
     session.execute("INSERT INTO firsts SELECT range % 100, range FROM range(20_000) ON CONFLICT DO NOTHING")
     assert rows(session, "SELECT count(*), max(n) FROM firsts") == [(100, 99)]

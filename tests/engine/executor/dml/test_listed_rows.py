@@ -20,14 +20,14 @@ pytestmark = pytest.mark.slow
 
 @pytest.fixture
 def session() -> Iterator[Session]:
-    """Of an empty database."""
+    """Provide a session on an empty database."""
     with Database.open(None) as database, database.session() as session:
         yield session
 
 
 @pytest.fixture
 def read(monkeypatch: pytest.MonkeyPatch) -> list[bool]:
-    """Has every list taken for a long one. Whether each was read without DuckDB's parser."""
+    """Treat every VALUES list as long, and record whether each was read without DuckDB's parser."""
     found: list[bool] = []
     run = listed_rows.run_listed
 
@@ -65,7 +65,7 @@ _LITERALS = {
 
 
 @pytest.mark.parametrize("type_", _LITERALS)
-def test_literals_mean_what_they_mean_to_the_parser(session: Session, read: list[bool], type_: str) -> None:
+def test_literals_match_duckdbs_parser(session: Session, read: list[bool], type_: str) -> None:
     literals = _LITERALS[type_]
     session.execute("SET TimeZone = 'Europe/Berlin'")
     session.execute(f"CREATE TABLE t (id BIGINT, v {type_}) SHARD BY HASH (id) SHARDS 2")
@@ -121,7 +121,7 @@ def test_other_rows_are_left_to_duckdb(session: Session, read: list[bool], rows:
     assert read == [False]
 
 
-def test_columns_defaults_and_constraints_are_as_ever(session: Session, read: list[bool]) -> None:
+def test_column_lists_defaults_and_constraints_still_apply(session: Session, read: list[bool]) -> None:
     session.execute(
         'CREATE TABLE t (id BIGINT PRIMARY KEY, "V w" VARCHAR, n INTEGER DEFAULT 7, twice BIGINT AS (id * 2))'
     )
@@ -141,7 +141,7 @@ def test_columns_defaults_and_constraints_are_as_ever(session: Session, read: li
 
 
 @pytest.mark.quick
-def test_a_temporary_table_of_the_same_name_is_meant(session: Session, read: list[bool]) -> None:
+def test_a_temporary_table_shadows_the_target(session: Session, read: list[bool]) -> None:
     session.execute("CREATE TABLE t (id BIGINT)")
     session.execute("CREATE TEMP TABLE t (id BIGINT)")
     session.execute("INSERT INTO t VALUES (1), (2)")

@@ -1,4 +1,4 @@
-"""Loading in bulk: failures stop it and undo it, memory stays bounded, no thread is left."""
+"""A bulk load rolls back on failure, uses bounded memory, and leaks no threads."""
 
 from __future__ import annotations
 
@@ -50,7 +50,7 @@ def test_a_reader_that_fails_stops_the_writers(database: Database, session: Sess
     assert loaders() == []
 
 
-def test_a_row_without_a_shard_in_the_middle_undoes_all(session: Session) -> None:
+def test_an_unroutable_row_rolls_back_the_whole_load(session: Session) -> None:
     session.execute("CREATE TABLE t (k INT) SHARD BY RANGE (k) (VALUES LESS THAN (1000), (90000))")
     error = error_of(session, "INSERT INTO t SELECT range FROM range(100000)")
     assert error.sqlstate == "23514"
@@ -166,7 +166,7 @@ def test_batches_that_are_joined_keep_every_value(session: Session, monkeypatch:
 
 
 @pytest.mark.quick
-def test_bytes_beyond_the_reach_of_views_are_refused(
+def test_data_beyond_the_arrow_view_buffer_limit_is_rejected(
     session: Session, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(arrow_views, "MAX_VIEW_BUFFER_BYTES", 100_000)
@@ -176,7 +176,7 @@ def test_bytes_beyond_the_reach_of_views_are_refused(
     assert rows(session, "SELECT count(*) FROM t") == [(0,)]
 
 
-def test_rows_wait_for_the_log_in_a_share_of_the_memory_limit(
+def test_rows_buffered_for_the_wal_use_a_share_of_the_memory_limit(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     sizes: list[int] = []

@@ -1,4 +1,4 @@
-"""MERGE INTO sharded tables: every clause, rows that move, errors that change nothing."""
+"""MERGE INTO a sharded table supports every clause, moves rows, and is atomic."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ pytestmark = pytest.mark.sql
 
 
 def fill(session: Session) -> None:
-    """t: 6 rows over three shards; s: changes for 2 of them, and 2 rows that are new."""
+    """Create t with 6 rows on three shards, and s with 2 matching rows and 2 new ones."""
     for sql in (
         "CREATE TABLE t (k INT PRIMARY KEY, a INT DEFAULT 7, v VARCHAR) SHARD BY HASH (k)",
         "INSERT INTO t SELECT range, range, 'v' FROM range(6)",
@@ -112,14 +112,14 @@ def test_a_source_may_be_any_relation(session: Session) -> None:
     ],
 )  # fmt: skip
 @pytest.mark.parametrize("source", ["s ON t.k = s.k", "(SELECT k AS other, * FROM s) ON t.k = other"])
-def test_a_bare_name_means_the_side_that_a_clause_has(
+def test_an_unqualified_name_resolves_to_the_side_in_scope(
     session: Session, source: str, clauses: str, expected: list[Row]
 ) -> None:
     merged = rows(session, f"MERGE INTO t USING {source} {clauses} RETURNING k, a")
     assert sorted(merged) == expected
 
 
-def test_a_bare_name_that_both_sides_have_is_refused_for_pairs(session: Session) -> None:
+def test_an_ambiguous_name_is_rejected_for_matched_rows(session: Session) -> None:
     error = error_of(session, "MERGE INTO t USING s ON t.k = s.k WHEN MATCHED THEN UPDATE SET a = a + 1")
     assert "Ambiguous" in error.message
 
@@ -169,6 +169,6 @@ def test_all_columns_of_a_join_must_be_named(session: Session) -> None:
     assert error.sqlstate in ("0A000", "42701", "42000")
 
 
-def test_positions_of_errors_are_those_of_the_users_text(session: Session) -> None:
+def test_error_positions_refer_to_the_original_sql(session: Session) -> None:
     sql = "MERGE INTO t USING s ON t.k = s.k WHEN MATCHED AND s.a > ? THEN UPDATE SET a = ? + nosuch"
     assert error_of(session, sql, [1, 2]).position == sql.index("nosuch") + 1

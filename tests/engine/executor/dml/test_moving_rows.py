@@ -1,4 +1,4 @@
-"""Rows that get another shard key while other sessions change the same shards."""
+"""Shard keys can be updated while other sessions write to the same shards."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ ROWS, KEYS, SESSIONS, ROUNDS = 8, 14, 4, 15
 
 
 def move_and_count(database, level, seed):
-    """Move rows and add to them; how much was added by the transactions that committed."""
+    """Move and increment rows, and return the total added by committed transactions."""
     chance, added = random.Random(seed), 0
     with database.session() as session:
         for _ in range(ROUNDS):
@@ -38,7 +38,7 @@ def move_and_count(database, level, seed):
 @pytest.mark.slow
 @pytest.mark.parametrize("level", ["READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"])
 @pytest.mark.parametrize("key", ["", "PRIMARY KEY"])
-def test_no_row_and_no_change_is_lost_or_doubled_also_behind_a_crash(tmp_path, level, key):
+def test_no_row_or_update_is_lost_or_duplicated_even_after_a_crash(tmp_path, level, key):
     with Database.open(tmp_path / "live") as database, database.session() as session:
         session.execute(
             f"CREATE TABLE t (k INTEGER {key}, first INTEGER, n INTEGER) SHARD BY HASH (k) SHARDS 3"

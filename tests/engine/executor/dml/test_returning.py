@@ -1,4 +1,4 @@
-"""RETURNING for clients to whom Python's values are not enough: exact on every road, and in its order."""
+"""RETURNING is lossless and ordered on every path, even for values that Python cannot represent."""
 
 from __future__ import annotations
 
@@ -16,8 +16,8 @@ _INFINITE = 2**31 - 1
 _LAYOUTS = ["SHARD BY HASH (id) SHARDS 4", "SHARD BY EVENLY SHARDS 3", "REFERENCE"]
 
 
-def given(session: Session, sql: str) -> list[tuple[object, ...]]:
-    """The rows of a change, of which the second column is a date that may be infinite: as its days since 1970."""
+def returned_rows(session: Session, sql: str) -> list[tuple[object, ...]]:
+    """Return a write's rows, with the possibly infinite date in the second column as days since 1970."""
     table = session.execute(sql, arrow=always).fetch_arrow_table()
     columns = [column.cast(pa.int32()) if column.type == pa.date32() else column for column in table.columns]
     return list(zip(*(column.to_pylist() for column in columns), strict=True))
@@ -32,9 +32,9 @@ def test_months_and_infinity_come_back_on_every_path(session: Session, layout: s
             session.execute("BEGIN")
         for at in (first, first + 1):  # The shape of the second is known.
             sql = f"INSERT INTO t VALUES ({at}, 'infinity', '1 month', NULL) RETURNING id, d, i"
-            assert given(session, sql) == [(at, _INFINITE, _MONTH)]
+            assert returned_rows(session, sql) == [(at, _INFINITE, _MONTH)]
         source = f"SELECT {first} + 9 - n, 'infinity', '1 month', NULL FROM range(4) r(n) ORDER BY n"
-        many = given(session, f"INSERT INTO t {source} RETURNING id, d, i")
+        many = returned_rows(session, f"INSERT INTO t {source} RETURNING id, d, i")
         assert many == [(first + 9 - n, _INFINITE, _MONTH) for n in range(4)]
     session.execute("ROLLBACK")
     for change in (
@@ -43,9 +43,9 @@ def test_months_and_infinity_come_back_on_every_path(session: Session, layout: s
         "MERGE INTO t USING (SELECT 1 AS n) ON id = n WHEN MATCHED THEN UPDATE SET d = t.d",
         "DELETE FROM t WHERE id = 1",
     ):
-        assert given(session, f"{change} RETURNING id, d, i") == [(1, _INFINITE, _MONTH)], change
-    assert given(session, "DELETE FROM t RETURNING id, d, i")[0][1:] == (_INFINITE, _MONTH)
-    assert given(session, "DELETE FROM t RETURNING id, d, i") == []
+        assert returned_rows(session, f"{change} RETURNING id, d, i") == [(1, _INFINITE, _MONTH)], change
+    assert returned_rows(session, "DELETE FROM t RETURNING id, d, i")[0][1:] == (_INFINITE, _MONTH)
+    assert returned_rows(session, "DELETE FROM t RETURNING id, d, i") == []
 
 
 @pytest.mark.parametrize("key", ["v", "id"])
@@ -57,13 +57,13 @@ def test_rows_in_conflict_are_exact_and_in_order(session: Session, key: str) -> 
         f"INSERT INTO t VALUES {values} ON CONFLICT (id) DO UPDATE SET {key} = excluded.{key}, v = excluded.v"
     )
     sql = sql.replace("v = excluded.v, v = excluded.v", "v = excluded.v")
-    assert given(session, f"{sql} RETURNING id, v") == [(n, _MONTH) for n in (12, 3, 11, 1, 10, 2)]
+    assert returned_rows(session, f"{sql} RETURNING id, v") == [(n, _MONTH) for n in (12, 3, 11, 1, 10, 2)]
 
 
 def test_temporary_tables_give_back_months_too(session: Session) -> None:
     session.execute("CREATE TEMP TABLE t (i INTERVAL)")
-    assert given(session, "INSERT INTO t VALUES ('1 month') RETURNING i") == [(_MONTH,)]
-    assert given(session, "UPDATE t SET i = i RETURNING i") == [(_MONTH,)]
+    assert returned_rows(session, "INSERT INTO t VALUES ('1 month') RETURNING i") == [(_MONTH,)]
+    assert returned_rows(session, "UPDATE t SET i = i RETURNING i") == [(_MONTH,)]
 
 
 @pytest.mark.parametrize(
@@ -74,7 +74,7 @@ def test_temporary_tables_give_back_months_too(session: Session) -> None:
         ("DELETE FROM t RETURNING v, next_id()", (1, 2)),
     ],
 )
-def test_it_can_advance_a_sequence(session: Session, sql: str, returned: tuple[int, int]) -> None:
+def test_returning_can_advance_a_sequence(session: Session, sql: str, returned: tuple[int, int]) -> None:
     session.execute("CREATE SEQUENCE ids")
     session.execute("CREATE MACRO next_id() AS nextval('ids')")
     session.execute("CREATE TABLE t (v BIGINT)")
@@ -82,7 +82,7 @@ def test_it_can_advance_a_sequence(session: Session, sql: str, returned: tuple[i
     assert session.execute(sql).fetchall() == [returned]
 
 
-def test_that_of_a_temporary_table_cannot_advance_a_permanent_sequence(session: Session) -> None:
+def test_returning_on_a_temporary_table_cannot_advance_a_permanent_sequence(session: Session) -> None:
     session.execute("CREATE SEQUENCE ids")
     session.execute("CREATE TEMP TABLE t (v BIGINT)")
     with pytest.raises(NotSupportedError, match="RETURNING"):

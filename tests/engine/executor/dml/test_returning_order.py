@@ -1,4 +1,4 @@
-"""Rows of RETURNING: each is where its row was in the input, whatever the strategy and the road of the INSERT."""
+"""RETURNING preserves input order for every sharding strategy and INSERT path."""
 
 from __future__ import annotations
 

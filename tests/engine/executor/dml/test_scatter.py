@@ -1,4 +1,4 @@
-"""Arrow batches cut into pieces: every row once, in its order, whatever the type."""
+"""Scattering an Arrow batch emits every row once and in order, for any type."""
 
 from __future__ import annotations
 
@@ -68,7 +68,7 @@ def test_a_shard_that_the_table_does_not_have_is_a_bug() -> None:
 
 @pytest.mark.parametrize("rows", [1, 3, 4, 10])
 @pytest.mark.parametrize("dealt", [0, 1, 7])
-def test_rows_are_distributed_evenly_from_where_the_last_ones_ended(rows: int, dealt: int) -> None:
+def test_round_robin_resumes_where_the_last_batch_ended(rows: int, dealt: int) -> None:
     batch = pa.RecordBatch.from_arrays([pa.array(range(rows))], names=["a"])
     pieces = [(shard, piece.gathered()) for shard, piece in scatter_round_robin(batch, dealt, 4)]
     assert sorted(value for _, piece in pieces for value in piece.column(0).to_pylist()) == list(range(rows))

@@ -1,4 +1,4 @@
-"""A known shape tells of a small write what parsing would tell, and inserts written as one do what each does."""
+"""A cached shape describes a small write as parsing would, and combined inserts behave like separate ones."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from duckraft.engine.types import Parameters
 
 
 def fill(session: Session) -> None:
-    """A table with a key of one column, and one of two."""
+    """Create one table with a single-column key, and one with a two-column key."""
     session.execute("CREATE TABLE t (k BIGINT PRIMARY KEY, v VARCHAR, n INT DEFAULT 7) SHARD BY HASH (k)")
     session.execute("CREATE TABLE c (a INT, b VARCHAR, n INT) SHARD BY HASH (a, b)")
 
@@ -32,7 +32,7 @@ def database(database_with) -> Database:
 
 @pytest.fixture
 def gateway(database: Database) -> Gateway:
-    """Nothing is known yet."""
+    """Provide the gateway with an empty shape cache."""
     database.gateway.derived.clear()
     return database.gateway
 
@@ -59,7 +59,7 @@ def known(gateway: Gateway, sql: str, parameters: Parameters = None) -> BoundWri
         ("DELETE FROM t WHERE k IN (1, 1)", None, "DELETE FROM t WHERE k IN (8, 8)", None),
     ],
 )  # fmt: skip
-def test_a_known_shape_tells_what_parsing_tells(
+def test_a_cached_shape_agrees_with_parsing(
     database: Database,
     gateway: Gateway,
     first: str,
@@ -94,7 +94,7 @@ def test_a_known_shape_tells_what_parsing_tells(
         ("INSERT INTO t VALUES (1, 'x', 1) -- x", None),
     ],
 )
-def test_other_statements_are_not_known(gateway: Gateway, sql: str, parameters: Parameters) -> None:
+def test_other_statements_are_not_cached(gateway: Gateway, sql: str, parameters: Parameters) -> None:
     learn_write(gateway, sql, parameters)
     assert bound_write(gateway, sql, parameters) is None
 
@@ -110,7 +110,7 @@ def test_keys_on_several_shards_are_not_for_the_fast_path(database: Database, ga
     assert len(set(found.values())) > 1
 
 
-def test_a_shape_is_forgotten_when_definitions_change(session: Session, gateway: Gateway) -> None:
+def test_ddl_invalidates_a_shape(session: Session, gateway: Gateway) -> None:
     sql = "INSERT INTO t (k) VALUES (?)"
     learn_write(gateway, sql, [1])
     before = known(gateway, sql, [1])
@@ -123,7 +123,7 @@ def test_a_shape_is_forgotten_when_definitions_change(session: Session, gateway:
     assert not after.shape.is_replayable
 
 
-def test_of_changes_that_can_break_a_key_only_inserts_of_constants_are_known(
+def test_constant_inserts_are_the_only_cached_writes_that_can_violate_a_key(
     session: Session, gateway: Gateway
 ) -> None:
     session.execute("CREATE TABLE child (k BIGINT REFERENCES t (k)) SHARD BY HASH (k) COLOCATE WITH t")
@@ -165,7 +165,9 @@ def test_replayable(gateway: Gateway, sql: str, replayable: bool) -> None:
         ("DELETE FROM t WHERE k = ?", "DELETE", False),
     ],
 )
-def test_what_a_shape_gives(gateway: Gateway, sql: str, tag: str, returning: bool) -> None:
+def test_a_shape_records_its_command_tag_and_returning(
+    gateway: Gateway, sql: str, tag: str, returning: bool
+) -> None:
     learn_write(gateway, sql, [1])
     shape = known(gateway, sql, [1]).shape
     assert (shape.tag, shape.returning) == (tag, returning)
@@ -194,12 +196,12 @@ LITERALS = ("NULL", "true", "1", "5000000000", "1.5", "22.250", "'abc'", "'1'", 
 @pytest.mark.slow
 @pytest.mark.parametrize("kind", TYPES)
 def test_duckdb_casts_each_row_of_a_values_list_as_if_it_were_alone(kind: str) -> None:
-    """Were it to find one type for all rows first, as in a query, 1 and true would not become '1' and 'true'."""
+    """If DuckDB first unified the types of all rows, as in a query, 1 and true would not become '1' and 'true'."""
     connection = duckdb.connect()
     connection.execute(f"CREATE TABLE t (v {kind})")
 
     def stored(rows: list[str], values: list[object]) -> list[object] | None:
-        """What inserting gives, as text."""
+        """Return the inserted values as text."""
         connection.execute("DELETE FROM t")
         try:
             connection.execute(f"INSERT INTO t VALUES {', '.join(rows)}", values)

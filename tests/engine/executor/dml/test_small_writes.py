@@ -1,4 +1,4 @@
-"""Small writes of known shapes do what they do on the road of all other changes, also from many sessions at once."""
+"""Small writes with cached shapes behave as on the general path, even under concurrency."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ INSERT = "INSERT INTO t VALUES (?, ?, ?)"
 
 @pytest.fixture(autouse=True)
 def known(session: Session) -> None:
-    """A table whose usual writes are known."""
+    """Create a table, and cache the shapes of its usual writes."""
     session.execute("CREATE TABLE t (k INT PRIMARY KEY, v VARCHAR NOT NULL, n INT) SHARD BY HASH (k)")
     session.execute(INSERT, [0, "zero", 0])
     session.execute("UPDATE t SET n = n + ? WHERE k = ?", [0, 0])
@@ -33,7 +33,7 @@ def known(session: Session) -> None:
 
 @pytest.fixture
 def only_known(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
-    """Whatever is not known fails."""
+    """Make any write without a cached shape fail."""
 
     def refuse(*_: object) -> None:
         raise AssertionError("this write was not known")
@@ -44,7 +44,7 @@ def only_known(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
 
 
 @pytest.mark.usefixtures("only_known")
-def test_known_writes(session: Session) -> None:
+def test_cached_writes(session: Session) -> None:
     assert session.execute(INSERT, [1, "one", 1]).tag == "INSERT 0 1"
     assert session.execute("INSERT INTO t VALUES (2, 'it''s', 2);").tag == "INSERT 0 1"
     result = session.execute("UPDATE t SET n = n + ? WHERE k = ?", [5, 1])
@@ -73,7 +73,7 @@ def test_rows_of_returning(session: Session) -> None:
         ("UPDATE t SET n = n + ? WHERE k = ?", ["x", 0]),
     ],
 )
-def test_errors_are_those_of_the_other_path(
+def test_errors_match_the_general_path(
     database: Database, session: Session, sql: str, parameters: Parameters
 ) -> None:
     found = error_of(session, sql, parameters)
@@ -108,7 +108,7 @@ def test_many_sessions_write_at_the_same_time(database: Database, session: Sessi
         assert {table.strategy.shard_of([row[0]]) for row in found} <= {shard}
 
 
-def test_what_was_written_is_there_when_the_database_is_opened_again(tmp_path: Path) -> None:
+def test_writes_survive_a_reopen(tmp_path: Path) -> None:
     with Database.open(tmp_path / "db", shards=2) as database:
         session = database.session()
         session.execute("CREATE TABLE s (k INT PRIMARY KEY, n INT) SHARD BY HASH (k)")
@@ -145,7 +145,7 @@ def test_a_write_waits_for_a_transaction_that_has_changed_its_key(
     assert rows(session, "SELECT n FROM t WHERE k = 0") == [(8,)]
 
 
-def test_settings_of_the_session_count(session: Session) -> None:
+def test_session_settings_apply(session: Session) -> None:
     session.execute("CREATE TABLE z (k INT, moment TIMESTAMPTZ) SHARD BY HASH (k)")
     session.execute("SET TimeZone = 'UTC'")
     for k, zone in ((1, "UTC"), (2, "Asia/Tokyo"), (3, "America/New_York")):
@@ -157,7 +157,7 @@ def test_settings_of_the_session_count(session: Session) -> None:
     ]
 
 
-def test_a_temporary_table_hides_the_one_that_is_known(session: Session) -> None:
+def test_a_temporary_table_shadows_the_cached_target(session: Session) -> None:
     session.execute("CREATE TEMP TABLE t (k INT, v VARCHAR, n INT)")
     session.execute(INSERT, [5, "mine", 5])
     assert rows(session, "SELECT k FROM temp.t") == [(5,)]
@@ -165,14 +165,14 @@ def test_a_temporary_table_hides_the_one_that_is_known(session: Session) -> None
     assert rows(session, "SELECT count(*) FROM t WHERE k = 5") == [(0,)]
 
 
-def test_a_macro_of_the_session_counts(session: Session) -> None:
+def test_a_session_macro_applies(session: Session) -> None:
     session.execute("CREATE TEMP MACRO twice(x) AS x || x")
     for k in (5, 6):
         session.execute("INSERT INTO t VALUES (?, twice('a'), 1)", [k])
     assert rows(session, "SELECT k, v FROM t WHERE k IN (5, 6) ORDER BY k") == [(5, "aa"), (6, "aa")]
 
 
-def test_definitions_may_change_in_between(session: Session) -> None:
+def test_ddl_may_run_between_writes(session: Session) -> None:
     session.execute("ALTER TABLE t ADD COLUMN more INT DEFAULT 8")
     assert error_of(session, INSERT, [1, "x", 1]).sqlstate == "42601"
     session.execute("INSERT INTO t (k, v) VALUES (?, ?)", [1, "x"])
@@ -182,9 +182,7 @@ def test_definitions_may_change_in_between(session: Session) -> None:
 
 
 @pytest.mark.quick
-def test_a_value_that_duckdb_does_not_take_is_the_error_of_its_statement(
-    database: Database, session: Session
-) -> None:
+def test_a_value_that_duckdb_rejects_fails_its_own_statement(database: Database, session: Session) -> None:
     for value in ("\ud800", object()):
         with pytest.raises((Error, UnicodeError)):
             session.execute(INSERT, [1, value, 1])
@@ -194,7 +192,7 @@ def test_a_value_that_duckdb_does_not_take_is_the_error_of_its_statement(
 
 @pytest.fixture
 def spread(session: Session) -> None:
-    """An evenly spread table whose usual inserts are known: of one row and of two."""
+    """Create a round-robin table, and cache the shapes of its one-row and two-row inserts."""
     session.execute(
         "CREATE TABLE s (a INT CHECK (a < 1000), b VARCHAR DEFAULT 'none', twice INT AS (a * 2))"
         " SHARD BY EVENLY SHARDS 4"
@@ -205,7 +203,7 @@ def spread(session: Session) -> None:
 
 
 @pytest.mark.usefixtures("spread", "only_known")
-def test_few_rows_of_a_spread_table_are_a_small_write(session: Session) -> None:
+def test_few_rows_of_a_round_robin_table_are_a_small_write(session: Session) -> None:
     result = session.execute("INSERT INTO s (a) VALUES (?) RETURNING a, b, twice", [7])
     assert (result.fetchall(), result.tag) == ([(7, "none", 14)], "INSERT 0 1")
     assert session.execute("INSERT INTO s VALUES (8, 'eight'), (9, 'nine')").tag == "INSERT 0 2"
@@ -216,7 +214,7 @@ def test_few_rows_of_a_spread_table_are_a_small_write(session: Session) -> None:
     ]
 
 
-def test_writes_with_the_time_are_known(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_writes_that_use_the_current_time_are_cached(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     with Database.open(tmp_path / "db", shards=2) as database, database.session() as session:
         session.execute("CREATE TABLE k (a INT PRIMARY KEY, since TIMESTAMPTZ)")
         session.execute("CREATE TABLE e (a INT, since TIMESTAMPTZ) SHARD BY EVENLY")
@@ -242,7 +240,7 @@ def test_writes_with_the_time_are_known(tmp_path: Path, monkeypatch: pytest.Monk
 
 
 @pytest.mark.usefixtures("spread")
-def test_a_row_of_a_spread_table_that_fails_leaves_nothing(session: Session) -> None:
+def test_a_row_of_a_round_robin_table_that_fails_leaves_nothing(session: Session) -> None:
     for sql in ("INSERT INTO s VALUES (?, ?)", "INSERT INTO s VALUES (1, 'x'), (?, ?)"):
         with pytest.raises(IntegrityError, match="CHECK"):
             session.execute(sql, [1000, "too much"])
@@ -254,7 +252,7 @@ def test_a_row_of_a_spread_table_that_fails_leaves_nothing(session: Session) -> 
 
 
 @pytest.mark.usefixtures("spread")
-def test_sessions_fill_a_spread_table_evenly_and_at_the_same_time(
+def test_sessions_fill_a_round_robin_table_evenly_and_at_the_same_time(
     database: Database, session: Session
 ) -> None:
     held = database.session()
@@ -276,7 +274,7 @@ def test_sessions_fill_a_spread_table_evenly_and_at_the_same_time(
 
 
 @pytest.mark.usefixtures("spread")
-def test_who_holds_a_spread_table_is_waited_for(database: Database, session: Session) -> None:
+def test_an_insert_waits_for_a_lock_on_a_round_robin_table(database: Database, session: Session) -> None:
     session.execute("BEGIN")
     session.execute("UPDATE s SET b = 'held'")
     other = database.session()

@@ -1,4 +1,4 @@
-"""Rows carried to the shards by row number: what RETURNING says of those that move, and what is left behind."""
+"""Staged writes reach the shards by row number, return moved rows correctly, and clean up afterwards."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ pytestmark = pytest.mark.slow
 
 @pytest.fixture(autouse=True)
 def table(session: Session) -> None:
-    """t: 30 rows over three shards."""
+    """Create t with 30 rows on three shards."""
     session.execute("CREATE TABLE t (k INT PRIMARY KEY, a INT CHECK (a < 100)) SHARD BY HASH (k)")
     session.execute("INSERT INTO t SELECT range, range FROM range(30)")
 
@@ -25,7 +25,7 @@ def _staged(database: Database) -> list[str]:
     return [name for (name,) in found if name.startswith(("change ", "__duckraft"))]
 
 
-def test_a_row_that_moves_was_updated(session: Session) -> None:
+def test_a_moved_row_is_reported_as_updated(session: Session) -> None:
     result = session.execute(
         "MERGE INTO t AS x USING (SELECT range AS n FROM range(20, 32)) s ON x.k = s.n"
         " WHEN MATCHED THEN UPDATE SET k = n + 1000 WHEN NOT MATCHED THEN INSERT VALUES (n, 1)"
@@ -59,7 +59,7 @@ def test_a_row_whose_key_is_set_to_itself_stays(database: Database, session: Ses
         assert duck.rows(connection, keys) == before
 
 
-def test_explain_analyze_tells_what_each_shard_did(session: Session) -> None:
+def test_explain_analyze_reports_what_each_shard_did(session: Session) -> None:
     lines = [line for (line,) in rows(session, "EXPLAIN ANALYZE UPDATE t SET k = k + 100 WHERE a < 12")]
     assert lines[1].strip().startswith("total: 12 rows")
     assert sum("on local" in line for line in lines) == 3

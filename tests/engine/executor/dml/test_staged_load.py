@@ -1,4 +1,4 @@
-"""Changes whose rows wait in a table of the gateway."""
+"""Some writes stage their rows in a table at the gateway."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ pytestmark = pytest.mark.sql
 def test_a_stream_is_read_once_though_others_commit_meanwhile(
     database: Database, session: Session, sql: str, expected: list[tuple[int, list[str] | None]]
 ) -> None:
-    """Such as the rows of a COPY … FROM STDIN: the second time there are none."""
+    """A stream such as COPY … FROM STDIN would be empty on a second read."""
     session.execute("CREATE TABLE t (k INT, tags VARCHAR[]) SHARD BY HASH (k)")
     session.execute("INSERT INTO t VALUES (1, ['old'])")
     session.execute("CREATE TABLE other (k INT) SHARD BY HASH (k)")

@@ -1,4 +1,4 @@
-"""The targets of a change are never too small, and as small as they can be for the small changes that come often."""
+"""A write's targets cover all its rows, and are minimal for common small writes."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from tests.engine.gateway.support import contents, create_legacy_table
 
 
 def fill(session: Session) -> None:
-    """Tables with keys of one column and of two, one without a key, and a reference table."""
+    """Create tables with one-column and two-column keys, a table without a key, and a reference table."""
     session.execute("CREATE TABLE t (k BIGINT, v VARCHAR, n INT DEFAULT 0) SHARD BY HASH (k)")
     session.execute("CREATE TABLE c (a INT, b VARCHAR, n INT) SHARD BY HASH (a, b)")
     session.execute("CREATE TABLE e (n INT) SHARD BY EVENLY")
@@ -39,7 +39,7 @@ def only(database: Database, sql: str, parameters: Parameters = None) -> WriteTa
 
 
 def keys(database: Database, sql: str, parameters: Parameters = None) -> set[object] | None:
-    """The keys without their shards; those of one column as they are."""
+    """Return the keys without their shards, with single-column keys as scalars."""
     found = only(database, sql, parameters).keys
     if found is None:
         return None
@@ -68,7 +68,7 @@ def keys(database: Database, sql: str, parameters: Parameters = None) -> set[obj
         ("INSERT INTO c VALUES (1, 'x', 2), (1, 'x', 3)", None, {(1, b"x")}),
     ],
 )  # fmt: skip
-def test_a_change_that_names_its_keys_is_pinned_to_them(
+def test_a_write_that_names_its_keys_is_pinned_to_them(
     database: Database, sql: str, parameters: Parameters, expected: set[object]
 ) -> None:
     assert keys(database, sql, parameters) == expected
@@ -108,12 +108,12 @@ def test_a_change_that_names_its_keys_is_pinned_to_them(
         "UPDATE r SET k = 8 WHERE k = 7",
     ],
 )
-def test_what_may_write_or_read_other_rows_is_not_pinned(database: Database, sql: str) -> None:
+def test_a_write_that_may_touch_other_rows_is_not_pinned(database: Database, sql: str) -> None:
     assert only(database, sql).keys is None
 
 
 @pytest.mark.parametrize("sql", ["UPDATE t SET n = 1 WHERE k IN ({})", "INSERT INTO t (k) VALUES {}"])
-def test_a_change_of_very_many_keys_is_told_by_its_shards(database: Database, sql: str) -> None:
+def test_a_write_of_very_many_keys_targets_whole_shards(database: Database, sql: str) -> None:
     def filled(count: int) -> str:
         return sql.format(", ".join(f"({k})" for k in range(count)))
 
@@ -164,7 +164,7 @@ def test_shards(database: Database, sql: str, expected: set[int] | None) -> None
     assert len(found) == 1 if expected is None else set(found) == expected
 
 
-def test_the_shards_of_a_spread_table_take_turns_at_short_lists(database: Database) -> None:
+def test_short_lists_go_to_shards_round_robin(database: Database) -> None:
     targets = [
         only(database, sql) for sql in ("INSERT INTO e VALUES (7), (8)", *["INSERT INTO e VALUES (7)"] * 5)
     ]
@@ -173,14 +173,14 @@ def test_the_shards_of_a_spread_table_take_turns_at_short_lists(database: Databa
     assert len({target.keys for target in targets}) == 6, "two inserts never wait for one another"
 
 
-def test_a_longer_list_is_distributed_out(database: Database) -> None:
+def test_a_longer_list_is_spread_over_the_shards(database: Database) -> None:
     rows = ", ".join(f"({number})" for number in range(MAX_ROWS + 1))
     target = only(database, f"INSERT INTO e VALUES {rows}")
     assert (set(target.shards), target.turn) == ({0, 1, 2}, None)
 
 
 @pytest.mark.slow
-def test_rows_are_only_written_on_the_shards_that_are_told(database: Database, session: Session) -> None:
+def test_rows_are_written_only_on_the_target_shards(database: Database, session: Session) -> None:
     for sql in (
         *(f"INSERT INTO t VALUES ({k}, 'x', {k})" for k in range(20)),
         "UPDATE t SET n = -1 WHERE k IN (3, 4, 5)",
@@ -230,9 +230,7 @@ def test_the_row_of_a_key_is_on_its_shard(database: Database, session: Session, 
             assert only(database, "DELETE FROM s WHERE k = ? AND n = 3", [k]) == replace(target, rows=None)
 
 
-def test_no_target_is_told_for_what_is_not_a_table_of_the_database(
-    database: Database, session: Session
-) -> None:
+def test_only_database_tables_have_targets(database: Database, session: Session) -> None:
     session.execute("CREATE TEMP TABLE own (k INT)")
     changes = ("INSERT INTO own VALUES (1)", "UPDATE own SET k = 2", "TRUNCATE own", "COPY own FROM 'x.csv'")
     assert [targets(database, sql) for sql in changes] == [()] * 4

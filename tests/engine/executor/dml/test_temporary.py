@@ -1,4 +1,4 @@
-"""Temporary tables beside sharded ones, and in the place of those of the same name."""
+"""Temporary tables coexist with sharded tables, and shadow those of the same name."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ SHARDED = [
 
 
 def fill(session: Session) -> None:
-    """t and u."""
+    """Create the tables t and u."""
     for sql in SHARDED:
         session.execute(sql)
 
@@ -98,7 +98,7 @@ def database(database_with) -> Database:
     ],
     ids=range(12),
 )
-def test_a_name_means_what_it_means_in_duckdb(session: Session, script: list[str]) -> None:
+def test_name_resolution_matches_duckdb(session: Session, script: list[str]) -> None:
     plain = duckdb.connect()
     for sql in (*(sql.split(" SHARD")[0] for sql in SHARDED), *script):
         try:
@@ -127,7 +127,7 @@ def test_other_sessions_see_the_table_of_the_database(database: Database, sessio
     assert rows(other, "SELECT x FROM later WHERE x = 77") == [(77,)]
 
 
-def test_a_known_shape_of_statement_is_not_routed_past_it(session: Session) -> None:
+def test_a_cached_shape_does_not_bypass_a_temporary_table(session: Session) -> None:
     for key in (3, 4):
         assert rows(session, f"SELECT v FROM t WHERE k = {key}") == [(key,)]
     session.execute("CREATE TEMP TABLE t AS SELECT 3 AS k, 'mine' AS v")
@@ -144,7 +144,7 @@ def test_a_known_shape_of_statement_is_not_routed_past_it(session: Session) -> N
         "EXPLAIN ROUTE FROM t",
     ],
 )
-def test_what_is_planned_by_names_is_refused(session: Session, sql: str) -> None:
+def test_statements_planned_by_name_reject_a_shadowed_table(session: Session, sql: str) -> None:
     session.execute("CREATE TEMP TABLE t AS SELECT 2 AS k")
     error = error_of(session, sql)
     assert (error.sqlstate, bool(error.hint)) == ("0A000", True)

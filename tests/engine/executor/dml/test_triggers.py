@@ -1,4 +1,4 @@
-"""Triggers fire once and with their statement, on every road; changes in a WITH are steps of one transaction."""
+"""Triggers fire once and atomically with their statement on every path. Writing CTEs share one transaction."""
 
 from __future__ import annotations
 
@@ -55,7 +55,7 @@ def database(database_with) -> Database:
     ],
     ids=lambda value: str(value)[:45],
 )
-def test_they_fire_once_on_every_path(session: Session, tmp_path: Path, sql: str, count: int) -> None:
+def test_triggers_fire_once_on_every_path(session: Session, tmp_path: Path, sql: str, count: int) -> None:
     (tmp_path / "rows.csv").write_text("1,1\n2,2\n3,3\n")
     sql = sql.format(file=tmp_path / "rows.csv")
     run(session, sql, "DELETE FROM t", COUNTING, COPYING)  # Its shape is known before there are triggers.
@@ -78,7 +78,7 @@ def test_executemany_fires_for_each_set() -> None:
         assert connection.execute("SELECT v FROM log ORDER BY v").fetchall() == [(1,), (2,), (3,)]
 
 
-def test_each_sees_those_before_it_by_timing_and_name(session: Session) -> None:
+def test_triggers_see_earlier_triggers_in_timing_and_name_order(session: Session) -> None:
     for name, timing in (("b", "AFTER"), ("A", "AFTER"), ("c", "BEFORE")):
         body = f"INSERT INTO log SELECT '{name}', (SELECT count(*) FROM log), count(*) FROM t"
         run(session, f"CREATE TRIGGER {name} {timing} INSERT ON t {body}")
@@ -86,7 +86,7 @@ def test_each_sees_those_before_it_by_timing_and_name(session: Session) -> None:
     assert rows(session, "FROM log ORDER BY id") == [("c", 0, 0), ("A", 1, 2), ("b", 2, 2)]
 
 
-def test_rows_that_move_are_updated_and_no_more(session: Session) -> None:
+def test_moved_rows_fire_only_update_triggers(session: Session) -> None:
     run(
         session,
         "INSERT INTO t SELECT range, range FROM range(6)",
@@ -100,7 +100,7 @@ def test_rows_that_move_are_updated_and_no_more(session: Session) -> None:
     assert rows(session, LOG) == [("moved", 0, 10), ("moved", 1, 11), ("moved", 2, 12)]
 
 
-def test_truncate_deletes_for_triggers(session: Session) -> None:
+def test_truncate_fires_delete_triggers(session: Session) -> None:
     run(
         session,
         "CREATE TABLE u AS SELECT 1 AS id",
@@ -112,7 +112,7 @@ def test_truncate_deletes_for_triggers(session: Session) -> None:
     assert rows(session, LOG) == [("gone", 1, 5), ("gone", 2, 6), ("u", 0, 0)]
 
 
-def test_rows_that_are_alike_each_get_their_values(session: Session) -> None:
+def test_identical_rows_each_fire_a_row_trigger(session: Session) -> None:
     run(
         session,
         "CREATE SEQUENCE s",
@@ -169,7 +169,7 @@ def test_a_step_that_fails_leaves_nothing(
     assert rows(session, "SELECT table_name FROM system.main.duckdb_tables() WHERE temporary") == []
 
 
-def test_what_a_foreign_key_does_fires_them(session: Session) -> None:
+def test_referential_actions_fire_triggers(session: Session) -> None:
     run(
         session,
         "CREATE TABLE child (id INTEGER, v INTEGER REFERENCES t ON DELETE CASCADE ON UPDATE CASCADE)",
@@ -193,18 +193,18 @@ def test_a_chain_may_come_back_to_a_table_for_another_event(session: Session) ->
     assert ['"h"' in notice.message for notice in session.take_notices()] == [True]
 
 
-def test_what_the_triggers_of_a_truncate_insert_stays(session: Session) -> None:
+def test_rows_inserted_by_triggers_survive_the_truncate(session: Session) -> None:
     run(session, "CREATE TRIGGER g AFTER DELETE ON t REFERENCING OLD TABLE AS o DELETE FROM log USING o")
     run(session, "CREATE TRIGGER g AFTER DELETE ON log INSERT INTO t VALUES (7, 7)", "TRUNCATE t")
     assert rows(session, "FROM t") == [(7, 7)]
 
 
-def test_a_temporary_table_does_not_take_the_place_of_one_that_a_body_uses(session: Session) -> None:
+def test_a_temporary_table_does_not_shadow_a_table_in_a_trigger_body(session: Session) -> None:
     run(session, COUNTING, "CREATE TEMP TABLE log (what VARCHAR, id INTEGER, v INTEGER)")
     assert error_of(session, "INSERT INTO t VALUES (1, 1)").sqlstate == "0A000"
 
 
-def test_no_session_loses_what_the_trigger_of_another_has_added(database: Database, session: Session) -> None:
+def test_concurrent_triggers_lose_no_updates(database: Database, session: Session) -> None:
     run(
         session,
         "INSERT INTO log VALUES ('sum', 0, 0)",
@@ -225,7 +225,7 @@ def test_no_session_loses_what_the_trigger_of_another_has_added(database: Databa
 
 @pytest.mark.slow
 @pytest.mark.internals
-def test_a_log_that_is_run_again_fires_nothing(tmp_path: Path) -> None:
+def test_wal_replay_fires_no_triggers(tmp_path: Path) -> None:
     with Database.open(tmp_path / "a", shards=2) as database:
         run(database.session(), *TABLES, COPYING, "INSERT INTO t VALUES (1, 1)")
         shutil.copytree(tmp_path / "a", tmp_path / "b")
@@ -237,7 +237,7 @@ def test_a_log_that_is_run_again_fires_nothing(tmp_path: Path) -> None:
 
 @pytest.mark.slow
 @pytest.mark.internals
-def test_a_replica_fires_them_when_it_is_the_primary_and_not_before(tmp_path: Path) -> None:
+def test_a_replica_fires_triggers_only_after_promotion(tmp_path: Path) -> None:
     with Members(tmp_path) as members:
         primary = members.primary()
         for sql in (*TABLES, COPYING, "INSERT INTO t VALUES (1, 1)"):
@@ -250,7 +250,7 @@ def test_a_replica_fires_them_when_it_is_the_primary_and_not_before(tmp_path: Pa
             assert member.run("SELECT trigger_name FROM duckdb_triggers()") == [("copying",)]
 
 
-def test_changes_in_a_with_run_in_order_whether_they_are_read_or_not(session: Session) -> None:
+def test_writing_ctes_run_in_order_even_if_unreferenced(session: Session) -> None:
     run(session, "INSERT INTO t SELECT range, range FROM range(6)")
     found = rows(
         session,
@@ -263,7 +263,7 @@ def test_changes_in_a_with_run_in_order_whether_they_are_read_or_not(session: Se
     assert rows(session, LOG) == [("gone", 0, 0), ("gone", 1, 10)]
 
 
-def test_a_query_that_several_read_is_computed_once_and_at_its_place(session: Session) -> None:
+def test_a_shared_cte_is_evaluated_once_and_in_order(session: Session) -> None:
     run(session, "INSERT INTO t SELECT range, range FROM range(6)", "CREATE SEQUENCE s")
     session.execute(
         "WITH chosen (k, w) AS (FROM t WHERE id < ?), gone AS (DELETE FROM t WHERE id IN (SELECT k FROM chosen))"
@@ -275,14 +275,14 @@ def test_a_query_that_several_read_is_computed_once_and_at_its_place(session: Se
     assert rows(session, drawn) == [(1, 1)]
 
 
-def test_a_table_is_made_of_what_a_change_returns(session: Session) -> None:
+def test_a_table_can_be_created_from_returning_rows(session: Session) -> None:
     run(session, "INSERT INTO t VALUES (1, 1), (2, 2)")
     run(session, "CREATE TABLE old AS WITH gone AS (DELETE FROM t WHERE id = 1 RETURNING *) FROM gone")
     assert (rows(session, "FROM old"), rows(session, "FROM t")) == ([(1, 1)], [(2, 2)])
 
 
 @pytest.mark.internals
-def test_changes_in_a_with_are_described_and_not_run(session: Session) -> None:
+def test_describing_a_writing_cte_does_not_run_it(session: Session) -> None:
     run(session, "INSERT INTO t VALUES (1, 1)")
     told = describe(
         session.context, "WITH gone AS (DELETE FROM t WHERE id = $1 RETURNING v) FROM gone LIMIT $2"
@@ -292,7 +292,7 @@ def test_changes_in_a_with_are_described_and_not_run(session: Session) -> None:
     assert rows(session, "FROM t") == [(1, 1)]
 
 
-def test_texts_of_several_shards_are_passed_on_in_their_order(session: Session) -> None:
+def test_a_writing_cte_returns_strings_from_several_shards_in_order(session: Session) -> None:
     run(session, "CREATE TABLE named (id INTEGER PRIMARY KEY, name VARCHAR)")
     inserting = "INSERT INTO named SELECT i, 'n' || i FROM range(9) t(i) RETURNING name"
     assert rows(session, f"WITH one AS ({inserting}) FROM one") == [(f"n{i}",) for i in range(9)]

@@ -1,4 +1,4 @@
-"""Functions that shards must not call each for itself."""
+"""Volatile functions must not be evaluated separately on each shard."""
 
 from __future__ import annotations
 

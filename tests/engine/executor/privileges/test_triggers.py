@@ -1,4 +1,4 @@
-"""A trigger does what its owner may, and no more, whoever fires it."""
+"""A trigger has only its owner's privileges, whichever user fires it."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ ON_MINE = "CREATE TRIGGER g AFTER INSERT ON mine"
 
 @pytest.fixture
 def users() -> Iterator[tuple[Session, Session]]:
-    """A superuser, and somebody who owns the tables `mine` and `loot`."""
+    """Provide a superuser, and a user who owns the tables `mine` and `loot`."""
     with made() as database:
         ada, bob = (
             database.session(Client(user, "postgres", "203.0.113.9:1", "test")) for user in ("ada", "bob")
@@ -28,7 +28,7 @@ def users() -> Iterator[tuple[Session, Session]]:
         yield ada, bob
 
 
-def test_nobody_makes_one_that_does_what_they_may_not(users: tuple[Session, Session]) -> None:
+def test_creating_a_trigger_needs_the_privileges_that_its_body_uses(users: tuple[Session, Session]) -> None:
     _, bob = users
     bob.execute("CREATE TEMP TABLE own (word VARCHAR)")
     for sql in (
@@ -48,7 +48,7 @@ def test_nobody_makes_one_that_does_what_they_may_not(users: tuple[Session, Sess
 
 
 @pytest.mark.slow
-def test_a_temporary_table_does_not_open_the_one_that_it_hides(users: tuple[Session, Session]) -> None:
+def test_a_temporary_table_gives_no_access_to_the_table_it_shadows(users: tuple[Session, Session]) -> None:
     _, bob = users
     bob.execute("CREATE TEMP TABLE secret (word VARCHAR)")
     bob.execute("INSERT INTO loot SELECT word FROM secret WHERE rowid >= 0")
@@ -58,7 +58,7 @@ def test_a_temporary_table_does_not_open_the_one_that_it_hides(users: tuple[Sess
 
 
 @pytest.mark.slow
-def test_a_body_reads_no_file_that_who_fires_it_may_not(
+def test_a_body_cannot_read_a_file_denied_to_the_invoker(
     users: tuple[Session, Session], tmp_path: Path
 ) -> None:
     ada, bob = users
@@ -68,7 +68,7 @@ def test_a_body_reads_no_file_that_who_fires_it_may_not(
     assert refused(ada, "INSERT INTO mine VALUES ('a')") == ""
 
 
-def test_a_privilege_that_its_owner_has_lost_is_not_lent_by_who_fires_it(
+def test_the_invoker_does_not_supply_a_privilege_that_the_owner_lost(
     users: tuple[Session, Session],
 ) -> None:
     ada, bob = users
@@ -81,7 +81,7 @@ def test_a_privilege_that_its_owner_has_lost_is_not_lent_by_who_fires_it(
 
 
 @pytest.mark.slow
-def test_who_fires_one_needs_no_privilege_on_what_it_writes_and_cannot_make_it_theirs(
+def test_the_invoker_needs_no_privileges_for_the_body_and_cannot_replace_the_trigger(
     users: tuple[Session, Session],
 ) -> None:
     ada, bob = users

@@ -1,4 +1,4 @@
-"""A plan that a wrong estimate has chosen is a better one at its second run."""
+"""Cardinality feedback improves a misestimated plan on its second run."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ def learned(session: Session, sql: str) -> list[str]:
     ],
     ids=["values", "arrow", "put aside", "arrays", "profile"],
 )
-def test_few_groups_are_made_on_the_shards_once_they_were_counted(
+def test_aggregation_is_pushed_down_once_few_groups_are_observed(
     session: Session, read: Callable[[Session], object]
 ) -> None:
     fill(session)
@@ -55,7 +55,7 @@ def test_few_groups_are_made_on_the_shards_once_they_were_counted(
 
 
 @pytest.mark.quick
-def test_the_profile_of_a_slow_query_tells_its_groups(session: Session) -> None:
+def test_the_profile_of_a_slow_query_reports_its_groups(session: Session) -> None:
     fill(session)
     session.execute("SET slow_query_threshold = 0")
     sql = f"{FEW} HAVING sum(id) > 0 ORDER BY 2 LIMIT 1"
@@ -65,7 +65,7 @@ def test_the_profile_of_a_slow_query_tells_its_groups(session: Session) -> None:
     assert session.plan(sql).tier is Tier.SPLIT
 
 
-def test_nothing_is_learned_of_some_of_the_groups(session: Session) -> None:
+def test_partial_results_give_no_feedback(session: Session) -> None:
     fill(session)
     many = "SELECT v, count(*) FROM t GROUP BY v"
     session.execute(many).fetchmany(5)
@@ -82,7 +82,7 @@ def test_a_join_over_streams_needs_no_feedback_since_it_is_sampled(session: Sess
     assert 0 < session.context.execution.bytes < 1000
 
 
-def test_a_join_over_groups_moves_little_at_its_first_run_since_its_tables_are_sampled(
+def test_sampling_limits_the_shuffle_of_a_distributed_join_on_its_first_run(
     database: Database,
 ) -> None:
     with Database.open(shards=1) as east, Database.open(shards=1) as west, database.session() as session:

@@ -1,4 +1,4 @@
-"""Channels: bounded, ended by anybody, without polling."""
+"""A channel is bounded, can be closed from either end, and does not poll."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ def test_a_full_channel_makes_its_sender_wait_for_the_reader() -> None:
     assert most <= 3
 
 
-def test_a_sender_that_waits_learns_that_nothing_more_is_wanted() -> None:
+def test_closing_wakes_a_blocked_sender() -> None:
     channel: Channel[int] = Channel(1, senders=1)
     assert channel.put(1)
     answers: list[bool] = []
@@ -52,7 +52,7 @@ def test_a_sender_that_waits_learns_that_nothing_more_is_wanted() -> None:
     assert list(channel) == []
 
 
-def test_a_reader_that_waits_learns_that_the_channel_was_closed() -> None:
+def test_closing_wakes_a_blocked_reader() -> None:
     channel: Channel[int] = Channel(1, senders=1)
     found: list[list[int]] = []
     reader = threading.Thread(target=lambda: found.append(list(channel)))

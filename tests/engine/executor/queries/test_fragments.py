@@ -1,4 +1,4 @@
-"""How a group runs a fragment, and keeps the rows that are moved to it."""
+"""A replication group runs fragments, and stores the rows that are shuffled to it."""
 
 from __future__ import annotations
 
@@ -79,7 +79,7 @@ def test_a_fragment_reads_the_snapshot_without_being_checked_again(database: Dat
         assert complete(session.submit([TOTAL])).fetchall() == [(45,)]
 
 
-def test_ddl_gives_way_to_fragments_that_lock_its_tables_in_another_order(database: Database) -> None:
+def test_ddl_yields_to_fragments_that_lock_its_tables_in_another_order(database: Database) -> None:
     database.session().execute("CREATE TABLE a (k INTEGER)")
     reader = on_snapshot(database)
     complete(reader.submit([TOTAL])).close()
@@ -109,7 +109,7 @@ def test_markers_give_a_forwarded_user_no_privilege(database: Database) -> None:
 
 @pytest.mark.parametrize(("room_bytes", "kind"), [(1 << 20, "VIEW"), (100, "LOCAL TEMPORARY")])
 @pytest.mark.parametrize("hint", [Hint.NONE, Hint.BROADCAST])
-def test_moved_rows_need_a_table_only_if_they_are_many_and_go_with_the_snapshot(
+def test_shuffled_rows_need_a_table_only_if_many_and_end_with_the_snapshot(
     database: Database, room_bytes: int, kind: str, hint: Hint
 ) -> None:
     session, rows = on_snapshot(database), pa.table({"n": range(100)}).to_reader(10)
@@ -127,7 +127,7 @@ def test_moved_rows_need_a_table_only_if_they_are_many_and_go_with_the_snapshot(
     assert connection.execute(listed).fetchall() == []
 
 
-def test_a_cancel_stops_the_arrival_of_moved_rows(database: Database) -> None:
+def test_a_cancel_stops_incoming_shuffled_rows(database: Database) -> None:
     session, batch = on_snapshot(database), pa.record_batch({"n": [1]})
 
     def batches() -> Iterator[pa.RecordBatch]:

@@ -1,4 +1,4 @@
-"""Which queries can lock their rows, and which keys that locks."""
+"""These tests check which queries can lock their rows, and which keys they lock."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def query_of(database: Database, sql: str, parameters: Parameters = None) -> Loc
     return locking_query(database.gateway, locking, parameters)
 
 
-def test_the_keys_come_as_more_columns(database: Database) -> None:
+def test_keys_are_selected_as_extra_columns(database: Database) -> None:
     query = query_of(database, "SELECT state FROM jobs WHERE id > ? ORDER BY id FOR UPDATE;", [1])
     assert " ".join(query.text.sql.split()) == (
         'SELECT state , "jobs"."id" AS duckraft_lock_0 FROM jobs WHERE id > $1 ORDER BY id'
@@ -80,7 +80,7 @@ def test_without_an_exact_key_all_rows_of_the_shards_are_locked(database: Databa
         ("", None, None, 0),
     ],
 )
-def test_where_rows_are_skipped_the_limit_is_counted_here(
+def test_skip_locked_applies_the_limit_outside_the_query(
     database: Database, limits: str, parameters: Parameters, wanted: int | None, dropped: int
 ) -> None:
     query = query_of(database, f"SELECT id FROM jobs ORDER BY id {limits} FOR UPDATE SKIP LOCKED", parameters)
@@ -119,7 +119,7 @@ def test_a_limit_stays_where_nothing_is_skipped(database: Database) -> None:
         "SELECT * FROM jobs LIMIT 1 + 1 FOR UPDATE SKIP LOCKED",
     ],
 )
-def test_where_rows_are_not_those_of_tables_it_is_refused(database: Database, sql: str) -> None:
+def test_locking_derived_rows_is_rejected(database: Database, sql: str) -> None:
     with pytest.raises(NotSupportedError, match="is not supported with") as caught:
         query_of(database, sql)
     assert caught.value.position == sql.index("FOR ") + 1
@@ -131,7 +131,7 @@ def test_a_table_that_is_not_in_the_from_cannot_be_locked(database: Database) ->
     assert caught.value.sqlstate == "42P01"
 
 
-def test_what_is_not_locked_may_stand_beside(database: Database) -> None:
+def test_unlocked_relations_may_be_joined(database: Database) -> None:
     for sql in (
         "SELECT * FROM jobs, open_jobs o FOR UPDATE OF jobs",
         "SELECT * FROM jobs LEFT JOIN steps ON job = id FOR UPDATE OF jobs",

@@ -18,7 +18,7 @@ from tests.engine.gateway.support import rows
 pytestmark = pytest.mark.slow
 
 _ROWS = 400_000
-_FUNNELS = "SELECT count(*) FROM system.main.duckdb_views() WHERE database_name = 'temp'"
+_SCAN_COUNT = "SELECT count(*) FROM system.main.duckdb_views() WHERE database_name = 'temp'"
 _SMALL = """
     CREATE SCHEMA shop;
     CREATE TABLE shop.t (k INTEGER, name VARCHAR COLLATE nocase, tags INTEGER[]){};
@@ -29,7 +29,7 @@ _SMALL = """
 
 @pytest.fixture(scope="module")
 def large(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Database]:
-    """A table of 16 shards, of which each fits into memory, and all do not."""
+    """Create a table of 16 shards that fit in memory individually, but not together."""
     with Database.open(tmp_path_factory.mktemp("large"), threads=1) as database:
         with database.session() as session:
             session.execute(
@@ -42,8 +42,8 @@ def large(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Database]:
 
 
 @pytest.fixture
-def funnelled(monkeypatch: pytest.MonkeyPatch) -> Iterator[Session]:
-    """A session for which memory is always short."""
+def low_memory(monkeypatch: pytest.MonkeyPatch) -> Iterator[Session]:
+    """Provide a session that is always short of memory."""
     with Database.open(shards=3) as database, database.session() as session:
         for statement in _SMALL.format(" SHARD BY HASH (k)").split(";"):
             session.execute(statement)
@@ -51,8 +51,8 @@ def funnelled(monkeypatch: pytest.MonkeyPatch) -> Iterator[Session]:
         yield session
 
 
-def _funnels(session: Session) -> int:
-    return session.context.connections.gateway.execute(_FUNNELS).fetchall()[0][0]
+def _single_stream_scans(session: Session) -> int:
+    return session.context.connections.gateway.execute(_SCAN_COUNT).fetchall()[0][0]
 
 
 @pytest.mark.quick_cases(1)
@@ -66,13 +66,13 @@ def _funnels(session: Session) -> int:
         "SELECT sum(n) FROM (SELECT count(*) AS n FROM t GROUP BY s)",
     ],
 )
-def test_what_does_not_fit_into_memory_goes_to_disk(large: Database, query: str) -> None:
+def test_a_query_larger_than_memory_spills_to_disk(large: Database, query: str) -> None:
     with large.session() as session:
         assert rows(session, query) == [(_ROWS,)]
-        assert _funnels(session) == 0
+        assert _single_stream_scans(session) == 0
 
 
-def test_a_query_that_keeps_more_than_was_expected_runs_again(large: Database) -> None:
+def test_a_query_that_exceeds_its_memory_estimate_is_retried(large: Database) -> None:
     query = "SELECT k FROM t ORDER BY repeat('x', 200) || k"
     assert Connection(large).execute(query).to_arrow_table()["k"].to_pylist() == sorted(range(_ROWS), key=str)
 
@@ -88,7 +88,7 @@ def test_a_sort_spills_where_it_cannot_run_again(large: Database, tmp_path: Path
         assert rows(session, f"SELECT max(r) FROM ({ranks})") == [(_ROWS,)]
         assert session.execute(f"INSERT INTO ranks {ranks}").rowcount == _ROWS
         session.execute("ROLLBACK")
-        assert _funnels(session) == 0
+        assert _single_stream_scans(session) == 0
 
 
 @pytest.mark.quick
@@ -100,7 +100,7 @@ def test_a_sort_spills_where_it_cannot_run_again(large: Database, tmp_path: Path
         "SELECT max(s) FROM t JOIN range(10) ON other = range",
     ],
 )
-def test_what_keeps_little_runs_by_its_plan(
+def test_a_query_that_needs_little_memory_keeps_its_plan(
     large: Database, monkeypatch: pytest.MonkeyPatch, query: str
 ) -> None:
     monkeypatch.delattr(memory, "_run_single_stream")
@@ -119,52 +119,52 @@ def test_what_keeps_little_runs_by_its_plan(
         "WITH RECURSIVE r(n) AS (SELECT 1 UNION ALL SELECT k FROM r, shop.t WHERE k = 2 * n) FROM r ORDER BY n",
     ],
 )
-def test_a_funnel_changes_no_answer(funnelled: Session, query: str) -> None:
+def test_a_single_stream_scan_gives_the_same_result(low_memory: Session, query: str) -> None:
     with duckdb.connect() as plain:
         expected = plain.execute(f"{_SMALL.format('')}; {query}")
-        result = funnelled.execute(query)
+        result = low_memory.execute(query)
         assert [column.name for column in result.columns] == [column[0] for column in expected.description]
         assert result.fetchall() == expected.fetchall()
 
 
 @pytest.mark.parametrize("left", ["shop.t", "whole"])
-def test_nothing_is_pushed_into_the_scans_below_a_full_join(funnelled: Session, left: str) -> None:
-    funnelled.execute("CREATE TABLE whole REFERENCE AS FROM shop.t")
+def test_nothing_is_pushed_into_the_scans_below_a_full_join(low_memory: Session, left: str) -> None:
+    low_memory.execute("CREATE TABLE whole REFERENCE AS FROM shop.t")
     query = f"SELECT l.k FROM {left} l FULL JOIN shop.t r ON l.k = r.k + 10 ORDER BY l.k NULLS FIRST LIMIT 11"
-    assert rows(funnelled, query) == [(None,)] * 10 + [(0,)]
+    assert rows(low_memory, query) == [(None,)] * 10 + [(0,)]
 
 
 @pytest.mark.quick
 def test_a_query_that_draws_from_a_sequence_does_not_run_again(
-    funnelled: Session, monkeypatch: pytest.MonkeyPatch
+    low_memory: Session, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def fail(*_: object) -> None:
         raise OperationalError("too little", sqlstate="53200")
 
-    funnelled.execute("CREATE SEQUENCE numbers")
+    low_memory.execute("CREATE SEQUENCE numbers")
     monkeypatch.setattr(memory._ShortagePredictor, "predicts_shortage", lambda *_, **__: False)
     monkeypatch.setattr(queries, "_run_attached", fail)
-    assert rows(funnelled, "SELECT count(*) FROM shop.t") == [(5000,)]
+    assert rows(low_memory, "SELECT count(*) FROM shop.t") == [(5000,)]
     with pytest.raises(OperationalError, match="too little"):
-        funnelled.execute("SELECT nextval('numbers') FROM shop.t")
+        low_memory.execute("SELECT nextval('numbers') FROM shop.t")
 
 
 @pytest.mark.quick
-def test_a_temporary_table_outlasts_its_funnels(funnelled: Session) -> None:
-    funnelled.execute("BEGIN")
-    funnelled.execute("CREATE TEMP TABLE own AS FROM shop.t WHERE k < ? ORDER BY k", [10])
-    funnelled.execute("COMMIT")
-    assert rows(funnelled, "SELECT count(*) FROM own JOIN shop.t USING (k)") == [(10,)]
-    assert _funnels(funnelled) == 0
+def test_a_temporary_table_outlives_its_single_stream_scans(low_memory: Session) -> None:
+    low_memory.execute("BEGIN")
+    low_memory.execute("CREATE TEMP TABLE own AS FROM shop.t WHERE k < ? ORDER BY k", [10])
+    low_memory.execute("COMMIT")
+    assert rows(low_memory, "SELECT count(*) FROM own JOIN shop.t USING (k)") == [(10,)]
+    assert _single_stream_scans(low_memory) == 0
 
 
-def test_a_load_sees_what_its_transaction_has_written(funnelled: Session) -> None:
-    funnelled.execute("BEGIN")
+def test_a_load_sees_what_its_transaction_has_written(low_memory: Session) -> None:
+    low_memory.execute("BEGIN")
     for count in (5000, 10_000):
-        assert funnelled.execute("INSERT INTO shop.t FROM shop.t ORDER BY k").rowcount == count
-    assert rows(funnelled, "SELECT count(*) FROM shop.t") == [(20_000,)]
-    funnelled.execute("COMMIT")
-    assert _funnels(funnelled) == 0
+        assert low_memory.execute("INSERT INTO shop.t FROM shop.t ORDER BY k").rowcount == count
+    assert rows(low_memory, "SELECT count(*) FROM shop.t") == [(20_000,)]
+    low_memory.execute("COMMIT")
+    assert _single_stream_scans(low_memory) == 0
 
 
 @pytest.mark.parametrize("isolation", [None, "READ COMMITTED", "REPEATABLE READ"])
@@ -172,21 +172,21 @@ def test_a_load_sees_what_its_transaction_has_written(funnelled: Session) -> Non
     "statement",
     ["{}", "CREATE TEMP TABLE own AS {}", "INSERT INTO shop.t (k) {}", "COPY ({}) TO '{folder}/t.csv'"],
 )
-def test_no_funnel_is_left_by_an_error(
-    funnelled: Session, tmp_path: Path, statement: str, isolation: str | None
+def test_an_error_leaks_no_single_stream_scan(
+    low_memory: Session, tmp_path: Path, statement: str, isolation: str | None
 ) -> None:
     if isolation is not None:
-        funnelled.execute(f"BEGIN ISOLATION LEVEL {isolation}")
+        low_memory.execute(f"BEGIN ISOLATION LEVEL {isolation}")
     with pytest.raises(Error, match="Could not convert"):
-        rows(funnelled, statement.format("SELECT name::INTEGER FROM shop.t ORDER BY 1", folder=tmp_path))
+        rows(low_memory, statement.format("SELECT name::INTEGER FROM shop.t ORDER BY 1", folder=tmp_path))
     if isolation is not None:
-        funnelled.execute("ROLLBACK")
-    assert _funnels(funnelled) == 0
+        low_memory.execute("ROLLBACK")
+    assert _single_stream_scans(low_memory) == 0
 
 
-def test_an_open_result_keeps_its_funnel_from_the_next_statement(funnelled: Session) -> None:
-    result = funnelled.execute("SELECT k FROM shop.t, range(50) ORDER BY k")
+def test_an_open_result_keeps_its_single_stream_scan_during_the_next_statement(low_memory: Session) -> None:
+    result = low_memory.execute("SELECT k FROM shop.t, range(50) ORDER BY k")
     assert result.fetchmany(1) == [(0,)]
-    funnelled.execute("DELETE FROM shop.t")
-    assert _funnels(funnelled) == 0
+    low_memory.execute("DELETE FROM shop.t")
+    assert _single_stream_scans(low_memory) == 0
     assert len(result.fetchall()) == 5000 * 50 - 1

@@ -1,4 +1,4 @@
-"""Statements inside a transaction build on what it has written: as in one DuckDB that runs the same statements."""
+"""Statements in a transaction see its earlier writes, as in plain DuckDB."""
 
 from __future__ import annotations
 
@@ -57,7 +57,7 @@ LEVELS = ("READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE")
 
 @pytest.fixture
 def plain() -> duckdb.DuckDBPyConnection:
-    """One DuckDB with the same tables."""
+    """Provide plain DuckDB with the same tables."""
     connection = duckdb.connect(":memory:", config={"threads": 2})
     for name, (columns, _) in TABLES.items():
         connection.execute(f"CREATE TABLE {name} ({columns})")
@@ -67,7 +67,7 @@ def plain() -> duckdb.DuckDBPyConnection:
 
 
 def fill(session: Session) -> None:
-    """Tables on three shards, two shards and none, with a view and a macro over them."""
+    """Create tables on three shards, two shards and none, with a view and a macro over them."""
     for name, (columns, clause) in TABLES.items():
         session.execute(f"CREATE TABLE {name} ({columns}) {clause}")
     for sql in SETUP:
@@ -80,7 +80,7 @@ def database(database_with) -> Database:
 
 
 def in_order(found: Sequence[Row]) -> list[Row]:
-    """Rows in an order of their own."""
+    """Return the rows in a canonical order."""
     return sorted(found, key=repr)
 
 
@@ -97,7 +97,7 @@ def check_tables(session: Session, plain: duckdb.DuckDBPyConnection, after: str)
 
 
 @pytest.mark.parametrize("level", LEVELS)
-def test_each_change_sees_those_before_it(
+def test_each_write_sees_earlier_writes(
     level: str, session: Session, plain: duckdb.DuckDBPyConnection
 ) -> None:
     session.execute(f"BEGIN ISOLATION LEVEL {level}")
@@ -109,7 +109,7 @@ def test_each_change_sees_those_before_it(
     check_tables(session, plain, "COMMIT")
 
 
-def test_nothing_of_it_is_left_after_a_rollback(session: Session, plain: duckdb.DuckDBPyConnection) -> None:
+def test_rollback_discards_all_writes(session: Session, plain: duckdb.DuckDBPyConnection) -> None:
     session.execute("BEGIN")
     for sql in CHANGES:
         session.execute(sql)
@@ -127,7 +127,7 @@ def test_returning_gives_rows_that_are_the_transactions_own(session: Session) ->
     ]
 
 
-def test_changes_of_shards_read_reference_tables_as_the_transaction_has_left_them(session: Session) -> None:
+def test_sharded_dml_sees_own_writes_to_reference_tables(session: Session) -> None:
     session.execute("BEGIN")
     session.execute("INSERT INTO names VALUES (40, 'forty')")
     changed = "UPDATE t SET s = 'found' WHERE g < (SELECT max(g) - 36 FROM names) RETURNING k"
@@ -188,7 +188,7 @@ def test_a_result_stays_readable_while_the_transaction_changes_what_it_reads(ses
 
 @pytest.mark.slow
 @pytest.mark.internals
-def test_others_see_nothing_of_it(session: Session) -> None:
+def test_other_sessions_see_no_uncommitted_writes(session: Session) -> None:
     with session.database.session() as other:
         before = rows(other, "SELECT count(*), of_g(7) FROM v")
         session.execute("BEGIN")
@@ -207,7 +207,7 @@ def test_an_error_has_the_position_of_the_users_text(session: Session) -> None:
 
 @pytest.mark.slow
 @pytest.mark.internals
-def test_a_change_sees_no_half_of_what_others_commit_while_it_looks(
+def test_a_write_never_sees_part_of_a_concurrent_commit(
     session: Session, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     session.execute("CREATE TABLE seen (total BIGINT)")

@@ -69,7 +69,7 @@ def test_large_tables_are_joined_on_the_shards(session, sql, kind):
 
 
 @pytest.mark.parametrize("sql", MOVING + OTHERS)
-def test_the_plan_for_replicas_computes_its_moves_itself(session, sql):
+def test_the_plan_for_replicas_computes_its_exchanges_itself(session, sql):
     expected = session.execute(sql).fetchall()
     with favoring(ExchangeKind.REPARTITION):
         plan = queries._run_planner(session.context, sql, None, on_replicas=True).plan

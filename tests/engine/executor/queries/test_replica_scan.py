@@ -1,4 +1,4 @@
-"""Queries that several nodes read: the same answers, as of one moment, also when nodes are lost."""
+"""A query scanned by several nodes gives the same result from one snapshot, even if nodes fail."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ GROUPS = "SELECT g, count(*), sum(k) FROM t GROUP BY g ORDER BY g"
 
 @pytest.fixture(scope="module")
 def nodes(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Members]:
-    """Three nodes with tables on four shards: `t`, and `u`, whose column `k` is not its shard key."""
+    """Provide three nodes with two four-shard tables: `t`, and `u`, whose column `k` is not its shard key."""
     path: Path = tmp_path_factory.mktemp("nodes")
     with Members(path, shards=4) as members:
         for sql in (
@@ -36,22 +36,22 @@ def nodes(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Members]:
 
 
 @pytest.fixture
-def helping(nodes: Members) -> FakeReadCluster:
-    """The cluster as a node sees it that is not the primary."""
+def replica_view(nodes: Members) -> FakeReadCluster:
+    """Provide the cluster as a replica sees it."""
     primary = nodes.primary().number
     return FakeReadCluster(nodes, next(one for number, one in nodes.running.items() if number != primary))
 
 
 @pytest.fixture
-def session(helping: FakeReadCluster) -> Iterator[Session]:
-    """One at that node, whose queries are read by all."""
-    with helping.me.database.session() as session:
+def session(replica_view: FakeReadCluster) -> Iterator[Session]:
+    """Provide a session on the replica whose queries are scanned by all nodes."""
+    with replica_view.me.database.session() as session:
         session.execute("SET duckraft_binding = nodes")
         yield session
 
 
-def gone(nodes: Members) -> bool:
-    """Whether no node keeps snapshots or runs parts any more."""
+def is_cleaned_up(nodes: Members) -> bool:
+    """Return whether all nodes have released their snapshots and finished their scans."""
     threads = [thread for thread in threading.enumerate() if thread.name.startswith("duckraft-part")]
     return not threads and not any(one.replica.marked.count for one in nodes.running.values())
 
@@ -60,39 +60,39 @@ def gone(nodes: Members) -> bool:
 def test_every_node_reads_a_part(nodes: Members) -> None:
     expected = nodes.primary().run(GROUPS)
     for member in nodes.running.values():
-        helping = FakeReadCluster(nodes, member)
+        replica_view = FakeReadCluster(nodes, member)
         with member.database.session() as session:
             session.execute("SET duckraft_binding = nodes")
             assert session.execute(GROUPS).fetchall() == expected
-        assert {node for node, _ in helping.asked} == set(nodes.running) - {member.number}
-    wait_for(lambda: gone(nodes))
+        assert {node for node, _ in replica_view.asked} == set(nodes.running) - {member.number}
+    wait_for(lambda: is_cleaned_up(nodes))
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("kind", JOINS[:2])
-def test_joins_need_nothing_moved_between_nodes(kind, helping: FakeReadCluster, session: Session) -> None:
+def test_joins_need_no_shuffle_between_nodes(kind, replica_view: FakeReadCluster, session: Session) -> None:
     query = "SELECT count(*), sum(t.g) FROM t JOIN u ON u.k = t.k + 0, moods WHERE t.g < 4"
     groups = [number % 7 for number in range(0, 1500, 3) if number % 7 < 4]
     with favoring(kind):
         assert f": {kind} of u " in str(session.execute(f"EXPLAIN {query}").fetchall())
         assert session.execute(query).fetchall() == [(2 * len(groups), 2 * sum(groups))]
-    assert helping.asked
+    assert replica_view.asked
 
 
-def test_a_node_that_is_behind_plans_with_the_tables_that_a_query_would_see(
-    nodes: Members, helping: FakeReadCluster, session: Session, monkeypatch: pytest.MonkeyPatch
+def test_a_lagging_node_plans_with_the_tables_that_a_query_would_see(
+    nodes: Members, replica_view: FakeReadCluster, session: Session, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def catch_up(*_: object, **__: object) -> None:
         nodes.primary().run("CREATE TABLE IF NOT EXISTS late (k INTEGER) SHARD BY HASH (k)")
-        helping.me.caught_up()
+        replica_view.me.caught_up()
 
-    monkeypatch.setattr(helping, "wait_readable", catch_up)
+    monkeypatch.setattr(replica_view, "wait_readable", catch_up)
     (fragment,) = session.plan("SELECT count(*) FROM late").fragments()
     assert fragment.shards == (0, 1, 2, 3)
 
 
 @pytest.mark.slow
-def test_parameters_and_settings_go_along(session: Session) -> None:
+def test_parameters_and_settings_are_forwarded(session: Session) -> None:
     session.execute("SET TimeZone = 'Asia/Tokyo'")
     query = (
         "SELECT max(date_part('hour', TIMESTAMPTZ '2024-01-01 00:00:00+00' + INTERVAL (g) SECOND)), count(*)"
@@ -101,35 +101,33 @@ def test_parameters_and_settings_go_along(session: Session) -> None:
     assert session.execute(query, {"g": 3}).fetchall() == [(9, 1429)]
 
 
-def test_an_error_is_that_of_the_statement_wherever_it_happens(nodes: Members, session: Session) -> None:
+def test_an_error_on_any_node_fails_the_statement(nodes: Members, session: Session) -> None:
     with pytest.raises(DataError) as caught:
         session.execute("SELECT sum(CAST('x' || k AS INTEGER)) FROM t").fetchall()
     assert caught.value.sqlstate == "22P02"
-    wait_for(lambda: gone(nodes))
+    wait_for(lambda: is_cleaned_up(nodes))
 
 
 @pytest.mark.parametrize("refuses", [True, False], ids=["its snapshots", "its rows"])
-def test_what_a_lost_node_does_not_read_is_read_here(
-    helping: FakeReadCluster, session: Session, *, refuses: bool
+def test_the_coordinator_takes_over_the_scan_of_a_lost_node(
+    replica_view: FakeReadCluster, session: Session, *, refuses: bool
 ) -> None:
-    lost = max(helping.others())
-    (helping.refuses if refuses else helping.loses).add(lost)
+    lost = max(replica_view.others())
+    (replica_view.refuses if refuses else replica_view.loses).add(lost)
     told = json.loads(session.execute(f"EXPLAIN (ANALYZE, FORMAT json) {GROUPS}").fetchall()[0][0])
     shards = told["fragments"][0]["shards"]
     assert sum(shard["rows"] for shard in shards) == 28
-    assert {shard["node"] for shard in shards} == {f"n{number}" for number in helping.numbers() - {lost}}
+    assert {shard["node"] for shard in shards} == {f"n{number}" for number in replica_view.numbers() - {lost}}
 
 
-def test_without_a_mark_the_asked_node_reads_alone(helping: FakeReadCluster, session: Session) -> None:
-    helping.has_marks = False
+def test_without_a_mark_the_coordinator_scans_alone(replica_view: FakeReadCluster, session: Session) -> None:
+    replica_view.has_marks = False
     assert len(session.execute(GROUPS).fetchall()) == 7
-    assert not helping.asked
+    assert not replica_view.asked
 
 
-def test_a_node_that_is_lost_between_its_rows_ends_the_query(
-    helping: FakeReadCluster, session: Session
-) -> None:
-    helping.loses, helping.after_rows = set(helping.others()), True
+def test_losing_a_node_mid_stream_fails_the_query(replica_view: FakeReadCluster, session: Session) -> None:
+    replica_view.loses, replica_view.after_rows = set(replica_view.others()), True
     with pytest.raises(OperationalError) as caught:
         session.execute("SELECT * FROM t").fetchall()
     assert (caught.value.sqlstate, caught.value.retryable, caught.value.outcome_known) == (
@@ -190,13 +188,15 @@ def test_cancelling_stops_the_parts_of_other_nodes(nodes: Members, session: Sess
     with pytest.raises(QueryCanceledError):
         session.execute(f"SELECT g, sum({distance}) FROM t a JOIN t b USING (g) GROUP BY g").fetchall()
     canceller.join()
-    wait_for(lambda: gone(nodes))
+    wait_for(lambda: is_cleaned_up(nodes))
 
 
-def test_explain_tells_who_reads_what_and_why(helping: FakeReadCluster, session: Session) -> None:
+def test_explain_shows_the_scan_assignment_and_its_reason(
+    replica_view: FakeReadCluster, session: Session
+) -> None:
     lines = [line for (line,) in session.execute(f"EXPLAIN {GROUPS}").fetchall()]
     told = next(line for line in lines if line.startswith("  nodes: "))
-    assert all(f"n{number} reads shard" in told for number in helping.numbers())
+    assert all(f"n{number} reads shard" in told for number in replica_view.numbers())
     assert told.endswith("(assigned by round robin)")
 
 
@@ -208,27 +208,27 @@ def test_explain_tells_who_reads_what_and_why(helping: FakeReadCluster, session:
     ],
 )
 def test_one_node_reads_alone_where_others_would_not_help(
-    binding: str, before: str, why: str, helping: FakeReadCluster, session: Session
+    binding: str, before: str, why: str, replica_view: FakeReadCluster, session: Session
 ) -> None:
     session.execute(f"SET duckraft_binding = {binding}")
     session.execute(before).close()
     lines = [line for (line,) in session.execute(f"EXPLAIN {GROUPS}").fetchall()]
     assert any(line.startswith("  nodes: ") and line.endswith(f"({why})") for line in lines)
     assert len(session.execute(GROUPS).fetchall()) == 7
-    assert not helping.asked
+    assert not replica_view.asked
 
 
 def test_by_default_only_other_machines_help_with_a_large_query(
-    helping: FakeReadCluster, session: Session, monkeypatch: pytest.MonkeyPatch
+    replica_view: FakeReadCluster, session: Session, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(replica_scan_cost, "MIN_BYTES_PER_THREAD", 1)
     session.execute("RESET duckraft_binding")
     session.execute(GROUPS).close()
-    assert helping.asked
-    helping.asked.clear()
-    helping.host_of = lambda _: "10.0.0.1"
+    assert replica_view.asked
+    replica_view.asked.clear()
+    replica_view.host_of = lambda _: "10.0.0.1"
     session.execute(GROUPS).close()
-    assert not helping.asked
+    assert not replica_view.asked
 
 
 @pytest.mark.slow

@@ -1,4 +1,4 @@
-"""SELECT … FOR UPDATE and FOR SHARE."""
+"""SELECT … FOR UPDATE and FOR SHARE lock the rows that they return."""
 
 from __future__ import annotations
 
@@ -58,7 +58,7 @@ def test_the_result_is_that_of_the_query_without_the_clause(session: Session) ->
     session.execute("COMMIT")
 
 
-def test_rows_are_locked_also_for_who_would_take_arrow(session: Session) -> None:
+def test_rows_are_locked_for_arrow_results_too(session: Session) -> None:
     assert session.execute(NEXT_JOB, arrow=always).fetchall() == [(0,)]
 
 
@@ -109,7 +109,7 @@ def test_skipping_goes_past_more_locked_rows_than_were_read_ahead(session: Sessi
     assert rows(other, "SELECT id FROM jobs ORDER BY id LIMIT 5 OFFSET 1 FOR UPDATE SKIP LOCKED") == [(59,)]
 
 
-def test_only_rows_that_are_given_stay_locked(session: Session, other: Session) -> None:
+def test_only_returned_rows_stay_locked(session: Session, other: Session) -> None:
     session.execute("BEGIN")
     assert rows(session, NEXT_JOB) == [(0,)]
     other.execute("BEGIN")
@@ -125,7 +125,7 @@ def test_nowait_raises_where_a_row_is_locked(session: Session, other: Session) -
     assert rows(other, "SELECT id FROM jobs WHERE id = 4 FOR UPDATE NOWAIT") == [(4,)]
 
 
-def test_shared_row_locks_go_together(session: Session, other: Session) -> None:
+def test_shared_row_locks_are_compatible(session: Session, other: Session) -> None:
     session.execute("BEGIN")
     rows(session, "SELECT * FROM jobs WHERE id = 3 FOR SHARE")
     assert rows(other, "SELECT id FROM jobs WHERE id = 3 FOR KEY SHARE NOWAIT") == [(3,)]
@@ -135,9 +135,7 @@ def test_shared_row_locks_go_together(session: Session, other: Session) -> None:
 @pytest.mark.parametrize(
     "first", ["UPDATE jobs SET state = 'old' WHERE id = 3", "SELECT * FROM jobs FOR UPDATE"]
 )
-def test_who_waited_sees_what_was_committed_meanwhile(
-    database: Database, session: Session, first: str
-) -> None:
+def test_a_waiter_sees_commits_made_during_its_wait(database: Database, session: Session, first: str) -> None:
     session.execute("BEGIN")
     session.execute(first)
     with BackgroundSession(
@@ -185,14 +183,14 @@ def test_without_a_transaction_the_locks_end_with_the_statement(session: Session
     assert rows(session, "SHOW LOCKS") == []
 
 
-def test_errors_have_their_place_in_the_user_s_text(session: Session) -> None:
+def test_error_positions_refer_to_the_original_sql(session: Session) -> None:
     sql = "SELECT id, FROM jobs WHERE id = ? AND nonsense > 1 ORDER BY id FOR UPDATE SKIP LOCKED"
     with pytest.raises(Error) as caught:
         session.execute(sql, [1])
     assert caught.value.position == sql.index("nonsense") + 1
 
 
-def test_parameters_also_in_the_limit(session: Session) -> None:
+def test_parameters_work_in_the_limit_too(session: Session) -> None:
     sql = "SELECT id FROM jobs WHERE id >= ? ORDER BY id LIMIT ? FOR UPDATE SKIP LOCKED"
     assert session.execute(sql, [3, 2]).fetchall() == [(3,), (4,)]
     named = "SELECT id FROM jobs WHERE id >= $low ORDER BY id LIMIT $n FOR UPDATE"
@@ -252,7 +250,7 @@ def test_explain_and_prepare_take_such_queries(session: Session, other: Session)
         ("BLOB", "'\\xAA\\xBB'"),
     ],
 )
-def test_keys_of_every_type_are_those_that_changes_lock(
+def test_row_locks_match_dml_locks_for_every_key_type(
     session: Session, other: Session, kind: str, value: str
 ) -> None:
     session.execute(f"CREATE TABLE typed (k {kind}, v INTEGER) SHARD BY HASH (k)")
@@ -277,7 +275,7 @@ def test_keys_of_several_columns_and_of_null(session: Session, other: Session) -
     other.execute("UPDATE pairs SET v = 1 WHERE a = 1 AND b = 'y'")
 
 
-def test_a_temporary_table_in_the_place_of_a_table_is_not_locked(session: Session) -> None:
+def test_a_shadowing_temporary_table_is_not_locked(session: Session) -> None:
     session.execute("CREATE TEMP TABLE jobs AS SELECT 'mine' AS state")
     assert state_of(session, "SELECT * FROM jobs FOR UPDATE") == "0A000"
     assert rows(session, "SELECT state, 'for update' FROM jobs") == [("mine", "for update")]

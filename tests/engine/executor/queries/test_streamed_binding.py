@@ -1,4 +1,4 @@
-"""The streamed binding: answers like the attached one, ends as a whole, leaves nothing behind."""
+"""The streamed binding matches the attached one, stops all its fragments together, and leaks nothing."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ def strategy(request):
 
 @pytest.fixture(autouse=True)
 def tables(session: Session) -> None:
-    """t and u: rows on three and two shards, joined on a column that is not u's shard key. The session streams."""
+    """Create t on three shards and u on two, with a join column that is not u's shard key, and enable streaming."""
     session.execute(
         "CREATE TABLE t SHARD BY HASH (k) SHARDS 3 AS SELECT range AS k, range % 7 AS g FROM range(1000)"
     )
@@ -38,7 +38,7 @@ def tables(session: Session) -> None:
 
 
 def left_behind(database: Database, session: Session) -> tuple[list[object], list[object], list[str]]:
-    """What a statement may have left: tables in the gateway's memory, registered relations, threads."""
+    """Return any leaked in-memory gateway tables, registered relations and threads."""
     with database.gateway.internal_connection() as connection:
         kept = duck.rows(
             connection,
@@ -70,15 +70,13 @@ def test_parameters_reach_the_fragments_and_the_merge(session: Session) -> None:
     assert error_of(session, query, {"g": 3, "other": 1, "more": 1}).sqlstate == "22023"
 
 
-def test_settings_of_the_session_hold_where_fragments_run(session: Session) -> None:
+def test_settings_of_the_session_apply_where_fragments_run(session: Session) -> None:
     session.execute("SET TimeZone = 'Asia/Tokyo'")
     query = "SELECT max(date_part('hour', TIMESTAMPTZ '2024-01-01 00:00:00+00' + INTERVAL (k) SECOND)) FROM t"
     assert rows(session, query) == [(9,)]
 
 
-def test_nothing_is_left_behind_by_a_statement_that_moved_rows(
-    strategy: ExchangeKind, database: Database, session: Session
-) -> None:
+def test_a_shuffle_leaks_nothing(strategy: ExchangeKind, database: Database, session: Session) -> None:
     query = "SELECT count(*), sum(t.g) FROM t JOIN u ON u.k = t.k WHERE t.g < 4"
     assert any(fragment.moves() for fragment in session.plan(query).fragments())
     groups = [number % 7 for number in range(0, 1000, 3) if number % 7 < 4]
@@ -111,7 +109,7 @@ def test_an_error_on_a_shard_is_the_error_of_the_statement(
     assert left_behind(database, session) == ([], [], [])
 
 
-def test_a_statement_that_does_not_bind_has_the_message_of_its_own_text(session: Session) -> None:
+def test_a_binder_error_refers_to_the_original_sql(session: Session) -> None:
     error = error_of(session, "SELECT nothing FROM t JOIN u ON u.k = t.k")
     assert isinstance(error, ProgrammingError)
     assert (error.sqlstate, error.position) == ("42703", 8)
@@ -199,7 +197,7 @@ def test_a_column_with_a_collation_compares_as_it_should(strategy: ExchangeKind,
         "SELECT count(*) FROM (SELECT DISTINCT chr(65 + 32 * (k % 2)::INT) COLLATE NOCASE FROM t)",
     ],
 )
-def test_a_collation_inside_the_query_holds_for_the_rows_of_all_shards(session: Session, query: str) -> None:
+def test_a_collation_inside_the_query_applies_to_the_rows_of_all_shards(session: Session, query: str) -> None:
     found = rows(session, query)
     session.execute("SET duckraft_binding = attached")
     assert sorted(found) == sorted(rows(session, query))

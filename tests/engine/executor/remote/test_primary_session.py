@@ -1,4 +1,4 @@
-"""What becomes of a session's statements when its primary goes, does not answer, or was not there to begin with."""
+"""A session copes with a primary that fails, does not respond, or is absent from the start."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ SLOW = "CREATE TABLE slow AS FROM range(100000000000)"
 
 @contextmanager
 def without_primary(node: Node) -> Iterator[None]:
-    """The primary, and every connection to it, is gone; there is another when the block ends."""
+    """Remove the primary and all connections to it, and provide a new primary when the block ends."""
     primary, node.primary = node.primary, None
     for session in node.sessions:
         session.close()
@@ -36,7 +36,7 @@ def without_primary(node: Node) -> Iterator[None]:
         node.primary = primary
 
 
-def test_a_statement_is_held_until_there_is_a_primary(node: Node, replica: Session) -> None:
+def test_a_statement_waits_for_a_primary(node: Node, replica: Session) -> None:
     replica.execute("SET lock_timeout = '7s'")
     replica.execute("INSERT INTO t VALUES (4, 'd')")
     with ExitStack() as gone:
@@ -49,7 +49,7 @@ def test_a_statement_is_held_until_there_is_a_primary(node: Node, replica: Sessi
     assert node.sent.count("SET lock_timeout = '7s'") == 2  # The new session is like the old one.
 
 
-def test_without_a_primary_a_statement_gives_up_in_time(node: Node, replica: Session) -> None:
+def test_a_statement_times_out_without_a_primary(node: Node, replica: Session) -> None:
     rows(replica, COUNT)
     replica.execute("SET failover_timeout = '50ms'")
     with without_primary(node):
@@ -63,7 +63,9 @@ def test_without_a_primary_a_statement_gives_up_in_time(node: Node, replica: Ses
 
 
 @pytest.mark.parametrize("sql", ["INSERT INTO t VALUES (4, 'd')", COUNT])
-def test_nobody_waits_for_a_primary_while_most_nodes_are_gone(node: Node, replica: Session, sql: str) -> None:
+def test_a_statement_does_not_wait_for_a_primary_without_a_quorum(
+    node: Node, replica: Session, sql: str
+) -> None:
     replica.execute("SET failover_timeout = '1h'")
     node.has_quorum = False
     with without_primary(node):
@@ -79,14 +81,14 @@ def test_waiting_for_a_primary_can_be_cancelled(node: Node, replica: Session) ->
 
 
 @pytest.mark.parametrize("has_run", [False, True])
-def test_a_change_whose_answer_is_lost_is_not_retried(node: Node, replica: Session, has_run: bool) -> None:
+def test_a_write_whose_response_is_lost_is_not_retried(node: Node, replica: Session, has_run: bool) -> None:
     node.loses, node.loses_answer = "INSERT", has_run
     error = error_of(replica, "INSERT INTO t VALUES (4, 'd')")
     assert (error.sqlstate, error.outcome_known, error.retryable) == ("40003", False, False)
     assert rows(replica, COUNT) == [(4 if has_run else 3,)]
 
 
-def test_what_leaves_nothing_behind_is_retried(node: Node, replica: Session) -> None:
+def test_a_statement_without_lasting_effects_is_retried(node: Node, replica: Session) -> None:
     node.loses = "FOR UPDATE"
     assert rows(replica, "SELECT n FROM t WHERE id = 1 FOR UPDATE") == [("a",)]
     node.loses = "SET lock_timeout"
@@ -98,7 +100,7 @@ def test_what_leaves_nothing_behind_is_retried(node: Node, replica: Session) -> 
     assert rows(replica, COUNT) == [(5,)]
 
 
-def test_a_transaction_is_lost_with_its_primary_and_the_session_goes_on(node: Node, replica: Session) -> None:
+def test_failover_aborts_the_transaction_but_keeps_the_session(node: Node, replica: Session) -> None:
     for lost_with in ("SELECT", None):
         replica.execute("BEGIN")
         replica.execute("INSERT INTO t VALUES (4, 'd')")
@@ -136,7 +138,7 @@ def test_a_commit_after_the_primary_is_gone_says_that_nothing_was_committed(
 
 
 @pytest.mark.quick
-def test_a_transaction_of_a_node_that_was_the_primary_is_lost(node: Node) -> None:
+def test_demotion_of_the_primary_aborts_its_transactions(node: Node) -> None:
     assert node.primary is not None
     old = node.primary
     cluster = old.gateway.cluster
@@ -167,9 +169,7 @@ def test_a_transaction_of_a_node_that_was_the_primary_is_lost(node: Node) -> Non
         ("SELECT pg_advisory_lock(7)", "57P02"),
     ],
 )
-def test_what_is_locked_on_a_node_that_was_the_primary_is_locked_no_more_and_its_session_is_told(
-    node: Node, locking: str, sqlstate: str
-) -> None:
+def test_demotion_releases_locks_and_notifies_their_session(node: Node, locking: str, sqlstate: str) -> None:
     assert node.primary is not None
     cluster = node.primary.gateway.cluster
     assert isinstance(cluster, Node)
@@ -181,7 +181,7 @@ def test_what_is_locked_on_a_node_that_was_the_primary_is_locked_no_more_and_its
 
 
 @pytest.mark.quick
-def test_a_change_that_was_under_way_where_the_primary_was_runs_again(node: Node) -> None:
+def test_a_write_in_flight_on_a_demoted_primary_is_retried(node: Node) -> None:
     assert node.primary is not None
     old, cluster = node.primary, node.primary.gateway.cluster
     assert isinstance(cluster, Node)
@@ -199,14 +199,14 @@ def test_a_change_that_was_under_way_where_the_primary_was_runs_again(node: Node
         assert rows(session, "SELECT id FROM t ORDER BY id") == [(10,), (11,)]
 
 
-def test_a_conflict_at_the_primary_is_told_and_not_tried_again(node: Node, replica: Session) -> None:
+def test_a_conflict_at_the_primary_is_reported_and_not_retried(node: Node, replica: Session) -> None:
     node.fails = SerializationError("rows were changed")
     assert error_of(replica, "UPDATE t SET n = 'x'").message == "rows were changed"
     assert replica.execute("UPDATE t SET n = 'x'").rowcount == 3
 
 
 @pytest.mark.quick
-def test_a_dead_primary_that_is_known_still_is_waited_for(node: Node, replica: Session) -> None:
+def test_a_refused_connection_to_the_primary_is_retried(node: Node, replica: Session) -> None:
     def connect() -> NoReturn:
         node.connects = None
         raise OperationalError("connection refused", sqlstate="08001")
@@ -215,7 +215,7 @@ def test_a_dead_primary_that_is_known_still_is_waited_for(node: Node, replica: S
     assert replica.execute("INSERT INTO t VALUES (4, 'd')").rowcount == 1
 
 
-def test_a_served_session_is_of_no_use_once_its_node_is_not_the_primary(node: Node, replica: Session) -> None:
+def test_a_forwarded_session_is_unusable_after_demotion(node: Node, replica: Session) -> None:
     assert node.primary is not None
     cluster = node.primary.gateway.cluster
     assert isinstance(cluster, Node)
@@ -233,7 +233,7 @@ def test_a_served_session_is_of_no_use_once_its_node_is_not_the_primary(node: No
 
 
 @pytest.mark.quick
-def test_locks_of_the_session_are_kept_at_the_primary_and_their_loss_is_told(
+def test_locks_of_the_session_are_kept_at_the_primary_and_their_loss_is_reported(
     node: Node, replica: Session
 ) -> None:
     assert node.primary is not None
@@ -281,9 +281,7 @@ def test_a_primary_that_does_not_answer_is_given_up(node: Node, monkeypatch: pyt
     assert (error.sqlstate, error.outcome_known) == ("40003", False)
 
 
-def test_a_transaction_that_is_ended_from_outside_ends_at_the_primary_too(
-    node: Node, replica: Session
-) -> None:
+def test_an_externally_ended_transaction_ends_at_the_primary_too(node: Node, replica: Session) -> None:
     replica.execute("BEGIN")
     replica.execute("DELETE FROM t")
     transaction = replica.transaction
@@ -299,7 +297,7 @@ def test_a_transaction_that_is_ended_from_outside_ends_at_the_primary_too(
     assert rows(replica, COUNT) == [(3,)]
 
 
-def test_the_session_there_ends_with_this_one(node: Node) -> None:
+def test_the_remote_session_ends_with_the_local_one(node: Node) -> None:
     with node.database.session() as session:
         session.execute("BEGIN")
         session.execute("DELETE FROM t")

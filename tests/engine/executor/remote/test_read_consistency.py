@@ -1,4 +1,4 @@
-"""When a read may begin at once, as an event loop asks."""
+"""An event loop can check without blocking whether a read may start."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from tests.engine.gateway.support import rows
 from tests.engine.two_nodes import Node
 
 
-def test_a_strong_read_of_another_node_than_the_primary_has_to_ask(node: Node) -> None:
+def test_a_strong_read_on_a_replica_must_contact_the_primary(node: Node) -> None:
     assert node.primary is not None
     here, there = node.database.gateway.cluster, node.primary.gateway.cluster
     assert here is not None
@@ -29,7 +29,7 @@ def test_a_strong_read_of_another_node_than_the_primary_has_to_ask(node: Node) -
 
 
 @pytest.mark.slow
-def test_cached_plans_keep_to_it(node: Node, replica: Session) -> None:
+def test_cached_plans_honor_read_consistency(node: Node, replica: Session) -> None:
     by_key = "SELECT n FROM t WHERE id = $1"
     for _ in range(3):
         assert rows(replica, by_key, [1]) == [("a",)]

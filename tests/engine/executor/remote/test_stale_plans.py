@@ -1,4 +1,4 @@
-"""A node that has not heard of a table's new definition puts no row where the old one had them."""
+"""A node with a stale catalog never routes rows by a table's old layout."""
 
 from __future__ import annotations
 
@@ -15,8 +15,8 @@ CREATE = "CREATE OR REPLACE TABLE u (id INTEGER) SHARD BY HASH (id) ON GROUPS ({
 
 
 @pytest.fixture
-def behind(groups, monkeypatch):
-    """A node, and a session there, which know u as it was: it hears of definitions only when it asks for them."""
+def lagging(groups, monkeypatch):
+    """Provide a node with a stale definition of u, and a session on it. The node receives DDL only on request."""
     with two_nodes() as node:
         node.is_copied = False
         gateway = node.database.gateway
@@ -41,23 +41,23 @@ def replace(node) -> None:
 
 
 @pytest.mark.parametrize("rows", ["VALUES (1)", "FROM range(1, 2)"])
-def test_rows_go_where_the_new_table_has_them(behind, rows) -> None:
-    node, session = behind
+def test_writes_follow_the_new_layout(lagging, rows) -> None:
+    node, session = lagging
     replace(node)
     session.execute(f"INSERT INTO u {rows}")
     assert node.primary.session().execute("FROM u WHERE id = 1").fetchall() == [(1,)]
 
 
-def test_rows_are_looked_for_where_the_new_table_has_them(behind) -> None:
-    node, session = behind
+def test_reads_follow_the_new_layout(lagging) -> None:
+    node, session = lagging
     assert session.execute("FROM u WHERE id = 1").fetchall() == [(1,)]
     replace(node)
     node.primary.session().execute("INSERT INTO u VALUES (1)")
     assert session.execute("FROM u WHERE id = 1").fetchall() == [(1,)]
 
 
-def test_a_transaction_is_told_to_begin_again(behind) -> None:
-    node, session = behind
+def test_a_stale_transaction_must_be_retried(lagging) -> None:
+    node, session = lagging
     replace(node)
     session.execute("BEGIN")
     with pytest.raises(SerializationError, match="was recreated"):
@@ -67,8 +67,8 @@ def test_a_transaction_is_told_to_begin_again(behind) -> None:
 
 
 @pytest.mark.quick
-def test_a_rollback_does_not_take_the_guard_away(behind) -> None:
-    node, _ = behind
+def test_a_rollback_does_not_disable_the_staleness_check(lagging) -> None:
+    node, _ = lagging
     session = node.database.session()
     for sql in ("BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY", "FROM u", "ROLLBACK"):
         session.execute(sql).fetchall()
@@ -77,8 +77,8 @@ def test_a_rollback_does_not_take_the_guard_away(behind) -> None:
     assert node.primary.session().execute("FROM u WHERE id = 1").fetchall() == [(1,)]
 
 
-def test_nobody_is_asked_but_once_after_other_definitions(behind) -> None:
-    node, session = behind
+def test_unrelated_ddl_causes_only_one_catalog_refresh(lagging) -> None:
+    node, session = lagging
     node.primary.session().execute("CREATE TABLE other (id INTEGER) ON GROUPS (east)")
     node.waits.clear()
     session.execute("BEGIN")
@@ -89,9 +89,9 @@ def test_nobody_is_asked_but_once_after_other_definitions(behind) -> None:
     assert node.waits == ["definitions"]
 
 
-def test_a_table_is_used_only_when_the_node_shows_it(behind, monkeypatch) -> None:
-    """A node that follows puts a catalog in force first, and then makes what DuckDB finds of it."""
-    node, session = behind
+def test_a_table_is_used_only_when_the_node_shows_it(lagging, monkeypatch) -> None:
+    """A follower installs the catalog first, and creates its DuckDB objects afterwards."""
+    node, session = lagging
     gateway = node.database.gateway
     node.primary.session().execute(
         "CREATE TABLE v (id INTEGER DEFAULT 7) SHARD BY HASH (id) ON GROUPS (east, west)"

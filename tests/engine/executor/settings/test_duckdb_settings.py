@@ -1,4 +1,4 @@
-"""Settings hold on all connections of a session; those that would do harm are refused."""
+"""Settings apply to all connections of a session, and unsafe ones are rejected."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ ON_A_SHARD = "SELECT {} FROM t WHERE k = 1"
 
 
 def fill(session: Session) -> None:
-    """t: ten rows by hash."""
+    """Create the hash-sharded table t with ten rows."""
     session.execute("CREATE TABLE t SHARD BY HASH (k) AS SELECT range AS k FROM range(10)")
 
 
@@ -39,7 +39,7 @@ def database(database_with) -> Database:
         ("PRAGMA disable_progress_bar", "current_setting('enable_progress_bar')", False),
     ],
 )
-def test_a_setting_holds_at_the_gateway_and_on_shards(
+def test_a_setting_applies_at_the_gateway_and_on_shards(
     session: Session, sql: str, expression: str, value: object, used_before: bool
 ) -> None:
     if used_before:
@@ -80,12 +80,12 @@ def test_a_setting_that_fails_is_not_remembered(session: Session) -> None:
         ("SET disabled_filesystems = 'Local' || 'FileSystem'", "0A000"),
     ],
 )
-def test_settings_that_would_do_harm_are_refused(session: Session, sql: str, sqlstate: str) -> None:
+def test_unsafe_settings_are_rejected(session: Session, sql: str, sqlstate: str) -> None:
     assert error_of(session, sql).sqlstate == sqlstate
     assert rows(session, "SELECT count(*) FROM t") == [(10,)]
 
 
-def test_naming_the_search_path_in_force_changes_nothing(session: Session) -> None:
+def test_setting_the_current_search_path_is_a_no_op(session: Session) -> None:
     rows(session, ON_A_SHARD.format("1"))
     for sql in (
         "USE memory",
@@ -114,7 +114,7 @@ def test_a_session_does_not_see_the_variables_of_another(database: Database, ses
         ("integer_division = true", "UPDATE t SET v = 7 / 2", 3),
     ],
 )
-def test_a_change_means_what_the_session_says_now_and_when_the_log_is_read_again(
+def test_a_write_uses_session_settings_in_execution_and_wal_replay(
     tmp_path: Path, setting: str, change: str, value: int | None
 ) -> None:
     with Database.open(tmp_path / "db", shards=2, threads=1) as database, database.session() as session:

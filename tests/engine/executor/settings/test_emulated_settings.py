@@ -1,4 +1,4 @@
-"""Settings that never reach DuckDB."""
+"""Emulated settings never reach DuckDB."""
 
 from __future__ import annotations
 
@@ -23,7 +23,9 @@ pytestmark = pytest.mark.sql
         ("SET errors_as_json = false", "errors_as_json"),
     ],
 )
-def test_one_without_effect_says_so_and_duckdb_keeps_its_value(session: Session, sql: str, name: str) -> None:
+def test_a_no_op_setting_is_reported_and_duckdb_keeps_its_value(
+    session: Session, sql: str, name: str
+) -> None:
     asked = f"SELECT current_setting('{name}')"
     shown = rows(session, asked)  # A session's own connection gives the Arrow that DuckDB's client does.
     with session.database.gateway.internal_connection() as connection:
@@ -37,6 +39,6 @@ def test_one_without_effect_says_so_and_duckdb_keeps_its_value(session: Session,
     assert rows(session, asked) == shown
 
 
-def test_duckdb_is_not_told_to_write_a_checkpoint_when_the_program_ends(session: Session) -> None:
+def test_enable_checkpoint_on_shutdown_is_reported_as_a_no_op(session: Session) -> None:
     session.execute("PRAGMA enable_checkpoint_on_shutdown")
     assert "has no effect" in session.take_notices()[0].message

@@ -1,4 +1,4 @@
-"""Temporary tables that end, or are emptied, with their transaction."""
+"""ON COMMIT drops or empties a temporary table when its transaction ends."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ def test_drop(database: Database, protocol: str, end: str) -> None:
     assert rows(session, "FROM t") == [(2,)]
 
 
-def test_delete_rows_is_postgresqls(session: Session) -> None:
+def test_delete_rows_needs_the_postgresql_dialect(session: Session) -> None:
     create = "CREATE TEMP TABLE t (x INTEGER) ON COMMIT DELETE ROWS"
     assert error_of(session, create).sqlstate == "0A000"
     session.execute("SET dialect = 'postgresql'")

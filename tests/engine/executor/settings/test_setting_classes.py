@@ -42,8 +42,8 @@ HARMFUL = {
 }
 
 
-def of_instance(database: Database) -> list[tuple[object, ...]]:
-    """The settings as a connection has them that belongs to no session."""
+def instance_settings(database: Database) -> list[tuple[object, ...]]:
+    """Return the settings of a connection that belongs to no session."""
     with database.gateway.internal_connection() as connection:
         return duck.rows(connection, LISTED)
 
@@ -69,7 +69,7 @@ def test_a_setting_that_is_not_classified_is_refused(
 )
 @pytest.mark.quick_cases(1)
 def test_no_form_of_statement_reaches_the_instance(database: Database, session: Session, form: str) -> None:
-    before = of_instance(database)
+    before = instance_settings(database)
     for name, value in HARMFUL.items():
         sql = form.format(name.upper(), value)
         if "GLOBAL" in form and canonical(name) in SESSION_ONLY:
@@ -78,7 +78,7 @@ def test_no_form_of_statement_reaches_the_instance(database: Database, session: 
             session.execute(sql)
     session.execute("RESET write_buffer_row_group_count")
     session.execute("RESET temp_directory")
-    assert of_instance(database) == before
+    assert instance_settings(database) == before
 
 
 def test_a_temporary_directory_must_be_usable(tmp_path: Path) -> None:

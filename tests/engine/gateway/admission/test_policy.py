@@ -170,7 +170,7 @@ def test_roles_share_by_weight_however_many_clients_they_have():
     assert sum(one.starts for one in high) / sum(one.starts for one in low) == pytest.approx(4, rel=0.15)
 
 
-def test_endless_scans_are_admitted_ever_more_slowly():
+def test_endless_scans_are_admitted_with_backoff():
     model = Model([Client("a", shape, math.inf) for shape in range(20)])
     assert [len(model.run(seconds).running()) for seconds in (0.03, 0.1, 0.5, 2)] == [2, 4, 6, 8]
 

@@ -52,7 +52,7 @@ def memtables(database):
 
 @contextmanager
 def pinned(database):
-    """Has every shard look as it does during a checkpoint, and fails whatever would wait for that."""
+    """Simulate a checkpoint on every shard, and fail any call that would wait for it."""
 
     def refuse(memtable):
         assert not memtable.is_flush_blocked()
@@ -67,7 +67,7 @@ def pinned(database):
 
 @pytest.fixture
 def oracle(session):
-    """Plain DuckDB with the same rows. The writes have run often enough to take the fast path in each group."""
+    """Provide plain DuckDB with the same rows, after warming up the fast path for writes in each group."""
     with duckdb.connect() as plain:
         for sql in [*TABLES, *(sql for turn in range(8) for sql in writes(turn))]:
             session.execute(sql + TABLES.get(sql, ""))

@@ -1,4 +1,4 @@
-"""What a transaction has written is read as it is on its writers: as everybody reads it after the commit."""
+"""A transaction reads its own writes from its shard writers, as other sessions do after the commit."""
 
 from __future__ import annotations
 
@@ -75,7 +75,7 @@ QUERIES = {
 
 @pytest.fixture(autouse=True)
 def tables(session: Session) -> None:
-    """t, u and far on three, three and two shards, and the reference table names."""
+    """Create t, u and far on three, three and two shards, and the reference table `names`."""
     for sql in SETUP.split(";"):
         if sql.strip():
             session.execute(sql).close()
@@ -83,7 +83,7 @@ def tables(session: Session) -> None:
 
 @contextmanager
 def begun(session: Session, changes: dict[int, str]) -> Iterator[dict[int, duck.Connection]]:
-    """Writers inside a transaction that has made these changes, by shard; it commits in the end."""
+    """Run these writes in a transaction, yield its writers by shard, and commit afterwards."""
     writers = {number: session.context.connections.shard(number) for number in changes}
     for number, writer in writers.items():
         duck.execute(writer, "BEGIN")
@@ -101,7 +101,7 @@ def seen(
     parameters: Parameters = None,
     changed: Callable[[Table, int], bool] | None = None,
 ) -> list[Row]:
-    """The rows of a query inside the transaction."""
+    """Return the rows of a query inside the transaction."""
     gateway = session.context.connections.gateway
     with closing(overlay_of(session, writers, changed)) as overlay:
         bound, used = overlay.bind(unrouted(session, sql, parameters), sql, parameters)
@@ -113,7 +113,7 @@ def overlay_of(
     writers: dict[int, duck.Connection],
     changed: Callable[[Table, int], bool] | None = None,
 ) -> Overlay:
-    """An overlay for one statement."""
+    """Create an overlay for one statement."""
     context = session.context
     return Overlay(
         context.gateway,
@@ -126,7 +126,7 @@ def overlay_of(
 
 
 def unrouted(session: Session, sql: str, parameters: Parameters = None) -> Plan:
-    """The plan of a query that must not go to one shard as a whole."""
+    """Return the plan of a query that must not be routed to a single shard."""
     context = session.context
     before = context.settings.allowed_tiers
     context.settings.allowed_tiers = (before or frozenset(Tier)) - {Tier.ROUTE}
@@ -137,7 +137,7 @@ def unrouted(session: Session, sql: str, parameters: Parameters = None) -> Plan:
 
 
 def left_behind(session: Session) -> list[Row]:
-    """Temporary tables and views on any connection of the session."""
+    """Return the temporary tables and views on all connections of the session."""
     connections = session.context.connections
     query = (
         "SELECT table_name FROM system.main.duckdb_tables() WHERE temporary"
@@ -151,7 +151,7 @@ def left_behind(session: Session) -> list[Row]:
 
 
 def in_order(found: Sequence[Row]) -> list[Row]:
-    """Rows in an order of their own."""
+    """Return the rows in a canonical order."""
     return sorted(found, key=repr)
 
 
@@ -211,7 +211,7 @@ VIEWED = {
 
 
 @pytest.mark.parametrize("query", VIEWED.values(), ids=VIEWED.keys())
-def test_a_text_over_views_sees_own_rows(query: str, session: Session) -> None:
+def test_a_query_over_views_sees_own_rows(query: str, session: Session) -> None:
     for sql in OBJECTS.split(";"):
         if sql.strip():
             session.execute(sql).close()
@@ -257,7 +257,7 @@ def test_a_temporary_table_still_hides_the_table_of_its_name(session: Session) -
         assert duck.rows(gateway, "SELECT max(k) FROM memory.main.t") == [(1000,)]
 
 
-def test_row_numbers_are_those_that_the_writer_knows(session: Session) -> None:
+def test_row_numbers_match_the_writers(session: Session) -> None:
     table = session.database.catalog.table("main", "t")
     assert table is not None
     connections = session.context.connections
@@ -287,7 +287,7 @@ def test_only_tables_that_were_changed_are_fetched(session: Session) -> None:
 
 
 def count_on(session: Session, *numbers: int) -> int:
-    """The number of rows of t on some shards, as committed."""
+    """Return the number of committed rows of t on the given shards."""
     with session.database.gateway.internal_connection() as connection:
         return sum(
             duck.rows(connection, f"SELECT count(*) FROM duckraft_s{number}.main.t")[0][0]
@@ -301,12 +301,12 @@ def test_parameters_reach_the_writers(session: Session) -> None:
     check(session, CHANGES, ["SELECT k, ? FROM t WHERE g > ? ORDER BY k LIMIT ?"], parameters=["x", 3, 5])
 
 
-def test_a_parameter_too_many_is_an_error(session: Session) -> None:
+def test_an_extra_parameter_is_an_error(session: Session) -> None:
     with begun(session, CHANGES) as writers, pytest.raises(ProgrammingError, match="no parameter"):
         seen(session, writers, "SELECT $a FROM t", {"a": 1, "b": 2})
 
 
-def test_a_macro_of_the_session_alone_is_not_asked_of_the_writers(session: Session) -> None:
+def test_a_session_macro_is_not_pushed_to_the_writers(session: Session) -> None:
     session.execute("CREATE TEMP MACRO twice(x) AS x * 2")
     session.context.temporaries.has_macros = True
     check_inside(session, "SELECT sum(twice(k)), count(*) FROM t WHERE twice(g) > 3")
@@ -385,13 +385,13 @@ def test_an_overlay_works_inside_a_transaction_of_the_gateway(session: Session) 
         "SELECT count(*) FROM (SELECT v FROM memory.main.c) WHERE v = 'b'",
     ],
 )
-def test_collations_stay(query: str, session: Session) -> None:
+def test_collations_are_preserved(query: str, session: Session) -> None:
     session.execute("CREATE TABLE c (k INTEGER, v VARCHAR COLLATE NOCASE) SHARD BY HASH (k) SHARDS 3")
     session.execute("INSERT INTO c SELECT range, ['a', 'A', 'b', 'B', 'c'][range % 5 + 1] FROM range(40)")
     check(session, {0: "UPDATE c SET v = upper(v)", 1: "DELETE FROM c WHERE v = 'b'"}, [query])
 
 
-def test_values_of_every_type_are_what_they_were(session: Session) -> None:
+def test_every_type_round_trips(session: Session) -> None:
     session.execute("CREATE TABLE every SHARD BY EVENLY SHARDS 3 AS SELECT * FROM test_all_types(), range(4)")
     names = [str(row[0]) for row in rows(session, "DESCRIBE every")]
     listed = ", ".join(f'typeof("{name}"), "{name}"::VARCHAR' for name in names)
@@ -403,7 +403,7 @@ def test_values_of_every_type_are_what_they_were(session: Session) -> None:
     )
 
 
-def test_a_union_whose_member_is_null_is_what_it_was(session: Session) -> None:
+def test_a_union_with_a_null_member_round_trips(session: Session) -> None:
     session.execute("CREATE TABLE n (k INTEGER, v UNION(a INTEGER, b VARCHAR)[]) SHARD BY HASH (k) SHARDS 3")
     session.execute(
         "INSERT INTO n SELECT range, [union_value(a := NULL::INTEGER)::UNION(a INTEGER, b VARCHAR), NULL] FROM range(9)"

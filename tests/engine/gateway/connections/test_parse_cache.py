@@ -1,4 +1,4 @@
-"""Statements that are not parsed again: they run as their text would, whatever has changed since."""
+"""A statement from the parse cache behaves as if parsed again, whatever has changed since."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ def test_a_text_is_parsed_once(session: Session) -> None:
 
 
 @pytest.mark.slow
-def test_a_setting_that_the_parser_honours_holds_for_known_texts(session: Session) -> None:
+def test_a_parser_setting_applies_to_cached_statements(session: Session) -> None:
     assert halves(session) == [0.5, 1.0, 1.5]
     session.execute("SET integer_division = true")
     assert halves(session) == [0, 1, 1]
@@ -50,16 +50,14 @@ def test_a_setting_that_the_parser_honours_holds_for_known_texts(session: Sessio
 
 
 @pytest.mark.slow
-def test_a_setting_of_all_sessions_holds_for_known_texts_of_this_one(
-    database: Database, session: Session
-) -> None:
+def test_a_global_setting_applies_to_cached_statements(database: Database, session: Session) -> None:
     assert halves(session) == [0.5, 1.0, 1.5]
     database.session().execute("SET GLOBAL integer_division = true")
     assert halves(session) == [0, 1, 1]
 
 
 @pytest.mark.slow
-def test_a_known_text_sees_a_changed_definition(session: Session) -> None:
+def test_a_cached_statement_sees_schema_changes(session: Session) -> None:
     text = "SELECT * FROM t WHERE k = ?"
     assert session.execute(text, [7]).fetchall() == [(7, "v7")]
     assert session.execute(text, [8]).fetchall() == [(8, "v8")]
@@ -72,7 +70,7 @@ def test_a_known_text_sees_a_changed_definition(session: Session) -> None:
         session.execute(text, [7])
 
 
-def test_errors_of_a_known_text_have_their_positions(session: Session) -> None:
+def test_errors_of_a_cached_statement_have_positions(session: Session) -> None:
     text = "SELECT /* ä */ CAST(v AS INTEGER) FROM t WHERE k = ?"
     found = []
     for key in range(4):
@@ -83,13 +81,13 @@ def test_errors_of_a_known_text_have_their_positions(session: Session) -> None:
 
 
 @pytest.mark.slow
-def test_a_known_text_with_too_few_parameters_is_refused(session: Session) -> None:
+def test_a_cached_statement_rejects_too_few_parameters(session: Session) -> None:
     with pytest.raises(ProgrammingError):
         session.execute(SELECT, [])
     assert halves(session) == [0.5, 1.0, 1.5]
 
 
-def test_what_is_kept_is_bounded(database: Database, session: Session) -> None:
+def test_the_cache_is_bounded(database: Database, session: Session) -> None:
     kept = ParseCache(database.gateway, capacity=len("SELECT 1") * 2)
     connection = session.context.connections.gateway
     first = kept.statement(connection, "SELECT 1")
@@ -103,7 +101,7 @@ def test_what_is_kept_is_bounded(database: Database, session: Session) -> None:
     assert len(kept) == 2
 
 
-def test_a_text_of_several_statements_is_none(database: Database) -> None:
+def test_multiple_statements_are_not_cached(database: Database) -> None:
     session = database.session()
     connection = session.context.connections.gateway
     assert session.context.session.parsed.statement(connection, "SELECT 1; SELECT 2") is None

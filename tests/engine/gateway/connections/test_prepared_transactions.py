@@ -1,4 +1,4 @@
-"""PREPARE TRANSACTION, COMMIT PREPARED, ROLLBACK PREPARED: what is seen and locked in between, and what fails."""
+"""These tests cover visibility, locks and failures between PREPARE TRANSACTION and COMMIT or ROLLBACK PREPARED."""
 
 from __future__ import annotations
 
@@ -63,7 +63,7 @@ def rows(session: Session, sql: str = "SELECT id, v FROM t ORDER BY id") -> list
 AS_BEFORE = [(number, 0) for number in range(ROWS)]
 
 
-def test_what_is_prepared_is_seen_and_unlocked_when_another_session_commits_it(
+def test_commit_prepared_from_another_session_publishes_writes_and_releases_locks(
     session: Session, other: Session
 ) -> None:
     prepare(
@@ -106,7 +106,7 @@ def test_single_rows_and_large_loads_are_prepared(session: Session, other: Sessi
     assert rows(session, "SELECT count(*), sum(v - id) FROM t WHERE id >= 1000") == [(199_000, 0)]
 
 
-def test_a_load_is_committed_from_the_file_with_less_memory_than_it_has_bytes(tmp_path: Path) -> None:
+def test_a_load_larger_than_memory_is_committed_from_its_file(tmp_path: Path) -> None:
     with Database.open(tmp_path / "data", shards=1, threads=1) as database:
         session = database.session()
         session.execute("CREATE TABLE wide (id BIGINT, a UBIGINT, b UBIGINT, c UBIGINT) SHARD BY HASH (id)")
@@ -120,7 +120,7 @@ def test_a_load_is_committed_from_the_file_with_less_memory_than_it_has_bytes(tm
         assert rows(session, "SELECT count(*) FROM wide") == [(3_000_000,)]
 
 
-def test_locks_of_reading_stay_too(session: Session, other: Session) -> None:
+def test_read_locks_are_retained_too(session: Session, other: Session) -> None:
     prepare(session, "SELECT sum(v) FROM t", begin="BEGIN ISOLATION LEVEL SERIALIZABLE")
     assert state_of(other, "UPDATE t SET v = 5 WHERE id = 3") == "55P03"
     prepare(session, "SELECT pg_advisory_xact_lock(5)", name="two")
@@ -132,7 +132,7 @@ def test_locks_of_reading_stay_too(session: Session, other: Session) -> None:
 
 
 @pytest.mark.quick
-def test_a_lock_that_the_session_has_itself_is_in_the_way(session: Session) -> None:
+def test_a_lock_also_held_at_session_level_prevents_prepare(session: Session) -> None:
     session.execute("SELECT pg_advisory_lock(5)")
     session.execute("BEGIN")
     session.execute("SELECT pg_advisory_xact_lock(5)")
@@ -140,9 +140,7 @@ def test_a_lock_that_the_session_has_itself_is_in_the_way(session: Session) -> N
     assert session.transaction_state == "none"
 
 
-def test_a_snapshot_that_does_not_show_what_was_prepared_cannot_change_it(
-    session: Session, other: Session
-) -> None:
+def test_an_older_snapshot_cannot_overwrite_prepared_writes(session: Session, other: Session) -> None:
     prepare(session, "UPDATE t SET v = 1 WHERE id = 3", begin="BEGIN ISOLATION LEVEL REPEATABLE READ")
     other.execute("BEGIN ISOLATION LEVEL REPEATABLE READ")
     assert rows(other) == AS_BEFORE
@@ -158,7 +156,7 @@ def test_a_snapshot_that_does_not_show_what_was_prepared_cannot_change_it(
         ("23503", ["INSERT INTO child VALUES (1, 7)"]),
     ],
 )
-def test_what_cannot_be_prepared_is_rolled_back(
+def test_a_transaction_that_cannot_be_prepared_is_rolled_back(
     session: Session, other: Session, sqlstate: str, statements: list[str]
 ) -> None:
     for sql in (
@@ -178,7 +176,7 @@ def test_what_cannot_be_prepared_is_rolled_back(
 
 
 @pytest.mark.quick
-def test_a_transaction_that_has_failed_is_rolled_back_in_place_of_prepared(session: Session) -> None:
+def test_preparing_an_aborted_transaction_rolls_it_back(session: Session) -> None:
     session.execute("BEGIN")
     assert state_of(session, "SELECT nonsense")
     assert session.execute("PREPARE TRANSACTION 'one'").tag == "ROLLBACK"
@@ -186,7 +184,9 @@ def test_a_transaction_that_has_failed_is_rolled_back_in_place_of_prepared(sessi
 
 
 @pytest.mark.quick
-def test_only_who_has_prepared_it_and_superusers_may_end_it(database: Database, session: Session) -> None:
+def test_only_the_owner_or_a_superuser_may_finish_a_prepared_transaction(
+    database: Database, session: Session
+) -> None:
     ada, bob = (database.session(Client(name, "postgres", identity=name)) for name in ("ada", "bob"))
     prepare(ada)
     prepare(ada, name="two")
@@ -196,7 +196,7 @@ def test_only_who_has_prepared_it_and_superusers_may_end_it(database: Database, 
 
 
 @pytest.mark.quick
-def test_it_is_listed_and_cannot_be_killed(database: Database, session: Session) -> None:
+def test_a_prepared_transaction_is_listed_and_cannot_be_killed(database: Database, session: Session) -> None:
     prepare(session, "UPDATE t SET v = 1")
     ((transaction, statement, shards),) = rows(
         session,
@@ -208,11 +208,11 @@ def test_it_is_listed_and_cannot_be_killed(database: Database, session: Session)
 
 
 def refusing(*_: Any) -> None:
-    """Fails a commit just before it is logged, also in memory."""
+    """Fail a commit just before it is logged, even in an in-memory database."""
     raise OperationalError("no space is left", sqlstate="53100")
 
 
-def test_a_commit_that_fails_leaves_it_prepared(
+def test_a_failed_commit_leaves_the_transaction_prepared(
     session: Session, other: Session, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     prepare(session, "UPDATE t SET v = 1")
@@ -225,7 +225,7 @@ def test_a_commit_that_fails_leaves_it_prepared(
     assert rows(session) == [(number, 1) for number in range(ROWS)]
 
 
-def test_one_that_could_not_be_written_is_rolled_back(
+def test_a_prepare_that_cannot_be_persisted_is_rolled_back(
     session: Session, other: Session, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     session.execute("BEGIN")
@@ -240,13 +240,13 @@ def test_one_that_could_not_be_written_is_rolled_back(
 
 
 @pytest.mark.quick
-def test_a_database_without_tables_prepares_what_locks_nothing(database: Database) -> None:
+def test_a_transaction_without_locks_can_be_prepared_in_an_empty_database(database: Database) -> None:
     session = database.session()
     prepare(session)
     session.execute("COMMIT PREPARED 'one'")
 
 
-def test_earlier_programs_are_told_that_they_cannot_keep_the_locks(tmp_path: Path) -> None:
+def test_prepare_raises_the_catalog_format_to_exclude_older_releases(tmp_path: Path) -> None:
     def format_of_catalog() -> int:
         found: int = json.loads((tmp_path / "data" / "catalog.json").read_text())["format"]
         return found

@@ -1,4 +1,4 @@
-"""A text reaches the tables that it names, by itself or by way of views and macros, and not too few."""
+"""All tables that a statement references are found, including those behind views and macros."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ ODD = 'it\'s "odd"'
         ("FROM listed()", {ODD, "t", "t2"}),
     ],
 )
-def test_a_text_reaches_what_it_names(text: str, names: set[str], session: Session) -> None:
+def test_all_referenced_tables_are_found(text: str, names: set[str], session: Session) -> None:
     for sql in MADE:
         session.execute(sql)
     catalog = session.database.catalog

@@ -1,4 +1,4 @@
-"""SAVEPOINT, RELEASE, ROLLBACK TO."""
+"""These tests cover SAVEPOINT, RELEASE and ROLLBACK TO."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ def balances(session: Session) -> dict[int, int]:
     return dict(rows(session, "SELECT id, balance FROM accounts"))
 
 
-def test_what_was_done_since_a_savepoint_is_undone(database: Database, session: Session) -> None:
+def test_rollback_to_undoes_writes_after_the_savepoint(database: Database, session: Session) -> None:
     session.execute("BEGIN")
     session.execute("UPDATE accounts SET balance = 90 WHERE id = 1")
     assert session.execute("SAVEPOINT Here").tag == "SAVEPOINT"
@@ -57,7 +57,7 @@ def test_what_was_done_since_a_savepoint_is_undone(database: Database, session: 
     assert balances(database.session()) == {1: 90, 2: 110, 3: 100}
 
 
-def test_a_transaction_that_failed_goes_on_from_its_savepoint(session: Session) -> None:
+def test_an_aborted_transaction_resumes_from_its_savepoint(session: Session) -> None:
     session.execute("BEGIN")
     session.execute("UPDATE accounts SET balance = 90 WHERE id = 1")
     session.execute("SAVEPOINT a")
@@ -72,7 +72,7 @@ def test_a_transaction_that_failed_goes_on_from_its_savepoint(session: Session) 
     assert balances(session) == {1: 90, 2: 100, 3: 100}
 
 
-def test_without_going_back_a_failed_transaction_is_rolled_back(session: Session) -> None:
+def test_an_aborted_transaction_rolls_back_fully_without_rollback_to(session: Session) -> None:
     session.execute("BEGIN")
     session.execute("SAVEPOINT a")
     session.execute("UPDATE accounts SET balance = 0")
@@ -82,7 +82,7 @@ def test_without_going_back_a_failed_transaction_is_rolled_back(session: Session
     assert rows(session, "SHOW LOCKS") == []
 
 
-def test_savepoints_nest_and_names_come_again(session: Session) -> None:
+def test_savepoints_nest_and_names_can_be_reused(session: Session) -> None:
     session.execute("BEGIN")
     for balance in (1, 2, 3):
         session.execute("SAVEPOINT a")
@@ -105,7 +105,7 @@ def test_a_savepoint_ends_with_its_transaction(session: Session) -> None:
     assert state_of(session, "ROLLBACK TO a") == "3B001"
 
 
-def test_going_back_sees_what_others_have_committed_since(database: Database, session: Session) -> None:
+def test_concurrent_commits_are_visible_after_rollback_to(database: Database, session: Session) -> None:
     session.execute("BEGIN")
     session.execute("UPDATE accounts SET balance = 90 WHERE id = 1")
     session.execute("SAVEPOINT a")
@@ -117,7 +117,7 @@ def test_going_back_sees_what_others_have_committed_since(database: Database, se
     assert balances(session) == {1: 90, 2: 50, 3: 100}
 
 
-def test_after_a_deadlock_there_is_no_way_back(database: Database, session: Session) -> None:
+def test_rollback_to_cannot_recover_from_a_deadlock(database: Database, session: Session) -> None:
     session.execute("BEGIN")
     session.execute("UPDATE accounts SET balance = 1 WHERE id = 1")
     younger = (
@@ -133,7 +133,7 @@ def test_after_a_deadlock_there_is_no_way_back(database: Database, session: Sess
         assert state_of(other.session, "ROLLBACK TO a") == "25P02"
 
 
-def test_repeatable_read_has_none_beside_temporary_tables(session: Session) -> None:
+def test_repeatable_read_rejects_savepoints_if_temporary_tables_exist(session: Session) -> None:
     session.execute("CREATE TEMP TABLE own (a INTEGER)")
     session.execute("BEGIN ISOLATION LEVEL REPEATABLE READ")
     assert state_of(session, "SAVEPOINT a") == "0A000"
@@ -145,7 +145,7 @@ def test_repeatable_read_has_none_beside_temporary_tables(session: Session) -> N
 
 @pytest.mark.slow
 @pytest.mark.internals
-def test_what_was_undone_does_not_come_back_when_the_database_is_opened_again(tmp_path: Path) -> None:
+def test_rolled_back_writes_stay_undone_after_a_reopen(tmp_path: Path) -> None:
     with Database.open(tmp_path / "data", shards=3, threads=2) as database:
         session = database.session()
         make(session)

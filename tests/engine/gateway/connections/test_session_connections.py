@@ -1,4 +1,4 @@
-"""Transactions over several shards, and what is said when a COMMIT fails."""
+"""These tests cover multi-shard transactions, and the errors of a failed COMMIT."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from tests.engine.gateway.support import error_of, fail_once, rows
 
 @pytest.fixture
 def session(tmp_path: Path) -> Iterator[Session]:
-    """A session of a database on disk with t: thirty rows on three shards."""
+    """Provide a session on an on-disk database whose table t has thirty rows on three shards."""
     with Database.open(tmp_path / "db", shards=3) as database:
         session = database.session()
         session.execute("CREATE TABLE t SHARD BY HASH (k) AS SELECT range AS k, 0 AS v FROM range(30)")
@@ -24,7 +24,7 @@ def session(tmp_path: Path) -> Iterator[Session]:
 
 
 @pytest.mark.slow
-def test_a_log_that_takes_no_more_changes_nothing(session: Session, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_failed_wal_append_changes_nothing(session: Session, monkeypatch: pytest.MonkeyPatch) -> None:
     with monkeypatch.context() as patch:
         fail_once(patch, "append")
         error = error_of(session, "UPDATE t SET v = 1")
@@ -33,7 +33,7 @@ def test_a_log_that_takes_no_more_changes_nothing(session: Session, monkeypatch:
     assert session.execute("UPDATE t SET v = 2").rowcount == 30
 
 
-def test_a_decision_that_may_not_have_reached_the_disk_says_that_the_outcome_is_not_known(
+def test_a_commit_that_may_not_be_durable_reports_an_unknown_outcome(
     session: Session, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     with monkeypatch.context() as patch:

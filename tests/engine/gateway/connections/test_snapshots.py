@@ -1,4 +1,4 @@
-"""What reads several shards sees a commit on all of them or on none."""
+"""A multi-shard read sees a commit on all shards or on none."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ pytestmark = pytest.mark.slow
 
 @pytest.fixture(autouse=True)
 def table(session: Session) -> None:
-    """t: the keys 1 to 8 on three shards, at least one on each."""
+    """Create t with the keys 1 to 8 on three shards, at least one on each."""
     session.execute("CREATE TABLE t (k INT PRIMARY KEY, v INT) SHARD BY HASH (k)")
     session.execute("INSERT INTO t SELECT range, 0 FROM range(1, 9)")
 
@@ -44,7 +44,7 @@ def test_an_export_shows_a_commit_on_all_shards_or_on_none(
     assert set(sums) == {(0,)}
 
 
-def test_what_goes_into_a_table_of_the_session_is_of_one_moment(database: Database, session: Session) -> None:
+def test_a_temporary_table_is_filled_from_a_consistent_snapshot(database: Database, session: Session) -> None:
     one, other, _ = keys_of_three_shards(database)
     transfer = (f"UPDATE t SET v = CASE k WHEN {one} THEN v - 1 ELSE v + 1 END WHERE k IN ({one}, {other})",)
     session.execute("CREATE TEMP TABLE sums (v INT)")
@@ -72,7 +72,7 @@ def test_a_snapshot_that_is_stopped_as_it_is_taken_leaves_no_transaction_open(
     duck.execute(connections.gateway, "BEGIN")
 
 
-def test_only_a_statement_that_looks_at_a_shard_makes_changes_there_again(
+def test_writes_are_replayed_only_on_shards_that_a_statement_reads(
     database: Database, session: Session, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     rebuilt: list[int] = []
@@ -110,7 +110,7 @@ def test_only_a_statement_that_looks_at_a_shard_makes_changes_there_again(
     )
 
 
-def test_changes_are_made_again_with_the_settings_that_they_had(session: Session, database: Database) -> None:
+def test_writes_are_replayed_with_their_original_settings(session: Session, database: Database) -> None:
     session.execute("CREATE TABLE moments (k INT PRIMARY KEY, moment VARCHAR) SHARD BY HASH (k) SHARDS 1")
     session.execute("BEGIN")
     session.execute("SET TimeZone = 'Asia/Tokyo'")

@@ -1,4 +1,4 @@
-"""DDL waits for the users of its own tables, and for nobody else."""
+"""DDL waits only for the sessions that use its tables."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ def run(session: Session, *statements: str) -> Session:
 
 @pytest.fixture
 def session(database: Database) -> Session:
-    """A session that does not wait long, and the tables `t` and `other`."""
+    """Provide a session with a short lock timeout, and the tables `t` and `other`."""
     return run(
         database.session(),
         "CREATE TABLE t (id INTEGER PRIMARY KEY, v INTEGER)",

@@ -1,4 +1,4 @@
-"""Transactions of sessions that wait for each other: nobody waits for ever, and who gives way leaves no trace."""
+"""Lock waits between transactions always end, and an aborted transaction leaves no trace."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ CHANGE = "UPDATE t SET v = v + 1 WHERE k = {}"
 
 
 def fill(session: Session) -> None:
-    """t: the keys 1 to 8 on three shards, at least one on each."""
+    """Create t with the keys 1 to 8 on three shards, at least one on each."""
     session.execute("CREATE TABLE t (k INT PRIMARY KEY, v INT) SHARD BY HASH (k)")
     session.execute("INSERT INTO t SELECT range, 0 FROM range(1, 9)")
 
@@ -32,7 +32,7 @@ def database(database_with) -> Database:
 
 
 def begun(database: Database, *statements: str) -> Session:
-    """A session in a transaction that has run these statements."""
+    """Return a session in a transaction that has run these statements."""
     session = database.session()
     for sql in ("BEGIN", *statements):
         session.execute(sql)
@@ -40,22 +40,22 @@ def begun(database: Database, *statements: str) -> Session:
 
 
 def waiting(session: Session) -> int:
-    """How many wait for a lock."""
+    """Return the number of lock waiters."""
     return len(rows(session, "FROM duckraft.locks WHERE NOT granted"))
 
 
 def are_waiting(session: Session, count: int) -> bool:
-    """Whether so many wait for a lock."""
+    """Check for the given number of lock waiters."""
     return waiting(session) == count
 
 
 def changed(session: Session, sql: str) -> int:
-    """How many rows a statement has changed."""
+    """Return the number of rows that a statement affects."""
     return session.execute(sql).rowcount
 
 
 def in_thread(call: Callable[[], object]) -> tuple[threading.Thread, list[object]]:
-    """Let a thread call this; what it returned or raised comes to stand in the list."""
+    """Call a function in a thread. Return the thread, and a list that receives the result or exception."""
     outcome: list[object] = []
 
     def run() -> None:
@@ -72,7 +72,7 @@ def in_thread(call: Callable[[], object]) -> tuple[threading.Thread, list[object
 @pytest.mark.slow
 @pytest.mark.internals
 @pytest.mark.parametrize("count", [2, 3])
-def test_of_a_circle_over_several_shards_the_youngest_gives_way(
+def test_a_cross_shard_deadlock_aborts_the_youngest_transaction(
     database: Database, session: Session, count: int
 ) -> None:
     keys = keys_of_three_shards(database)[:count]
@@ -95,7 +95,7 @@ def test_of_a_circle_over_several_shards_the_youngest_gives_way(
     assert len(rows(session, "SHOW DEADLOCKS")) == count
 
 
-def test_a_circle_through_rows_and_an_advisory_lock_is_ended(database: Database, session: Session) -> None:
+def test_a_deadlock_between_row_and_advisory_locks_is_resolved(database: Database, session: Session) -> None:
     elder = begun(database, CHANGE.format(1))
     younger = begun(database, "LOCK RESOURCE 'import'")
     thread, outcome = in_thread(lambda: elder.execute("LOCK RESOURCE 'import'").tag)
@@ -113,7 +113,7 @@ def test_a_circle_through_rows_and_an_advisory_lock_is_ended(database: Database,
 
 @pytest.mark.parametrize(("setting", "sqlstate"), [("lock_timeout", "55P03"), ("statement_timeout", "57014")])
 @pytest.mark.parametrize("wanted", [CHANGE.format(1), "UPDATE t SET v = 1", "CREATE INDEX i ON t (v)"])
-def test_waiting_ends_with_its_time_and_leaves_no_lock(
+def test_a_lock_timeout_leaves_no_lock(
     database: Database, session: Session, setting: str, sqlstate: str, wanted: str
 ) -> None:
     holder = begun(database, CHANGE.format(1))
@@ -139,9 +139,7 @@ def test_a_cancelled_wait_leaves_no_lock(database: Database, session: Session, w
         assert rows(session, "SHOW LOCKS") == []
 
 
-def test_a_change_of_definitions_waits_for_transactions_and_those_that_come_after_wait_for_it(
-    database: Database, session: Session
-) -> None:
+def test_ddl_waits_for_open_transactions_and_blocks_later_ones(database: Database, session: Session) -> None:
     first = begun(database, CHANGE.format(1))
     with BackgroundSession(database, "ALTER TABLE t ADD COLUMN w INT") as alter:
         until(lambda: waiting(session) == 1)
@@ -156,9 +154,7 @@ def test_a_change_of_definitions_waits_for_transactions_and_those_that_come_afte
     assert rows(session, "SELECT v, w FROM t WHERE k < 4 ORDER BY k") == [(1, None), (0, 7), (1, None)]
 
 
-def test_a_change_of_definitions_in_a_circle_with_a_resource_gives_way(
-    database: Database, session: Session
-) -> None:
+def test_ddl_is_the_victim_of_a_deadlock_with_a_resource_lock(database: Database, session: Session) -> None:
     changer = begun(database, CHANGE.format(1))
     definer = database.session()
     definer.execute("LOCK RESOURCE 'import'")
@@ -171,9 +167,7 @@ def test_a_change_of_definitions_in_a_circle_with_a_resource_gives_way(
     assert rows(changer, "SELECT count(*) FROM t") == [(8,)]
 
 
-def test_a_change_of_definitions_waits_for_nobody_who_has_only_read(
-    database: Database, session: Session
-) -> None:
+def test_ddl_does_not_wait_for_transactions_that_only_read(database: Database, session: Session) -> None:
     reader = begun(database, "SELECT count(*) FROM t")
     session.execute("SET lock_timeout = '10s'")
     session.execute("ALTER TABLE t ADD COLUMN w INT DEFAULT 5")
@@ -184,9 +178,7 @@ def test_a_change_of_definitions_waits_for_nobody_who_has_only_read(
     assert error_of(session, "DROP TABLE t").sqlstate == "55P03"
 
 
-def test_values_of_a_sequence_are_reserved_while_definitions_wait(
-    database: Database, session: Session
-) -> None:
+def test_sequence_values_can_be_reserved_while_ddl_waits(database: Database, session: Session) -> None:
     session.execute("CREATE SEQUENCE numbers")
     first = begun(database, CHANGE.format(1))
     with BackgroundSession(database, "CREATE INDEX by_v ON t (v)") as define:
@@ -197,7 +189,7 @@ def test_values_of_a_sequence_are_reserved_while_definitions_wait(
         define.rows()
 
 
-def test_a_hot_key_gets_every_change(database: Database, session: Session) -> None:
+def test_a_hot_key_loses_no_update(database: Database, session: Session) -> None:
     changes = [CHANGE.format(1)] * 10
     sessions = [BackgroundSession(database, *changes) for _ in range(6)]
     for one in sessions:
@@ -228,7 +220,7 @@ def test_closing_the_database_ends_open_transactions_and_waits(tmp_path: Path, w
         assert rows(database.session(), "SELECT k, v FROM t ORDER BY k") == [(1, 0), (2, 0)]
 
 
-def test_an_export_that_could_not_keep_to_the_snapshot_is_refused(database: Database, tmp_path: Path) -> None:
+def test_an_export_that_cannot_use_the_snapshot_is_rejected(database: Database, tmp_path: Path) -> None:
     session = database.session()
     session.execute("BEGIN ISOLATION LEVEL REPEATABLE READ")
     assert error_of(session, f"EXPORT DATABASE '{tmp_path / 'out'}'").sqlstate == "25001"
@@ -239,7 +231,7 @@ def test_an_export_that_could_not_keep_to_the_snapshot_is_refused(database: Data
 @pytest.mark.internals
 @pytest.mark.usefixtures("legacy")
 def test_tables_that_a_foreign_key_links_are_locked_in_one_order(database: Database) -> None:
-    """Or else who adds to the one and who adds to the other would often end in a deadlock."""
+    """Otherwise, concurrent inserts into the two tables would often deadlock."""
     session = database.session()
     create_legacy_table(session, "CREATE TABLE child (k INT REFERENCES t) SHARD BY HASH (k)")
     orders = []

@@ -1,4 +1,4 @@
-"""Every type of DuckDB comes through a stream as it was."""
+"""Every DuckDB type passes through a stream unchanged."""
 
 from __future__ import annotations
 
@@ -44,19 +44,19 @@ VALUES = {
 
 @pytest.fixture
 def streamed(session: Session) -> Session:
-    """A session whose fragments are streamed."""
+    """Provide a session whose fragments are streamed."""
     session.execute("SET duckraft_binding = streamed")
     return session
 
 
 def all_types(database: Database) -> list[str]:
-    """The names of the columns of DuckDB's own table of all types."""
+    """Return the column names of DuckDB's table of all types."""
     with database.gateway.internal_connection() as connection:
         return [name for name, *_ in duck.rows(connection, "DESCRIBE FROM test_all_types()")]
 
 
 @pytest.mark.slow
-def test_every_type_arrives_as_it_was(database: Database, streamed: Session) -> None:
+def test_every_type_round_trips(database: Database, streamed: Session) -> None:
     names = all_types(database)
     assert len(names) > 40
     streamed.execute("CREATE TABLE every SHARD BY EVENLY SHARDS 2 AS FROM test_all_types()")
@@ -70,7 +70,7 @@ def test_every_type_arrives_as_it_was(database: Database, streamed: Session) -> 
 
 @pytest.mark.quick_cases(7)
 @pytest.mark.parametrize("value", VALUES.values(), ids=VALUES.keys())
-def test_values_that_arrow_would_change_arrive_as_they_were(value: str, streamed: Session) -> None:
+def test_values_that_arrow_would_alter_round_trip(value: str, streamed: Session) -> None:
     streamed.execute(
         f"CREATE TABLE t SHARD BY HASH (k) SHARDS 2 AS SELECT range AS k, {value} AS v FROM range(4)"
     )
@@ -79,14 +79,14 @@ def test_values_that_arrow_would_change_arrive_as_they_were(value: str, streamed
     assert rows(streamed, "SELECT DISTINCT typeof(v), v::VARCHAR FROM t") == expected
 
 
-def test_a_state_that_nothing_can_make_again_is_not_carried() -> None:
+def test_an_aggregate_state_without_a_decoder_is_not_transferable() -> None:
     state = [Column("s", "AGGREGATE_STATE")]
     assert not is_transferable(state, {})
     assert is_transferable(state, {"s": "again({0})"})
     assert decoding_list(state, {"s": "again({0})"}) == 'again("s") AS "s"'
 
 
-def test_words_in_quotes_are_no_types() -> None:
+def test_quoted_words_are_not_types() -> None:
     columns = [Column("v", 'STRUCT("UNION(x)" INTEGER)')]
     assert is_transferable(columns, {})
     assert encoding_list(columns) == decoding_list(columns, {}) == '"v"'

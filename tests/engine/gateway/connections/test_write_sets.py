@@ -1,4 +1,4 @@
-"""Single inserts inside BEGIN: DuckDB may get them late, and nobody can tell."""
+"""Single-row inserts in a transaction may be buffered before they reach DuckDB, with no visible difference."""
 
 from __future__ import annotations
 
@@ -37,8 +37,8 @@ def insert(session: Session, first: int, count: int) -> None:
         session.execute(INSERT, [number, 1])
 
 
-def held(session: Session) -> int:
-    """How many rows wait in the session's transaction."""
+def buffered_count(session: Session) -> int:
+    """Return the number of rows buffered in the session's transaction."""
     parts = () if session.transaction is None else session.transaction.write_sets.values()
     tables = [one for part in parts for one in part.tables.values()]
     return sum(len(one.rows) + len(one.writes.batch.locations if one.writes.batch else ()) for one in tables)
@@ -52,7 +52,7 @@ def count(session: Session) -> int:
 def filled(session: Session) -> Session:
     session.execute("BEGIN")
     insert(session, 1, MANY)
-    assert held(session) == MANY
+    assert buffered_count(session) == MANY
     return session
 
 
@@ -73,7 +73,7 @@ def test_the_transaction_sees_its_rows(filled: Session, sql: str, rows: list[tup
     assert sorted(filled.execute(sql).fetchall()) == rows
 
 
-def test_others_see_all_of_them_or_none(database: Database, filled: Session) -> None:
+def test_other_sessions_see_all_rows_or_none(database: Database, filled: Session) -> None:
     other = database.session()
     assert count(other) == 1
     filled.execute("COMMIT")
@@ -88,7 +88,7 @@ def test_a_rollback_leaves_nothing(filled: Session) -> None:
 
 
 @pytest.mark.parametrize("key", [0, 3])
-def test_a_key_that_is_taken_is_refused_at_once(filled: Session, key: int) -> None:
+def test_a_duplicate_key_is_rejected_immediately(filled: Session, key: int) -> None:
     with pytest.raises(IntegrityError, match="constraint"):
         filled.execute(INSERT, [key, 1])
     assert filled.transaction_state == "failed"
@@ -96,9 +96,7 @@ def test_a_key_that_is_taken_is_refused_at_once(filled: Session, key: int) -> No
     assert count(filled) == 1
 
 
-def test_a_key_that_waits_is_known_while_others_change_the_shards(
-    database: Database, filled: Session
-) -> None:
+def test_a_buffered_key_stays_unique_during_concurrent_writes(database: Database, filled: Session) -> None:
     other = database.session()
     for number in range(100, 100 + MANY):
         other.execute("INSERT INTO t VALUES (?, 1) ON CONFLICT DO NOTHING", [number])
@@ -109,7 +107,7 @@ def test_a_key_that_waits_is_known_while_others_change_the_shards(
 
 
 @pytest.mark.parametrize("sql", ["INSERT INTO t SELECT 100, 1", "UPDATE t SET id = 100 WHERE id = 3"])
-def test_a_key_of_another_statement_is_refused_at_once(filled: Session, sql: str) -> None:
+def test_a_key_of_another_statement_is_rejected_immediately(filled: Session, sql: str) -> None:
     filled.execute(sql)
     insert(filled, 50, MANY)
     with pytest.raises(IntegrityError):
@@ -117,7 +115,7 @@ def test_a_key_of_another_statement_is_refused_at_once(filled: Session, sql: str
 
 
 @pytest.mark.quick
-def test_savepoints_have_the_rows_before_them(filled: Session) -> None:
+def test_a_savepoint_keeps_earlier_rows(filled: Session) -> None:
     filled.execute("SAVEPOINT a")
     insert(filled, 100, 5)
     filled.execute("ROLLBACK TO a")
@@ -130,14 +128,14 @@ def test_savepoints_have_the_rows_before_them(filled: Session) -> None:
     assert count(filled) == MANY + 2
 
 
-def test_more_rows_than_may_wait_are_all_there(
+def test_overflowing_the_buffer_loses_no_rows(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path, database: Database, session: Session
 ) -> None:
     session.execute("BEGIN")
     session.execute("UPDATE t SET v = 9 WHERE id = 0")
     monkeypatch.setattr(write_sets, "FLUSH_BYTES", 400 * MANY)
     insert(session, 1, 5 * MANY)
-    assert 0 < held(session) < 4 * MANY
+    assert 0 < buffered_count(session) < 4 * MANY
     session.execute("COMMIT")
     database.close()
     with Database.open(tmp_path / "data") as again:
@@ -145,17 +143,17 @@ def test_more_rows_than_may_wait_are_all_there(
         assert found == [(5 * MANY + 1, 5 * MANY + 1, 5 * MANY + 9)]
 
 
-def test_a_snapshot_gets_its_rows_at_once(session: Session) -> None:
+def test_repeatable_read_does_not_buffer_inserts(session: Session) -> None:
     session.execute("BEGIN ISOLATION LEVEL REPEATABLE READ")
     insert(session, 1, MANY)
-    assert held(session) == 0
+    assert buffered_count(session) == 0
     session.execute("COMMIT")
     assert count(session) == MANY + 1
 
 
-def test_lists_of_rows_wait_too(session: Session) -> None:
+def test_multi_row_inserts_are_buffered_too(session: Session) -> None:
     session.execute("BEGIN")
     session.execute("INSERT INTO t VALUES ($1, $2), ($3, $4), ($5, $6)", ["1", "1", "2", "1", "3", "1"])
-    assert held(session) == 3
+    assert buffered_count(session) == 3
     session.execute("COMMIT")
     assert session.execute("SELECT id, v FROM t ORDER BY id").fetchall() == [(0, 0), (1, 1), (2, 1), (3, 1)]

@@ -1,4 +1,4 @@
-"""Keys that duckraft keeps hold on every road by which rows change, and between sessions."""
+"""Keys enforced by duckraft hold on every write path and across sessions."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ pytestmark = pytest.mark.sql
 
 
 def fill(session: Session) -> None:
-    """p with rows 1 to 3, and c, whose two rows refer to 1 and to none."""
+    """Create p with rows 1 to 3, and c with one row that references 1 and one that references nothing."""
     session.execute("CREATE TABLE p (id INT PRIMARY KEY, name VARCHAR UNIQUE)")
     session.execute("CREATE TABLE c (id INT PRIMARY KEY, p_id INT REFERENCES p) SHARDS 2")
     session.execute("INSERT INTO p VALUES (1, 'one'), (2, 'two'), (3, 'three')")
@@ -88,7 +88,9 @@ def test_no_path_leaves_an_orphan(
         ["TRUNCATE c", "TRUNCATE p"],
     ],
 )
-def test_what_leaves_no_orphan_works(database: Database, session: Session, statements: list[str]) -> None:
+def test_writes_that_leave_no_orphan_succeed(
+    database: Database, session: Session, statements: list[str]
+) -> None:
     before = contents(database)
     for sql in statements:
         session.execute(sql)
@@ -96,7 +98,7 @@ def test_what_leaves_no_orphan_works(database: Database, session: Session, state
     assert rows(session, "FROM c ANTI JOIN p ON p.id = c.p_id WHERE c.p_id IS NOT NULL") == []
 
 
-def test_errors_tell_what_postgresql_tells(session: Session) -> None:
+def test_errors_match_postgresql(session: Session) -> None:
     error = error_of(session, "INSERT INTO c VALUES (3, 9)")
     assert error.message == 'insert or update on table "c" violates foreign key constraint "c_p_id_fkey"'
     assert error.detail == 'Key (p_id)=(9) is not present in table "p".'
@@ -138,7 +140,7 @@ def test_constraints_can_be_set(session: Session) -> None:
     assert error_of(session, "SET CONSTRAINTS c_p_id_fkey DEFERRED").sqlstate == "42809"
 
 
-def test_a_parent_is_not_taken_from_a_child_that_is_on_its_way(database: Database, session: Session) -> None:
+def test_an_uncommitted_child_protects_its_parent(database: Database, session: Session) -> None:
     other = database.session()
     other.execute("SET lock_timeout = 20")
     session.execute("BEGIN")
@@ -149,7 +151,7 @@ def test_a_parent_is_not_taken_from_a_child_that_is_on_its_way(database: Databas
     assert error_of(other, "DELETE FROM p WHERE id = 2").sqlstate == "23503"
 
 
-def test_a_child_does_not_come_to_a_parent_that_is_going(database: Database, session: Session) -> None:
+def test_a_child_cannot_reference_a_parent_being_deleted(database: Database, session: Session) -> None:
     other = database.session()
     other.execute("SET lock_timeout = 20")
     other.execute("BEGIN")
@@ -195,7 +197,7 @@ def test_executemany_is_checked(tmp_path: Path) -> None:
 
 @pytest.fixture
 def linked(session: Session) -> None:
-    """a tree of tables below p: children that go with it, or lose it, and grandchildren."""
+    """Create children of p that cascade or lose their reference, and grandchildren."""
     session.execute("CREATE TABLE a (id INT PRIMARY KEY, p_id INT REFERENCES p ON DELETE CASCADE) REFERENCE")
     session.execute("CREATE TABLE b (a_id INT REFERENCES a ON DELETE CASCADE ON UPDATE CASCADE) REFERENCE")
     session.execute("CREATE TABLE n (id INT, a_id INT REFERENCES a ON DELETE SET NULL) REFERENCE")
@@ -208,7 +210,7 @@ def linked(session: Session) -> None:
 
 @pytest.mark.usefixtures("linked")
 @pytest.mark.parametrize("begins", [False, True])
-def test_rows_go_with_those_that_they_refer_to(session: Session, begins: bool) -> None:
+def test_actions_cascade_to_referencing_rows(session: Session, begins: bool) -> None:
     if begins:
         session.execute("BEGIN")
         session.execute("INSERT INTO b VALUES (2)")
@@ -228,7 +230,7 @@ def test_rows_go_with_those_that_they_refer_to(session: Session, begins: bool) -
 
 
 @pytest.mark.usefixtures("linked")
-def test_what_keeps_a_grandchild_keeps_all(database: Database, session: Session) -> None:
+def test_a_restricting_grandchild_fails_the_whole_cascade(database: Database, session: Session) -> None:
     session.execute("CREATE TABLE kept (a_id INT REFERENCES a) REFERENCE")
     session.execute("INSERT INTO kept VALUES (1)")
     before = contents(database)
@@ -240,7 +242,7 @@ def test_what_keeps_a_grandchild_keeps_all(database: Database, session: Session)
 
 @pytest.mark.slow
 @pytest.mark.internals
-def test_what_went_along_is_gone_after_a_crash(tmp_path: Path) -> None:
+def test_cascaded_deletes_survive_a_crash(tmp_path: Path) -> None:
     with Database.open(tmp_path / "db") as database:
         session = database.session()
         session.execute("CREATE TABLE p (id INT PRIMARY KEY) REFERENCE")
@@ -298,7 +300,7 @@ def test_a_large_table_is_checked_in_several_passes(
 
 
 def test_values_may_pass_from_row_to_row(session: Session) -> None:
-    """In one statement; with a deferrable key in several."""
+    """A value can move within one statement, or across several if the key is deferrable."""
     session.execute("CREATE TABLE seat (id INT PRIMARY KEY, a INT UNIQUE, b INT UNIQUE DEFERRABLE)")
     session.execute("INSERT INTO seat VALUES (1, 1, 1), (2, 2, 2)")
     session.execute("UPDATE seat SET a = 3 - a")
@@ -317,7 +319,7 @@ def test_values_may_pass_from_row_to_row(session: Session) -> None:
 @pytest.mark.slow
 @pytest.mark.internals
 @pytest.mark.parametrize("end", ["COMMIT", "SET CONSTRAINTS ALL IMMEDIATE"])
-def test_rows_that_wait_for_duckdb_are_checked_too(session: Session, end: str) -> None:
+def test_unflushed_rows_are_checked_too(session: Session, end: str) -> None:
     session.execute(
         "CREATE TABLE d (id INT PRIMARY KEY, p_id INT REFERENCES p DEFERRABLE INITIALLY DEFERRED)"
     )
@@ -352,7 +354,7 @@ def test_texts_are_compared_by_bytes_as_in_duckdb(session: Session, count: int) 
         ("ENUM('a', 'b')", "'b'", "'b'"),
     ],
 )
-def test_equal_values_are_one_however_they_are_written(
+def test_equal_values_conflict_however_they_are_spelled(
     session: Session, kind: str, one: str, same: str
 ) -> None:
     session.execute(f"CREATE TABLE v (id INT PRIMARY KEY, v {kind} UNIQUE)")

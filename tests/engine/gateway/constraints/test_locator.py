@@ -1,4 +1,4 @@
-"""Key maps tell which shards may have a value: new ones cost no scan, and a look-up goes to one shard."""
+"""Key maps record which shards may have a value, so new values need no scan and a lookup reads one shard."""
 
 from __future__ import annotations
 
@@ -20,12 +20,12 @@ def table(session: Session) -> None:
 
 
 def looked_up(session: Session, email: str) -> tuple[list[tuple[object, ...]], int]:
-    """The rows, and how many shards were read for them."""
+    """Return a query's rows and the number of shards that it read."""
     found = rows(session, LOOK_UP, [email])
     return found, len(session.context.execution.shards)
 
 
-def test_a_look_up_goes_to_one_shard(session: Session) -> None:
+def test_a_lookup_goes_to_one_shard(session: Session) -> None:
     session.execute("CHECKPOINT")
     assert [looked_up(session, f"é{i}") for i in range(6)] == [([(i,)], 1) for i in range(6)]
     assert looked_up(session, "nobody") == ([], 1)
@@ -45,7 +45,7 @@ def test_a_value_is_found_wherever_it_has_gone(session: Session) -> None:
     assert looked_up(session, "é9") == ([(10,)], 1)
 
 
-def test_a_look_up_during_which_the_value_moves_runs_again(
+def test_a_lookup_is_retried_if_its_value_moves_concurrently(
     database: Database, session: Session, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     looked_up(session, "é1")
@@ -65,7 +65,9 @@ def test_a_look_up_during_which_the_value_moves_runs_again(
 
 
 @pytest.mark.slow
-def test_a_snapshot_finds_what_was_gone_when_the_map_was_made(database: Database, session: Session) -> None:
+def test_a_snapshot_finds_values_deleted_before_the_map_was_built(
+    database: Database, session: Session
+) -> None:
     looked_up(session, "é1")
     session.execute("BEGIN ISOLATION LEVEL REPEATABLE READ")
     rows(session, "SELECT count(*) FROM u")
@@ -87,7 +89,7 @@ def test_new_values_cost_no_scan(session: Session, monkeypatch: pytest.MonkeyPat
 
 
 @pytest.mark.slow
-def test_what_is_not_committed_when_a_map_is_made_is_in_it(database: Database, session: Session) -> None:
+def test_a_new_map_includes_uncommitted_values(database: Database, session: Session) -> None:
     session.execute("BEGIN")
     session.execute("INSERT INTO u VALUES (-1, 'late')")
     other = database.session()
@@ -97,7 +99,7 @@ def test_what_is_not_committed_when_a_map_is_made_is_in_it(database: Database, s
 
 
 @pytest.mark.slow
-def test_loads_add_to_it(session: Session) -> None:
+def test_loads_update_the_map(session: Session) -> None:
     load = "INSERT INTO u SELECT i, 'é' || (i - {}) FROM range({}, {} + 1100) AS r(i)"
     for first in (2000, 4000, 6000):
         session.execute(load.format(0, first, first))

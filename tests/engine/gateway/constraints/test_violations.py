@@ -41,7 +41,7 @@ def database(database_with) -> Database:
         ("INSERT INTO t VALUES (7, 'y', 2, 1), (7, 'z', 3, 1)", "23505", "first", None),
     ],
 )
-def test_the_constraint_is_told(
+def test_the_error_names_the_constraint(
     session: Session, sql: str, sqlstate: str, constraint: str | None, column: str | None
 ) -> None:
     error = error_of(session, sql)

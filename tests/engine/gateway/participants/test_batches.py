@@ -19,7 +19,7 @@ def load(start, count, tail=""):
 
 
 def sessions(database, columns="(id BIGINT PRIMARY KEY, v INT NOT NULL)"):
-    """Creates the table. Returns a session in a transaction, and one that does not wait for locks."""
+    """Create the table, and return a session in a transaction and one that does not wait for locks."""
     first, second = database.session(), database.session()
     first.execute(f"CREATE TABLE t {columns}")
     first.execute("BEGIN")

@@ -1,4 +1,4 @@
-"""Values in place of `now()` and its like."""
+"""Literals replace `now()` and similar functions."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ _CALLS = [
 
 @pytest.mark.parametrize("zone", ["UTC", "Asia/Kathmandu"])
 @pytest.mark.parametrize("call", _CALLS)
-def test_the_value_is_that_of_the_transaction_and_of_its_type(duck_cursor, call: str, zone: str) -> None:
+def test_the_literal_has_the_transaction_time_and_the_right_type(duck_cursor, call: str, zone: str) -> None:
     duck.execute(duck_cursor, f"SET TimeZone = '{zone}'")
     duck.execute(duck_cursor, "BEGIN")
     composed = with_time_literals(duck_cursor, f"SELECT {call}")
@@ -37,7 +37,7 @@ def test_the_value_is_that_of_the_transaction_and_of_its_type(duck_cursor, call:
     assert duck.rows(duck_cursor, same) == [(True, True)]
 
 
-def test_with_its_values_a_text_may_run_again(duck_cursor) -> None:
+def test_a_statement_is_replayable_after_substitution(duck_cursor) -> None:
     text = "UPDATE t SET seen = now(), day = current_date - 1 WHERE name = 'now()'"
     assert not is_replayable(text)
     assert is_replayable(with_time_literals(duck_cursor, text).sql)
@@ -45,7 +45,7 @@ def test_with_its_values_a_text_may_run_again(duck_cursor) -> None:
     assert with_time_literals(duck_cursor, plain).sql == plain
 
 
-def test_an_error_behind_a_value_has_its_position_in_the_users_text(duck_cursor) -> None:
+def test_an_error_after_a_literal_has_its_position_in_the_original_sql(duck_cursor) -> None:
     text = "SELECT now(), nosuch"
     with pytest.raises(ProgrammingError) as raised:
         execute(duck_cursor, with_time_literals(duck_cursor, text))

@@ -1,4 +1,4 @@
-"""Results as Arrow: from DuckDB, from streams, from rows that had to make room, from values."""
+"""Results convert to Arrow from DuckDB, streams, detached rows and Python values."""
 
 from __future__ import annotations
 
@@ -39,23 +39,23 @@ VALUES = """
 
 @pytest.fixture
 def session() -> Iterator[Session]:
-    """A session of a database with a sharded table of 10,000 rows."""
+    """Provide a session on a database with a sharded table of 10,000 rows."""
     with Database.open(shards=3) as database, database.session() as session:
         session.execute("CREATE TABLE t (k INTEGER PRIMARY KEY, v VARCHAR) SHARD BY HASH (k)")
         session.execute("INSERT INTO t SELECT range, 'v' || range FROM range(10_000)")
         yield session
 
 
-def of_duckdb(sql: str) -> pa.Table:
-    """What DuckDB's own client makes of a query, where nothing is set."""
+def duckdb_arrow(sql: str) -> pa.Table:
+    """Return a query's result from DuckDB's own client with default settings."""
     with duckdb.connect() as connection:
         return connection.sql(sql).to_arrow_table()
 
 
 @pytest.mark.parametrize("asked", [None, always], ids=["run again", "asked for"])
-def test_types_and_values_are_those_of_duckdb(session: Session, asked: None) -> None:
+def test_types_and_values_match_duckdb(session: Session, asked: None) -> None:
     sql = f"SELECT {VALUES} FROM range(3)"
-    assert session.execute(sql, arrow=asked).fetch_arrow_table().equals(of_duckdb(sql))
+    assert session.execute(sql, arrow=asked).fetch_arrow_table().equals(duckdb_arrow(sql))
 
 
 @pytest.mark.parametrize("binding", ["attached", "streamed"])
@@ -91,7 +91,7 @@ def test_a_transaction_gives_what_it_has_written_as_arrow(session: Session) -> N
 
 
 @pytest.mark.quick
-def test_batches_are_as_large_as_was_asked(session: Session) -> None:
+def test_batches_have_the_requested_size(session: Session) -> None:
     reader = session.execute("SELECT k FROM t").fetch_record_batch(900)
     sizes = [batch.num_rows for batch in reader]
     assert max(sizes) == 900
@@ -123,25 +123,25 @@ def test_rows_stay_readable_while_the_next_statement_runs(session: Session, begi
 
 
 @pytest.mark.quick
-def test_rows_that_made_room_as_values_are_arrow_all_the_same(session: Session) -> None:
+def test_detached_rows_still_convert_to_arrow(session: Session) -> None:
     numbers = [0, 1, -1, 255, -256, 12345678901234567890123456789]
     bignums = ", ".join(f"'{number}'::BIGNUM AS n{at}" for at, number in enumerate(numbers))
     bits = "['1', '101', '10101010', '000000001']::BIT[] AS bits"
     sql = f"SELECT {VALUES}, {bignums}, {bits} FROM range(3)"
     result = session.execute(sql)
     session.execute("SELECT 1")
-    table, expected = result.fetch_arrow_table(), of_duckdb(sql)
+    table, expected = result.fetch_arrow_table(), duckdb_arrow(sql)
     assert table.schema.equals(expected.schema)
     assert table.to_pylist() == expected.to_pylist()
 
 
-def test_what_was_read_as_values_does_not_come_again(session: Session) -> None:
+def test_fetched_rows_are_not_returned_again(session: Session) -> None:
     result = session.execute("SELECT k FROM t ORDER BY k")
     assert result.fetchmany(3) == [(0,), (1,), (2,)]
     assert result.fetch_arrow_table().column("k").to_pylist() == list(range(3, 10_000))
 
 
-def test_changes_are_not_made_again_for_arrow(session: Session) -> None:
+def test_fetching_arrow_does_not_rerun_a_write(session: Session) -> None:
     result = session.execute("INSERT INTO t VALUES (-1, 'a'), (-2, 'b') RETURNING k, v")
     assert result.fetch_arrow_table().to_pylist() == [{"k": -1, "v": "a"}, {"k": -2, "v": "b"}]
     session.execute("PREPARE p AS INSERT INTO t VALUES ($1, 'p') RETURNING k")
@@ -165,7 +165,7 @@ def test_rows_come_as_arrow_or_as_values(session: Session) -> None:
         begun.fetchall()
 
 
-def test_errors_on_the_way_are_those_of_duckdb(session: Session) -> None:
+def test_mid_stream_errors_match_duckdb(session: Session) -> None:
     sql = "SELECT CASE WHEN k = 9_999 THEN CAST(v AS INTEGER) ELSE k END AS x FROM t ORDER BY k"
     for result in (
         session.execute("SELECT CAST(v AS INTEGER) FROM t WHERE k < 0"),
@@ -189,7 +189,7 @@ def test_reading_arrow_can_be_cancelled(session: Session, binding: str) -> None:
     assert session.execute("SELECT count(*) FROM t").fetchall() == [(10_000,)]
 
 
-def test_a_closed_result_gives_none(session: Session) -> None:
+def test_a_closed_result_gives_no_arrow(session: Session) -> None:
     result = session.execute("SELECT k FROM t")
     batches = result.batches()
     next(batches)
@@ -226,15 +226,15 @@ def test_values_without_a_database_become_arrow() -> None:
 @pytest.mark.parametrize(
     "value", ["[" * 100 + "]" * 100, "{'a': " * 100 + "1" + "}" * 100], ids=["list", "struct"]
 )
-def test_what_is_nested_too_deep_for_arrow_comes_as_values(session: Session, value: str) -> None:
+def test_data_nested_too_deeply_for_arrow_is_returned_as_values(session: Session, value: str) -> None:
     sql = f"SELECT {value} AS deep"
     assert not session.execute(sql, arrow=lambda _: True).comes_as_arrow
     with pytest.raises(NotSupportedError):
         session.execute(sql, arrow=always)
-    assert session.execute(sql).fetchall() == of_duckdb_as_values(sql)
+    assert session.execute(sql).fetchall() == duckdb_values(sql)
 
 
-def of_duckdb_as_values(sql: str) -> list[tuple[object, ...]]:
+def duckdb_values(sql: str) -> list[tuple[object, ...]]:
     with duckdb.connect() as connection:
         return connection.execute(sql).fetchall()
 
@@ -242,7 +242,7 @@ def of_duckdb_as_values(sql: str) -> list[tuple[object, ...]]:
 @pytest.mark.parametrize(
     "sql", ["SELECT nosuch FROM t", "SELECT k, nosuch(v) FROM t", "SELECT k FROM t WHERE"]
 )
-def test_a_mistake_has_its_position(session: Session, sql: str) -> None:
+def test_an_error_has_its_position(session: Session, sql: str) -> None:
     with pytest.raises(ProgrammingError) as plain:
         session.execute(sql)
     with pytest.raises(ProgrammingError) as caught:

@@ -1,4 +1,4 @@
-"""The result cache keeps to its size."""
+"""The result cache stays within its size limit."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from duckraft.engine.session import Session
 ENTRY = Entry(CachedResult((), wished=False, count=0, size_bytes=30_000))
 
 
-def test_what_was_used_least_recently_leaves_first() -> None:
+def test_the_least_recently_used_entry_is_evicted_first() -> None:
     cache = ResultCache()
     cache.resize(100_000)
     for name in "abacad":
@@ -25,7 +25,7 @@ def test_what_was_used_least_recently_leaves_first() -> None:
     assert cache.evictions == 3
 
 
-def test_an_answer_of_other_definitions_is_neither_given_nor_taken() -> None:
+def test_results_of_another_catalog_version_are_neither_served_nor_stored() -> None:
     cache, key = ResultCache(), Key("a", None)
     cache.resize(100_000)
     cache.get(key, 1)
@@ -36,7 +36,7 @@ def test_an_answer_of_other_definitions_is_neither_given_nor_taken() -> None:
 
 
 @pytest.mark.slow
-def test_it_takes_no_more_memory_than_it_says(session: Session) -> None:
+def test_the_cache_uses_no_more_memory_than_it_reports(session: Session) -> None:
     session.execute(
         "CREATE TABLE t AS SELECT i AS id, repeat('é', i) AS text, i / 3 AS v FROM range(100) r(i)"
     )

@@ -1,4 +1,4 @@
-"""Results for pandas, NumPy, polars and Arrow, beside those of DuckDB's own client."""
+"""Results for pandas, NumPy, polars and Arrow match those of DuckDB's own client."""
 
 from __future__ import annotations
 
@@ -34,32 +34,36 @@ def plain() -> Iterator[duckdb.DuckDBPyConnection]:
         yield connection.execute(ZONE)
 
 
-def told(value: Any) -> Any:
-    """All that can be seen of a frame or of what is in it, with the classes."""
+def comparable(value: Any) -> Any:
+    """Return everything observable about a frame or one of its values, including the classes."""
     if isinstance(value, pd.DataFrame):
         return [
-            (name, repr(column.dtype), told(column.to_numpy("int64" if column.dtype.kind == "M" else object)))
+            (
+                name,
+                repr(column.dtype),
+                comparable(column.to_numpy("int64" if column.dtype.kind == "M" else object)),
+            )
             for name, column in value.items()
         ]
     if isinstance(value, pd.Categorical):
-        return list(value.categories), told(value.codes)
+        return list(value.categories), comparable(value.codes)
     if isinstance(value, dict):
-        return {name: told(one) for name, one in value.items()}
+        return {name: comparable(one) for name, one in value.items()}
     if isinstance(value, np.ndarray) and value.ndim:
-        return type(value), value.dtype, [told(one) for one in value]
+        return type(value), value.dtype, [comparable(one) for one in value]
     return repr(value)
 
 
 def outcome(take: Callable[[], Any]) -> Any:
     try:
-        return told(take())
+        return comparable(take())
     except (Error, duckdb.Error):
         return "refused"
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("way", ["df", "fetchnumpy"])
-def test_every_type_is_what_duckdb_makes_of_it(ours: Connection, plain: Any, way: str) -> None:
+def test_every_type_converts_as_in_duckdb(ours: Connection, plain: Any, way: str) -> None:
     queries = {name: f'SELECT "{name}" FROM test_all_types()' for name in COLUMNS}
     queries["days"] = (
         "SELECT DATE '2026-01-31' AS a, [DATE '2026-01-31', NULL] AS b, NULL AS c, '{}'::JSON AS d"
@@ -74,7 +78,7 @@ def test_every_type_is_what_duckdb_makes_of_it(ours: Connection, plain: Any, way
     assert different == []
 
 
-def test_every_type_is_the_arrow_of_duckdb(ours: Connection, plain: Any) -> None:
+def test_every_type_matches_duckdbs_arrow(ours: Connection, plain: Any) -> None:
     query = "SELECT * EXCLUDE (double_array) FROM test_all_types()"  # NaN is not equal to itself.
     expected = plain.sql(query).to_arrow_table()
     assert ours.execute(query).to_arrow_table().equals(expected)
@@ -103,7 +107,7 @@ def test_polars_gets_what_duckdb_gives_it(ours: Connection, plain: Any) -> None:
 
 
 @pytest.mark.parametrize("way", ["df", "fetchnumpy", "pl", "to_arrow_table", "arrow"])
-def test_numbers_are_drawn_once(ours: Connection, way: str) -> None:
+def test_nextval_is_evaluated_only_once(ours: Connection, way: str) -> None:
     ours.execute("CREATE OR REPLACE SEQUENCE numbers")
     taken = getattr(ours.execute("SELECT nextval('numbers') AS n FROM range(5000)"), way)()
     numbers = (taken.read_all() if way == "arrow" else taken)["n"]
@@ -111,7 +115,7 @@ def test_numbers_are_drawn_once(ours: Connection, way: str) -> None:
     assert ours.execute("SELECT nextval('numbers')").fetchall() == [(5001,)]
 
 
-def test_rows_are_those_of_the_moment_of_the_statement(ours: Connection) -> None:
+def test_rows_come_from_the_statements_snapshot(ours: Connection) -> None:
     with ours.duplicate() as other:
         other.execute("CREATE OR REPLACE TABLE moving SHARD BY HASH (id) AS FROM t")
         cursor = ours.execute("SELECT count(*) AS n FROM moving")
@@ -125,7 +129,7 @@ def test_a_relation_runs_once_for_its_frame(ours: Connection) -> None:
     assert frame["n"].tolist() == list(range(1, 5001))
 
 
-def test_a_row_by_its_key_is_a_frame_each_time(ours: Connection) -> None:
+def test_a_repeated_point_query_returns_a_frame_each_time(ours: Connection) -> None:
     for key in range(4):
         frame = ours.execute("SELECT id, TIMESTAMP 'infinity' AS t FROM t WHERE id = ?", [key]).df()
         assert (frame["id"][0], frame["t"].to_numpy("int64")[0]) == (key, 2**63 - 1)
@@ -139,14 +143,14 @@ def test_a_frame_has_the_rows_that_are_left(ours: Connection) -> None:
     assert cursor.df().empty
 
 
-def test_chunks_end_with_one_without_rows(ours: Connection) -> None:
+def test_the_last_chunk_is_empty(ours: Connection) -> None:
     cursor = ours.execute("FROM t ORDER BY id")
     chunks = [cursor.fetch_df_chunk() for _ in range(4)]
     assert [len(chunk) for chunk in chunks] == [2048, 2048, 904, 0]
     assert pd.concat(chunks)["id"].tolist() == list(range(5000))
 
 
-def test_an_error_with_a_late_row_is_ours(ours: Connection) -> None:
+def test_an_error_in_a_late_row_is_a_duckraft_exception(ours: Connection) -> None:
     with pytest.raises(DataError):
         ours.execute("SELECT if(range < 3e6, '1', 'x')::INTEGER FROM range(3000001)").df()
     assert ours.execute("SELECT 1").fetchall() == [(1,)]

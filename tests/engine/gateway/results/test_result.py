@@ -1,4 +1,4 @@
-"""Results: fetching, detaching, closing, and errors that come with a row."""
+"""These tests cover fetching, detaching and closing results, and errors raised during a fetch."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ def test_a_result_stays_readable_while_the_session_goes_on(session: Session) -> 
 
 
 @pytest.mark.parametrize("before", ["SELECT 1", "CREATE TEMP TABLE own AS SELECT 1"])
-def test_an_error_of_a_result_that_was_set_aside_is_its_own(session: Session, before: str) -> None:
+def test_a_detached_result_raises_its_own_error(session: Session, before: str) -> None:
     session.execute(before)
     first = session.execute(LATE_ERROR)
     assert first.fetchmany(1)[0][0] == 1
@@ -58,7 +58,7 @@ def test_an_error_of_a_result_that_was_set_aside_is_its_own(session: Session, be
 
 
 @pytest.mark.slow
-def test_rows_wait_in_a_file_where_the_connection_cannot_be_given_away(session: Session) -> None:
+def test_rows_spill_to_a_file_if_the_connection_cannot_be_handed_over(session: Session) -> None:
     session.execute("CREATE TEMP TABLE own AS SELECT 7 AS seven")
     values = (
         "SELECT range AS i, TIMESTAMPTZ '2026-01-01 10:00:00+02', [1.5, NULL], {'a': uuid()} FROM range(5000)"
@@ -83,14 +83,14 @@ def test_a_small_result_is_kept_in_memory(session: Session) -> None:
 
 
 @pytest.mark.slow
-def test_a_result_that_nobody_holds_is_given_up(session: Session) -> None:
+def test_an_unreferenced_result_is_released(session: Session) -> None:
     connection = session.context.connections.gateway
     session.execute("FROM range(1000000) ORDER BY range DESC").fetchone()
     assert session.execute("SELECT 1").fetchall() == [(1,)]
     assert session.context.connections.gateway is connection
 
 
-def test_settings_hold_after_a_connection_was_given_away(session: Session) -> None:
+def test_settings_persist_after_a_connection_is_handed_over(session: Session) -> None:
     session.execute("SET VARIABLE answer = 42")
     session.execute("SET integer_division = true")
     first = session.execute("FROM range(100000)")
@@ -117,7 +117,7 @@ def test_a_closed_result_gives_nothing(session: Session) -> None:
     assert session.execute("SELECT 42").fetchall() == [(42,)]
 
 
-def test_closing_ends_what_stands_behind_the_rows_once() -> None:
+def test_the_close_callback_runs_once() -> None:
     ended: list[int] = []
     result = Result([Column("a", "INTEGER")], "X", on_close=lambda: ended.append(1))
     result.close()

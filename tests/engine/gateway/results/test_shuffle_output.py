@@ -1,4 +1,4 @@
-"""Rows that wait for those who fetch them."""
+"""Shuffle output is buffered until its readers fetch it."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ SCHEMA = pa.schema([("a", pa.int64())])
 
 @pytest.fixture
 def rows(tmp_path, monkeypatch):
-    """Ten batches in two parts, most of them in the file."""
+    """Provide ten batches in two partitions, most of them spilled to the file."""
     monkeypatch.setattr(shuffle_output, "_IN_MEMORY_BYTES", 1000)
     rows = ShuffleOutput(tmp_path)
     rows.fill(SCHEMA, ((number % 2, pa.record_batch([[number] * 20], SCHEMA)) for number in range(10)))
@@ -22,7 +22,7 @@ def rows(tmp_path, monkeypatch):
     rows.close()
 
 
-def test_each_part_is_there_for_several_readers_at_a_time(rows) -> None:
+def test_each_partition_supports_concurrent_readers(rows) -> None:
     pairs = zip(read_pieces([rows.pieces(1)]), read_pieces([rows.pieces(1), rows.pieces(0)]), strict=False)
     assert all(one.equals(other) for one, other in pairs)
     values = read_pieces([rows.pieces(1), rows.pieces(0)]).read_all()["a"].to_pylist()
@@ -33,7 +33,7 @@ def test_a_part_without_rows_has_the_columns(rows) -> None:
     assert read_pieces([rows.pieces(5)]).read_all().equals(SCHEMA.empty_table())
 
 
-def test_rows_that_were_taken_away_do_not_look_like_the_end(rows) -> None:
+def test_reading_discarded_rows_raises_instead_of_ending_the_stream(rows) -> None:
     reader = read_pieces([rows.pieces(0)])
     rows.close()
     with pytest.raises(OperationalError, match="no longer available"):

@@ -23,7 +23,7 @@ pytestmark = pytest.mark.slow
 TABLE = "CREATE TABLE t (k INTEGER) SHARD BY HASH (k)"
 
 
-def test_after_kills_in_the_middle_of_commits_the_archive_has_what_recovery_has_kept(tmp_path: Path) -> None:
+def test_the_archive_matches_recovery_after_kills_during_commits(tmp_path: Path) -> None:
     open_archived(tmp_path, *TABLES, shards=SHARDS).close()
     for armed in ("decision-appended:3", "decision-synced:2", "log-truncated:2"):
         assert run(tmp_path / "database", armed, count=20)[0] == -signal.SIGKILL
@@ -35,7 +35,7 @@ def test_after_kills_in_the_middle_of_commits_the_archive_has_what_recovery_has_
             session.execute("DELETE FROM part")
 
 
-def test_a_checkpoint_leaves_in_the_log_what_is_not_in_the_spool(
+def test_a_checkpoint_keeps_wal_records_that_are_not_yet_spooled(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(shipper, "INTERVAL_S", 1000)
@@ -49,7 +49,7 @@ def test_a_checkpoint_leaves_in_the_log_what_is_not_in_the_spool(
         assert log.first_sequence > log.last_sequence
 
 
-def test_commits_behind_a_restart_with_a_clock_that_went_back_are_archived(
+def test_commits_are_archived_after_a_restart_with_the_clock_set_back(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     with open_archived(tmp_path, TABLE) as database:
@@ -76,7 +76,7 @@ def test_a_catalog_that_could_not_be_saved_is_not_archived(
         assert rows(session, "FROM t") == []
 
 
-def test_nor_is_one_that_a_crash_has_kept_from_the_catalog_file(tmp_path: Path) -> None:
+def test_a_catalog_left_unsaved_by_a_crash_is_not_archived(tmp_path: Path) -> None:
     with open_archived(tmp_path, TABLE) as database:
         catalog = database.catalog
     dropped = encode(catalog.without_table(catalog.table("main", "t")))

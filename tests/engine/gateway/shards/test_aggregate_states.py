@@ -1,4 +1,4 @@
-"""Tables with states of aggregates."""
+"""Tables can store aggregate states."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from tests.engine.cluster.distributed.both import Both, opened
 from tests.engine.gateway.support import error_of, rows
 
 
-def test_the_log_makes_them_again_and_an_export_says_why_it_cannot(tmp_path: Path) -> None:
+def test_wal_replay_restores_states_and_export_explains_its_refusal(tmp_path: Path) -> None:
     with Database.open(tmp_path / "db", shards=2, threads=1) as database, database.session() as session:
         session.execute(
             "CREATE TABLE t AS SELECT range % 2 AS g, avg(range) EXPORT_STATE AS s FROM range(6) GROUP BY g"
@@ -47,14 +47,14 @@ def create(both: Both, clause: str, source: str) -> None:
 
 
 @pytest.mark.parametrize(("clause", "source"), [(GROUPS, "range(100) r(x)"), (GROUPS, "d"), ("", "d")])
-def test_they_keep_their_types_between_groups(both: Both, clause: str, source: str) -> None:
+def test_states_keep_their_types_between_groups(both: Both, clause: str, source: str) -> None:
     create(both, clause, source)
     both.check(f"SELECT k, odd, {FINAL} FROM t")
     both.check(f"SELECT odd, {FINAL} FROM t WHERE k = 3")
 
 
 @pytest.mark.slow
-def test_a_distributed_table_of_them_is_queried_changed_and_altered(both: Both) -> None:
+def test_a_distributed_table_of_states_supports_queries_dml_and_alter(both: Both) -> None:
     create(both, GROUPS, "d")
     both.change(f"INSERT INTO t {STATES.format('d WHERE x < 20')}")
     both.change("UPDATE t SET s = combine(s, s) WHERE odd = 1")
@@ -72,7 +72,7 @@ def test_a_distributed_table_of_them_is_queried_changed_and_altered(both: Both) 
 
 
 @pytest.mark.parametrize("clause", [GROUPS, ""])
-def test_a_transaction_reads_those_that_it_has_written(both: Both, clause: str) -> None:
+def test_a_transaction_reads_its_own_states(both: Both, clause: str) -> None:
     create(both, clause, "range(100) r(x)")
     both.session.execute("BEGIN")
     both.change("UPDATE t SET s = combine(s, s)")
@@ -82,7 +82,7 @@ def test_a_transaction_reads_those_that_it_has_written(both: Both, clause: str) 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("clause", [GROUPS, ""])
-def test_a_table_of_them_is_not_exported_or_resharded(both: Both, tmp_path: Path, clause: str) -> None:
+def test_a_table_of_states_is_not_exported_or_resharded(both: Both, tmp_path: Path, clause: str) -> None:
     create(both, clause, "d")
     for sql in (f"EXPORT DATABASE '{tmp_path}/out'", "ALTER TABLE t SHARD BY HASH (odd)"):
         assert error_of(both.session, sql).sqlstate == "0A000"
@@ -90,14 +90,14 @@ def test_a_table_of_them_is_not_exported_or_resharded(both: Both, tmp_path: Path
 
 
 @pytest.mark.slow
-def test_returning_gives_them_as_exact_arrow(both: Both) -> None:
+def test_returning_gives_states_as_exact_arrow(both: Both) -> None:
     create(both, GROUPS, "range(100) r(x)")
     result = both.session.execute("DELETE FROM t WHERE k = 0 AND odd = 0 RETURNING q", arrow=exact_arrow)
     assert sorted(result.fetch_arrow_table()["q"][0].as_py()) == list(range(0, 100, 14))
 
 
 @pytest.mark.slow
-def test_a_column_may_have_the_name_of_their_type(both: Both) -> None:
+def test_a_column_may_be_named_like_the_state_type(both: Both) -> None:
     query = "SELECT 1 AS k, 2 AS AGGREGATE_STATE, sum(x) EXPORT_STATE AS s FROM d"
     both.session.execute(f"CREATE TABLE t {GROUPS} AS {query}")
     assert rows(both.session, "SELECT AGGREGATE_STATE, finalize(s) FROM t") == [(2, 4950)]

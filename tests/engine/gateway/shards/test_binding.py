@@ -1,4 +1,4 @@
-"""Fragments over attached shards: once for each shard, or once over the views where the shards are many."""
+"""A fragment is rendered once per attached shard, or once over the views if there are many shards."""
 
 from __future__ import annotations
 
@@ -59,7 +59,7 @@ def session() -> Iterator[Session]:
         "SELECT count(*) FROM t WHERE k BETWEEN 20 AND 130",
     ],
 )
-def test_many_shards_answer_like_one_duckdb(
+def test_many_shards_answer_like_plain_duckdb(
     session: Session, plain: duckdb.DuckDBPyConnection, query: str
 ) -> None:
     expected = plain.execute(query).fetchall()
@@ -81,7 +81,7 @@ def test_a_fragment_of_many_shards_is_written_once(session: Session, where: str,
     assert ("memory.main.t" in sql.replace('"', "")) is (branches == 0)
 
 
-def test_a_plan_is_written_out_once_and_a_changed_one_again(session: Session) -> None:
+def test_a_plan_is_rendered_once_until_it_changes(session: Session) -> None:
     plan = session.plan("SELECT sum(g) FROM t")
     sql = attached_sql(plan)
     assert attached_sql(plan) is sql

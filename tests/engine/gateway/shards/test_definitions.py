@@ -1,4 +1,4 @@
-"""What DuckDB tells of a table on its shards."""
+"""Table definitions are read from DuckDB on the shards."""
 
 import pytest
 

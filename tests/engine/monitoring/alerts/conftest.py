@@ -8,7 +8,7 @@ from duckraft.engine.monitoring.alerts import conditions, webhook
 
 
 @pytest.fixture(autouse=True)
-def patience(monkeypatch: pytest.MonkeyPatch) -> None:
+def long_timeouts(monkeypatch: pytest.MonkeyPatch) -> None:
     """Extend the timeouts of rule evaluation and webhook tests, whose defaults a busy machine may exceed."""
     monkeypatch.setattr(conditions, "TIMEOUT_S", 60.0)
     monkeypatch.setattr(webhook, "TEST_TIMEOUT_S", 60.0)

@@ -1,4 +1,4 @@
-"""This module runs a webhook receiver for alerts on a free local port."""
+"""A webhook receiver for alerts runs on a free local port."""
 
 from __future__ import annotations
 

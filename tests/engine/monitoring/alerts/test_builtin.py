@@ -1,4 +1,4 @@
-"""The built-in rules: each can be looked at, and is true of no database that is well."""
+"""Every built-in rule can be evaluated, and none fires on a healthy database."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ pytestmark = pytest.mark.slow
 @pytest.mark.quick
 @pytest.mark.parametrize("rule", BUILT_IN.values(), ids=BUILT_IN)
 @pytest.mark.parametrize("has_cluster", [False, True], ids=["alone", "cluster"])
-def test_a_database_that_is_well_has_no_alert(database: Database, rule: AlertRule, has_cluster: bool) -> None:
+def test_a_healthy_database_has_no_alert(database: Database, rule: AlertRule, has_cluster: bool) -> None:
     check(rule.condition, database.queries.run)
     if has_cluster:
         database.gateway.cluster = FakeCluster()
@@ -37,12 +37,12 @@ def test_a_database_that_is_well_has_no_alert(database: Database, rule: AlertRul
 
 
 def _firing(database: Database) -> set[str]:
-    """The rules about nodes that are true now."""
+    """Return the node rules whose conditions are currently true."""
     conditions = Conditions(lambda _: database.session())
     return {rule.name for rule in CLUSTER_RULES if conditions.evaluate(rule).is_true}
 
 
-def test_nodes_that_join_are_no_trouble_and_nodes_that_are_gone_are(database: Database) -> None:
+def test_lost_nodes_raise_an_alert_and_joining_nodes_do_not(database: Database) -> None:
     cluster = database.gateway.cluster = FakeCluster()
     cluster.members |= {
         name: replace(cluster.members[name], is_present=False, health=0, is_joining=True)
@@ -62,13 +62,13 @@ def test_nodes_with_different_versions_are_found(database: Database) -> None:
     assert look.value == "duckraft 0.1.0 with DuckDB 2.0.1 and duckraft 0.1.0 with DuckDB 2.0.2"
 
 
-def test_a_node_that_was_drained_may_be_away(database: Database) -> None:
+def test_a_drained_node_may_be_down(database: Database) -> None:
     cluster = database.gateway.cluster = FakeCluster()
     cluster.members["n3"] = replace(cluster.members["n3"], is_present=False, health=0, state="draining")
     assert _firing(database) == set()
 
 
-def test_nodes_that_elect_no_primary_have_no_quorum_though_they_are_there(database: Database) -> None:
+def test_live_nodes_that_elect_no_primary_have_no_quorum(database: Database) -> None:
     cluster = database.gateway.cluster = FakeCluster()
     cluster.without_primary_s = 7.0
     assert _firing(database) == {"no_quorum", "no_primary"}
@@ -90,7 +90,7 @@ def test_a_group_without_a_primary_is_named(database: Database) -> None:
 @pytest.mark.parametrize(
     ("name", "limit"), [("lock_wait", "20"), ("old_transaction", "3600"), ("long_statement", "900")]
 )
-def test_what_takes_long_is_found(database: Database, session: Session, name: str, limit: str) -> None:
+def test_long_running_work_is_detected(database: Database, session: Session, name: str, limit: str) -> None:
     rule = BUILT_IN[name]
     assert limit in rule.condition
     hurried = replace(rule, condition=rule.condition.replace(limit, "0"))
@@ -108,30 +108,32 @@ def test_what_takes_long_is_found(database: Database, session: Session, name: st
 
 
 @pytest.mark.parametrize("name", ["old_transaction", "long_statement"])
-def test_what_takes_long_on_another_node_is_found(database: Database, session: Session, name: str) -> None:
+def test_long_running_work_on_another_node_is_detected(
+    database: Database, session: Session, name: str
+) -> None:
     session.execute("BEGIN")
     cluster = FakeCluster()
     table = "transactions" if name == "old_transaction" else "sessions"
-    cluster.elsewhere = {"n2": [_long_ago(row) for row in LOCAL_TABLES[table].contents(database.gateway)]}
+    cluster.elsewhere = {"n2": [_backdated(row) for row in LOCAL_TABLES[table].contents(database.gateway)]}
     assert not Conditions(lambda _: database.session()).evaluate(BUILT_IN[name]).is_true
     database.gateway.cluster = cluster
     assert Conditions(lambda _: database.session()).evaluate(BUILT_IN[name]).is_true
 
 
 @pytest.mark.quick
-def test_a_subscription_is_no_long_statement(database: Database, session: Session) -> None:
+def test_a_subscription_is_not_a_long_statement(database: Database, session: Session) -> None:
     session.execute("BEGIN")
     session._lifecycle.statement = "subscribe to t"
     database.gateway.cluster = cluster = FakeCluster()
     cluster.elsewhere = {
-        "n2": [_long_ago(row) for row in LOCAL_TABLES["sessions"].contents(database.gateway)]
+        "n2": [_backdated(row) for row in LOCAL_TABLES["sessions"].contents(database.gateway)]
     }
     look = Conditions(lambda _: database.session()).evaluate(BUILT_IN["long_statement"])
     assert (look.is_true, look.error) == (False, "")
 
 
-def _long_ago(row: Row) -> Row:
-    """The same of a statement that runs since yesterday."""
+def _backdated(row: Row) -> Row:
+    """Return a copy for a statement that has been running since yesterday."""
     yesterday = datetime.now(UTC) - timedelta(days=1)
     changed = (yesterday if isinstance(value, datetime) else value for value in row)
     return tuple("active" if value == "idle in transaction" else value for value in changed)
@@ -145,7 +147,7 @@ def test_many_errors_are_found(session: Session, database: Database) -> None:
     assert (look.is_true, look.error) == (True, "")
 
 
-def test_shards_that_hold_far_more_than_others_are_found(session: Session, database: Database) -> None:
+def test_shard_size_skew_is_detected(session: Session, database: Database) -> None:
     session.execute(
         "CREATE TABLE t (k INTEGER) SHARD BY DIRECTORY (k) (SHARD 0 VALUES (1), SHARD 1 VALUES (2))"
     )

@@ -1,4 +1,4 @@
-"""Conditions: what they compare, what is refused, and that a look always comes back."""
+"""Alert conditions are validated and report the compared value, and their evaluation always returns."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from duckraft.engine.session import Session
 
 
 @pytest.fixture
-def looking(database: Database) -> Conditions:
+def evaluator(database: Database) -> Conditions:
     return Conditions(lambda owner: database.session(Client(owner, "alerts" if owner else "embedded")))
 
 
@@ -34,10 +34,10 @@ def looking(database: Database) -> Conditions:
         ("(SELECT max(lag_s) FROM duckraft.replicas) > 5", False, None),
     ],
 )
-def test_a_look_tells_whether_it_is_true_and_what_it_compares(
-    looking: Conditions, condition: str, is_true: bool, value: str | None
+def test_an_evaluation_returns_its_outcome_and_the_compared_value(
+    evaluator: Conditions, condition: str, is_true: bool, value: str | None
 ) -> None:
-    look = looking.evaluate(AlertRule("a", condition))
+    look = evaluator.evaluate(AlertRule("a", condition))
     assert (look.is_true, look.value, look.error) == (is_true, value, "")
 
 
@@ -51,48 +51,46 @@ def test_a_look_tells_whether_it_is_true_and_what_it_compares(
         ("CAST('x' AS INTEGER) > 5", "Could not convert"),
     ],
 )
-def test_what_goes_wrong_comes_back_as_an_error(looking: Conditions, condition: str, error: str) -> None:
-    assert error in looking.evaluate(AlertRule("a", condition)).error
+def test_a_failed_evaluation_returns_an_error(evaluator: Conditions, condition: str, error: str) -> None:
+    assert error in evaluator.evaluate(AlertRule("a", condition)).error
 
 
 @pytest.mark.slow
-def test_a_look_that_takes_too_long_is_cut_short(
-    looking: Conditions, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_a_slow_evaluation_times_out(evaluator: Conditions, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(conditions, "TIMEOUT_S", 0.1)
     endless = "(SELECT sum(a.range * b.range) FROM range(10000000) a, range(100000) b) > 5"
-    look = looking.evaluate(AlertRule("a", endless))
+    look = evaluator.evaluate(AlertRule("a", endless))
     assert "statement timeout" in look.error
     assert look.was_cut_short
 
 
 @pytest.mark.slow
-def test_a_session_that_could_not_begin_as_it_must_is_not_used(
-    database: Database, looking: Conditions, monkeypatch: pytest.MonkeyPatch
+def test_a_session_whose_setup_failed_is_discarded(
+    database: Database, evaluator: Conditions, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     with monkeypatch.context() as patched:
         patched.setattr(conditions, "_SESSION_SETUP", ("FROM nowhere",))
-        assert "nowhere" in looking.evaluate(AlertRule("a", "true")).error
+        assert "nowhere" in evaluator.evaluate(AlertRule("a", "true")).error
         assert database.gateway.sessions.members() == []
-    assert looking.evaluate(AlertRule("a", "true")).is_true
+    assert evaluator.evaluate(AlertRule("a", "true")).is_true
 
 
 @pytest.mark.slow
-def test_a_session_that_was_ended_is_replaced(database: Database, looking: Conditions) -> None:
-    assert looking.evaluate(AlertRule("a", "true")).is_true
+def test_a_session_that_was_ended_is_replaced(database: Database, evaluator: Conditions) -> None:
+    assert evaluator.evaluate(AlertRule("a", "true")).is_true
     (member,) = database.gateway.sessions.members()
     member.close()
-    assert looking.evaluate(AlertRule("a", "true")).is_true
+    assert evaluator.evaluate(AlertRule("a", "true")).is_true
 
 
 @pytest.mark.slow
-def test_a_condition_sees_what_its_owner_may_see(session: Session, looking: Conditions) -> None:
+def test_a_condition_sees_what_its_owner_may_see(session: Session, evaluator: Conditions) -> None:
     for statement in ("CREATE TABLE t (k INTEGER)", "CREATE USER bob", "GRANT SELECT ON t TO bob"):
         session.execute(statement)
     rule = AlertRule("a", "(SELECT count(*) FROM t) = 0", owner="bob")
-    assert looking.evaluate(rule).is_true
+    assert evaluator.evaluate(rule).is_true
     session.execute("REVOKE SELECT ON t FROM bob")
-    assert "permission denied" in looking.evaluate(rule).error
+    assert "permission denied" in evaluator.evaluate(rule).error
 
 
 @pytest.mark.shared_database
@@ -106,7 +104,7 @@ def test_a_condition_sees_what_its_owner_may_see(session: Session, looking: Cond
         ("true), (SELECT 2", "42601", None),
     ],
 )
-def test_what_can_never_be_looked_at_is_refused(
+def test_an_invalid_condition_is_rejected(
     session: Session, condition: str, sqlstate: str, position: int | None
 ) -> None:
     with pytest.raises(Error) as caught:

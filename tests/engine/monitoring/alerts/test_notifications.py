@@ -1,4 +1,4 @@
-"""Who hears of alerts: callbacks that fail, hang or leave, and the log."""
+"""Alerts go to the log and to callbacks, which may fail, hang or unsubscribe."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ def event(number: int = 1, happening: AlertEventKind = AlertEventKind.FIRED) -> 
     return AlertEvent(number, f"a{number}", Level.ERROR, happening, None, "why", number)
 
 
-def test_a_callback_that_fails_hears_of_the_next_event(caplog: pytest.LogCaptureFixture) -> None:
+def test_a_failing_callback_receives_the_next_event(caplog: pytest.LogCaptureFixture) -> None:
     told, heard = notified(), queue.Queue[AlertEvent]()
 
     def callback(one: AlertEvent) -> None:
@@ -39,7 +39,7 @@ def test_a_callback_that_fails_hears_of_the_next_event(caplog: pytest.LogCapture
     assert "callback for alert a1 failed" in caplog.text
 
 
-def test_a_callback_that_hangs_holds_up_nobody(
+def test_a_hanging_callback_blocks_nothing(
     monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
     monkeypatch.setattr(notifications, "MAX_QUEUED", 2)
@@ -62,7 +62,7 @@ def test_a_callback_that_hangs_holds_up_nobody(
     assert "callback is busy and was not notified of alert a3" in caplog.text
 
 
-def test_a_callback_that_left_hears_nothing() -> None:
+def test_an_unsubscribed_callback_receives_nothing() -> None:
     told, heard = notified(), queue.Queue[AlertEvent]()
     leave = told.on_alert(heard.put)
     leave()

@@ -1,4 +1,4 @@
-"""What waits for a webhook, and when it is tried again; no test has a clock."""
+"""The outbox queues webhook events and schedules retries. No test uses a real clock."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ def waiting() -> Outbox:
     return found
 
 
-def test_what_comes_while_others_are_sent_stays(waiting: Outbox) -> None:
+def test_events_added_during_a_send_stay_queued(waiting: Outbox) -> None:
     sent = waiting.due(now=3)
     assert sent == (event(1), event(2))
     waiting.add(event(3))
@@ -34,7 +34,7 @@ def test_what_comes_while_others_are_sent_stays(waiting: Outbox) -> None:
     assert (waiting.due(now=3), waiting.rest_s(now=3)) == ((), None)
 
 
-def test_a_receiver_that_takes_nothing_is_asked_less_and_less_often(waiting: Outbox) -> None:
+def test_a_failing_receiver_is_retried_with_backoff(waiting: Outbox) -> None:
     now, rests = 10.0, []
     for attempt in range(9):
         assert waiting.refused(now) is (attempt == 0)
@@ -49,13 +49,13 @@ def test_a_receiver_that_takes_nothing_is_asked_less_and_less_often(waiting: Out
     assert waiting.refused(now) is True
 
 
-def test_what_nobody_took_within_an_hour_is_given_up(waiting: Outbox) -> None:
+def test_undelivered_events_expire_after_an_hour(waiting: Outbox) -> None:
     assert waiting.give_up(now=3601) == 0
     assert waiting.give_up(now=3601.5) == 1
     assert waiting.due(now=3602) == (event(2),)
 
 
-def test_only_the_latest_of_an_alert_waits(waiting: Outbox) -> None:
+def test_only_the_latest_event_of_an_alert_is_queued(waiting: Outbox) -> None:
     sent, over = event(1), replace(event(1), at=3, event=AlertEventKind.RESOLVED)
     waiting.add(over)
     assert waiting.due(now=3) == (event(2), over)

@@ -1,4 +1,4 @@
-"""The states of an alert: when it fires, when it is over, what is told. No test has a clock."""
+"""These tests check when an alert fires, resolves and notifies. No test uses a real clock."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ TRUE, FALSE, BROKEN = Evaluation(True, "7"), Evaluation(False, "1"), Evaluation(
 def after(
     looks: Iterable[tuple[float, Evaluation]], rule: AlertRule = RULE, silent: range = range(0)
 ) -> tuple[list[State], list[AlertEvent]]:
-    """The states behind looks at these times, and what was told. silent: when nothing is."""
+    """Return the states and notifications after evaluations at these times. `silent` is when the alert is silenced."""
     state: AlertState | None = None
     states, events = [], []
     for now, look in looks:
@@ -36,7 +36,7 @@ def after(
     return states, events
 
 
-def test_it_fires_once_when_its_condition_was_true_for_long_enough_and_is_resolved_once() -> None:
+def test_an_alert_fires_once_after_its_duration_and_resolves_once() -> None:
     looks = [(0, FALSE), (10, TRUE), (39, TRUE), (40, TRUE), (50, TRUE), (60, FALSE), (70, FALSE)]
     states, events = after(looks)
     assert states == ["ok", "pending", "pending", "firing", "firing", "ok", "ok"]
@@ -46,49 +46,49 @@ def test_it_fires_once_when_its_condition_was_true_for_long_enough_and_is_resolv
     ]
 
 
-def test_without_a_duration_it_fires_at_once() -> None:
+def test_an_alert_without_a_duration_fires_immediately() -> None:
     states, events = after([(1, TRUE)], replace(RULE, for_ms=0))
     assert (states, [event.event for event in events]) == (["firing"], ["fired"])
 
 
-def test_what_is_over_before_its_time_is_not_told() -> None:
+def test_an_alert_that_clears_while_pending_is_not_reported() -> None:
     looks = [(0, TRUE), (20, FALSE), (25, TRUE), (50, TRUE), (54, FALSE)]
     assert after(looks) == (["pending", "ok", "pending", "pending", "ok"], [])
 
 
-def test_a_condition_that_cannot_be_looked_at_is_told_once() -> None:
+def test_an_evaluation_failure_is_reported_once() -> None:
     states, events = after([(0, BROKEN), (1, BROKEN), (2, FALSE)])
     assert states == ["failing", "failing", "ok"]
     assert [(event.event, event.message) for event in events] == [("failed", "no such table")]
 
 
-def test_an_alert_that_cannot_be_looked_at_for_a_while_does_not_fire_twice() -> None:
+def test_an_alert_does_not_fire_again_after_evaluation_failures() -> None:
     states, events = after([(0, TRUE), (30, TRUE), (40, BROKEN), (50, TRUE), (60, BROKEN), (70, FALSE)])
     assert states == ["pending", "firing", "failing", "firing", "failing", "ok"]
     told = [event.event for event in events if event.event is not AlertEventKind.FAILED]
     assert told == ["fired", "resolved"]
 
 
-def test_nobody_knows_whether_it_was_true_while_it_could_not_be_looked_at() -> None:
+def test_an_evaluation_failure_restarts_the_pending_period() -> None:
     assert after([(0, TRUE), (20, BROKEN), (31, TRUE)])[0] == ["pending", "failing", "pending"]
 
 
-def test_what_begins_and_ends_while_it_is_silenced_is_not_told() -> None:
+def test_an_alert_that_fires_and_resolves_while_silenced_is_not_reported() -> None:
     states, events = after([(0, TRUE), (30, TRUE), (40, FALSE)], silent=range(100))
     assert (states, events) == (["pending", "firing", "ok"], [])
 
 
-def test_what_still_fires_when_the_silence_ends_is_told_then() -> None:
+def test_an_alert_still_firing_is_reported_when_its_silence_ends() -> None:
     _, events = after([(0, TRUE), (30, TRUE), (60, TRUE), (70, FALSE)], silent=range(60))
     assert [(event.at, event.event) for event in events] == [(60, "fired"), (70, "resolved")]
 
 
-def test_what_was_told_is_resolved_also_while_it_is_silenced() -> None:
+def test_a_reported_alert_resolves_even_while_silenced() -> None:
     _, events = after([(0, TRUE), (30, TRUE), (40, FALSE)], silent=range(35, 100))
     assert [event.event for event in events] == ["fired", "resolved"]
 
 
-def test_a_clock_that_is_set_back_lengthens_the_wait_and_no_more() -> None:
+def test_setting_the_clock_back_only_extends_the_wait() -> None:
     states, events = after([(1000, TRUE), (10, TRUE), (40, TRUE)])
     assert (states[-1], [event.at for event in events]) == ("firing", [40])
 
@@ -109,7 +109,7 @@ def test_the_message_says_what_is_wrong(rule: AlertRule, look: Evaluation, messa
 
 @pytest.mark.slow
 @given(st.lists(st.tuples(st.integers(-5, 40), st.sampled_from([TRUE, FALSE, BROKEN]), st.booleans())))
-def test_fired_and_resolved_take_turns_whatever_happens(steps: list[tuple[int, Evaluation, bool]]) -> None:
+def test_fired_and_resolved_events_always_alternate(steps: list[tuple[int, Evaluation, bool]]) -> None:
     state, now, told = None, 1000, []
     for later, look, is_silenced in steps:
         now += later

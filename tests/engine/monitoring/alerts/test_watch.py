@@ -1,4 +1,4 @@
-"""The watch of a database: its rules are looked at, and who wants to know hears of it."""
+"""The alert watch evaluates a database's rules and notifies subscribers."""
 
 from __future__ import annotations
 
@@ -22,8 +22,8 @@ SOON_S = 20.0
 
 
 @pytest.fixture
-def told(database: Database) -> queue.Queue[AlertEvent]:
-    """What is told, by a watch in a hurry."""
+def notifications(database: Database) -> queue.Queue[AlertEvent]:
+    """Provide the notifications of a watch with a short evaluation interval."""
     found: queue.Queue[AlertEvent] = queue.Queue()
     database.gateway.alerts.min_interval_s = 0.01
     database.monitoring.on_alert(found.put)
@@ -31,59 +31,60 @@ def told(database: Database) -> queue.Queue[AlertEvent]:
 
 
 def is_watched() -> bool:
-    """Whether the thread of a watch runs."""
+    """Return whether a watch thread is running."""
     return any(thread.name == "duckraft-alerts" for thread in threading.enumerate())
 
 
 @pytest.mark.slow
-def test_an_alert_fires_and_is_resolved(session: Session, told: queue.Queue[AlertEvent]) -> None:
+def test_an_alert_fires_and_is_resolved(session: Session, notifications: queue.Queue[AlertEvent]) -> None:
     session.execute("CREATE ALERT locks WHEN (SELECT count(*) FROM duckraft.locks) > 0 MESSAGE 'held'")
     session.execute("LOCK RESOURCE 'import'")
-    fired = told.get(timeout=SOON_S)
+    fired = notifications.get(timeout=SOON_S)
     assert (fired.name, fired.event, fired.value, fired.message) == ("locks", "fired", "1", "held: 1")
     session.execute("UNLOCK RESOURCE 'import'")
-    assert told.get(timeout=SOON_S).event == "resolved"
+    assert notifications.get(timeout=SOON_S).event == "resolved"
     history = session.execute("SELECT name, event FROM duckraft.alert_history").fetchall()
     assert history == [("locks", "fired"), ("locks", "resolved")]
 
 
 @pytest.mark.slow
-def test_a_disk_that_fills_is_told_of_until_there_is_room(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    told: queue.Queue[AlertEvent] = queue.Queue()
+def test_a_disk_alert_fires_until_space_is_freed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    notifications: queue.Queue[AlertEvent] = queue.Queue()
     monkeypatch.setattr(machine, "_DISK_LOW", 1.1)
     with Database.open(tmp_path) as database:
         database.gateway.alerts.min_interval_s = 0.01
-        database.monitoring.on_alert(told.put)
-        fired = told.get(timeout=SOON_S)
+        database.monitoring.on_alert(notifications.put)
+        fired = notifications.get(timeout=SOON_S)
         assert (fired.name, fired.event) == ("disk_full", "fired")
         assert fired.message.startswith("disk space is low: local (the disk is")
         monkeypatch.setattr(machine, "_DISK_LOW", -1.0)
         monkeypatch.setattr(machine, "_DISK_FULL", -1.0)
-        assert told.get(timeout=SOON_S).event == "resolved"
+        assert notifications.get(timeout=SOON_S).event == "resolved"
 
 
 def test_a_rule_that_is_dropped_or_altered_while_it_fires_is_resolved(
-    session: Session, told: queue.Queue[AlertEvent]
+    session: Session, notifications: queue.Queue[AlertEvent]
 ) -> None:
     session.execute("CREATE ALERT a WHEN 1 > 0")
-    assert told.get(timeout=SOON_S).event == "fired"
+    assert notifications.get(timeout=SOON_S).event == "fired"
     session.execute("ALTER ALERT a WHEN 1 > 1")
-    assert told.get(timeout=SOON_S).event == "resolved"
+    assert notifications.get(timeout=SOON_S).event == "resolved"
     session.execute("ALTER ALERT a WHEN 1 > 0")
-    assert told.get(timeout=SOON_S).event == "fired"
+    assert notifications.get(timeout=SOON_S).event == "fired"
     session.execute("DROP ALERT a")
-    over = told.get(timeout=SOON_S)
+    over = notifications.get(timeout=SOON_S)
     assert (over.event, over.message) == ("resolved", "its rule was dropped: 1 > 0: 1")
 
 
 @pytest.mark.slow
-def test_a_rule_that_fails_holds_up_no_other(session: Session, told: queue.Queue[AlertEvent]) -> None:
+def test_a_failing_rule_does_not_block_other_rules(
+    session: Session, notifications: queue.Queue[AlertEvent]
+) -> None:
     session.execute("CREATE ALERT zero WHEN 1 / 0 > 5")
     session.execute("CREATE ALERT fine WHEN 1 > 0")
     found = {
-        (event.name, event.event.value) for event in (told.get(timeout=SOON_S), told.get(timeout=SOON_S))
+        (event.name, event.event.value)
+        for event in (notifications.get(timeout=SOON_S), notifications.get(timeout=SOON_S))
     }
     assert found == {("zero", "failed"), ("fine", "fired")}
     states = session.execute("SELECT name, state FROM duckraft.alerts LIMIT 2").fetchall()
@@ -93,7 +94,7 @@ def test_a_rule_that_fails_holds_up_no_other(session: Session, told: queue.Queue
 def test_only_a_rule_that_takes_too_long_twice_in_a_row_fails(
     database: Database, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """A busy machine can hold up any look."""
+    """A busy machine can delay any evaluation."""
     late = Evaluation(error="statement timeout", was_cut_short=True)
     looks = [late, Evaluation(), late, late, late, Evaluation()]
     conditions = Conditions(lambda _: database.session())
@@ -118,7 +119,7 @@ def test_only_a_rule_that_takes_too_long_twice_in_a_row_fails(
     assert patience == [False, True, False, True, False, False]
 
 
-def test_rules_about_an_archive_are_looked_at_often_only_where_there_is_one(
+def test_archive_rules_are_evaluated_often_only_with_an_archive(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     looked: list[str] = []
@@ -137,7 +138,7 @@ def test_rules_about_an_archive_are_looked_at_often_only_where_there_is_one(
         assert looked.count("archive_gap") == 2
 
 
-def test_a_built_in_rule_that_was_altered_is_looked_at_as_often_as_any(
+def test_an_altered_built_in_rule_is_evaluated_at_the_normal_interval(
     database: Database, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     looked: list[str] = []
@@ -156,15 +157,15 @@ def test_a_built_in_rule_that_was_altered_is_looked_at_as_often_as_any(
     assert (looked.count("disk_full"), looked.count("archive_gap")) == (3, 1)
 
 
-def test_rules_are_looked_at_though_nobody_can_tell_which_are_moot(
-    session: Session, database: Database, told: queue.Queue[AlertEvent], tmp_path: Path
+def test_rules_are_evaluated_even_if_their_applicability_is_unknown(
+    session: Session, database: Database, notifications: queue.Queue[AlertEvent], tmp_path: Path
 ) -> None:
     database.gateway.alerts.inactive_rules = (tmp_path / "gone").read_text
     session.execute("CREATE ALERT a WHEN 1 > 0")
-    assert told.get(timeout=SOON_S).event == "fired"
+    assert notifications.get(timeout=SOON_S).event == "fired"
 
 
-def test_who_is_relieved_while_it_looks_tells_nothing(
+def test_an_evaluator_replaced_mid_evaluation_reports_nothing(
     database: Database, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     rules = AlertRules((AlertRule("a", "true"),), frozenset(BUILT_IN))
@@ -180,7 +181,7 @@ def test_who_is_relieved_while_it_looks_tells_nothing(
     assert watch.board.history() == []
 
 
-def test_each_node_tells_that_there_is_no_primary(
+def test_each_node_reports_that_there_is_no_primary(
     database: Database, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     rules = AlertRules((AlertRule("a", "true"),), frozenset(BUILT_IN) - {"no_primary"})
@@ -202,7 +203,7 @@ def test_each_node_tells_that_there_is_no_primary(
 
 
 @pytest.mark.slow
-def test_a_database_whose_rules_are_its_own_is_watched_from_the_start(
+def test_a_database_with_user_defined_rules_is_watched_on_open(
     tmp_path: Path,
 ) -> None:
     with Database.open(tmp_path) as database, database.session() as session:
@@ -214,9 +215,11 @@ def test_a_database_whose_rules_are_its_own_is_watched_from_the_start(
 
 
 @pytest.mark.slow
-def test_looking_is_no_statement_of_anybodys(session: Session, told: queue.Queue[AlertEvent]) -> None:
+def test_evaluations_do_not_count_as_user_statements(
+    session: Session, notifications: queue.Queue[AlertEvent]
+) -> None:
     session.execute("CREATE ALERT a WHEN 1 > 0")
-    assert told.get(timeout=SOON_S).event == "fired"
+    assert notifications.get(timeout=SOON_S).event == "fired"
     asked = "FROM duckraft.statements WHERE statement LIKE '%? > ?%' AND kind = 'query'"
     assert session.execute(asked).fetchall() == []
     firing = (
@@ -232,7 +235,7 @@ def test_a_closed_database_is_not_watched(database: Database) -> None:
 
 
 @pytest.mark.slow
-def test_closing_ends_a_look_that_takes_long(database: Database, session: Session) -> None:
+def test_closing_cancels_a_slow_evaluation(database: Database, session: Session) -> None:
     database.gateway.alerts.min_interval_s = 0.01
     endless = "(SELECT sum(a.range * b.range) FROM range(10000000) a, range(100000) b) > 5"
     session.execute(f"CREATE ALERT slow WHEN {endless}")

@@ -1,4 +1,4 @@
-"""A webhook that takes alerts, fails for a while, or hangs: a real server on a free port."""
+"""Alerts are sent to a real local webhook server that accepts them, fails temporarily, or hangs."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ FIRED = AlertEvent(
 )
 
 
-def test_the_message_is_that_of_alertmanager() -> None:
+def test_the_payload_has_the_alertmanager_format() -> None:
     over = AlertEvent(
         1_700_000_060.0, "Lag", Level.ERROR, AlertEventKind.RESOLVED, None, "behind: 7", 1_699_999_970.0
     )
@@ -59,7 +59,7 @@ def test_each_alert_is_a_group_of_its_cluster() -> None:
     assert message["commonAnnotations"]["summary"] == "behind: 7"
 
 
-def test_what_each_node_tells_is_an_alert_of_each() -> None:
+def test_per_node_alerts_have_separate_group_keys() -> None:
     first, second = (
         payload([replace(FIRED, name="no_primary")], Origin("pond", node)) for node in ("n1", "n2")
     )
@@ -67,7 +67,7 @@ def test_what_each_node_tells_is_an_alert_of_each() -> None:
     assert first["groupKey"] != second["groupKey"]
 
 
-def test_a_receiver_that_was_away_hears_of_each_alert_by_itself_and_how_it_is_now(
+def test_a_recovered_receiver_gets_the_latest_state_of_each_alert_separately(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(outbox, "INITIAL_BACKOFF_S", 0.1)
@@ -84,7 +84,7 @@ def test_a_receiver_that_was_away_hears_of_each_alert_by_itself_and_how_it_is_no
     assert found == {"other": ("firing", 1), "Lag": ("resolved", 1)}
 
 
-def test_what_is_not_taken_is_retried_and_recorded_once(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_failed_delivery_is_retried_and_recorded_once(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(outbox, "INITIAL_BACKOFF_S", 0.01)
     noted: queue.Queue[str] = queue.Queue()
     event = AlertEvent(time.time(), "lag", Level.ERROR, AlertEventKind.FIRED, None, "behind", 0.0)
@@ -102,7 +102,7 @@ def test_what_is_not_taken_is_retried_and_recorded_once(monkeypatch: pytest.Monk
     assert noted.empty()
 
 
-def test_a_webhook_that_hangs_holds_up_nobody(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_hanging_webhook_blocks_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(webhook, "_CLOSE_TIMEOUT_S", 0.0)
     with receiver([0]) as (url, _):
         sender = Webhook(lambda: url, lambda *_: None)
@@ -118,22 +118,22 @@ def test_a_webhook_that_hangs_holds_up_nobody(monkeypatch: pytest.MonkeyPatch) -
     ("answers", "failure"),
     [([404], "server returned 404 Not Found"), ([302], "server returned 302 Found"), ([204], "")],
 )
-def test_only_an_answer_that_says_so_means_that_it_was_taken(answers: list[int], failure: str) -> None:
+def test_only_a_success_response_counts_as_delivery(answers: list[int], failure: str) -> None:
     with receiver(answers) as (url, _):
         assert post(url, [FIRED]) == failure
 
 
-def test_nobody_at_the_address_is_a_failure() -> None:
+def test_a_refused_connection_is_a_failure() -> None:
     assert post("http://127.0.0.1:1/", [FIRED]) == "Connection refused"
 
 
-def test_a_user_in_the_address_logs_in() -> None:
+def test_credentials_in_the_url_are_used_to_authenticate() -> None:
     sent = _request("https://ada:s%3Acret@pond.example:8443/alerts?a=1", b"")
     assert sent.get_header("Authorization") == "Basic YWRhOnM6Y3JldA=="
     assert sent.full_url == "https://pond.example:8443/alerts?a=1"
 
 
-def test_a_test_says_what_the_webhook_has_answered(session: Session) -> None:
+def test_a_test_alert_reports_the_webhook_response(session: Session) -> None:
     with receiver([200, 200, 500]) as (url, received):
         session.execute(f"SET GLOBAL alert_webhook = '{url}'")
         told = [("log", "written"), ("callbacks", "0 called")]

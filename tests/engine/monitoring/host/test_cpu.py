@@ -1,4 +1,4 @@
-"""How much of the processors is idle, in a container and outside."""
+"""Idle CPU is measured inside and outside a container."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from duckraft.engine.monitoring.host import cgroups
 from duckraft.engine.monitoring.host.cpu import CpuHeadroom, usage
 
 
-def test_the_nearest_limit_counts_and_what_is_not_known_is_used():
+def test_the_tightest_limit_applies_and_unknown_usage_counts_as_busy():
     now_s, used = 0.0, {"machine": (100.0, 8), "pod": (5.0, 2)}
     room = CpuHeadroom(lambda: used, lambda: now_s)
     assert room.idle_share() == 0
@@ -59,14 +59,14 @@ def test_quotas_of_containers_are_found(tmp_path, monkeypatch, membership, files
 
 
 @pytest.mark.slow
-def test_what_this_process_works_is_used_of_the_machine():
+def test_process_cpu_time_counts_toward_machine_usage():
     before_s, ends_s = usage()["machine"][0], time.process_time() + 0.5
     while time.process_time() < ends_s:
         pass
     assert usage()["machine"][0] - before_s > 0.3
 
 
-def test_a_machine_that_hides_its_times_counts_as_used(monkeypatch):
+def test_a_machine_without_cpu_times_counts_as_busy(monkeypatch):
     def hidden(**_):
         raise PermissionError
 

@@ -1,4 +1,4 @@
-"""How much memory there is, in a container and outside."""
+"""The memory size is detected inside and outside a container."""
 
 from __future__ import annotations
 
@@ -59,6 +59,6 @@ def test_the_limit_of_the_container_counts(
     assert free_fraction() == pytest.approx(share)
 
 
-def test_a_system_that_does_not_say_is_no_trouble(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_missing_memory_information_is_tolerated(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(memory, "_PROC", tmp_path)
     assert free_fraction() is None

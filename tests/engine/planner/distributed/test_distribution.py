@@ -1,4 +1,4 @@
-"""The bytes that dashboard queries move between two groups: a small part of what they read."""
+"""Dashboard queries shuffle only a small fraction of the bytes that they read between two groups."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ def shop() -> Iterator[Both]:
         yield both
 
 
-def test_dashboard_queries_move_little_and_give_duckdbs_answers(shop: Both) -> None:
+def test_dashboard_queries_shuffle_little_and_match_duckdb(shop: Both) -> None:
     moved_kb = {}
     for name, query in SHOP.queries.items():
         answer = comparison.sharded_answer(Deployment(shop.session.execute), query)

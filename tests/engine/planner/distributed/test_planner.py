@@ -74,7 +74,7 @@ def test_reference_tables_and_colocated_tables_never_move(both: Both) -> None:
             ] == []
 
 
-def test_several_distinct_arguments_move_apart_if_their_combinations_are_many(both: Both) -> None:
+def test_distinct_arguments_with_many_combinations_are_shuffled_separately(both: Both) -> None:
     rows = {"a": 10**9, "r": 10, "c": 10}
     for source in ("a", "a JOIN r ON a.k = r.k", "a JOIN c ON a.k = c.k"):
         sql = f"SELECT a.x, count(DISTINCT a.s), count(DISTINCT a.d), sum(a.m) FROM {source} GROUP BY a.x"
@@ -86,7 +86,7 @@ def test_several_distinct_arguments_move_apart_if_their_combinations_are_many(bo
             assert any("VARCHAR" in one and "DATE" in one for one in types) is are_together, sql
 
 
-def test_a_condition_that_can_fail_filters_rows_before_they_move_and_still_fails(both: Both) -> None:
+def test_a_fallible_condition_filters_before_the_shuffle_and_still_fails(both: Both) -> None:
     joined = "SELECT count(*) FROM a JOIN c ON a.k = c.k WHERE a.s[2:]::INT = 1 AND c.s[2:]::INT = 1"
     assert ["TRY(" in move.source.sql(str) for move in check(both, joined).moves()] == [True]
     with pytest.raises(Error, match="Division by zero"):
@@ -119,7 +119,7 @@ def test_a_wide_pivot_is_answered_without_exporting_its_plan(both: Both) -> None
     assert "PIVOT has more than" in both.session.context.execution.plan.reason
 
 
-def test_a_cached_plan_follows_parameters_definitions_and_the_clock(writable: Both) -> None:
+def test_a_cached_plan_follows_parameters_ddl_and_the_clock(writable: Both) -> None:
     for least in (1, 5, None, 1):
         check(writable, "SELECT x, count(*) FROM a WHERE x > ? GROUP BY x", [least])
     for least in (10, 40):
@@ -153,7 +153,7 @@ def test_one_shuffle_serves_all_operators_that_share_a_key_with_many_values(both
             assert len(check(both, sql).moves()) == shuffles
 
 
-def test_rows_are_aggregated_before_they_move_unless_nearly_each_is_a_group(both: Both) -> None:
+def test_rows_are_aggregated_before_a_shuffle_unless_groups_are_nearly_unique(both: Both) -> None:
     sql = "SELECT s, d, count(*) FROM a GROUP BY s, d"
     for values, is_aggregated in ((10**5, True), (10**7, False)):
         with estimated({"a": 10**9}, {"s": 100, "d": values}):
@@ -183,7 +183,7 @@ def test_only_a_dimensions_unique_column_stands_for_its_key(
     assert ("GROUP BY" in move.source.sql(str)) == is_aggregated
 
 
-def test_facts_that_repeat_a_dimensions_key_are_aggregated_before_they_move(visits: Both) -> None:
+def test_facts_that_repeat_a_dimension_key_are_aggregated_before_the_shuffle(visits: Both) -> None:
     sql = "SELECT DISTINCT name, label FROM visits JOIN days ON day = did JOIN people ON who = pid"
     distinct = {"who": 10**7, "day": 1000, "did": 1000, "label": 1000, "pid": 10**8, "name": 10**7}
     with (
@@ -247,7 +247,7 @@ def test_a_large_subquery_is_joined_after_the_joins_that_leave_few_rows(
     ("condition", "is_buffered"),
     [("TRUE", True), ("a.name = b.name", False), ("a.name = label AND label = b.name", False)],
 )
-def test_moved_rows_get_statistics_if_a_join_is_many_to_many(
+def test_shuffled_rows_get_statistics_for_a_many_to_many_join(
     visits: Both, condition: str, is_buffered: bool
 ) -> None:
     sql = (

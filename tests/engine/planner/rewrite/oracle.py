@@ -1,4 +1,4 @@
-"""This module compares a query with its rewritten form in plain DuckDB, on tables with NULLs and duplicates."""
+"""A query is compared with its rewritten form in plain DuckDB, on tables with NULLs and duplicates."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module creates a small star schema in both a sharded database and plain DuckDB.
+"""A small star schema is created in both a sharded database and plain DuckDB.
 
 It has NULLs, and dimension keys that are missing or duplicated.
 """

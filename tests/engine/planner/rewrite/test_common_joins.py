@@ -1,4 +1,4 @@
-"""A join that stands in a statement twice is made once; the answer stays the same."""
+"""A join that occurs twice in a statement is computed once, with the same result."""
 
 from __future__ import annotations
 
@@ -86,16 +86,16 @@ LEFT_ALONE = {
 
 
 @pytest.mark.parametrize("sql", LEFT_ALONE.values(), ids=LEFT_ALONE)
-def test_nothing_is_shared_that_is_not_the_same(over: RewriteOracle, sql: str) -> None:
+def test_different_joins_are_not_shared(over: RewriteOracle, sql: str) -> None:
     found = over.rewritten(sql)
     assert found is None or " MATERIALIZED " not in found.analysis.text
 
 
-def test_large_joins_are_not_kept(over: RewriteOracle, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_large_joins_are_not_materialized(over: RewriteOracle, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(common_joins, "MAX_MATERIALIZED_ROWS", -1)
     assert over.rewritten(SHARED["in a union"]) is None
 
 
-def test_the_same_statement_is_always_written_the_same_way(over: RewriteOracle) -> None:
+def test_the_rewrite_is_deterministic(over: RewriteOracle) -> None:
     listed = '"people"."id" AS column_1, "sales"."weight" AS column_2 FROM'
     assert listed in over.text(SHARED["in HAVING"])

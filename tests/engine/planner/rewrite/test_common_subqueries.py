@@ -1,4 +1,4 @@
-"""A subquery that stands in a statement twice is run once; the answer stays the same."""
+"""A subquery that occurs twice in a statement runs once, with the same result."""
 
 from __future__ import annotations
 
@@ -44,5 +44,5 @@ def test_the_answer_is_the_same(star, sql):
 
 
 @pytest.mark.parametrize("sql", LEFT_ALONE.values(), ids=LEFT_ALONE)
-def test_what_would_mean_something_else_is_left_alone(star, sql):
+def test_unsafe_rewrites_are_skipped(star, sql):
     assert REASON not in star.reason(sql)

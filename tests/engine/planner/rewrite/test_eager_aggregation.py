@@ -194,11 +194,11 @@ UNTOUCHED = {
 
 
 @pytest.mark.parametrize("sql", UNTOUCHED.values(), ids=UNTOUCHED)
-def test_what_is_not_certain_or_does_not_pay_stays(over: RewriteOracle, sql: str) -> None:
+def test_unsafe_or_unprofitable_rewrites_are_skipped(over: RewriteOracle, sql: str) -> None:
     assert over.rewritten(sql) is None
 
 
-def test_the_plan_says_what_was_done(over: RewriteOracle) -> None:
+def test_the_plan_reports_the_rewrite(over: RewriteOracle) -> None:
     found = over.rewritten(MORE["a query inside"])
     assert found is not None
     assert found.reason == "rows are aggregated by the join key before they are joined"

@@ -1,4 +1,4 @@
-"""Names that are not where they seem to be: the answer is DuckDB's, whatever is rewritten or pushed."""
+"""Names with misleading scopes resolve as in DuckDB under any rewrite or pushdown."""
 
 from __future__ import annotations
 
@@ -43,6 +43,6 @@ def test_the_answer_is_the_same(star, sql, monkeypatch):
     star.assert_same(sql)
 
 
-def test_a_column_that_is_called_after_its_subquery_keeps_the_rules_away(star):
+def test_a_column_named_after_its_subquery_disables_rewrites(star):
     totals = "SELECT (SELECT count(*) FROM sales), (SELECT max(day) FROM sales)"
     assert "one pass" not in star.session.plan(f"SELECT to_json(t) FROM ({totals}) t").reason

@@ -66,5 +66,5 @@ LEFT_ALONE = {
 
 
 @pytest.mark.parametrize("sql", LEFT_ALONE.values(), ids=LEFT_ALONE)
-def test_nothing_is_added_where_it_would_not_pay(over: RewriteOracle, sql: str) -> None:
+def test_unprofitable_reductions_are_skipped(over: RewriteOracle, sql: str) -> None:
     assert over.rewritten(sql) is None

@@ -1,4 +1,4 @@
-"""Rewriting as a whole: when it is done, what guards it, and what it gives over shards."""
+"""These tests check when rewrite rules apply, their safety checks, and the resulting sharded plans."""
 
 from __future__ import annotations
 
@@ -50,7 +50,7 @@ def test_both_rules_are_applied_to_one_statement(over: RewriteOracle) -> None:
     assert over.assert_same(BOTH, found.analysis.text)
 
 
-def test_nothing_is_rewritten_if_sqlglot_does_not_write_what_it_read(
+def test_nothing_is_rewritten_if_sqlglot_does_not_round_trip(
     over: RewriteOracle, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(over.binder, "same_meaning", lambda one, other: False)
@@ -69,7 +69,7 @@ def test_nothing_is_rewritten_if_a_column_would_get_another_type(
     assert over.rewritten(BOTH) is None
 
 
-def test_parameters_whose_types_are_open_are_left_alone(over: RewriteOracle) -> None:
+def test_untyped_parameters_are_left_alone(over: RewriteOracle) -> None:
     text = "SELECT id FROM people WHERE id > $1 AND EXISTS (SELECT 1 FROM sales WHERE person = id)"
     analysis = analyse(text, over.catalog)
     assert analysis is not None
@@ -83,7 +83,7 @@ def test_a_macro_may_hide_anything(over: RewriteOracle) -> None:
     assert over.rewritten(sql) is None
 
 
-def test_a_semi_join_on_the_shard_key_goes_under_the_shards(session: Session) -> None:
+def test_a_semi_join_on_the_shard_key_is_pushed_down(session: Session) -> None:
     sql = (
         "SELECT city, count(*) AS n FROM people WHERE EXISTS (SELECT 1 FROM sales WHERE person = id AND price > 5)"
         " GROUP BY city ORDER BY city"
@@ -97,7 +97,7 @@ def test_a_semi_join_on_the_shard_key_goes_under_the_shards(session: Session) ->
     assert session.execute(sql).fetchall() == [("Bern", 25), ("Oslo", 25)]
 
 
-def test_what_is_aggregated_first_goes_under_the_shards(session: Session) -> None:
+def test_eager_aggregation_is_pushed_down(session: Session) -> None:
     sql = (
         "SELECT sales.sale, city, count(line) AS n FROM people, sales, lines"
         " WHERE id = person AND lines.sale = sales.sale GROUP BY sales.sale, city"
@@ -124,6 +124,6 @@ def test_a_statement_for_one_shard_is_not_touched(session: Session) -> None:
     assert session.plan(sql).tier is Tier.ROUTE
 
 
-def test_rows_that_an_anti_join_looks_for_do_not_choose_the_shards(session: Session) -> None:
+def test_the_inner_side_of_an_anti_join_does_not_prune_shards(session: Session) -> None:
     sql = "SELECT count(*) AS n FROM people WHERE NOT EXISTS (SELECT 1 FROM sales WHERE person = id AND person = 5)"
     assert session.execute(sql).fetchall() == [(99,)]

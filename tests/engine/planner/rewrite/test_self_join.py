@@ -53,7 +53,7 @@ def test_the_answer_is_the_same(star, sql):
 
 
 @pytest.mark.parametrize("sql", LEFT_ALONE.values(), ids=LEFT_ALONE)
-def test_what_would_mean_something_else_is_left_alone(star, sql):
+def test_unsafe_rewrites_are_skipped(star, sql):
     assert REASON not in star.reason(sql)
 
 

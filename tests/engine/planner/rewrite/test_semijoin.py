@@ -64,7 +64,7 @@ def test_exists_and_not_exists_answer_as_before(over: RewriteOracle, around: str
     assert rows
 
 
-def test_several_are_joined_one_after_the_other(over: RewriteOracle) -> None:
+def test_several_subqueries_are_joined_in_sequence(over: RewriteOracle) -> None:
     sql = (
         "SELECT p.name, count(*) AS n FROM cities c, people p WHERE c.city = p.city"
         " AND EXISTS (SELECT * FROM sales s WHERE s.person = p.id AND s.note <> p.name)"
@@ -76,14 +76,14 @@ def test_several_are_joined_one_after_the_other(over: RewriteOracle) -> None:
     assert over.assert_same(sql, text)
 
 
-def test_names_without_a_table_are_those_of_the_subquery_first(over: RewriteOracle) -> None:
+def test_unqualified_names_resolve_in_the_subquery_first(over: RewriteOracle) -> None:
     sql = "SELECT id FROM people WHERE EXISTS (SELECT 1 FROM sales WHERE person = id AND price > 1)"
     text = over.text(sql)
     assert "exists_1.person = id AND exists_1.price > 1" in text
     assert over.assert_same(sql, text)
 
 
-def test_the_plan_says_what_was_done(over: RewriteOracle) -> None:
+def test_the_plan_reports_the_rewrite(over: RewriteOracle) -> None:
     found = over.rewritten("SELECT id FROM people WHERE EXISTS (SELECT 1 FROM sales WHERE person = id)")
     assert found is not None
     assert found.reason == "EXISTS is rewritten as a semi or anti join"
@@ -173,11 +173,11 @@ UNTOUCHED = {
 
 
 @pytest.mark.parametrize("sql", UNTOUCHED.values(), ids=UNTOUCHED)
-def test_what_is_not_certain_stays(over: RewriteOracle, sql: str) -> None:
+def test_unsafe_rewrites_are_skipped(over: RewriteOracle, sql: str) -> None:
     assert over.rewritten(sql) is None
 
 
-def test_a_name_of_the_query_further_out_does_not_become_a_column_of_the_joined_table(
+def test_the_joined_table_does_not_capture_an_outer_reference(
     over: RewriteOracle,
 ) -> None:
     # `note` is a column of `lines`' outer query there, and would be one of `sales`, which only EXISTS reads here.

@@ -1,4 +1,4 @@
-"""What a star is, and that its size is counted and not guessed."""
+"""Star joins are recognized, and their size is counted instead of estimated."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ def size(star, source):
     return size_of(found, {first.ref: [first.key]}, context.binder, context.gateway.statistics)
 
 
-def test_only_the_days_count_that_the_facts_have(star):
+def test_only_dimension_rows_with_facts_are_counted(star):
     assert size(star, "sales JOIN days ON day = day_id WHERE day_id < 5") == Size(rows=1000, groups=5)
 
 
@@ -53,5 +53,5 @@ def test_a_condition_that_fails_ends_no_transaction(star):
         "days, items WHERE week = size",
     ],
 )
-def test_what_is_no_star(star, source):
+def test_other_joins_are_not_recognized_as_stars(star, source):
     assert found_in(star, source) is None

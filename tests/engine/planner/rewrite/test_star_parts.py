@@ -97,5 +97,5 @@ def test_the_answer_is_the_same(star, sql):
 
 
 @pytest.mark.parametrize("sql", LEFT_ALONE.values(), ids=LEFT_ALONE)
-def test_it_is_not_done_where_it_would_cost_or_tell(star, sql):
+def test_unsafe_or_unprofitable_rewrites_are_skipped(star, sql):
     assert EARLY not in star.reason(sql)

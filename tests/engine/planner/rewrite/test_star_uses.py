@@ -27,7 +27,7 @@ def uses(star, sql):
     return uses_of(analysis, select, star_of(analysis, select, context.gateway.statistics), context.binder)
 
 
-def test_the_columns_of_gates_are_needed_above_and_those_of_arguments_are_not(star):
+def test_filter_columns_are_needed_after_the_join_and_argument_columns_are_not(star):
     found = uses(star, f"SELECT shop, sum(paid) FILTER (size > 1) AS s {ITEMS} GROUP BY 1 ORDER BY s")
     assert [(column.name, ref.name) for column, ref in found.columns] == [
         ("shop", "sales"),
@@ -59,5 +59,5 @@ def test_the_columns_of_gates_are_needed_above_and_those_of_arguments_are_not(st
         f"SELECT kind, sum(paid) AS shop {ITEMS} GROUP BY kind, shop HAVING shop > 0",
     ],
 )
-def test_what_is_not_made_of_parts(star, sql):
+def test_non_decomposable_queries_are_declined(star, sql):
     assert uses(star, sql) is None

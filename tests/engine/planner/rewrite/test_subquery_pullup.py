@@ -28,7 +28,7 @@ def over() -> Iterator[RewriteOracle]:
         "SELECT id, count(*) AS name FROM (SELECT price AS id, name FROM people) GROUP BY id ORDER BY name, id",
     ],
 )
-def test_the_subquery_is_taken_away(over: RewriteOracle, sql: str) -> None:
+def test_the_subquery_is_pulled_up(over: RewriteOracle, sql: str) -> None:
     found = over.rewritten(sql, moves=True)
     assert found is not None
     assert "(SELECT" not in found.analysis.text
@@ -50,7 +50,7 @@ def test_the_subquery_is_taken_away(over: RewriteOracle, sql: str) -> None:
         "SELECT max(v) FROM (SELECT id AS v FROM people) AS d, cities",
     ],
 )
-def test_others_stay(over: RewriteOracle, sql: str) -> None:
+def test_other_subqueries_are_unchanged(over: RewriteOracle, sql: str) -> None:
     found = over.rewritten(sql, moves=True)
     assert found is None or "join-only" not in found.reason
     assert over.rewritten("SELECT max(v) FROM (SELECT id AS v FROM people)") is None

@@ -1,4 +1,4 @@
-"""DO runs definitions, and passes over what is there already."""
+"""A DO block runs DDL, and can skip objects that already exist."""
 
 from __future__ import annotations
 
@@ -20,14 +20,14 @@ _TYPE = "CREATE TYPE mood AS ENUM ('sad', 'it''s ok')"
         "DO 'BEGIN CREATE TYPE mood AS ENUM (''sad''); EXCEPTION WHEN duplicate_object THEN null; END'",
     ],
 )
-def test_what_is_there_already_is_passed_over(client: Client, sql: str) -> None:
+def test_existing_objects_are_skipped(client: Client, sql: str) -> None:
     assert client.tag(sql) == "DO"
     assert client.tag(sql) == "DO"
     assert client.value("SELECT 'sad'::mood") == "sad"
 
 
 @pytest.mark.slow
-def test_statements_that_only_postgresql_has_run_in_it(client: Client) -> None:
+def test_postgresql_only_statements_run_in_a_block(client: Client) -> None:
     client.run("DO $$ BEGIN CREATE TABLE a (id SERIAL, b JSONB); INSERT INTO a (b) VALUES ('1'); END $$")
     assert client.rows("SELECT id, b FROM a") == [(1, "1")]
 
@@ -48,7 +48,7 @@ def test_another_language_is_refused_by_its_name(client: Client) -> None:
     assert '"plperl"' in client.error("DO LANGUAGE plperl $$ BEGIN NULL; END $$").message
 
 
-def test_other_errors_are_told(client: Client) -> None:
+def test_other_errors_are_reported(client: Client) -> None:
     client.run(_TYPE)
     sql = f"DO $$ BEGIN {_TYPE}; EXCEPTION WHEN undefined_table THEN NULL; END $$"
     assert client.error(sql).sqlstate == "42710"
@@ -66,5 +66,5 @@ def test_other_errors_are_told(client: Client) -> None:
         ("BEGIN SELECT 1; EXCEPTION WHEN nosuch THEN NULL; END", "42601"),
     ],
 )
-def test_more_of_the_language_is_refused(client: Client, body: str, sqlstate: str) -> None:
+def test_other_plpgsql_features_are_rejected(client: Client, body: str, sqlstate: str) -> None:
     assert client.error(f"DO $$ {body} $$").sqlstate == sqlstate

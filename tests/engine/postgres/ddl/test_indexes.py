@@ -1,4 +1,4 @@
-"""PostgreSQL's forms of CREATE INDEX, and ALTER INDEX."""
+"""PostgreSQL's forms of CREATE INDEX and ALTER INDEX are supported."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ import pytest
 from tests.proxy.postgres.statements.client import Client
 
 
-def test_it_is_called_by_its_table_and_columns(client: Client) -> None:
+def test_an_index_is_named_after_its_table_and_columns(client: Client) -> None:
     client.run("CREATE TABLE a (id INT, n TEXT)")
     for sql in ("INDEX ON a (id, n)", "INDEX ON public.a (id, n)", "UNIQUE INDEX ON a (n) WHERE id > 0"):
         assert client.tag(f"CREATE {sql}") == "CREATE INDEX"
@@ -24,7 +24,7 @@ DEFINITIONS = (
 
 
 @pytest.mark.parametrize("keys", ["USING gin (d jsonb_path_ops)", "USING brin (id)", "((d ->> 'a'))"])
-def test_one_that_cannot_be_built_is_skipped_with_a_warning(client: Client, keys: str) -> None:
+def test_an_unsupported_index_is_skipped_with_a_warning(client: Client, keys: str) -> None:
     client.run("CREATE TABLE a (id INT, d JSONB)")
     assert client.tag(f"CREATE INDEX i ON a {keys}") == "CREATE INDEX"
     assert [notice.severity for notice in client.state.take_notices()] == ["WARNING"]

@@ -16,14 +16,14 @@ def test_cascade_drops_the_default(client: Client) -> None:
     assert client.rows("FROM a") == [(1, 1)]
 
 
-def test_one_that_is_only_owned_goes(client: Client) -> None:
+def test_an_owned_but_unused_sequence_can_be_dropped(client: Client) -> None:
     client.run("CREATE TABLE a (id SERIAL)")
     client.run("ALTER TABLE a ALTER id DROP DEFAULT")
     client.run("DROP SEQUENCE a_id_seq")
     assert client.value("SELECT count(*) FROM duckdb_sequences()") == 0
 
 
-def test_a_renamed_one_goes_on_and_stays_with_its_table(client: Client) -> None:
+def test_a_renamed_sequence_keeps_its_value_and_its_table(client: Client) -> None:
     client.run("CREATE TABLE a (id INT GENERATED ALWAYS AS IDENTITY (START WITH 10 INCREMENT BY 5))")
     client.run("INSERT INTO a DEFAULT VALUES")
     client.run("ALTER TABLE public.a_id_seq RENAME TO b")

@@ -20,7 +20,7 @@ def test_a_missing_type_is_text(client: Client) -> None:
     assert client.rows("FROM a") == [(1, "::1", ["10.0.0.0/8"], None, "<a/>")]
 
 
-def test_a_type_of_the_users_keeps_its_name(client: Client) -> None:
+def test_a_user_defined_type_keeps_its_name(client: Client) -> None:
     client.run("CREATE TYPE point AS STRUCT(x INT, y INT)")
     client.run("CREATE TABLE a (p point)")
     client.run("INSERT INTO a VALUES ('{x: 1, y: 2}'::point)")
@@ -39,7 +39,7 @@ def test_a_domain_is_its_base_type(client: Client) -> None:
     assert client.tag("DROP DOMAIN ips") == "DROP DOMAIN"
 
 
-def test_what_a_dump_writes_in_a_table_needs_no_dialect(client: Client) -> None:
+def test_table_ddl_from_a_dump_needs_no_dialect(client: Client) -> None:
     client.run("CREATE TABLE a (at date, s text CHECK (s = ANY (ARRAY['x'::text, 'y'::text])))")
     client.run("INSERT INTO a VALUES (NULL, 'x')")
     assert client.error("INSERT INTO a VALUES (NULL, 'z')").sqlstate == "23514"

@@ -1,4 +1,4 @@
-"""Columns are called as PostgreSQL calls them."""
+"""Result columns are named as in PostgreSQL."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What a statement gives in PostgreSQL's dialect, a real PostgreSQL gives too: the same rows, or the same SQLSTATE.
+"""In the PostgreSQL dialect, a statement gives the same rows or SQLSTATE as on a real PostgreSQL server.
 
 PostgreSQL's answers are recorded in `answers.test`, so that the quick tier needs no server. After a change of the
 cases, `pytest --rewrite` of this file records them again.
@@ -29,7 +29,7 @@ Client = psycopg.Connection[Any]
 
 @pytest.fixture
 def ours(database: Database) -> Iterator[Client]:
-    """A connection over PostgreSQL's protocol to a database that has the table."""
+    """Provide a wire protocol connection to a database with the test table."""
     with serving(database, PostgresConnection) as running:
         address = f"host=127.0.0.1 port={running.port} user=bob dbname=duckraft sslmode=disable"
         with psycopg.connect(address, autocommit=True, options="-c dialect=postgresql") as client:
@@ -37,7 +37,7 @@ def ours(database: Database) -> Iterator[Client]:
 
 
 def filled(client: Client) -> Client:
-    """The connection, once the table is there."""
+    """Create the test table, and return the connection."""
     client.execute("SET TimeZone = 'UTC'")
     for sql in TABLE:
         client.execute(sql)
@@ -49,7 +49,7 @@ def statements(about: str) -> list[str]:
 
 
 def answer(client: Client, sql: str) -> object:
-    """The rows of a statement, or the SQLSTATE of its error."""
+    """Return the rows of a statement, or the SQLSTATE of its error."""
     try:
         result = client.execute(sql)
     except psycopg.Error as error:
@@ -58,7 +58,7 @@ def answer(client: Client, sql: str) -> object:
 
 
 def recorded() -> dict[str, object]:
-    """As values, not as text: 3.5 and Decimal('3.50') are the same answer."""
+    """Return the recorded answers as values, so that 3.5 equals Decimal('3.50')."""
     names = {"Decimal": Decimal, "datetime": datetime}
     return {case.command: eval(case.output, names) for case in read_cases(ANSWERS)}
 

@@ -1,4 +1,4 @@
-"""A session's dialect: who sets it, and that a text is translated once."""
+"""These tests check how a session's dialect is set, and that SQL is translated only once."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ HALF = "SELECT 7/2"
 POSTGRESQL = "SET dialect = 'postgresql'"
 
 
-def test_a_session_speaks_duckdbs_sql_until_it_says_otherwise(session: Session) -> None:
+def test_the_default_dialect_is_duckdb(session: Session) -> None:
     assert rows(session, HALF) == [(3.5,)]
     session.execute(POSTGRESQL)
     assert rows(session, HALF) == [(3,)]
@@ -36,7 +36,7 @@ def test_a_session_speaks_duckdbs_sql_until_it_says_otherwise(session: Session) 
     assert error_of(session, "SET dialect = 'oracle'").sqlstate == "22023"
 
 
-def test_positions_are_those_in_the_users_text(session: Session) -> None:
+def test_error_positions_refer_to_the_original_sql(session: Session) -> None:
     session.execute(POSTGRESQL)
     text = "SELECT 8/2/2/1, nowhere FROM (VALUES (1)) AS t(x) ORDER BY x DESC, nothing"
     assert error_of(session, text).position == text.index("nowhere") + 1
@@ -45,7 +45,7 @@ def test_positions_are_those_in_the_users_text(session: Session) -> None:
     assert [made.user_position(place) for place in (1, 9, 10, 11, 12, 13)] == [1, 9, 9, 10, 11, 12]
 
 
-def test_what_is_made_in_a_dialect_keeps_its_meaning(session: Session) -> None:
+def test_objects_created_in_a_dialect_keep_their_meaning(session: Session) -> None:
     session.execute(POSTGRESQL)
     session.execute("CREATE VIEW v AS SELECT 7/2 AS x")
     session.execute("CREATE MACRO half(a) AS a/2")
@@ -57,7 +57,7 @@ def test_what_is_made_in_a_dialect_keeps_its_meaning(session: Session) -> None:
     assert rows(session, "EXECUTE p(7)") == [(3,)]
 
 
-def test_columns_are_called_as_in_postgresql(session: Session) -> None:
+def test_columns_are_named_as_in_postgresql(session: Session) -> None:
     session.execute(POSTGRESQL)
     source = "FROM (VALUES (1)) AS t(n)"
     for sql, names in (
@@ -94,7 +94,7 @@ def test_the_session_at_the_primary_gets_duckdbs_sql_and_translates_nothing() ->
 
 
 @pytest.mark.slow
-def test_a_user_a_connection_and_a_server_set_it(tmp_path: Path) -> None:
+def test_the_dialect_can_be_set_per_user_connection_and_server(tmp_path: Path) -> None:
     with Database.open(tmp_path / "db") as database, database.session() as session:
         session.execute("CREATE USER ada PASSWORD 'sesame'")
         session.execute("CREATE USER bob PASSWORD 'sesame'")
@@ -132,7 +132,7 @@ def test_a_user_a_connection_and_a_server_set_it(tmp_path: Path) -> None:
 
 @pytest.mark.slow
 @pytest.mark.internals
-def test_what_a_protocols_client_prepares_keeps_its_meaning(database: Database) -> None:
+def test_a_protocol_level_prepared_statement_keeps_its_meaning(database: Database) -> None:
     with serving(database, PostgresConnection) as running:
         address = f"host=127.0.0.1 port={running.port} user=bob dbname=duckraft sslmode=disable"
         with psycopg.connect(address, autocommit=True) as client:
@@ -168,7 +168,7 @@ def test_settings_of_a_role_are_checked(session: Session) -> None:
     assert rows(session, "SELECT settings FROM duckraft.users") == [([],)]
 
 
-def test_nothing_changes_where_both_mean_the_same() -> None:
+def test_sql_that_both_dialects_share_is_unchanged() -> None:
     assert in_duckdb("SELECT a FROM t WHERE id = 1 ORDER BY a", Dialect.POSTGRESQL) is None
     assert in_duckdb("SELECT 7/2", Dialect.DUCKDB) is None
 
@@ -188,7 +188,7 @@ def test_a_key_that_is_given_twice_is_refused_at_the_primary_too() -> None:
 
 @pytest.mark.slow
 @pytest.mark.internals
-def test_monitoring_tells_what_the_client_wrote(session: Session, database: Database) -> None:
+def test_monitoring_reports_what_the_client_wrote(session: Session, database: Database) -> None:
     session.execute(POSTGRESQL)
     session.execute("SELECT 7/2")
     assert session.statement == "SELECT 7/2"

@@ -1,4 +1,4 @@
-"""This module imports the database fixtures for the `pg_catalog` tests."""
+"""The `pg_catalog` tests share these imported database fixtures."""
 
 from tests.engine.postgres.pg_catalog.support import ask as ask
 from tests.engine.postgres.pg_catalog.support import empty as empty

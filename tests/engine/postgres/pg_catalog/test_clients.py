@@ -1,4 +1,4 @@
-"""What real clients ask of the catalog, as recorded from them, is answered."""
+"""Catalog queries recorded from real clients succeed."""
 
 from __future__ import annotations
 
@@ -20,14 +20,14 @@ _QUERIES = [
 
 @pytest.mark.quick_cases(22)
 @pytest.mark.parametrize("query", _QUERIES)
-def test_what_a_client_asks_is_answered(ask: Asking, query: dict[str, Any]) -> None:
+def test_recorded_client_queries_succeed(ask: Asking, query: dict[str, Any]) -> None:
     oid = str(ask("SELECT 'orders'::regclass::oid")[0][0])
     parameters = [_value(text, oid) for text in query["parameters"]]
     ask(query["sql"].replace("{oid}", oid), *parameters)
 
 
 def _value(text: str | None, oid: str) -> Any:
-    """A parameter as the protocol would give it: a number, a list or a text."""
+    """Return a parameter as the protocol would decode it: a number, a list or a string."""
     if text is None:
         return None
     text = text.replace("{oid}", oid)

@@ -1,4 +1,4 @@
-"""What `information_schema` and `pg_attribute` tell of columns: the types that they were declared with."""
+"""`information_schema` and `pg_attribute` report the declared types of columns."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ from tests.engine.postgres.pg_catalog.support import Asking
         ("VARCHAR(5)[]", "character varying(5)[]", ("ARRAY", None, None, None, None)),
     ],
 )
-def test_a_declared_type_is_told(
+def test_a_declared_type_is_reported(
     empty: Asking, written: str, shown: str, told: tuple[str | int | None, ...]
 ) -> None:
     empty.session.execute(f"CREATE TABLE t (a {written})")

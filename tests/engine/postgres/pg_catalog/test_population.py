@@ -1,4 +1,4 @@
-"""The catalog is filled while others change definitions."""
+"""The catalog is populated during concurrent DDL."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from tests.engine.postgres.pg_catalog.support import Asking
 
 
 @pytest.mark.slow
-def test_a_table_is_renamed_meanwhile(empty: Asking, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_table_is_renamed_concurrently(empty: Asking, monkeypatch: pytest.MonkeyPatch) -> None:
     empty("CREATE TABLE old AS SELECT 'text' AS a")
     statistics, renamed = empty.session.context.gateway.statistics, list[bool]()
     measure = statistics.bytes_of
@@ -38,7 +38,7 @@ def test_only_a_query_for_bytes_measures_each_table(empty, monkeypatch):
     assert 50_000 <= empty("SELECT pg_table_size('t')")[0][0] < 60_000
 
 
-def test_it_does_not_wait_for_the_system_tables(empty):
+def test_population_does_not_wait_for_the_system_tables(empty):
     empty("CREATE TABLE t (a INT)")
     with ThreadPoolExecutor() as pool, empty.session.context.gateway.system_lock:
         assert pool.submit(empty, "SELECT relnatts FROM pg_class WHERE relname = 't'").result(60) == [(1,)]

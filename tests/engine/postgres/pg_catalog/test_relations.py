@@ -1,4 +1,4 @@
-"""What the relations of PostgreSQL's catalog say is true of the database."""
+"""The `pg_catalog` relations describe the database accurately."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ def test_relations_are_listed_once_each_with_their_kinds(ask: Asking) -> None:
     ]
 
 
-def test_columns_have_their_types_and_what_holds_for_them(ask: Asking) -> None:
+def test_columns_have_their_types_and_attributes(ask: Asking) -> None:
     rows = ask(
         "SELECT attnum, attname, format_type(atttypid, atttypmod), attnotnull, pg_get_expr(adbin, adrelid)"
         " FROM pg_attribute LEFT JOIN pg_attrdef ON adrelid = attrelid AND adnum = attnum"
@@ -46,7 +46,7 @@ def test_columns_have_their_types_and_what_holds_for_them(ask: Asking) -> None:
     ]
 
 
-def test_a_generated_column_is_told_from_one_with_a_default(ask: Asking) -> None:
+def test_a_generated_column_is_distinguished_from_a_default(ask: Asking) -> None:
     rows = ask(
         "SELECT attname, attgenerated FROM pg_attribute WHERE attrelid = 'orders'::regclass AND atthasdef"
     )
@@ -102,7 +102,7 @@ def test_main_is_called_public_unless_there_is_a_schema_of_this_name(empty: Aski
     assert empty(question) == [("main", "main", ["main"], "main")]
 
 
-def test_comments_are_found_by_what_they_are_about(ask: Asking) -> None:
+def test_comments_are_found_by_their_object(ask: Asking) -> None:
     rows = ask(
         "SELECT obj_description('customers'::regclass, 'pg_class'), col_description('customers'::regclass, 2),"
         " obj_description('orders'::regclass)"
@@ -157,7 +157,7 @@ def test_rows_and_bytes_follow_the_table(empty: Asking) -> None:
 
 
 @pytest.mark.slow
-def test_a_definition_is_seen_by_the_next_question(empty: Asking) -> None:
+def test_ddl_is_visible_to_the_next_query(empty: Asking) -> None:
     question = "SELECT tablename FROM pg_tables WHERE schemaname = 'public'"
     assert empty(question) == []
     empty.session.execute("CREATE TABLE t (id INTEGER)")
@@ -169,7 +169,7 @@ def test_a_definition_is_seen_by_the_next_question(empty: Asking) -> None:
 
 
 @pytest.mark.slow
-def test_the_catalog_can_be_asked_within_a_transaction(empty: Asking) -> None:
+def test_the_catalog_can_be_queried_in_a_transaction(empty: Asking) -> None:
     empty.session.execute("CREATE TABLE t (id INTEGER)")
     empty.session.execute("BEGIN")
     empty.session.execute("INSERT INTO t VALUES (1)")
@@ -177,7 +177,7 @@ def test_the_catalog_can_be_asked_within_a_transaction(empty: Asking) -> None:
     empty.session.execute("COMMIT")
 
 
-def test_roles_own_and_were_granted(empty: Asking) -> None:
+def test_roles_show_ownership_and_grants(empty: Asking) -> None:
     for sql in (
         "CREATE TABLE t (id INTEGER)",
         "CREATE USER ann PASSWORD 'a secret of ann'",
@@ -190,7 +190,7 @@ def test_roles_own_and_were_granted(empty: Asking) -> None:
 
 
 @pytest.mark.slow
-def test_privileges_are_told_of_who_asks_and_of_others(empty: Asking) -> None:
+def test_privileges_are_reported_for_the_caller_and_other_roles(empty: Asking) -> None:
     for sql in (
         "CREATE TABLE t (id INTEGER)",
         "CREATE TABLE u (id INTEGER)",
@@ -213,7 +213,7 @@ def test_privileges_are_told_of_who_asks_and_of_others(empty: Asking) -> None:
         assert asking("SELECT has_column_privilege('t', 'id', 'UPDATE')") == [(False,)]
 
 
-def test_without_users_everybody_may_everything(ask: Asking) -> None:
+def test_without_users_all_privileges_are_granted(ask: Asking) -> None:
     assert ask("SELECT has_table_privilege('whoever', 'orders', 'DELETE')") == [(True,)]
 
 
@@ -224,7 +224,7 @@ def test_passwords_are_not_shown(empty: Asking) -> None:
     assert empty("SELECT DISTINCT passwd FROM pg_user") == [("********",)]
 
 
-def test_who_asks_is_the_current_user_and_in_the_activity(ask: Asking) -> None:
+def test_the_caller_is_the_current_user_and_appears_in_activity(ask: Asking) -> None:
     with ask.session.database.session(Client("bob", "postgres", "10.0.0.7:4242", "a test")) as session:
         asking = Asking(session)
         assert asking("SELECT current_user, session_user") == [("bob", "bob")]
@@ -234,7 +234,7 @@ def test_who_asks_is_the_current_user_and_in_the_activity(ask: Asking) -> None:
     assert rows == [("a test", "10.0.0.7", 4242, "active")]
 
 
-def test_letters_of_the_catalog_are_told_as_char(ask: Asking) -> None:
+def test_single_letter_columns_have_the_char_type(ask: Asking) -> None:
     [kind] = ask.types("SELECT relkind FROM pg_class")
     assert pg_type(kind).oid == CHAR
 
@@ -257,7 +257,7 @@ def test_every_built_in_type_has_the_name_it_is_found_by(ask: Asking) -> None:
         assert ask("SELECT to_regtype($1)", known.shown) == [(known.oid,)], known
 
 
-def test_the_information_schema_speaks_of_types_as_postgresql_does(ask: Asking) -> None:
+def test_information_schema_uses_postgresql_type_names(ask: Asking) -> None:
     rows = ask(
         "SELECT column_name, data_type, udt_name, is_nullable FROM information_schema.columns"
         " WHERE table_schema = 'public' AND table_name = 'orders' ORDER BY ordinal_position"
@@ -272,21 +272,21 @@ def test_the_information_schema_speaks_of_types_as_postgresql_does(ask: Asking) 
     ]
 
 
-def test_what_is_not_there_has_no_oid(ask: Asking) -> None:
+def test_a_missing_object_has_no_oid(ask: Asking) -> None:
     assert ask("SELECT to_regclass('nothing'), to_regtype('nothing')") == [(None, None)]
     with pytest.raises(Error, match='relation "nothing" does not exist'):
         ask("SELECT 'nothing'::regclass")
 
 
-def test_our_own_schemas_stay_hidden(ask: Asking) -> None:
+def test_internal_schemas_stay_hidden(ask: Asking) -> None:
     ask("SELECT 1 FROM pg_class")
     schemas = ask.session.execute("SELECT schema_name FROM duckdb_schemas()").fetchall()
     assert not [name for (name,) in schemas if name.startswith("duckraft")]
     assert translated(ask.session.context, "SELECT 1") == "SELECT 1"
 
 
-def test_what_depends_on_what_is_told(ask: Asking) -> None:
-    """Clients tell the indexes of keys from others by it, and find the tables that refer to one."""
+def test_dependencies_are_reported(ask: Asking) -> None:
+    """Clients use dependencies to recognize the indexes of keys, and to find referencing tables."""
     rows = ask(
         "SELECT c.conname, i.relname FROM pg_depend d JOIN pg_class i ON d.classid = i.tableoid AND d.objid = i.oid"
         " JOIN pg_constraint c ON d.refclassid = c.tableoid AND d.refobjid = c.oid"
@@ -301,7 +301,7 @@ def test_what_depends_on_what_is_told(ask: Asking) -> None:
 
 
 @pytest.mark.slow
-def test_what_numbers_a_column_is_found(empty: Asking) -> None:
+def test_the_sequence_of_a_serial_column_is_found(empty: Asking) -> None:
     empty('CREATE SEQUENCE "Tags_id_seq"')
     empty("""CREATE TABLE "Tags" (id INTEGER DEFAULT nextval('"Tags_id_seq"'), n INTEGER DEFAULT 1)""")
     rows = empty(

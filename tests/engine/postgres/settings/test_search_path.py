@@ -1,4 +1,4 @@
-"""PostgreSQL's search_path, as a driver meets it."""
+"""PostgreSQL's search_path is tested through a driver."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ Client = psycopg.Connection[Any]
 
 @pytest.fixture
 def server() -> Iterator[RunningServer]:
-    """Two tenants with a table t each, and one more in public."""
+    """Provide a server with a table t in each of two tenant schemas and in public."""
     with Database.open(shards=2, threads=2) as database, serving(database, PostgresConnection) as running:
         with database.session() as session:
             for schema in ("main", "a", "b"):
@@ -42,7 +42,7 @@ def value(client: Client, sql: Any, parameters: Any = None) -> Any:
 
 
 @pytest.mark.quick
-def test_a_prepared_statement_goes_by_the_path_of_its_moment(server: RunningServer) -> None:
+def test_a_prepared_statement_follows_the_current_search_path(server: RunningServer) -> None:
     with connect(server) as client:
         for path, owner in (
             ("public", "main"),
@@ -84,7 +84,7 @@ def test_public_is_searched_only_where_it_is_named(server: RunningServer) -> Non
         assert value(client, "SELECT owner FROM t") == "a"
 
 
-def test_a_path_ends_with_the_transaction_that_set_it_for_itself(server: RunningServer) -> None:
+def test_a_local_search_path_ends_with_its_transaction(server: RunningServer) -> None:
     with connect(server) as client:
         for setting, end in (("SET LOCAL", "COMMIT"), ("SET", "ROLLBACK")):
             client.execute(f"BEGIN; {setting} search_path = b")
@@ -102,7 +102,7 @@ def test_duckdbs_use_shows_in_the_setting(server: RunningServer) -> None:
 
 
 @pytest.mark.parametrize("dialect", ["duckdb", "postgresql"])
-def test_postgresqls_own_statements_and_its_catalog_go_by_the_path(
+def test_postgresql_statements_and_catalog_follow_the_search_path(
     server: RunningServer, dialect: str
 ) -> None:
     with connect(server, f"-c search_path=nosuch,b,public -c dialect={dialect}") as client:
@@ -121,7 +121,7 @@ def test_postgresqls_own_statements_and_its_catalog_go_by_the_path(
         )
 
 
-def test_an_error_is_where_the_client_wrote_it(server: RunningServer) -> None:
+def test_error_positions_refer_to_the_original_sql(server: RunningServer) -> None:
     sql = "SELECT 1 FROM t WHERE nosuch = 1"
     with (
         connect(server, "-c search_path=a") as client,

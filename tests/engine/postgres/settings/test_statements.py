@@ -1,4 +1,4 @@
-"""SET, SHOW, RESET, set_config and DISCARD of PostgreSQL's settings."""
+"""SET, SHOW, RESET, set_config and DISCARD work on PostgreSQL's settings."""
 
 from __future__ import annotations
 
@@ -35,12 +35,12 @@ pytestmark = pytest.mark.shared_database
         ("/* why not */ SET jit = 0", "jit", "off"),
     ],
 )
-def test_what_is_set_is_shown(client: Client, statement: str, name: str, value: str) -> None:
+def test_show_returns_the_set_value(client: Client, statement: str, name: str, value: str) -> None:
     client.run(statement)
     assert client.value(f"SHOW {name}") == value
 
 
-def test_a_time_zone_is_the_one_in_which_moments_are_told(client: Client) -> None:
+def test_timestamps_are_shown_in_the_session_time_zone(client: Client) -> None:
     moment = "SELECT CAST(CAST('2024-01-01 00:00:00+00' AS TIMESTAMPTZ) AS VARCHAR)"
     client.run("SET TIME ZONE 'Asia/Tokyo'")
     assert client.told == [("TimeZone", "Asia/Tokyo")]
@@ -50,7 +50,7 @@ def test_a_time_zone_is_the_one_in_which_moments_are_told(client: Client) -> Non
     assert client.value(moment) == "2023-12-31 22:00:00-02"
 
 
-def test_a_client_is_told_of_the_settings_that_it_must_know(client: Client) -> None:
+def test_a_client_is_notified_of_reported_settings(client: Client) -> None:
     client.run("SET application_name = 'one'")
     assert client.told == [("application_name", "one")]
     client.run("SET application_name = 'one'")
@@ -59,7 +59,7 @@ def test_a_client_is_told_of_the_settings_that_it_must_know(client: Client) -> N
     assert client.told == []
 
 
-def test_what_a_client_says_when_it_connects_holds_and_is_what_reset_goes_back_to(database: Database) -> None:
+def test_startup_parameters_apply_and_are_the_reset_values(database: Database) -> None:
     start = {"TimeZone": "Europe/Rome", "application_name": "app", "statement_timeout": "5000"}
     with database.session() as session:
         client = Client(ClientState(database, lambda: session, start))
@@ -72,7 +72,7 @@ def test_what_a_client_says_when_it_connects_holds_and_is_what_reset_goes_back_t
         assert client.value("SHOW application_name") == "app"
 
 
-def test_what_cannot_be_set_when_connecting_is_an_error(database: Database) -> None:
+def test_an_invalid_startup_parameter_is_an_error(database: Database) -> None:
     with pytest.raises(ProgrammingError) as caught:
         ClientState(database, database.session, {"TimeZone": "Nowhere"})
     assert caught.value.sqlstate == "22023"
@@ -93,7 +93,7 @@ def test_rollback_undoes_what_the_transaction_has_set(client: Client) -> None:
     assert client.state.session.context.settings.statement_timeout_s == 60
 
 
-def test_what_is_set_locally_ends_with_the_transaction(client: Client) -> None:
+def test_set_local_ends_with_the_transaction(client: Client) -> None:
     client.run("BEGIN")
     client.run("SET application_name = 'stays'")
     client.run("SET LOCAL application_name = 'goes'")
@@ -165,11 +165,11 @@ def test_a_setting_fails_in_a_transaction_that_has_failed(client: Client) -> Non
         ("SELECT set_config('session_authorization', 'somebody', false)", "0A000"),
     ],
 )
-def test_what_cannot_be_is_refused(client: Client, statement: str, sqlstate: str) -> None:
+def test_invalid_settings_are_rejected(client: Client, statement: str, sqlstate: str) -> None:
     assert client.error(statement).sqlstate == sqlstate
 
 
-def test_set_config_takes_parameters_and_may_stand_beside_current_setting(client: Client) -> None:
+def test_set_config_takes_parameters_and_combines_with_current_setting(client: Client) -> None:
     assert client.value("SELECT pg_catalog.set_config('TimeZone', $1, false)", ["UTC"]) == "UTC"
     sql = "SELECT current_setting('jit') AS cur, set_config('jit', 'off', false) AS new"
     result = client.run(sql)
@@ -181,7 +181,7 @@ def test_set_config_takes_parameters_and_may_stand_beside_current_setting(client
     assert client.value("SHOW application_name") == ""
 
 
-def test_what_the_transaction_is_can_be_asked(client: Client) -> None:
+def test_transaction_characteristics_can_be_shown(client: Client) -> None:
     assert client.value("show transaction isolation level") == "read committed"
     client.run("BEGIN ISOLATION LEVEL SERIALIZABLE READ ONLY")
     result = client.run("SHOW TRANSACTION ISOLATION LEVEL")
@@ -197,7 +197,7 @@ def test_what_the_transaction_is_can_be_asked(client: Client) -> None:
     assert client.value("SHOW transaction_isolation") == "repeatable read"
 
 
-def test_current_setting_tells_what_show_does(client: Client) -> None:
+def test_current_setting_agrees_with_show(client: Client) -> None:
     client.run("SET application_name = 'app'")
     sql = "SELECT current_setting('application_name'), current_setting($1, true) AS none"
     assert client.rows(sql, ["my.own"]) == [("app", None)]
@@ -214,14 +214,14 @@ def test_show_all_lists_every_setting(client: Client) -> None:
 
 
 @pytest.mark.internals
-def test_settings_of_duckdb_stay_its_own(client: Client) -> None:
+def test_duckdb_settings_are_passed_through(client: Client) -> None:
     client.run("SET threads TO 3")
     assert client.value("SELECT current_setting('threads')") == 3
     client.run("RESET threads")
 
 
 @pytest.mark.internals
-def test_what_resets_no_setting_of_a_session_is_the_engines(client: Client) -> None:
+def test_other_reset_statements_go_to_the_engine(client: Client) -> None:
     for statement in (
         "RESET ALERT lock_wait",
         "RESET GLOBAL alert_webhook",
@@ -250,12 +250,12 @@ def test_discard_all_leaves_a_session_as_new(client: Client) -> None:
     assert client.error("DISCARD ALL").sqlstate == "25001"
 
 
-def test_what_pooling_clients_send_between_two_users_runs(client: Client) -> None:
+def test_connection_pool_reset_queries_succeed(client: Client) -> None:
     for statement in ("SELECT pg_advisory_unlock_all()", "CLOSE ALL", "UNLISTEN *", "RESET ALL"):
         client.run(statement).fetchall()
 
 
-def test_deallocate_forgets_what_was_prepared_by_the_protocol_and_by_prepare(client: Client) -> None:
+def test_deallocate_removes_protocol_and_sql_prepared_statements(client: Client) -> None:
     client.state.statements.update(a=object(), B=object())
     assert client.tag("DEALLOCATE A") == "DEALLOCATE"
     assert client.tag('DEALLOCATE "B"') == "DEALLOCATE"
@@ -285,11 +285,11 @@ def test_deallocate_forgets_what_was_prepared_by_the_protocol_and_by_prepare(cli
         ("SET CONSTRAINTS ALL DEFERRED", "SET CONSTRAINTS"),
     ],
 )
-def test_tags_are_those_of_postgresql(client: Client, statement: str, tag: str) -> None:
+def test_tags_match_postgresql(client: Client, statement: str, tag: str) -> None:
     assert client.tag(statement) == tag
 
 
-def test_the_tags_of_changes_have_their_counts(client: Client) -> None:
+def test_dml_command_tags_have_row_counts(client: Client) -> None:
     client.run("CREATE TABLE t (a INTEGER)")
     assert client.tag("INSERT INTO t VALUES (1), (2), (3)") == "INSERT 0 3"
     assert client.tag("UPDATE t SET a = 4 WHERE a < 3") == "UPDATE 2"

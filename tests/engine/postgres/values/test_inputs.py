@@ -77,7 +77,9 @@ def test_a_text_has_the_value_that_postgresql_reads(plain_cursor, kind: str, tex
 
 
 @pytest.mark.parametrize(("kind", "text", "sqlstate"), INVALID)
-def test_what_only_duckdb_accepts_is_refused(plain_cursor, kind: str, text: str, sqlstate: str) -> None:
+def test_input_that_only_duckdb_accepts_is_rejected(
+    plain_cursor, kind: str, text: str, sqlstate: str
+) -> None:
     for count in (1, 200):
         with pytest.raises(DataError) as caught:
             normalized_column(pa.array([text] * count), kind, InputOptions(is_strict=lambda: True))

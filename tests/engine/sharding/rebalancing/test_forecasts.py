@@ -1,4 +1,4 @@
-"""What is foretold from trends."""
+"""Forecasts are derived from trends."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from duckraft.engine.sharding.rebalancing.state import Node, Shard
 from tests.engine.sharding.rebalancing.states import GB, state, table
 
 
-def test_disks_sizes_and_loads_are_foretold_the_most_urgent_first() -> None:
+def test_disk_size_and_load_forecasts_are_ordered_by_urgency() -> None:
     node = Node("n1", free_bytes=30 * GB, free_trend=-10 * GB / DAY_S)
     shard = Shard(0, bytes=5 * GB, reads=40, bytes_trend=GB / DAY_S, load_trend=10 / HOUR_S)
     found = forecasts(state([node], (), table(shard)))
@@ -25,7 +25,7 @@ def test_disks_sizes_and_loads_are_foretold_the_most_urgent_first() -> None:
     assert not any(one.is_automatic for one in found)
 
 
-def test_what_is_far_off_falls_or_has_happened_is_not_foretold() -> None:
+def test_distant_falling_or_already_exceeded_trends_give_no_forecast() -> None:
     members = [Node("n1", free_bytes=GB, free_trend=5), Node("n2", free_bytes=GB), Node("n3", free_trend=-5)]
     shards = (
         Shard(0, bytes_trend=GB / DAY_S),

@@ -1,4 +1,4 @@
-"""Which nodes should keep which group."""
+"""The replica rules choose the nodes of each replication group."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from duckraft.engine.sharding.rebalancing.state import Shard
 from tests.engine.sharding.rebalancing.states import GB, group, nodes, state, table
 
 
-def test_a_drained_node_is_replaced_by_the_one_with_the_least_to_do() -> None:
+def test_a_drained_node_is_replaced_by_the_least_loaded_one() -> None:
     members = [replace(node, reads=0 if node.name == "n5" else 50) for node in nodes(6, drained="2")]
     (advice,) = advise_leaving_nodes(state(members, [group("g1", "123"), group("g2", "456")]), ())
     assert advice.statement == "ALTER REPLICATION GROUP g1 ON NODES (n1, n3, n5)"
@@ -34,13 +34,13 @@ def test_nodes_that_are_down_or_full_take_nothing() -> None:
     assert advice.what.startswith("add a node")
 
 
-def test_a_removed_node_is_replaced_first_and_a_drained_one_stays_until_another_can_take_over() -> None:
+def test_removed_nodes_are_replaced_first_and_drained_ones_await_a_replacement() -> None:
     (advice,) = advise_leaving_nodes(state(nodes(3, drained="2"), [group("g1", "129")]), ())
     assert advice.move.after == ("n1", "n3", "n2")
     assert advice.why == "n9 was removed, n2 is drained"
 
 
-def test_a_group_without_a_primary_is_not_moved_by_itself() -> None:
+def test_a_group_without_a_primary_is_not_moved_automatically() -> None:
     lost = replace(group("g1", "123"), primary=None)
     (advice,) = advise_leaving_nodes(state(nodes(4, drained="3"), [lost]), ())
     assert advice.statement
@@ -55,7 +55,7 @@ def test_a_replica_goes_to_a_zone_that_has_none_and_the_primary_stays() -> None:
     assert list(advise_zone_diversity(state(nodes(4, zones="aab"), [group("g1", "123")]))) == []
 
 
-def test_nodes_that_somebody_has_named_are_only_advised_to_change() -> None:
+def test_manually_placed_groups_get_only_non_automatic_advice() -> None:
     named = [group("east", "12", is_formed=False), group("west", "12", is_formed=False)]
     found = state(nodes(3, zones="aab"), named)
     advised = [*advise_zone_diversity(found), *advise_replica_balance(found)]
@@ -63,18 +63,18 @@ def test_nodes_that_somebody_has_named_are_only_advised_to_change() -> None:
     assert advised[0].statement == 'ALTER REPLICATION GROUP "east" ON NODES (n1, n3)'
 
 
-def test_a_node_without_a_group_takes_one_from_a_node_with_several_that_is_not_its_primary() -> None:
+def test_an_empty_node_takes_a_non_primary_replica_from_a_node_with_several() -> None:
     (advice,) = advise_replica_balance(state(nodes(5), [group("g1", "123"), group("g2", "324")]))
     assert advice.move.after == ("n1", "n3", "n5")
     assert advice.why == "n2 hosts 2 groups, n5 hosts none"
 
 
-def test_evenness_costs_no_zone() -> None:
+def test_balancing_does_not_reduce_zone_diversity() -> None:
     found = state(nodes(4, zones="abbb"), [group("g1", "12"), group("g2", "13")])
     assert [one.statement for one in advise_replica_balance(found)] == [""]
 
 
-def test_too_few_free_nodes_are_told_how_many_form_a_group() -> None:
+def test_advice_for_too_few_free_nodes_states_the_group_size() -> None:
     groups = [group("g1", "123")]
     (advice,) = advise_replica_balance(state(nodes(4), groups))
     assert (advice.about, advice.what) == ("node n4", "add 2 nodes: a new group needs 3 unused nodes")

@@ -1,4 +1,4 @@
-"""All rules together: a model of a cluster follows their advice, and must come to rest in a good state."""
+"""A cluster model that follows the advice of all rules must converge to a good state."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ KEYS = 120
 
 
 class Model:
-    """Nodes, groups, and a table of ranges. places: of each key, its range and the group of that."""
+    """The model has nodes, groups and a range-sharded table. `places` maps each key to its range and group."""
 
     def __init__(self, members: list[Node], groups: list[Group]) -> None:
         self.nodes, self.groups = members, groups
@@ -32,7 +32,7 @@ class Model:
         return state(self.nodes, self.groups, Table("t", "range", tuple(map(self._shard, range(99), names))))
 
     def settle(self) -> list[str]:
-        """Follow all advice; the statements."""
+        """Follow all advice, and return the statements."""
         followed: list[str] = []
         while advice := next((one for one in advise(self.state()) if one.is_automatic), None):
             followed.append(advice.statement)
@@ -109,7 +109,7 @@ def test_a_node_is_freed_only_if_another_can_take_over() -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("first", range(0, 90, 30))
-def test_whatever_happens_the_advice_comes_to_an_end_and_noise_does_not_wake_it(first: int) -> None:
+def test_advice_always_converges_and_is_stable_under_noise(first: int) -> None:
     for seed in range(first, first + 30):
         chance = random.Random(seed)
         zones = "".join(chance.choices(chance.choice(["a", "ab", "abc"]), k=9))

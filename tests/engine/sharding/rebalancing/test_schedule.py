@@ -1,4 +1,4 @@
-"""When advice is followed."""
+"""The scheduler decides when advice is applied."""
 
 from __future__ import annotations
 
@@ -18,18 +18,18 @@ def test_a_load_must_last_for_two_intervals_without_a_break() -> None:
     assert [patience.choose(one, 10 * at, 10) for at, one in enumerate(looks)] == [None] * 5 + [BUSY]
 
 
-def test_what_is_not_due_holds_up_nothing_else() -> None:
+def test_advice_that_is_not_due_blocks_no_other_advice() -> None:
     assert AdviceScheduler().choose([replace(SHARE, is_automatic=False), BUSY, LARGE], 0, 10) is LARGE
 
 
-def test_a_table_rests_after_a_move_but_for_groups_that_come_or_go() -> None:
+def test_a_moved_table_has_a_cooldown_unless_groups_are_added_or_removed() -> None:
     patience = AdviceScheduler()
     patience.followed(BUSY, 0)
     assert patience.choose([LARGE, SHARE], 49, 10) is SHARE
     assert patience.choose([LARGE, SHARE], 50, 10) is LARGE
 
 
-def test_what_does_not_help_is_tried_ever_more_seldom() -> None:
+def test_ineffective_advice_is_retried_with_backoff() -> None:
     patience, tried = AdviceScheduler(), []
     for now_s in range(70):
         if patience.choose([SHARE], now_s, 10):

@@ -1,4 +1,4 @@
-"""Shards that are too busy or too large."""
+"""The shard rules handle hot and oversized shards."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ def test_a_hot_range_is_halved_and_one_half_goes_to_an_idle_group() -> None:
     assert advice.why == "200 statements/s, 25% of them writes; the limit is 100"
 
 
-def test_a_group_that_has_work_gets_only_what_makes_both_even() -> None:
+def test_a_busy_group_gets_only_enough_load_to_balance_both() -> None:
     other = table(Shard(0, "g2", reads=80), name="other")
     assert only(two_groups(table(HOT), other)).statement == "SPLIT SHARD 0 OF t AT (70) TO GROUP g2"
 

@@ -1,4 +1,4 @@
-"""Which groups should have rows."""
+"""The share rules choose which replication groups store rows."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ def due(advised) -> list[str]:
     return [one.statement for one in advised if one.is_automatic]
 
 
-def test_a_new_group_gets_a_share_of_what_is_not_pinned() -> None:
+def test_a_new_group_gets_a_share_of_unpinned_tables() -> None:
     tables = (
         distributed_table("g1"),
         distributed_table("g1", name="pinned", is_pinned=True),
@@ -28,7 +28,7 @@ def test_a_new_group_gets_a_share_of_what_is_not_pinned() -> None:
     assert due(advise_table_expansion(two_groups(*tables))) == ["REBALANCE t"]
 
 
-def test_a_table_of_all_nodes_goes_to_groups_where_the_cluster_has_a_number_of_replicas() -> None:
+def test_a_fully_replicated_table_is_distributed_if_a_replica_count_is_set() -> None:
     found = two_groups(table(Shard(0), kind="hash"))
     assert due(advise_table_expansion(found)) == ["REBALANCE t"]
     assert list(advise_table_expansion(replace(found, limits=replace(found.limits, replicas=None)))) == []
@@ -40,7 +40,7 @@ def test_a_single_range_has_nothing_to_share_while_it_is_small() -> None:
     assert due(advise_table_expansion(two_groups(table(Shard(0, "g1", 100, parts=2))))) == ["REBALANCE t"]
 
 
-def test_shares_wait_for_tasks_and_for_groups_that_are_not_whole() -> None:
+def test_shares_wait_for_tasks_and_incomplete_groups() -> None:
     (advice,) = advise_table_expansion(two_groups(distributed_table("g1", is_changing=True)))
     assert not advice.is_automatic
     starting = replace(group("g2", "456"), present=("n4",))
@@ -60,7 +60,7 @@ def test_of_two_groups_on_the_same_nodes_one_is_emptied_and_dropped() -> None:
     assert due(advise_spare_groups(state(nodes(3), TWINS, distributed_table("g1", is_changing=True)))) == []
 
 
-def test_a_group_stays_that_was_named_or_has_a_pinned_table() -> None:
+def test_a_user_named_group_or_one_with_a_pinned_table_is_kept() -> None:
     assert list(spare_groups(state(nodes(3), TWINS, distributed_table("g2", is_pinned=True)))) == ["g1"]
     assert spare_groups(state(nodes(3), TWINS, distributed_table("g1", "g2", is_pinned=True))) == {}
     assert spare_groups(state(nodes(3), [replace(one, is_formed=False) for one in TWINS])) == {}

@@ -1,4 +1,4 @@
-"""What counts as a trend."""
+"""Trends are detected in the history of a metric."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ import pytest
 from duckraft.engine.sharding.rebalancing.trends import History, trend
 
 
-def test_a_line_is_a_trend_after_ten_minutes() -> None:
+def test_linear_growth_is_a_trend_after_ten_minutes() -> None:
     history = History()
     for at_s in range(0, 601, 30):
         assert history.trends() == {}
@@ -15,19 +15,19 @@ def test_a_line_is_a_trend_after_ten_minutes() -> None:
     assert history.trends() == {"rising": pytest.approx(2), "flat": 0}
 
 
-def test_a_step_and_an_up_and_down_are_none() -> None:
+def test_steps_and_oscillations_are_not_trends() -> None:
     assert trend([(at * 100, at >= 10) for at in range(20)]) is None
     assert trend([(at * 100, at % 2) for at in range(20)]) is None
 
 
-def test_only_the_last_day_counts_and_all_of_it() -> None:
+def test_a_trend_covers_exactly_the_last_day() -> None:
     history = History()
     for at_s in range(0, 3 * 86_400, 300):
         history.note(at_s, {"turned": -abs(at_s - 86_400), "spike": at_s + (at_s % 7200) * 2})
     assert history.trends() == {"turned": pytest.approx(-1), "spike": pytest.approx(1, abs=0.2)}
 
 
-def test_a_figure_outlives_a_gap_but_not_its_end() -> None:
+def test_history_survives_a_gap_but_not_removal_of_the_metric() -> None:
     history = History()
     for at_s in range(0, 1000, 100):
         history.note(at_s, {"a": at_s, "b": at_s})

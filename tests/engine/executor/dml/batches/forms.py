@@ -1,4 +1,4 @@
-"""This module has the forms of a write that names its rows by value, and the kinds of table that take them."""
+"""The batch tests combine these forms of a write that names its rows by value with these kinds of table."""
 
 from __future__ import annotations
 

@@ -32,7 +32,7 @@ def oracle():
 
 @pytest.fixture
 def own():
-    """This is a session of an embedded database whose background jobs are stopped."""
+    """Provide a session of an embedded database whose background jobs are stopped."""
     with Database.open(shards=SHARDS, threads=1) as database, database.session() as session:
         database.gateway.compactor.close()
         yield session
@@ -84,7 +84,7 @@ def test_every_form_has_the_effect_that_it_has_in_duckdb(session, oracle, kind, 
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_no_form_falls_off_the_path(own, kind, monkeypatch):
+def test_every_form_stays_on_the_batch_path(own, kind, monkeypatch):
     """A statement needs a query for its source, one for its clauses of each sort, and one per shard and key."""
     KINDS[kind].create(own)
     own.database.gateway.services.close_tasks()  # A view's job would flush, after which key maps are extended.
@@ -159,7 +159,7 @@ def test_a_savepoint_undoes_only_later_batches(session):
 
 
 @pytest.mark.sql
-def test_several_arrays_are_unnested_side_by_side_in_a_change(session):
+def test_several_arrays_are_unnested_side_by_side_in_a_write(session):
     KINDS["plain"].create(session)
     write(session, "values", range(10))
     source = "unnest($1::int[], $2::bigint[]) AS s (tenant, id) WHERE t.tenant = s.tenant AND t.id = s.id"

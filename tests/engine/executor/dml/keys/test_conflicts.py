@@ -1,4 +1,4 @@
-"""ON CONFLICT about keys that no shard has."""
+"""ON CONFLICT works on keys that no single shard enforces."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ pytestmark = pytest.mark.sql
 
 
 def fill(session: Session) -> None:
-    """No shard has any key of it."""
+    """Create a table whose keys no single shard enforces."""
     session.execute("CREATE TABLE t (a INT UNIQUE, b VARCHAR UNIQUE, n BIGINT)")
     session.execute("INSERT INTO t VALUES (1, 'x', 0)")
 
@@ -23,7 +23,7 @@ def database(database_with) -> Database:
     return database_with(fill)
 
 
-def test_a_row_that_is_left_out_keeps_no_other_away(session: Session) -> None:
+def test_a_skipped_row_does_not_conflict_with_later_rows(session: Session) -> None:
     listed = "(1, 'y', 1), (2, 'y', 2), (2, 'z', 3), (3, 'z', 4), (NULL, NULL, 5), (NULL, NULL, 6)"
     assert rows(session, f"INSERT OR IGNORE INTO t VALUES {listed} RETURNING n") == [(2,), (4,), (5,), (6,)]
 
@@ -39,7 +39,7 @@ def test_only_the_key_that_is_named_is_resolved(session: Session) -> None:
 
 
 @pytest.mark.internals
-def test_any_user_names_constraints_and_expressions(database: Database, session: Session) -> None:
+def test_any_user_can_target_constraints_and_expressions(database: Database, session: Session) -> None:
     session.execute("CREATE TABLE own (id INT PRIMARY KEY)")
     session.execute("CREATE UNIQUE INDEX folded ON t (lower(b))")
     session.execute("CREATE USER bob")
@@ -60,7 +60,7 @@ def test_any_user_names_constraints_and_expressions(database: Database, session:
 
 @pytest.mark.internals
 @pytest.mark.parametrize("prefix", ["", "WITH unused AS (SELECT 1) "])
-def test_it_can_be_described_and_prepared(session: Session, prefix: str) -> None:
+def test_an_upsert_can_be_described_and_prepared(session: Session, prefix: str) -> None:
     sql = f"{prefix}INSERT INTO t (a, b) VALUES ($1, $2) ON CONFLICT (b) DO UPDATE SET n = n + $3 WHERE excluded.a > $4"
     described = session.describe(f"{sql} RETURNING n")
     assert described.parameters == ("INTEGER", "VARCHAR", "BIGINT", "INTEGER")

@@ -1,6 +1,6 @@
-"""Random changes of tables that keys link, each with a strategy of its own, do what they do in SQLite.
+"""Random DML on tables with foreign keys and different sharding strategies matches SQLite.
 
-DuckDB cannot be the judge: it has neither actions nor deferred keys nor partial indexes.
+DuckDB cannot be the oracle: it lacks referential actions, deferred keys and partial indexes.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ _IDS = 12
 
 
 def definitions(chance: random.Random) -> Iterator[tuple[str, str]]:
-    """Statements, each with the clause that SQLite does not get. b refers to a; c to b, and to itself."""
+    """Return the DDL, each statement with its duckraft-only clause. b references a; c references b and itself."""
 
     def to(parent: str) -> str:
         timing = chance.choice(["", " DEFERRABLE INITIALLY DEFERRED"])
@@ -81,8 +81,8 @@ def change(chance: random.Random) -> str:
     )
 
 
-def is_taken(session: Session, judge: sqlite3.Connection, sql: str) -> bool:
-    """Run a statement in both; whether they take it."""
+def is_accepted(session: Session, judge: sqlite3.Connection, sql: str) -> bool:
+    """Run a statement in both databases, and return whether they accept it."""
     try:
         judge.execute(sql)
     except sqlite3.IntegrityError:
@@ -107,12 +107,12 @@ def play(session: Session, seed: int, steps: int) -> None:
             session.execute(f"{sql} {clause}")
         for table in _TABLES:
             listed = ", ".join(f"({i}, {i}, {i % 2}, {i // 2}, {i // 3})" for i in range(8))
-            assert is_taken(session, judge, f"INSERT INTO {table} VALUES {listed}")
+            assert is_accepted(session, judge, f"INSERT INTO {table} VALUES {listed}")
         for _ in range(steps):
             several = ["BEGIN", change(chance), change(chance), change(chance), "COMMIT"]
             for sql in several if chance.random() < 0.2 else [change(chance)]:
                 print(sql)
-                if not is_taken(session, judge, sql):
+                if not is_accepted(session, judge, sql):
                     judge.rollback()
                     if session.in_transaction:
                         session.execute("ROLLBACK")
@@ -124,9 +124,7 @@ def play(session: Session, seed: int, steps: int) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(4))
-def test_changes_do_what_they_do_in_sqlite(
-    seed: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_random_dml_matches_sqlite(seed: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     if seed % 2:  # Two values are many.
         for module in (checks, actions, differences, enforcement):
             monkeypatch.setattr(module, "MAX_LISTED_VALUES", 1)
@@ -139,8 +137,8 @@ def test_changes_do_what_they_do_in_sqlite(
         assert contents(session) == expected
 
 
-def test_a_long_chain_goes_link_by_link(session: Session) -> None:
-    """Each takes the next along, in no recursion."""
+def test_a_long_cascade_runs_iteratively(session: Session) -> None:
+    """Each row cascades to the next without recursion."""
     session.execute("CREATE TABLE chain (id INT PRIMARY KEY, up INT REFERENCES chain ON DELETE CASCADE)")
     session.execute("INSERT INTO chain SELECT i, nullif(i - 1, -1) FROM range(40) AS r(i)")
     assert session.execute("DELETE FROM chain WHERE id = 1").rowcount == 1
@@ -157,7 +155,7 @@ def test_rows_follow_parents_that_swap_their_keys(session: Session, count: int) 
     assert rows(session, "SELECT count(*) FROM p JOIN c ON c.p = p.id AND c.was = p.was") == [(count,)]
 
 
-def test_a_merge_tells_what_it_deletes_from_what_it_renews(session: Session) -> None:
+def test_merge_distinguishes_on_delete_from_on_update_actions(session: Session) -> None:
     session.execute("CREATE TABLE p (id INT PRIMARY KEY)")
     session.execute("CREATE TABLE c (id INT, p INT REFERENCES p ON DELETE SET NULL ON UPDATE CASCADE)")
     session.execute("INSERT INTO p VALUES (1), (2), (3)")

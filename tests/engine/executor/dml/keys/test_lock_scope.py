@@ -1,4 +1,4 @@
-"""What changes lock where keys are about them. `tests/isolation/test_keys.py` has who waits for whom."""
+"""These tests check what DML locks on tables with keys. `tests/isolation/test_keys.py` covers blocking."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ def database(database_with) -> Database:
         ("UPDATE p SET id = 3 WHERE name = 'no'", [("rows", None)] * 3),
     ],
 )
-def test_rows_that_a_unique_key_names_are_locked_alone(
+def test_dml_by_unique_key_locks_only_its_rows(
     session: Session, configuration: str, sql: str, locked: list[object]
 ) -> None:
     if configuration == "distributed":  # Both groups lock a unique value, and each has two shards.

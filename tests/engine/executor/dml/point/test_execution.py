@@ -1,4 +1,4 @@
-"""Point statements do not call DuckDB, and nobody can tell."""
+"""Point statements bypass DuckDB with no visible difference."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ def warm(session):
     return session
 
 
-def test_they_do_not_call_duckdb(warm):
+def test_point_statements_do_not_call_duckdb(warm):
     with patch.object(duck, "execute", side_effect=AssertionError):
         cycle(warm, 7)
         warm.execute("BEGIN")

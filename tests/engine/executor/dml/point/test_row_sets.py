@@ -1,4 +1,4 @@
-"""Queries of a few primary keys are answered from the row cache, as of one moment."""
+"""Queries of a few primary keys are answered from the row cache, at a consistent snapshot."""
 
 from __future__ import annotations
 

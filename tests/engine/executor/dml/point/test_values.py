@@ -1,4 +1,4 @@
-"""Rows that go into DuckDB later must be as if it had looked at once."""
+"""Rows that are flushed to DuckDB later are converted and validated as if inserted immediately."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ VALUES: dict[str, list[Any]] = {
 
 
 @pytest.mark.parametrize("kind", VALUES)
-def test_values_are_as_duckdb_takes_them(plain_cursor, session: Session, kind: str) -> None:
+def test_value_conversion_matches_duckdb(plain_cursor, session: Session, kind: str) -> None:
     table = f"CREATE TABLE t (id INTEGER PRIMARY KEY, v {kind}, w {kind} NOT NULL)"
     session.execute(f"{table} SHARD BY HASH (id) SHARDS 2")
     plain_cursor.execute(f"DROP TABLE IF EXISTS t; {table}")
@@ -86,7 +86,7 @@ def test_literals_are_read_as_duckdb_reads_them(session: Session) -> None:
         "id INTEGER PRIMARY KEY, v INTEGER, w INTEGER GENERATED ALWAYS AS (v + 1)",
     ],
 )
-def test_what_a_table_demands_holds(session: Session, columns: str) -> None:
+def test_table_constraints_are_enforced(session: Session, columns: str) -> None:
     session.execute(f"CREATE TABLE t ({columns}) SHARD BY HASH (id) SHARDS 2")
     with duckdb.connect() as plain:
         plain.execute(f"CREATE TABLE t ({columns})")
@@ -108,7 +108,7 @@ def test_what_a_table_demands_holds(session: Session, columns: str) -> None:
         assert session.execute(asked).fetchall() == plain.execute(asked).fetchall()
 
 
-def test_a_check_that_names_no_column_is_no_key(session: Session) -> None:
+def test_a_check_that_names_no_column_is_not_a_key(session: Session) -> None:
     session.execute("CREATE TABLE t (level INT CHECK (true)) SHARD BY HASH (level) SHARDS 1")
     for level in (7, 8, 9):
         session.execute(f"INSERT INTO t VALUES ({level})")

@@ -1,4 +1,4 @@
-"""Lists come as PostgreSQL's clients write them, also where a text is about the user's own tables."""
+"""PostgreSQL's array syntax works, even in statements on user tables."""
 
 from __future__ import annotations
 
@@ -58,5 +58,5 @@ def test_defaults_of_arrays_are_lists(empty: Asking) -> None:
     "sql",
     ["SELECT '{1,2}'", "SELECT '{\"a\": [1]}'::JSON", "SELECT unnest([1, 2]), 'a'", "SELECT '{1}' = tags"],
 )
-def test_other_texts_mean_what_they_say(ask: Asking, sql: str) -> None:
+def test_other_strings_keep_their_meaning(ask: Asking, sql: str) -> None:
     assert translated(ask.session.context, sql) is sql

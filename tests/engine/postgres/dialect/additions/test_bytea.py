@@ -34,12 +34,12 @@ pytestmark = pytest.mark.sql("embedded", "distributed")
         ("bytea '{}'", b"{}"),
     ],
 )
-def test_a_literal_is_the_bytes_it_means(empty: Asking, sql: str, expected: object) -> None:
+def test_a_bytea_literal_is_decoded(empty: Asking, sql: str, expected: object) -> None:
     assert empty(f"SELECT {sql}") == [(expected,)]
 
 
 @pytest.mark.parametrize("text", [r"'\xzz'", r"'\x414'", r"'a\b'"])
-def test_what_means_no_bytes_is_refused(empty: Asking, text: str) -> None:
+def test_an_invalid_bytea_literal_is_rejected(empty: Asking, text: str) -> None:
     with pytest.raises(DataError) as caught:
         translated(empty.session.context, f"SELECT {text}::bytea")
     assert (caught.value.sqlstate, caught.value.position) == ("22P02", 8)

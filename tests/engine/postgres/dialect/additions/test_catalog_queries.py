@@ -1,4 +1,4 @@
-"""Texts are rewritten where they speak of PostgreSQL's catalog, and nowhere else."""
+"""SQL is rewritten only where it references PostgreSQL's catalog."""
 
 from __future__ import annotations
 
@@ -63,11 +63,11 @@ def test_other_texts_are_left_alone(ask: Asking, sql: str) -> None:
         ),
     ],
 )
-def test_what_stands_for_it(sql: str, expected: str) -> None:
+def test_catalog_references_are_rewritten(sql: str, expected: str) -> None:
     assert rewritten(sql, _MEANING) == expected
 
 
-def test_a_schema_that_is_called_public_is_meant() -> None:
+def test_a_real_schema_named_public_takes_precedence() -> None:
     sql = "SELECT 1 FROM public.t"
     assert rewritten(sql, RewriteContext("ann", has_public=True)) is sql
 
@@ -86,7 +86,7 @@ def test_a_schema_that_is_called_public_is_meant() -> None:
         ("pg_get_userbyid(relowner) owner", "owner"),
     ],
 )
-def test_columns_are_called_as_in_postgresql(ask: Asking, item: str, name: str) -> None:
+def test_columns_are_named_as_in_postgresql(ask: Asking, item: str, name: str) -> None:
     sql = (
         f"SELECT {item} FROM pg_class c GROUP BY ALL LIMIT 1"
         if "max" in item
@@ -114,13 +114,13 @@ def test_an_array_of_names_becomes_one_of_oids(ask: Asking) -> None:
     ]
 
 
-def test_settings_are_told_among_other_things(ask: Asking) -> None:
+def test_current_setting_works_inside_a_catalog_query(ask: Asking) -> None:
     rows = ask("SELECT amname FROM pg_am WHERE amname = current_setting('default_table_access_method')")
     assert rows == [("duckdb",)]
 
 
 @pytest.mark.slow
-def test_functions_are_asked_about_names_that_are_put_together(ask: Asking) -> None:
+def test_functions_accept_computed_names(ask: Asking) -> None:
     rows = ask(
         "SELECT obj_description((quote_ident(table_schema) || '.' || quote_ident(table_name))::regclass, 'pg_class')"
         " FROM information_schema.tables WHERE table_name = 'customers'"
@@ -137,19 +137,19 @@ def test_vectors_are_counted_from_zero_as_postgresql_does(ask: Asking) -> None:
     assert rows == [("id",), ("customer_id",)]
 
 
-def test_format_writes_names_and_texts(ask: Asking) -> None:
+def test_format_quotes_identifiers_and_literals(ask: Asking) -> None:
     [row] = ask(
         "SELECT format('%I.%I', 'main', 'Odd one'), format('%s is %L', 'x', 'it''s') FROM pg_am LIMIT 1"
     )
     assert row == ('main."Odd one"', "x is 'it''s'")
 
 
-def test_a_column_that_is_called_like_a_statement_makes_no_change_of_a_query(ask: Asking) -> None:
+def test_a_column_named_update_does_not_make_a_query_a_write(ask: Asking) -> None:
     rows = ask("WITH t AS (SELECT oid, true AS update FROM pg_am) SELECT count(*) FROM t WHERE t.update")
     assert rows == [(2,)]
 
 
-def test_a_list_in_from_has_the_name_that_it_is_given(ask: Asking) -> None:
+def test_a_list_in_from_takes_its_alias(ask: Asking) -> None:
     rows = ask(
         "SELECT s[1], current_database() FROM string_to_array(current_setting('search_path'), ',') s, pg_am LIMIT 1"
     )
@@ -174,7 +174,7 @@ def test_a_list_in_from_has_the_name_that_it_is_given(ask: Asking) -> None:
         ("SELECT a::pg_catalog.numeric[]", "SELECT a::DECIMAL(38,10)[]"),
     ],
 )
-def test_numbers_are_those_of_postgresql(ask: Asking, sql: str, expected: str) -> None:
+def test_numeric_casts_follow_postgresql(ask: Asking, sql: str, expected: str) -> None:
     found = translated(ask.session.context, sql)
     assert re.sub(r' AS "\w+"', "", found) == expected
     assert not uses_pg_catalog(found)

@@ -45,7 +45,7 @@ def test_ranges_of_pages_have_each_row_once(empty: Asking, key: str) -> None:
     assert counts == [100, 200, 200]
 
 
-def test_rows_without_a_place_of_their_own_are_not_told_apart(empty: Asking) -> None:
+def test_ctid_is_rejected_where_it_cannot_identify_a_row(empty: Asking) -> None:
     empty("CREATE TABLE t (a INTEGER)")
     with pytest.raises(NotSupportedError):
         empty("DELETE FROM t WHERE ctid NOT IN (SELECT min(ctid) FROM t GROUP BY a)")
@@ -53,7 +53,7 @@ def test_rows_without_a_place_of_their_own_are_not_told_apart(empty: Asking) -> 
         empty("SELECT u.ctid FROM t, u")
 
 
-def test_a_column_of_this_name_is_what_it_is(empty: Asking) -> None:
+def test_a_user_column_named_ctid_takes_precedence(empty: Asking) -> None:
     empty("CREATE TABLE t (ctid VARCHAR)")
     empty("INSERT INTO t VALUES ('(0,1)')")
     assert empty("SELECT ctid FROM t WHERE ctid = '(0,1)'") == [("(0,1)",)]

@@ -24,7 +24,7 @@ def test_the_columns_of_a_key_are_found_by_subscripts(ask: Asking) -> None:
     assert rows == [("id",), ("customer_id",)]
 
 
-def test_subscripts_stand_in_a_from(ask: Asking) -> None:
+def test_subscripts_can_be_generated_in_from(ask: Asking) -> None:
     rows = ask(
         "SELECT ARRAY(SELECT pg_get_indexdef(i.indexrelid, k + 1, true) FROM generate_subscripts(i.indkey, 1) AS k"
         f" ORDER BY k) AS names {_KEY}"
@@ -58,7 +58,7 @@ def test_a_series_in_a_select_list_gives_rows(ask: Asking) -> None:
         ("current_schemas(false) s(names)", ["names"], (["public"],)),
     ],
 )
-def test_a_function_stands_in_a_from(
+def test_a_function_can_be_used_in_from(
     ask: Asking, item: str, names: list[str], row: tuple[object, ...]
 ) -> None:
     sql = f"SELECT * FROM {item}"
@@ -91,12 +91,12 @@ def test_a_backslash_escapes_in_a_pattern(ask: Asking, pattern: str) -> None:
     assert ask(f"SELECT relname FROM pg_class WHERE relname LIKE {pattern}") == [("customers_pkey",)]
 
 
-def test_rows_of_the_catalog_have_a_transaction(ask: Asking) -> None:
+def test_catalog_rows_have_an_xmin(ask: Asking) -> None:
     assert ask("SELECT c.xmin AS state FROM pg_class c WHERE c.relname = 'orders'") == [(0,)]
     assert ask.names("SELECT c.oid, c.xmin, c.relname AS Name FROM pg_class c") == ["oid", "xmin", "name"]
 
 
-def test_every_oid_is_an_integer_to_clients_that_make_one_of_it(ask: Asking) -> None:
+def test_every_oid_can_be_cast_to_an_integer(ask: Asking) -> None:
     for relation in (
         "pg_class",
         "pg_constraint",
@@ -110,7 +110,7 @@ def test_every_oid_is_an_integer_to_clients_that_make_one_of_it(ask: Asking) -> 
         assert most > 0, relation
 
 
-def test_tables_can_be_changed_and_views_not(ask: Asking) -> None:
+def test_tables_are_updatable_and_views_are_not(ask: Asking) -> None:
     rows = ask(
         "SELECT relname, pg_relation_is_updatable(oid, true) FROM pg_class"
         " WHERE relname IN ('orders', 'big_orders') ORDER BY 1"
@@ -118,7 +118,7 @@ def test_tables_can_be_changed_and_views_not(ask: Asking) -> None:
     assert rows == [("big_orders", 0), ("orders", 28)]
 
 
-def test_the_process_is_the_session(ask: Asking) -> None:
+def test_the_backend_pid_identifies_the_session(ask: Asking) -> None:
     assert ask("SELECT a.state, a.query[1:6] FROM pg_stat_activity a WHERE a.pid = pg_backend_pid()") == [
         ("active", "SELECT")
     ]
@@ -127,7 +127,7 @@ def test_the_process_is_the_session(ask: Asking) -> None:
 _RIGHTS = "ARRAY['duckraft=r*w/duckraft', '=r/nobody']"
 
 
-def test_rows_in_a_select_list_are_taken_apart(ask: Asking) -> None:
+def test_records_in_a_select_list_are_expanded(ask: Asking) -> None:
     rows = ask(
         f"SELECT (d).grantee, (d).privilege_type FROM (SELECT aclexplode({_RIGHTS}) AS d) a ORDER BY 1, 2"
     )
@@ -136,7 +136,7 @@ def test_rows_in_a_select_list_are_taken_apart(ask: Asking) -> None:
     assert sorted(rows) == [(0, 0, "SELECT", False), (10, 10, "SELECT", True), (10, 10, "UPDATE", False)]
 
 
-def test_the_privileges_of_each_row_stand_in_a_from(ask: Asking) -> None:
+def test_aclexplode_works_laterally_in_from(ask: Asking) -> None:
     rows = ask(
         f"SELECT a.grantee, a.is_grantable FROM (SELECT {_RIGHTS} AS acl) AS x, aclexplode(x.acl) AS a"
         " WHERE a.privilege_type = 'SELECT' ORDER BY 1"
@@ -152,7 +152,7 @@ def test_types_of_parameters_are_named(ask: Asking) -> None:
     ]
 
 
-def test_a_name_is_taken_apart(ask: Asking) -> None:
+def test_a_qualified_name_is_parsed(ask: Asking) -> None:
     assert ask("""SELECT parse_ident('Main . "A ""b"".c"') FROM pg_class LIMIT 1""") == [
         (["main", 'A "b".c'],)
     ]

@@ -27,7 +27,9 @@ _BOTH = "FROM customers c LEFT JOIN orders o ON o.customer_id = c.id"
         ),
     ],
 )
-def test_the_key_stands_for_its_row(ask: Asking, sql: str, row: tuple[object, ...]) -> None:
+def test_grouping_by_the_primary_key_allows_other_columns(
+    ask: Asking, sql: str, row: tuple[object, ...]
+) -> None:
     assert ask(sql)[0] == row
 
 
@@ -44,17 +46,17 @@ def test_the_key_stands_for_its_row(ask: Asking, sql: str, row: tuple[object, ..
         "WITH a AS (SELECT 1), customers(id, name) AS (SELECT 1, 2) SELECT name FROM customers GROUP BY id",
     ],
 )
-def test_nothing_else_does(ask: Asking, sql: str) -> None:
+def test_grouping_by_a_non_key_does_not_allow_other_columns(ask: Asking, sql: str) -> None:
     with pytest.raises(Error, match="must appear in the GROUP BY"):
         ask(sql)
 
 
-def test_nor_that_of_a_table_which_a_temporary_one_hides(ask: Asking) -> None:
+def test_the_key_of_a_shadowed_table_is_not_used(ask: Asking) -> None:
     ask("CREATE TEMP TABLE customers AS SELECT 1 AS id, 2 AS name")
     with pytest.raises(Error, match="must appear in the GROUP BY"):
         ask("SELECT name FROM customers GROUP BY id")
 
 
-def test_a_query_that_needs_no_more_stays(ask: Asking) -> None:
+def test_a_fully_grouped_query_is_unchanged(ask: Asking) -> None:
     sql = f"SELECT c.id, max(c.name) AS name, count(*) {_BOTH} WHERE c.balance = 0 GROUP BY c.id"
     assert translated(ask.session.context, sql) is sql

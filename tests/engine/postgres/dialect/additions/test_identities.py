@@ -46,6 +46,6 @@ def test_a_value_is_refused(ask: Asking) -> None:
         (f"{_MERGE} NOT MATCHED THEN INSERT (id) OVERRIDING SYSTEM VALUE VALUES (s.i)", 7),
     ],
 )
-def test_what_is_taken(ask: Asking, sql: str, number: int) -> None:
+def test_defaults_and_overriding_clauses_are_accepted(ask: Asking, sql: str, number: int) -> None:
     ask(sql)
     assert ask("SELECT id FROM t") == [(number,)]

@@ -16,7 +16,7 @@ pytestmark = pytest.mark.sql("embedded", "distributed")
 
 @pytest.fixture
 def photos(empty: Asking) -> Asking:
-    """Questions to a database with a table of bytes and lists."""
+    """Provide a query function on a database with a table of bytes and lists."""
     empty("CREATE TABLE photos (id INTEGER PRIMARY KEY, raw bytea, note text, tags text[], parts bytea[])")
     return empty
 
@@ -37,7 +37,7 @@ def test_an_insert_keeps_the_bytes(photos: Asking, sql: str) -> None:
     assert photos("SELECT id, raw, note FROM photos") == [(1, b"AB", r"\x4142")]
 
 
-def test_an_update_and_conditions_mean_bytes_where_there_are_bytes(photos: Asking) -> None:
+def test_updates_and_conditions_decode_literals_for_bytea_columns(photos: Asking) -> None:
     photos(r"INSERT INTO photos (id, raw, note) VALUES (1, '\x4142', 'a'), (2, '\x43', '\x43')")
     photos(r"UPDATE photos SET raw = '\x44', note = '\x44' WHERE raw IN ('\x4142', '\x00')")
     assert photos(r"SELECT id, note FROM photos WHERE raw = '\x44'") == [(1, r"\x44")]
@@ -45,12 +45,12 @@ def test_an_update_and_conditions_mean_bytes_where_there_are_bytes(photos: Askin
     assert photos("SELECT id FROM photos") == [(1,)]
 
 
-def test_arrays_are_lists_where_there_are_lists(photos: Asking) -> None:
+def test_array_literals_become_lists_for_list_columns(photos: Asking) -> None:
     photos(r"""INSERT INTO photos VALUES (1, NULL, '{a,b}', '{a,"b c",NULL}', '{"\\x4142"}')""")
     assert photos("SELECT note, tags, parts FROM photos") == [("{a,b}", ["a", "b c", None], [b"AB"])]
 
 
-def test_what_a_prepared_statement_is_given_is_read_by_its_places(photos: Asking) -> None:
+def test_prepared_statement_arguments_are_typed_by_context(photos: Asking) -> None:
     photos("PREPARE add AS INSERT INTO photos (id, raw, note) VALUES ($1, $2, $3)")
     photos(r"EXECUTE add(1, '\x4142', '\x4142')")
     assert photos("SELECT raw, note FROM photos") == [(b"AB", r"\x4142")]
@@ -69,7 +69,7 @@ def test_other_texts_stay_as_they_are(photos: Asking, sql: str) -> None:
     assert translated(photos.session.context, sql) is sql
 
 
-def test_the_places_of_parameters_tell_their_types(photos: Asking) -> None:
+def test_parameter_types_are_inferred_from_context(photos: Asking) -> None:
     context = photos.session.context
     assert complex_parameter_types(
         context, "INSERT INTO photos (id, raw, note, tags) VALUES ($1, $2, $3, $4)"
@@ -79,13 +79,13 @@ def test_the_places_of_parameters_tell_their_types(photos: Asking) -> None:
     }
 
 
-def test_a_question_mark_that_is_an_operator_is_a_mistake_of_the_statement(photos: Asking) -> None:
+def test_a_question_mark_operator_is_a_statement_error(photos: Asking) -> None:
     with pytest.raises(ProgrammingError) as caught:
         photos("""SELECT '{"a": 1}' ? 'a', raw || '{a}' FROM photos""")
     assert caught.value.sqlstate == "42601"
 
 
-def test_a_default_that_is_set_later_is_read_as_its_column_asks(photos: Asking) -> None:
+def test_set_default_reads_a_literal_as_the_column_type(photos: Asking) -> None:
     photos("ALTER TABLE public.photos ALTER COLUMN tags SET DEFAULT '{}'")
     photos(r"ALTER TABLE photos ALTER raw SET DEFAULT '\x4142'")
     photos("INSERT INTO photos (id) VALUES (1)")
@@ -112,7 +112,7 @@ def test_a_time_may_have_a_blank_before_its_offset(empty: Asking, sql: str) -> N
     assert empty(query) == [(_TIME, _TEXT)]
 
 
-def test_casts_take_such_times(empty: Asking) -> None:
+def test_casts_accept_a_space_before_the_offset(empty: Asking) -> None:
     assert empty(f"SELECT '{_TEXT}'::timestamptz, timestamptz '2026-01-02 02:04:05.678 Z'") == [
         (_TIME, _TIME)
     ]

@@ -36,7 +36,7 @@ _AT = "TIMESTAMP '2024-02-03 14:05:06.789'"
         ("jsonb_array_length('[1,2]'::jsonb)", 2),
     ],
 )
-def test_a_value_is_that_of_postgresql(ask: Asking, item: str, value: Any) -> None:
+def test_a_value_matches_postgresql(ask: Asking, item: str, value: Any) -> None:
     assert ask(f"SELECT {item}") == [(value,)]
 
 
@@ -56,7 +56,7 @@ def test_a_value_is_that_of_postgresql(ask: Asking, item: str, value: Any) -> No
         ("SELECT value FROM jsonb_array_elements_text('[1,2]'::jsonb)", [1, 2]),
     ],
 )
-def test_json_is_made_and_taken_apart(ask: Asking, sql: str, expected: list[Any]) -> None:
+def test_json_is_built_and_extracted(ask: Asking, sql: str, expected: list[Any]) -> None:
     assert [json.loads(value) for (value,) in ask(sql)] == expected
 
 
@@ -79,7 +79,7 @@ def test_a_template_can_be_a_parameter(ask: Asking) -> None:
         ("acldefault('n', nspowner) FROM pg_namespace", "EXPORT DATABASE"),
     ],
 )
-def test_what_duckdb_cannot_write_is_refused(ask: Asking, call: str, hint: str) -> None:
+def test_a_template_that_duckdb_cannot_format_is_rejected(ask: Asking, call: str, hint: str) -> None:
     with pytest.raises(NotSupportedError, match=r"is not supported") as caught:
         ask(f"SELECT {call}")
     assert hint in str(caught.value.hint)
@@ -90,6 +90,6 @@ def test_a_view_keeps_what_duckdb_understands(empty: Asking) -> None:
     assert empty.session.execute("SELECT * FROM years").fetchall() == [("2024",)]
 
 
-def test_a_macro_of_the_users_goes_first(empty: Asking) -> None:
+def test_a_user_macro_takes_precedence(empty: Asking) -> None:
     empty("CREATE MACRO to_char(a, b) AS b")
     assert empty("SELECT to_char(1, 'x')") == [("x",)]

@@ -28,7 +28,7 @@ from tests.engine.postgres.pg_catalog.support import Asking
         ("SELECT at FROM current_database() at", ("duckraft",)),
     ],
 )
-def test_a_word_is_a_name(ask: Asking, sql: str, row: tuple[object, ...] | None) -> None:
+def test_a_duckdb_keyword_can_be_an_identifier(ask: Asking, sql: str, row: tuple[object, ...] | None) -> None:
     assert ask(sql) == ([row] if row else [])
 
 
@@ -50,7 +50,7 @@ def test_a_statement_may_end_with_sorted_by() -> None:
     assert not list(quote_reserved_names(significant("ALTER TABLE orders RESET SORTED BY")))
 
 
-def test_in_postgresqls_dialect_columns_may_have_such_names(ask: Asking) -> None:
+def test_columns_may_be_named_like_duckdb_keywords_in_the_postgresql_dialect(ask: Asking) -> None:
     run = ask.session.execute
     run("SET dialect = 'postgresql'")
     run("CREATE TEMP TABLE events (at TIMESTAMP, show INTEGER)")

@@ -1,4 +1,4 @@
-"""Functions of sequences take `pg_get_serial_sequence()` for a name, also of a client whose rights are looked at."""
+"""Sequence functions accept `pg_get_serial_sequence()` as a name, even for a client subject to privilege checks."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ def ask() -> Iterator[Asking]:
 
 
 @pytest.mark.slow
-def test_a_sequence_is_set_behind_the_rows(ask: Asking) -> None:
+def test_a_sequence_is_set_past_the_existing_rows(ask: Asking) -> None:
     sql = """SELECT setval(pg_get_serial_sequence('"t"', 'id'), coalesce(max(id), 1), max(id) IS NOT NULL) FROM t"""
     assert ask(sql) == [(41,)]
     assert ask("INSERT INTO t (n) VALUES (3) RETURNING id") == [(42,)]
@@ -31,7 +31,7 @@ def test_a_sequence_is_set_behind_the_rows(ask: Asking) -> None:
     ]
 
 
-def test_a_column_without_one_gives_null_and_an_unknown_one_an_error(ask: Asking) -> None:
+def test_a_non_serial_column_gives_null_and_an_unknown_column_an_error(ask: Asking) -> None:
     assert ask("SELECT setval(pg_get_serial_sequence('t', 'n'), max(n)) FROM t") == [(None,)]
     for names, sqlstate in {"'t', 'x'": "42703", "'u', 'id'": "42P01"}.items():
         with pytest.raises(Error) as raised:

@@ -24,5 +24,5 @@ def test_a_pattern_gives_its_part(ask: Asking, call: str, value: str | None) -> 
     assert ask(f"SELECT {call}") == [(value,)]
 
 
-def test_the_column_is_called_as_in_postgresql(ask: Asking) -> None:
+def test_the_column_is_named_as_in_postgresql(ask: Asking) -> None:
     assert ask.names("SELECT substring(name FROM '[0-9]') FROM customers") == ["substring"]

@@ -31,7 +31,7 @@ from duckraft.engine.postgres.dialect.additions.templates import strftime_format
         ("999.99", None),
     ],
 )
-def test_what_to_char_writes(template: str, expected: tuple[str, str] | None) -> None:
+def test_to_char_templates(template: str, expected: tuple[str, str] | None) -> None:
     assert strftime_format(template) == expected
 
 
@@ -39,5 +39,5 @@ def test_what_to_char_writes(template: str, expected: tuple[str, str] | None) ->
     ("template", "expected"),
     [("FMDD month YYYY", "%d %B %Y"), ("DD/MM/YY", None), ("YYYYMMDD", "%Y%m%d"), ("HH24:MI", None)],
 )
-def test_what_to_date_reads(template: str, expected: str | None) -> None:
+def test_to_date_templates(template: str, expected: str | None) -> None:
     assert strptime_format(template) == (expected and (expected, ""))

@@ -10,7 +10,7 @@ _COLUMNS = (
 )
 
 
-def test_a_session_sees_its_own(ask: Asking) -> None:
+def test_a_session_sees_only_its_own_temporary_tables(ask: Asking) -> None:
     ask("CREATE TEMP TABLE fresh AS SELECT 1 AS a, 'x' AS b, 1.50 AS c, [now()] AS d")
     assert ask(_COLUMNS) == [
         ("a", "integer", 0),

@@ -22,12 +22,12 @@ def ask(empty: Asking) -> Asking:
 
 
 @pytest.mark.parametrize(("names", "left"), [("TABLE ONLY a", (0, 0, 0)), ("c, public.b", (1, 0, 0))])
-def test_those_that_refer_are_emptied(ask: Asking, names: str, left: tuple[int, ...]) -> None:
+def test_referencing_tables_are_truncated(ask: Asking, names: str, left: tuple[int, ...]) -> None:
     ask(f"TRUNCATE {names} RESTART IDENTITY CASCADE")
     assert ask(_COUNTS) == [left]
 
 
-def test_it_takes_the_right_on_each(ask: Asking) -> None:
+def test_cascade_needs_the_privilege_on_each_table(ask: Asking) -> None:
     ask("CREATE USER bob")
     ask("GRANT TRUNCATE ON a, b TO bob")
     with ask.session.database.session(Client("bob", "postgres")) as session, pytest.raises(Error) as raised:

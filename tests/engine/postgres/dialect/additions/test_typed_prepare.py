@@ -19,6 +19,6 @@ def test_parameters_have_the_types_that_are_listed(empty: Asking) -> None:
     assert str(empty("EXECUTE one('1.5')")[0][0]) == "1.50"
 
 
-def test_others_stay_as_they_are() -> None:
+def test_other_statements_are_unchanged() -> None:
     for sql in ("PREPARE p AS SELECT (1)", "PREPARE p"):
         assert with_casts(sql) is sql

@@ -28,7 +28,7 @@ def test_a_zone_is_abbreviated(empty: Asking, zone: str, row: tuple[str, ...]) -
     assert empty(sql) == [row]
 
 
-def test_a_view_that_is_read_in_another_zone_names_that(empty: Asking) -> None:
+def test_a_view_read_in_another_zone_shows_that_zones_name(empty: Asking) -> None:
     empty("SET TimeZone = 'Europe/Berlin'")
     empty(f"CREATE VIEW times AS SELECT to_char({_WINTER}, 'HH24 TZ') AS name")
     empty("SET TimeZone = 'America/New_York'")

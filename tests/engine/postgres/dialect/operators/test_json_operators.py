@@ -65,11 +65,11 @@ def test_containment_whichever_side_is_known(ask: Asking, whole: str, part: str,
         ("tags @> ['x']", True),
     ],
 )
-def test_an_operator_and_what_it_says_of_null(ask: Asking, condition: str, holds: bool) -> None:
+def test_operator_results_and_null_handling(ask: Asking, condition: str, holds: bool) -> None:
     assert ask(f"SELECT {condition} FROM docs ORDER BY id") == [(holds,), (None,)]
 
 
-def test_what_is_too_deep_is_an_error_unless_its_value_is_known(ask: Asking) -> None:
+def test_deep_containment_fails_unless_the_value_is_known(ask: Asking) -> None:
     sql, part = "SELECT data @> $1::jsonb FROM docs WHERE id = 1", '{"b": [{"c": "x"}]}'
     with pytest.raises(Error, match="nest too deep"):
         ask(sql, part)
@@ -78,7 +78,7 @@ def test_what_is_too_deep_is_an_error_unless_its_value_is_known(ask: Asking) -> 
     ).fetchall() == [(True,)]
 
 
-def test_an_assignment_is_no_comparison(ask: Asking) -> None:
+def test_an_assignment_is_not_a_comparison(ask: Asking) -> None:
     sql = "UPDATE docs SET data = '[]'::jsonb, tags = NULL WHERE data = '0'::jsonb"
     assert translated(ask.session.context, sql).startswith("UPDATE docs SET data = '[]'::JSON, tags = NULL")
     assert ask(sql) == []

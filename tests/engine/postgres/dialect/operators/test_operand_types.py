@@ -63,7 +63,7 @@ def test_an_operand_that_cannot_be_probed_leaves_the_others_typed(session: Sessi
 
 
 @pytest.mark.internals
-def test_the_catalog_may_stand_beside_a_table(session: Session) -> None:
+def test_a_query_may_mix_catalog_and_user_tables(session: Session) -> None:
     assert rows(session, "SELECT count(*) FROM alerts WHERE l > 'low' AND EXISTS (FROM pg_class)") == [(2,)]
 
 

@@ -10,7 +10,7 @@ _NO_OPERATORS = ("", "NAME", "VALUE", "()", "ROW", "SIGN", "LITERAL")
 
 
 def operations(sql: str) -> list[str]:
-    """The text of each, inner ones first."""
+    """Return the text of each operation, innermost first."""
     found = Expressions(sql)
     return [sql[slice(*found.span(node))] for node in found.nodes if node.operator not in _NO_OPERATORS]
 
@@ -30,11 +30,11 @@ def operations(sql: str) -> list[str]:
         ("SELECT a OPERATOR(pg_catalog.||) b", ["a OPERATOR(pg_catalog.||) b"]),
     ],
 )  # fmt: skip
-def test_operands_reach_as_far_as_in_postgresql(sql: str, expected: list[str]) -> None:
+def test_operator_precedence_matches_postgresql(sql: str, expected: list[str]) -> None:
     assert operations(sql) == expected
 
 
-def test_no_prefix_of_a_statement_and_no_nesting_makes_it_fail() -> None:
+def test_the_parser_survives_truncation_and_deep_nesting() -> None:
     sql = "SELECT CAST(a AS int)[1:2], CASE WHEN x.y::z THEN ARRAY[1] END, (a, b) < ROW(1, 2), f() OVER (ORDER BY q)"
     for end in range(len(sql)):
         for part in (sql[:end], sql[end:]):
