@@ -1,4 +1,4 @@
-"""This module implements the server side of SCRAM-SHA-256 (RFC 5802, RFC 7677) with channel binding (RFC 5929).
+"""The server authenticates clients by SCRAM-SHA-256 (RFC 5802, RFC 7677) with channel binding (RFC 5929).
 
 It uses the standard library because scramp, which our client uses, rejects an empty user name in the first message.
 libpq always sends an empty one, since the name is already in the startup message.
@@ -144,7 +144,7 @@ class Exchange:
         auth_message = self._auth_message + b"," + found["bare"]
         self._auth_message = b""
         signature = hmac.digest(self._verifier.stored_key, auth_message, "sha256")
-        client_key = bytes(one ^ other for one, other in zip(proof, signature, strict=True))
+        client_key = bytes(byte ^ other for byte, other in zip(proof, signature, strict=True))
         is_right = hmac.compare_digest(hashlib.sha256(client_key).digest(), self._verifier.stored_key)
         server_signature = hmac.digest(self._verifier.server_key, auth_message, "sha256")
         if not (is_right and self._is_known):

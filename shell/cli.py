@@ -1,4 +1,4 @@
-"""This module parses the command line of `duckraft [PATH]` and `duckraft tour`, and returns the exit code.
+"""The CLI parses the command line of `duckraft [PATH]` and `duckraft tour`, and returns the exit code.
 
 No user input causes a traceback, standard output carries only rows, and the exit codes are those of `exit_codes.py`.
 `program.py` and `tour/` do the work.
@@ -287,7 +287,7 @@ class _Duckraft(click.Group):
 
 def command_tree() -> click.Group:
     """Return the whole command tree, which shell completion and the manual page need."""
-    options = [one for one in shell_command.params if isinstance(one, click.Option)]
+    options = [parameter for parameter in shell_command.params if isinstance(parameter, click.Option)]
     return _Duckraft(
         "duckraft", commands={name: command_for(name) for name in SUBCOMMANDS}, params=list(options)
     )

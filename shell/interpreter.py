@@ -1,4 +1,4 @@
-r"""This module is the core of the shell: it executes statements and commands in order, whatever their source.
+r"""The interpreter is the core of the shell: it executes statements and commands in order, whatever their source.
 
 `-c`, `-f`, standard input, `\i` and the prompt all go through it and behave alike. Each error is reported once, when it
 occurs, with its source location, and the first error determines `exit_code`. `script.py` splits the text, `output.py`
@@ -228,9 +228,9 @@ class Interpreter:
         if not expanded.replaced:
             self.execute(expanded.text, self._echoed(expanded.text))
             return
-        for one in split_script(expanded.text).all_statements():
+        for part in split_script(expanded.text).all_statements():
             # Leading spaces keep error positions correct.
-            self.execute(" " * one.start + one.text, self._echoed(one.text))
+            self.execute(" " * part.start + part.text, self._echoed(part.text))
 
     def _copy_stream(self, sql: str) -> None:
         r"""Run a COPY of standard input or output as `\copy`, since DuckDB would truncate a redirected file."""

@@ -1,4 +1,4 @@
-"""This module draws the structured output of EXPLAIN (docs/explain.md) as a tree in a terminal.
+"""The structured output of EXPLAIN (docs/explain.md) is drawn as a tree in a terminal.
 
 The tree has the same content as the text output. Long SQL wraps within its branch, and per-shard statistics form a
 table. `output.py` detects the terminal and its color support.
@@ -50,9 +50,9 @@ def _visible(value: Any) -> Any:
         case str():
             return escape_controls(value)
         case dict():
-            return {name: _visible(one) for name, one in value.items()}
+            return {name: _visible(item) for name, item in value.items()}
         case list() | tuple():
-            return [_visible(one) for one in value]
+            return [_visible(item) for item in value]
         case _:
             return value
 

@@ -1,4 +1,4 @@
-"""This module parses admin commands with the same notation that HELP shows.
+"""Admin commands are parsed with the same notation that HELP shows.
 
     KILL SESSION 'session'                          capitals are keywords; a quoted name is a string
     SHOW SHARD OF table FOR VALUES (value [, …])    a name is an identifier; `value [, …]` are expressions
@@ -295,7 +295,8 @@ def _match_prefix(nodes: Sequence[_Node], lexemes: list[Lexeme], at: int) -> tup
                     return None, words
                 continue
             option = next(
-                (one for one in node.options if not one or _can_start_with(one[0], lexemes[at])), None
+                (option for option in node.options if not option or _can_start_with(option[0], lexemes[at])),
+                None,
             )
             if option is None:
                 return None, set()

@@ -1,4 +1,4 @@
-"""This module stores a cluster's outline and locates its groups' archives within a timeline.
+"""A cluster's outline and its groups' archives are stored within a timeline.
 
     <timeline>/cluster/<time>      the outline from that time on (`consensus/coordination/outline.py`)
     <timeline>/groups/<id>/        the archive of a group, laid out like any other
@@ -44,7 +44,7 @@ def expire_outlines(timeline: Timeline) -> None:
     if not old:
         return
     before, since = (
-        {one.id for each in _read(timeline, keys) for one in each.groups} for keys in (old, kept)
+        {group.id for each in _read(timeline, keys) for group in each.groups} for keys in (old, kept)
     )
     for id_ in sorted(before.intersection(archived_groups(timeline)) - since):
         remove(timeline.objects, f"{timeline.name}/{_GROUPS}/{id_}")

@@ -1,4 +1,4 @@
-"""This module defines the catalog's resharding state: the tasks that move rows, and the shadows that receive them.
+"""The catalog's resharding state consists of the tasks that move rows and the shadows that receive them.
 
 Tasks belong to the metadata group. A shadow is a second copy of a table, with the same name but in other files. It is
 in the metadata group, or in a replication group whose own catalog then lists it. The switch swaps table and shadow.
@@ -220,7 +220,7 @@ class Resharding:
         others = [other for other in self.tasks if other.number != task.number]
         old = [other for other in others if other.stage is Stage.ENDED][:-MAX_ENDED_TASKS]
         tasks = [task, *(other for other in others if other not in old)]
-        return replace(self, tasks=tuple(sorted(tasks, key=lambda one: one.number)))
+        return replace(self, tasks=tuple(sorted(tasks, key=lambda task: task.number)))
 
     def with_shadow(self, shadow: Shadow) -> Resharding:
         """Return this state with the record of a resharding task's table copies added or replaced.

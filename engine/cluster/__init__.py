@@ -1,4 +1,4 @@
-"""This package runs the statements and tasks that involve other nodes.
+"""The cluster layer runs the statements and tasks that involve other nodes.
 
 `replication/` keeps a node's replica of the database. `forwarding/` sends a replica's statements to the primary,
 and `distributed/` coordinates those on distributed tables. `resharding/` moves rows online, and `partitions/` serves

@@ -1,4 +1,4 @@
-"""This module finds the queries whose result depends only on their text, parameters, settings and table rows.
+"""A query is cacheable if its result depends only on its text, parameters, settings and table rows.
 
 Every node of DuckDB's syntax tree must be on an allowlist, also in the views, macros and generated columns that the
 query uses. The outcome is valid for all texts that differ only in literals. `result_cache.py` handles session state
@@ -195,7 +195,7 @@ class _Walk:
     def _relation(self, name: tuple[str, ...], schema: str) -> None:
         """Record the tables that a name may mean, following views and generated columns. Reject an unknown name."""
         catalog = self._catalog
-        keys = [(one, name[-1]) for one in _schemas(list(name[:-1]), schema)]
+        keys = [(candidate, name[-1]) for candidate in _schemas(list(name[:-1]), schema)]
         views = [known for known in catalog.definitions if known.kind == "VIEW" and known.key[1:] in keys]
         tables = [table for key in keys if (table := catalog.listed_table(*key)) is not None]
         if not views and not tables:

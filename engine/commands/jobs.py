@@ -1,4 +1,4 @@
-"""This module runs the primary's background jobs: TTL deletes, and refreshes and compactions of materialized views.
+"""The primary runs background jobs: TTL deletes, and refreshes and compactions of materialized views.
 
 A job runs ordinary statements, and only for committed table options. A TTL or a refresh has the privileges of its
 table's owner. A job keeps no state, so the next primary simply begins again. The jobs of one kind take turns in a
@@ -144,9 +144,10 @@ class _Worker:
         """Rebuild the schedule from the committed table options. Known jobs keep their due times."""
         options = committed_options(self._gateway.catalog)
         jobs = [
-            (key, one)
-            for key, one in options.items()
-            if one.job_kind == self._kind and (one.is_populated or self._kind != "refresh")
+            (key, table_options)
+            for key, table_options in options.items()
+            if table_options.job_kind == self._kind
+            and (table_options.is_populated or self._kind != "refresh")
         ]
         catalog = self._gateway.catalog
         if (

@@ -1,4 +1,4 @@
-"""This module answers queries from the result cache, and fills it.
+"""Queries are answered from the result cache, and their results fill it.
 
 An entry records the write count that each of its shards had *before* the query began. While these counts, the schema
 and the settings are unchanged, nothing has committed since, and the query would read the same rows. Writers therefore
@@ -133,9 +133,9 @@ def explain_cache_use(context: Context, cache: ResultCache, sql: str, parameters
     if query.reads.is_distributed:
         return "depends on the groups"
     entries = [
-        one for one in cache.peek_all_formats(query.query, query.definitions) if one.answer is not None
+        entry for entry in cache.peek_all_formats(query.query, query.definitions) if entry.answer is not None
     ]
-    if any(_is_valid(context.gateway, one) for one in entries):
+    if any(_is_valid(context.gateway, entry) for entry in entries):
         return "hit"
     return "miss (a shard has changed)" if entries else "miss"
 

@@ -1,4 +1,4 @@
-"""This module makes Python functions callable from SQL, in an embedded database.
+"""In an embedded database, a Python function can be called from SQL.
 
 The function is registered with DuckDB under a random name, and the session gets a temporary macro that calls it. As
 with any temporary macro, no table can depend on it, and the WAL records the rows that it produced, never the call.
@@ -130,7 +130,9 @@ def _argument_count(function: Callable[..., Any], parameters: Sequence[Any] | No
         found = inspect.signature(function).parameters.values()
     except (TypeError, ValueError):
         found = None
-    if found is None or any(one.kind in (one.VAR_POSITIONAL, one.VAR_KEYWORD) for one in found):
+    if found is None or any(
+        parameter.kind in (parameter.VAR_POSITIONAL, parameter.VAR_KEYWORD) for parameter in found
+    ):
         raise InvalidInputException(
             f"could not determine the number of arguments of {function!r}",
             hint="Specify the argument types in parameters.",

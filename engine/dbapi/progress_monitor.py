@@ -1,4 +1,4 @@
-"""This module shows progress and handles Ctrl-C for interactive calls, in a notebook or the Python REPL.
+"""Interactive calls, in a notebook or the Python REPL, show their progress and respond to Ctrl-C.
 
 A call that takes over two seconds shows its elapsed time and, if known, its progress, until it ends. Ctrl-C cancels the
 statement, and is raised once that has been rolled back. A second Ctrl-C is raised immediately.
@@ -87,8 +87,8 @@ class ProgressMonitor:
         """Start the monitoring thread with a socket pair for signal wakeups, ignoring a failure to do so."""
         with suppress(Error, OSError):  # The statement can run even if no thread or socket is available.
             sockets = socket.socketpair()
-            for one in sockets:
-                one.setblocking(False)
+            for sock in sockets:
+                sock.setblocking(False)
             start_thread(self._watch, sockets, name="duckraft-watch", daemon=True)
             self._sockets = sockets
 

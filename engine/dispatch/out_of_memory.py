@@ -1,4 +1,4 @@
-"""This module decides whether to retry a statement that has run out of memory.
+"""A statement that has run out of memory may qualify for a retry.
 
 DuckDB fails whichever statement allocates next once its pool is full, which need not be the one that has filled it. An
 autocommit statement is therefore retried for a short time while other statements are running.
@@ -40,7 +40,9 @@ def may_retry(context: Context, statement: Statement, error: Error) -> bool:
         return False
     if has_more_memory:
         return True
-    has_concurrent = any(one is not running and one.is_executing for one in gateway.sessions.statements())
+    has_concurrent = any(
+        other is not running and other.is_executing for other in gateway.sessions.statements()
+    )
     if not has_concurrent or running.cpu_s > RETRY_CPU_S or time.monotonic() - running.began_s > RETRY_S:
         return False
     time.sleep(_PAUSE_S)

@@ -1,4 +1,4 @@
-"""This module makes statements wait while a table switches to a new layout, and then replans them.
+"""Statements wait while a table switches to a new layout, and are then replanned.
 
 A statement records the layout number when it begins (`Attempt.layout`). A write checks it again once it holds the
 catalog lock, which excludes switches. A query checks it once it has its snapshot.
@@ -87,7 +87,7 @@ def check(context: Context) -> None:
     )
     changed = [
         *_tables_in_cutover(context, catalog),
-        *(one for one in catalog.listed_tables() if one.layout > layout),
+        *(table for table in catalog.listed_tables() if table.layout > layout),
     ]
     # A trigger may write a table that is distributed by now, which takes another kind of transaction.
     may_fire = statement.kind in DML and bool(triggers_of(catalog))

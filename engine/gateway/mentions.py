@@ -1,4 +1,4 @@
-"""This module uses DuckDB's parser to find the relations, functions and types that a query names, with positions.
+"""DuckDB's parser finds the relations, functions and types that a query names, with their positions.
 
 Names of common table expressions are omitted, since they mean nothing outside the query. Nothing is bound or resolved.
 """
@@ -48,8 +48,8 @@ def _mentions_in(
     `ctes` has the folded names of the CTEs in scope. `place` is the offset of the enclosing table function.
     """
     if isinstance(node, list):
-        for one in node:
-            yield from _mentions_in(one, ctes, is_shown=is_shown)
+        for child in node:
+            yield from _mentions_in(child, ctes, is_shown=is_shown)
     if not isinstance(node, dict):
         return
     kind = _KINDS.get(node.get("class") or str(node.get("type")))

@@ -1,4 +1,4 @@
-"""This module records per-shard costs and progress while a statement runs.
+"""The recorder tracks per-shard costs and progress while a statement runs.
 
 EXPLAIN ANALYZE uses the costs for writes and streamed fragments. The overhead is negligible without an active recorder.
 Worker threads are recorded if they run in their statement's context.
@@ -73,7 +73,11 @@ def _step(name: str, shard: int, node: str, finished: Cost | None, current: Work
     if finished is None and current is None:
         return Step(name, (shard,), StepState.WAITING, node, 0)
     rows = (0 if finished is None else finished.rows) + (0 if current is None else current.rows)
-    counted = [one.bytes for one in (finished, current) if one is not None and one.bytes is not None]
+    counted = [
+        progress.bytes
+        for progress in (finished, current)
+        if progress is not None and progress.bytes is not None
+    ]
     state = StepState.DONE if current is None else StepState.ACTIVE
     return Step(name, (shard,), state, node, rows, sum(counted) if counted else None)
 

@@ -1,4 +1,4 @@
-"""This module parses SET, RESET, USE and PRAGMA. It never raises: DuckDB checks their syntax.
+"""The parser for SET, RESET, USE and PRAGMA never raises: DuckDB checks their syntax.
 
 Whatever follows the name counts as the value, so that no spelling can hide a query from the privilege check.
 """
@@ -35,7 +35,7 @@ class Configuration:
     @property
     def resets(self) -> bool:
         """Return whether the statement restores the default."""
-        words = [one.upper for one in self.value]
+        words = [lexeme.upper for lexeme in self.value]
         return (
             self.verb == "RESET" or words == ["DEFAULT"] or (words == ["LOCAL"] and self.name == "timezone")
         )

@@ -1,4 +1,4 @@
-"""This module tracks the column types that DDL declares, where they differ from what DuckDB stores.
+"""The column types that DDL declares are tracked where they differ from what DuckDB stores.
 
 DuckDB drops the length of VARCHAR(50), and its FLOAT and NUMERIC differ from PostgreSQL's. A qualified name such as
 `postgresql.float` therefore selects PostgreSQL's type in any dialect.
@@ -177,7 +177,10 @@ def types_of_postgresql(sql: str) -> list[tuple[str, WrittenType]]:
 
 def qualify_postgresql_types(sql: str) -> str:
     """Add `postgresql.` to the column types in DDL that DuckDB would interpret differently from PostgreSQL."""
-    return edited(sql, (Edit(one.start, one.end, one.postgresql) for _, one in types_of_postgresql(sql)))
+    return edited(
+        sql,
+        (Edit(declared.start, declared.end, declared.postgresql) for _, declared in types_of_postgresql(sql)),
+    )
 
 
 def as_duckdb(sql: str) -> tuple[str, dict[str, str]]:

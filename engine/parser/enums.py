@@ -1,4 +1,4 @@
-"""This module parses the forms of ALTER TYPE that change an enum, and computes its new labels.
+"""An ALTER TYPE that changes an enum is parsed to compute the enum's new labels.
 
     ALTER TYPE name ADD VALUE [IF NOT EXISTS] 'label' [BEFORE | AFTER 'label']
     ALTER TYPE name RENAME VALUE 'label' TO 'label'
@@ -101,7 +101,9 @@ def enum_sql(labels: Sequence[str]) -> str:
 
 def type_body(definition: str) -> str:
     """Return what follows AS in the catalog's CREATE TYPE, which contains no names of other types."""
-    return definition[next(one.end for one in significant(definition) if one.upper == "AS") :].strip()
+    return definition[
+        next(lexeme.end for lexeme in significant(definition) if lexeme.upper == "AS") :
+    ].strip()
 
 
 def labels_in(definition: str) -> list[str] | None:

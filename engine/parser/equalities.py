@@ -1,7 +1,7 @@
-"""This module extracts the equalities that a condition requires of a table's columns, for key map lookups.
+"""Key map lookups use the equalities that a condition requires of a table's columns.
 
-It works on lexemes, because it also runs on WAL records, which name shard tables that the planner does not know. Every
-row that satisfies the condition satisfies the equalities. Unrecognized forms are omitted.
+Their extraction works on lexemes, because it also runs on WAL records, which name shard tables that the planner does
+not know. Every row that satisfies the condition satisfies the equalities. Unrecognized forms are omitted.
 """
 
 from __future__ import annotations
@@ -65,8 +65,13 @@ def equalities(
     for span in _conjuncts(reader, start, end):
         for named, values in _sides(reader, *span):
             own = column(*named)
-            if own is not None and own[0] in qualifiers and values and all(is_value(*one) for one in values):
-                found[own[1]] = tuple(piece.text for one in values if (piece := reader.piece(*one)))
+            if (
+                own is not None
+                and own[0] in qualifiers
+                and values
+                and all(is_value(*span) for span in values)
+            ):
+                found[own[1]] = tuple(piece.text for span in values if (piece := reader.piece(*span)))
     return found
 
 

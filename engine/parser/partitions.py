@@ -1,4 +1,4 @@
-"""This module parses the statements with which Python programs and nodes use partitions and sinks.
+"""Python programs and nodes use partitions and sinks through dedicated statements.
 
     PARTITIONS OF 'query'                       takes the query's parameters; returns a row per partition
     PARTITIONS READ 'ticket'                    returns a partition as Arrow, in any session of the same user
@@ -44,7 +44,9 @@ _MAX_DIGITS = 18
 
 def partitions_sql(verb: Verb, *arguments: str | int) -> str:
     """Return the SQL `PARTITIONS <verb> <arguments>`, with string arguments quoted."""
-    listed = (quote_string(one) if isinstance(one, str) else str(one) for one in arguments)
+    listed = (
+        quote_string(argument) if isinstance(argument, str) else str(argument) for argument in arguments
+    )
     return f"PARTITIONS {verb} {', '.join(listed)}"
 
 

@@ -1,4 +1,4 @@
-"""This module reads the rows of `INSERT … VALUES` with regular expressions, for callers that batch or skip them.
+"""The rows of `INSERT … VALUES` are read with regular expressions, for callers that batch or skip them.
 
 DuckDB parses such a list many times more slowly, using memory of over a hundred times the text's size. A list is
 accepted only if each literal equals its text cast to the column's type, and no number is out of range. Few types
@@ -120,7 +120,7 @@ def parse_value_rows(sql: str) -> Rows | None:
         return None
     columns = [cells[at::width] for at in range(width)]
     clocks = frozenset(
-        at for at, column in enumerate(columns) if any(fold(one[0]) in _CLOCKS for one in column)
+        at for at, column in enumerate(columns) if any(fold(cell[0]) in _CLOCKS for cell in column)
     )
     if not all(fold(value) in _CLOCKS for at in clocks for value, _, _ in columns[at]):
         return None

@@ -1,4 +1,4 @@
-"""This module finds a block's grouping keys and aggregates, and whether each group is confined to one shard.
+"""A block is analyzed for its grouping keys and aggregates, and whether each group is confined to one shard.
 
 `mergeable.py` merges partial aggregates.
 """
@@ -56,7 +56,7 @@ def grouping_of(block: Block, binder: Binder) -> Grouping | str:
             if not found:
                 groups.append(item.unalias())
         if groups and not any(
-            one.find(exp.Column, exp.Star, exp.Columns, exp.PositionalColumn) for one in groups
+            group.find(exp.Column, exp.Star, exp.Columns, exp.PositionalColumn) for group in groups
         ):
             return "GROUP BY ALL ignores constants"
     elif group is not None:

@@ -1,4 +1,4 @@
-"""This module collects the filters and join equalities that apply to each table reference.
+"""The planner collects the filters and join equalities that apply to each table reference.
 
 A condition applies to a reference only if a row that fails it cannot affect the result, taking outer joins into
 account. Missing a condition costs time, never rows.
@@ -273,9 +273,9 @@ def _propagate(conditions: Conditions, is_collated: Callable[[Table], bool]) -> 
                 )
                 known = conditions.comparisons[link.target]
                 if not any(
-                    (one.column, one.operator, one.constants)
+                    (other.column, other.operator, other.constants)
                     == (propagated.column, propagated.operator, propagated.constants)
-                    for one in known
+                    for other in known
                 ):
                     known.append(propagated)
                     changed = True

@@ -1,4 +1,4 @@
-"""This module finds single-table filters that can be pushed below joins.
+"""Some single-table filters can be pushed below joins.
 
 A row that such a filter drops cannot appear in the result or suppress another row. The conditions also remain in the
 statement. Only conditions with the same value on every shard are pushed. A filter that can raise an error keeps the
@@ -105,7 +105,7 @@ def _is_unambiguous(analysis: Analysis, ref: TableRef, column: exp.Column) -> bo
     name, joins = fold(column.name), list(ref.scope.find_all(exp.Join))
     if (
         column.table
-        or [one for one in analysis.refs_of(ref.scope) if name in one.column_names] != [ref]
+        or [other for other in analysis.refs_of(ref.scope) if name in other.column_names] != [ref]
         or not isinstance(column.find_ancestor(exp.Where, exp.Join), exp.Where)
     ):
         return False

@@ -1,4 +1,4 @@
-"""This module extracts key values from conditions on a unique key that does not include the shard key.
+"""Key values are extracted from conditions on a unique key that does not include the shard key.
 
 If values are returned, every matching row has one of them. `gateway/constraints/locator.py` finds their shards.
 """
@@ -30,7 +30,11 @@ def matched_unique_key(
     """
     if not (keys := table.global_keys):
         return None
-    equal = {fold(one.column): one for one in reversed(comparisons) if one.operator is Operator.IN}
+    equal = {
+        fold(comparison.column): comparison
+        for comparison in reversed(comparisons)
+        if comparison.operator is Operator.IN
+    }
     kinds = {column.name: column.type for column in table.columns}
     for key in keys:
         if key.is_plain and all(fold(name) in equal for name in key.columns):

@@ -1,4 +1,4 @@
-"""This module runs short DuckDB queries over an Arrow batch, and keeps the plans of those that recur.
+"""Short DuckDB queries run over an Arrow batch, and the plans of those that recur are cached.
 
 Registering a view and planning a query take four fifths of the time for 200 rows. The batch is therefore put into a
 *slot*, which DuckDB knows without a view, and a query that has run before is a prepared statement over its own slot.
@@ -86,7 +86,7 @@ def query_batch(
         if len(known) >= _CAPACITY:
             del known[next(iter(known))]
         if earlier is None:
-            query.number = min(set(range(_CAPACITY)) - {one.number for one in known.values()})
+            query.number = min(set(range(_CAPACITY)) - {cached.number for cached in known.values()})
         known[key] = query
 
 

@@ -1,4 +1,4 @@
-"""This module rejects Arrow batches whose string or binary views may have overflowed.
+"""An Arrow batch is rejected if its string or binary views may have overflowed.
 
 DuckDB stores all long values of a view column in one buffer. An offset into that buffer has 31 bits, and DuckDB 2.0.1
 lets it overflow silently.
@@ -32,7 +32,7 @@ def check_view_offsets(batch: pa.RecordBatch) -> pa.RecordBatch:
         return batch
     for field, column in zip(batch.schema, batch.columns, strict=True):
         if "_view" in str(field.type) and any(
-            one and one.size >= MAX_VIEW_BUFFER_BYTES for one in column.buffers()
+            buffer and buffer.size >= MAX_VIEW_BUFFER_BYTES for buffer in column.buffers()
         ):
             raise OperationalError(
                 f'{batch.num_rows} consecutive values of "{field.name}" exceed 2 GB in total',

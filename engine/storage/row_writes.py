@@ -1,4 +1,4 @@
-"""This module computes the net effect of writes by key: of single rows, and of change batches (`change_batches.py`).
+"""Writes of single rows and of change batches (`change_batches.py`) are reduced to their net effect by key.
 
 In the WAL, single-row writes are ordinary SQL, which every release can replay one statement at a time:
 
@@ -301,4 +301,4 @@ def _columns(rows: Sequence[Sequence[Any]]) -> list[Any]:
 
 def _bindable(values: Iterable[Any]) -> list[Any]:
     """Convert decimals to strings, because DuckDB may bind a list of them as doubles."""
-    return [f"{one:f}" if type(one) is Decimal else one for one in values]
+    return [f"{value:f}" if type(value) is Decimal else value for value in values]

@@ -1,4 +1,4 @@
-"""This module pins the DuckDB settings that affect a statement's meaning, so that replay gives the same result.
+"""The DuckDB settings that affect a statement's meaning are pinned, so that replay gives the same result.
 
 After `apply_baseline`, a connection has the baseline values in `BASELINE`, wherever and whenever it was opened.
 `parser/determinism.py` decides which statements depend on them.
@@ -104,8 +104,8 @@ def switch_overrides(connection: duck.Connection, settings: Settings, before: Se
     _set(
         connection,
         [
-            (name, wanted.get(name, one))
-            for name, one in BASELINE.items()
+            (name, wanted.get(name, default))
+            for name, default in BASELINE.items()
             if wanted.get(name) != found.get(name)
         ],
     )

@@ -1,4 +1,4 @@
-"""This module computes `MappedKey.hash_of` in Python, because a query costs as much as a whole small batch.
+"""A Python version of `MappedKey.hash_of` avoids a query, which costs as much as a whole small batch.
 
 It supports columns of integers and UUIDs, and single values that may also be strings. DuckDB does not guarantee a
 stable hash, so each combination of types is checked against DuckDB's results before it is used.
@@ -44,7 +44,9 @@ def is_computable(key: MappedKey, connect: Connect) -> bool:
             )
         *columns, hashes = batch.columns
         if "VARCHAR" in key.types:
-            own = [hash_value(key, row) for row in zip(*(one.to_pylist() for one in columns), strict=True)]
+            own = [
+                hash_value(key, row) for row in zip(*(column.to_pylist() for column in columns), strict=True)
+            ]
         else:
             own = hash_columns(key, columns).tolist()
         _matches_duckdb[key.types] = own == as_uint64(hashes).tolist()

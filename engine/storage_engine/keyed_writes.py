@@ -1,4 +1,4 @@
-"""This module runs a DuckDB transaction's writes to a shard with key maps. All writes to a live shard use it.
+"""A DuckDB transaction writes to a shard with key maps through one path, which all writes to a live shard take.
 
 An update of a mapped column runs as a delete and an insert, so that the row gets a rowid which no map covers. A write
 that names its rows by a key reads only the candidates. Neither is logged, because rowids differ between replicas. The
@@ -222,7 +222,7 @@ class KeyedWrites:
         known = None if catalog is None else catalog.tables.get(table)
         if known is None or not known.has_bare_shards:
             return False
-        return any(effect.sets is None or fold(one.name) in effect.sets for one in known.sort_key)
+        return any(effect.sets is None or fold(column.name) in effect.sets for column in known.sort_key)
 
     def new_hashes(self, table: str, key: MappedKey) -> Iterator[tuple[Words, HashRuns]]:
         """Yield the key hashes of the rows that this transaction has added since the last call.

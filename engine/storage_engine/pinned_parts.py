@@ -1,4 +1,4 @@
-"""This module tracks the operations of large prepared transactions on a shard while only the WAL has them.
+"""The operations of large prepared transactions on a shard are tracked while only the WAL has them.
 
 PREPARE TRANSACTION logs that its earlier WAL records become rows of the shard (`transactions/prepared.py`), and every
 replay inserts these rows. The preparing node defers the insert, because the transaction usually ends before the rows
@@ -80,7 +80,7 @@ class PinnedParts:
 
         It may read the WAL, and would not delete the rows that a checkpoint inserted now.
         """
-        return any(one.is_ending for one in self._pinned.values())
+        return any(pinned.is_ending for pinned in self._pinned.values())
 
     def store(self) -> None:
         """Insert the prepared transactions' operations that are only in the WAL into the shard, as rows.

@@ -1,4 +1,4 @@
-"""This module blocks compaction of the shards that an open DuckDB transaction may write.
+"""Rowid pins block compaction of the shards that an open DuckDB transaction may write.
 
 DuckDB does not notice that a row which one transaction updates is deleted and appended again by another: both commit,
 and the update is lost. So a transaction pins a shard before it takes a snapshot on which it may write. Pins are not
@@ -59,7 +59,7 @@ class RowidPins:
 
     def is_pinned(self, number: int) -> bool:
         """Return whether an open transaction may write a shard in DuckDB, so that compaction must wait."""
-        return any(number in one.pinned_shards for one in list(self._active.values()))
+        return any(number in transaction.pinned_shards for transaction in list(self._active.values()))
 
     @contextmanager
     def blocking_new_pins(self, number: int) -> Iterator[None]:

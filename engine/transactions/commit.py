@@ -1,4 +1,4 @@
-"""This module commits a transaction, on one shard or several, embedded or in a cluster.
+"""The commit path handles a transaction on one shard or several, embedded or in a cluster.
 
 A commit appends its WAL record, waits for the earlier commits of its shards, waits until the record is durable, and
 applies it. Records appended during one fsync or quorum wait share the next one. A commit is a task (`engine/tasks.py`),
@@ -148,7 +148,11 @@ class CommitPipeline:
     def _finish_for_thread(self, commit: _Commit, woken: Signal) -> None:
         """Finish a commit on the WAL writer's thread if that cannot block, and wake the committing thread."""
         try:
-            if commit.sequence and all(one.is_set for one in commit.earlier) and self._try_finish(commit):
+            if (
+                commit.sequence
+                and all(signal.is_set for signal in commit.earlier)
+                and self._try_finish(commit)
+            ):
                 commit.ended.set()
         except Exception as error:
             commit.error = error

@@ -1,4 +1,4 @@
-"""This module checks a transaction's rows against indexes whose expressions may fail.
+"""A transaction's rows are checked against indexes whose expressions may fail.
 
 DuckDB evaluates the expressions of a non-unique index only at commit, when the write is already in the WAL. A row for
 which `CAST(s AS INTEGER)` fails would then be committed, but could never be applied. The check rejects such a row with
@@ -234,7 +234,7 @@ def _may_fail(keys: Sequence[Lexeme]) -> bool:
         else "n"
         if lexeme.kind in (Kind.WORD, Kind.QUOTED)
         else "?"
-        for lexeme, after in zip(keys, [*(one.text for one in keys[1:]), ""], strict=True)
+        for lexeme, after in zip(keys, [*(key.text for key in keys[1:]), ""], strict=True)
     )
     return re.search(r"[^fn(),.]|n[fn(]|\)[fn]", shape) is not None
 

@@ -1,4 +1,4 @@
-"""This module implements the lock table as a state machine without threads or a clock.
+"""The lock table is a state machine without threads or a clock.
 
 A resource is any tuple, such as `("rows", schema, table, shard)`. A lock's owner is a transaction, or a session for
 locks that outlive its transactions. Owners in the same session never conflict with each other (`enlist`).
@@ -64,7 +64,7 @@ _ONE = tuple(1 << 32 * mode for mode in Mode)
 """Lock counts are packed into one integer, with 32 bits per mode. This is a count of one for each mode."""
 
 
-_COUNT_MASK = tuple((one << 32) - one for one in _ONE)
+_COUNT_MASK = tuple((unit << 32) - unit for unit in _ONE)
 """This is the bit mask of each mode's count."""
 
 _CONFLICTS = tuple(

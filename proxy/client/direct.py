@@ -1,4 +1,4 @@
-"""This module sends a session's repeated autocommit statements straight to the node that owns their shard key.
+"""A session's repeated autocommit statements go straight to the node that owns their shard key.
 
 That node runs a statement only if its session has the same state as the original one, which covers the cluster, the
 user, the schema and the settings. In every other case the original connection is used. A write is never sent twice
@@ -106,7 +106,10 @@ class DirectSession(RemoteSession):
             client = fields.get("client")
             self._asked.learn(
                 fields,
-                [one if one and self._is_safe(one, client) else None for one in fields.get("owners", ())],
+                [
+                    owner if owner and self._is_safe(owner, client) else None
+                    for owner in fields.get("owners", ())
+                ],
             )
 
     def _is_safe(self, address: str, client: str | None) -> bool:
@@ -117,7 +120,7 @@ class DirectSession(RemoteSession):
         """
         if self._target.sslmode in ("verify-ca", "verify-full"):
             return True
-        own, other = (one.rpartition(":")[0].strip("[]") for one in (self.address, address))
+        own, other = (endpoint.rpartition(":")[0].strip("[]") for endpoint in (self.address, address))
         return client == self.address and (is_loopback(other) or not is_loopback(own))
 
     def _run_at(

@@ -1,4 +1,4 @@
-"""This module remembers, for each shape of statement that a session repeats, which node owns its shard key."""
+"""Routes record, for each shape of statement that a session repeats, which node owns its shard key."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ class Route:
             ]
             return (
                 None
-                if any(one is UNDECIDED for one in values)
+                if any(value is UNDECIDED for value in values)
                 else self.owners[self.strategy.shard_of(values)]
             )
         except (

@@ -1,4 +1,4 @@
-"""This module archives a cluster's outline (its settings and groups), and coordinates the groups' archives.
+"""The archive coordinator archives a cluster's outline (its settings and groups), and directs the groups' archives.
 
 Once a second, the primary sends each group the archive settings and collects its status. A restore can go only as far
 as the archive that ends first, so idle groups are asked to advance theirs whenever another group has committed. A group
@@ -140,8 +140,10 @@ class ArchiveCoordinator:
         inside = f"/{self._gateway.catalog.archive.timeline}/"
         return min(
             (
-                _reached_us(one.status) if one and one.status and inside in one.status.location else 0
-                for one in last
+                _reached_us(report.status)
+                if report and report.status and inside in report.status.location
+                else 0
+                for report in last
             ),
             default=math.inf,
         )
@@ -244,7 +246,8 @@ class ArchiveCoordinator:
     def _outline(self) -> Outline:
         """Return the cluster's explicit settings and its replication groups, as the archive records them."""
         groups: Sequence[GroupOutline] = [
-            GroupOutline(one.name, one.id, len(one.nodes), one.is_formed) for one in self._groups.known()
+            GroupOutline(group.name, group.id, len(group.nodes), group.is_formed)
+            for group in self._groups.known()
         ]
         return Outline(
             {name: text for name, text in self._settings().items() if name in CLUSTER_SETTINGS}, tuple(groups)

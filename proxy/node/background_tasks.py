@@ -1,4 +1,4 @@
-"""This module runs a cluster node's background tasks, none of which blocks a statement.
+"""A cluster node runs background tasks, none of which blocks a statement.
 
 The node exchanges status reports with the other members, and acts on them through leadership management
 (`leadership.py`), events (`events.py`) and the coordination store. `duckraft.engine.consensus.raft` runs elections, and
@@ -117,8 +117,8 @@ class BackgroundTasks:
     def close(self) -> None:
         """Stop all tasks. This is idempotent."""
         self.state.close()
-        for one in self._periodic_tasks:
-            one.close()
+        for task in self._periodic_tasks:
+            task.close()
         self.leadership.close()
         self._health.close()
 
@@ -142,8 +142,8 @@ class BackgroundTasks:
         members = self.state.members
         own = self.reports.exchange({member.number for member in members} - {self._links.me.number})
         received = self.reports.heard()
-        for number, one in received.items():
-            self._high_water.merge_marks(number, one.report.marks)
+        for number, peer in received.items():
+            self._high_water.merge_marks(number, peer.report.marks)
         self.primary_monitor.tick()
         self._record_events(members, received)
         self.freshness.tick(own.applied)

@@ -1,4 +1,4 @@
-"""This module announces a node's liveness, and tracks the other members and their addresses.
+"""A node announces its liveness, and tracks the other members and their addresses.
 
 Links are pointed at a member's current address as soon as this node learns it. The addresses are saved, so that they
 are known when the node starts without the others. A node that has moved announces its new address before it needs the
@@ -138,7 +138,7 @@ class LivenessAnnouncer:
         """
         known, registered = (
             self._directory.addresses,
-            {one.member.number: one.member.address for one in members},
+            {presence.member.number: presence.member.address for presence in members},
         )
         if self._me.number not in registered:
             raise StoreUnavailableError("this node is no longer registered in the coordination store")
@@ -180,7 +180,7 @@ class LivenessAnnouncer:
         number = peer.node.number
         if number not in self._directory.addresses:
             self._coordination.check()
-            if number not in {one.member.number for one in self._members.members()}:
+            if number not in {presence.member.number for presence in self._members.members()}:
                 raise _removed_error(str(peer.node))
         self._links.learn(number, request.decode())
         return [json.dumps([self._me.number, self._me.address]).encode()]

@@ -1,4 +1,4 @@
-"""This module tracks whether the cluster has a primary, and how long it has been without one.
+"""The primary monitor tracks whether the cluster has a primary, and how long it has been without one.
 
 A node counts as the primary only while a majority of the voters follows it. Its own claim is not enough: a partitioned
 or overloaded primary keeps claiming the role, and so does the last report of a dead one.
@@ -43,9 +43,9 @@ class PrimaryMonitor:
             return None
         voters = self._replica.journal.driver.status().membership.voters
         following = [
-            one
-            for one in voters
-            if one in received and received[one].report.has_leader and is_responsive(one)
+            voter
+            for voter in voters
+            if voter in received and received[voter].report.has_leader and is_responsive(voter)
         ]
         return number if not voters or 2 * len(following) > len(voters) else None
 

@@ -1,4 +1,4 @@
-"""This module executes one PostgreSQL client's simple and extended queries, transactions and COPY.
+"""The backend executes one PostgreSQL client's simple and extended queries, transactions and COPY.
 
 Query, Parse, Bind, Describe, Execute, Close and Sync follow PostgreSQL's documented message flow. Several statements in
 one Query, or between two Syncs, form an implicit transaction unless the client has begun one. A statement that cannot
@@ -568,4 +568,4 @@ def _statements(sql: str) -> list[str]:
         head, tail = sql[: listed.start], sql[listed.end :].rstrip(" \t\r\n;")
         if ";" not in head + tail and _statements(short := f"{head}(0){tail}") == [short.strip()]:
             return [sql.strip(" \t\r\n;")]
-    return [one.text for one in split_script(sql).all_statements()]
+    return [statement.text for statement in split_script(sql).all_statements()]

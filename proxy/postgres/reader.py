@@ -1,4 +1,4 @@
-"""This module decodes a PostgreSQL client's byte stream into messages.
+"""The reader decodes a PostgreSQL client's byte stream into messages.
 
 The result does not depend on how the stream is split. Lengths are checked against their limits, and counts against the
 available bytes. `feed` never raises: invalid input becomes a `Malformed` message, so that earlier messages are still
@@ -245,7 +245,9 @@ def merge_copy_data(messages: Sequence[Message]) -> list[Message]:
     found: list[Message] = []
     for kind, group in groupby(messages, type):
         if kind is CopyData:
-            found.append(CopyData(b"".join(one.data for one in group if isinstance(one, CopyData))))
+            found.append(
+                CopyData(b"".join(message.data for message in group if isinstance(message, CopyData)))
+            )
         else:
             found += group
     return found

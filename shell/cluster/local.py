@@ -1,4 +1,4 @@
-"""This module manages a cluster whose nodes are local processes with their files in one directory.
+"""A local cluster's nodes are processes on this machine, with their files in one directory.
 
     secret     the cluster secret
     n1.toml    the configuration of node n1, which the user may edit
@@ -127,7 +127,7 @@ class LocalNode:
         """Return how many of the groups with files on this node lack a running process."""
         data = self.settings.get("data")
         stored = 0 if data is None else len(list(Path(data, GROUPS_NAME).glob("*")))
-        return max(0, stored - sum(one.state is ProcessState.RUNNING for one in self.group_processes))
+        return max(0, stored - sum(process.state is ProcessState.RUNNING for process in self.group_processes))
 
     @property
     def was_removed(self) -> bool:

@@ -1,7 +1,7 @@
-"""This module collects the state of each replication group's replicas from the group's primary.
+"""The state of each replication group's replicas is collected from the group's primary.
 
-It waits at most a second, and omits groups that do not answer. `gateway/services/groups.py` knows which groups exist
-and which nodes should host them.
+Collection waits at most a second, and omits groups that do not answer. `gateway/services/groups.py` knows which groups
+exist and which nodes should host them.
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ def group_replicas(gateway: Gateway) -> list[GroupReplica]:
         for group, rows in query_available_groups(gateway.groups, names, _REPLICAS).items()
         for member, *rest in rows
     )
-    by_place = {one[:2]: one for one in sorted(replicas, key=lambda one: one.is_present)}
+    by_place = {replica[:2]: replica for replica in sorted(replicas, key=lambda replica: replica.is_present)}
     return [by_place[place] for place in sorted(by_place)]
 
 

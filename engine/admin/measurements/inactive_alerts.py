@@ -1,4 +1,4 @@
-"""This module finds the built-in alerts that can be ruled out without running their queries.
+"""Some built-in alerts can be ruled out without running their queries.
 
 A query on system tables takes a few milliseconds, and a dozen rules are due every second or two, which would cost a
 healthy cluster 5% of a CPU.
@@ -109,5 +109,7 @@ def _inactive_transaction_alerts(gateway: Gateway) -> Iterator[str]:
     # A session that holds an advisory lock locally may still be waiting for its lease in the coordination store.
     if all(line.granted and line.resource[0] != "advisory" for line in gateway.transactions.locks.snapshot()):
         yield "lock_wait"
-    if all(one.state is not State.IN_DOUBT for one in list(gateway.transactions.active.values())):
+    if all(
+        transaction.state is not State.IN_DOUBT for transaction in list(gateway.transactions.active.values())
+    ):
         yield "transaction_in_doubt"

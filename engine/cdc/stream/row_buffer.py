@@ -1,4 +1,4 @@
-"""This module buffers one table's old and new rows in a temporary table, as input for `net_changes.py`."""
+"""A table's old and new rows are buffered in a temporary table, as input for `net_changes.py`."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ class ChangeBuffer:
         self.table = table
         self.is_empty = True
         self._connection = connection
-        types = [one.type for one in table.columns]
+        types = [column.type for column in table.columns]
         self._fields = [
             ("change", "INTEGER"),
             ("sign", "BIGINT"),

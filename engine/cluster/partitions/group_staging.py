@@ -1,4 +1,4 @@
-"""This module keeps a sink's rows in the replication group that will store them. It runs in the group's process.
+"""A sink's rows are staged in the replication group that will store them, by the group's own process.
 
 To insert them, the coordinator uploads their file names in place of rows. The statement is thus an ordinary load, with
 the usual locks and schema checks. `direct_sinks.py` is the coordinator's side.
@@ -82,7 +82,7 @@ def read_file(context: Context, name: str, file: str) -> Result:
     """Stream a staged file as Arrow, whose schema alone has the types. Raises errors.Error."""
     files = registry.find(context, name, _Staged).files
     schema = files.schema(file)
-    columns = [Column(one, "VARCHAR") for one in schema.names]
+    columns = [Column(name, "VARCHAR") for name in schema.names]
     return Result(columns, "SELECT", arrow=ArrowRows(schema, files.batches(file)))
 
 

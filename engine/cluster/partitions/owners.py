@@ -1,4 +1,4 @@
-"""This module tells a client which node owns each shard key, so that it can send statements there directly.
+"""A client can look up which node owns each shard key, so that it can send statements there directly.
 
 A key's *owner* is the node that runs the primary of its replication group. Any node can coordinate any statement, so an
 outdated route only costs time. A result could differ only through the state of the session, of which `state_digest`
@@ -110,7 +110,9 @@ def _pinned_keys(gateway: Gateway, sql: str) -> PinnedRows | None:
     query = GROUP_ROUTE.find(gateway, sql)
     for router in () if query is None else query[0].routers:
         table = gateway.placed.tables.get(router.table.key)
-        if table and (pinned := PinnedRows.of_conditions(table, [one for one, _, _ in router.comparisons])):
+        if table and (
+            pinned := PinnedRows.of_conditions(table, [comparison for comparison, _, _ in router.comparisons])
+        ):
             return pinned
     return None
 

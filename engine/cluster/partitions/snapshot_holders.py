@@ -1,4 +1,4 @@
-"""This module makes nodes hold mutually consistent snapshots for the partitions of a query.
+"""Nodes hold mutually consistent snapshots for the partitions of a query.
 
 Each node that stores a shard takes a snapshot of it while commits are paused, as for a distributed query
 (`transactions/distributed/consistent_snapshot.py`). It holds the snapshot until the requesting session ends. A node
@@ -139,12 +139,12 @@ def snapshot_groups(
 
 def _snapshot_together(context: Context, holders: dict[str, SnapshotHolders]) -> None:
     """Let the nodes of all groups catch up, and then take their snapshots at one consistent point."""
-    for one in holders.values():
-        one.take_snapshots(
+    for holder in holders.values():
+        holder.take_snapshots(
             _CATCH_UP_TIMEOUT_S
         )  # Before commits are paused, let nodes catch up and drop those that cannot.
     snapshot_consistently(
-        context.nodes.in_groups(), {group: one.take_snapshots for group, one in holders.items()}
+        context.nodes.in_groups(), {group: holder.take_snapshots for group, holder in holders.items()}
     )
 
 

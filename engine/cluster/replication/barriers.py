@@ -1,4 +1,4 @@
-"""This module implements read barriers, by which a read sees every commit that was acknowledged before it began.
+"""Read barriers ensure that a read sees every commit that was acknowledged before it began.
 
 The leader supplies the index that a read must wait for (ReadIndex). Reads that arrive while a request is in flight
 share the next one. On the primary, a reply also grants a short lease: followers that have just heard from their leader
@@ -162,7 +162,9 @@ class Barriers:
         if not status.leads:
             self._lease_term = 0
         long_ago_s = since_boot_s() - 2 * _BUSY_S
-        for context in [one for one, request in self._in_flight.items() if request.asked_s < long_ago_s]:
+        for context in [
+            request_id for request_id, request in self._in_flight.items() if request.asked_s < long_ago_s
+        ]:
             self._in_flight.pop(context).over.set()
 
     def ended(self) -> None:

@@ -1,4 +1,4 @@
-"""This module pauses replay on a replica without readers, since DuckDB applies many small commits about as fast as one.
+"""Replay pauses on a replica without readers, since DuckDB applies many small commits about as fast as one.
 
 A reader that waits for the replica ends the pause, and prevents new ones for a while. Pausing affects only the
 staleness of weak reads, because the commits are in the Raft log. `replay.py` does the replay.
@@ -40,8 +40,8 @@ class ReplayPacer:
         if not 0 < len(replayed) < MAX_BATCH_RECORDS:
             return False
         self._is_wanted.clear()
-        is_large = any(one.parts or one.earlier for one in replayed) or (
-            sum(len(one.data) for one in replayed) > _SMALL_BYTES
+        is_large = any(commit.parts or commit.earlier for commit in replayed) or (
+            sum(len(commit.data) for commit in replayed) > _SMALL_BYTES
         )
         if is_large or self._clock() < self._wanted_until_s:
             return False

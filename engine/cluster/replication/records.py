@@ -1,4 +1,4 @@
-"""This module encodes and decodes the records of the Raft log.
+"""The records of the Raft log are encoded in a binary format.
 
     kind (1 byte), length of the transaction's name (1 byte), the name, then by kind:
     COMMIT      for each shard that the transaction changed: number (4 bytes), length (8 bytes), operations
@@ -104,7 +104,7 @@ def decode(data: bytes, parts: Sequence[bytes] = ()) -> Record:
     kind, transaction = head_of(data)
     start = _HEAD.size + len(transaction)
     time_us = time_of(data)
-    body = b"".join([*(one[start:] for one in parts), data[start + _TIME.size if time_us else start :]])
+    body = b"".join([*(part[start:] for part in parts), data[start + _TIME.size if time_us else start :]])
     try:
         if kind in (Kind.COMMIT, Kind.OPERATIONS):
             return Record(kind, transaction, dict(_operations(body)), time_us=time_us)

@@ -1,4 +1,4 @@
-"""This module recovers a node's shards from its Raft log after a restart of DuckDB.
+"""A node's shards are recovered from its Raft log after a restart of DuckDB.
 
 Each shard is restored to the last commit that was visible before. The replica then continues from there, so the node
 keeps its role and its position in the log.
@@ -32,7 +32,7 @@ def recover_shards(gateway: Gateway, directory: DataDirectory, journal: Journal)
     for store in transactions.stores.values():
         store.read_applied()
     missing = {
-        number: range(one.applied + 1, one.committed + 1) for number, one in transactions.stores.items()
+        number: range(store.applied + 1, store.committed + 1) for number, store in transactions.stores.items()
     }
     try:
         dropped = replay(

@@ -1,4 +1,4 @@
-"""This module runs `CREATE OR REPLACE TABLE t SHARD BY … AS FROM t` as an online resharding task.
+"""`CREATE OR REPLACE TABLE t SHARD BY … AS FROM t` runs as an online resharding task.
 
 As with any CREATE TABLE AS, the new table has the columns and rows, but no keys, defaults or indexes.
 `statement_timeout` and `lock_timeout` cancel the statement and leave the table unchanged.
@@ -86,7 +86,10 @@ def _concerns_triggers(context: Context, create: CreateTable) -> bool:
     """Return whether a trigger is defined on the table or depends on it."""
     schema, name = context.gateway.schema_and_name(create.name)
     table = (RELATION, fold(schema), fold(name))
-    return any(table in (one.table, *one.definition.needs) for one in triggers_of(context.gateway.catalog))
+    return any(
+        table in (trigger.table, *trigger.definition.needs)
+        for trigger in triggers_of(context.gateway.catalog)
+    )
 
 
 def _wait_for_cutover(context: Context, task: int) -> int:

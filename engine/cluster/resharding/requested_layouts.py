@@ -1,4 +1,4 @@
-"""This module computes the target layouts of REBALANCE and of statements that name shards, bounds or entries.
+"""Target layouts are computed for REBALANCE and for statements that name shards, bounds or entries.
 
 Shards are numbered as in SHOW SHARDS: for a distributed table, each group is one shard. `clauses.py` handles the
 clauses of ALTER TABLE, and `parts.py` edits the layouts.
@@ -87,7 +87,7 @@ def rebalanced(sites: Sites, name: TableKey | None) -> Iterator[Layout]:
             if key == name or not layouts.layout_of(catalog, [key]).tables[0].is_pinned
         ]
         current = _unpinned(layouts.linked_layout(gateway, free))
-        seen.update(one.key for one in current.tables)
+        seen.update(table.key for table in current.tables)
         if current.groups:
             yield _balanced(sites, current, groups)
         elif has_share:

@@ -1,4 +1,4 @@
-"""This module runs each resharding task in a thread of its own, on the metadata group's primary.
+"""Each resharding task runs in a thread of its own, on the metadata group's primary.
 
 All task state is in the catalog, so the next primary resumes it. One task copies at a time, oldest first, except that
 CREATE OR REPLACE does not wait for other tables. A task always ends, unless it is paused or a group that it needs stays
@@ -54,7 +54,7 @@ class Runners:
         with self._lock:
             if self._closing.is_set() or not self._gateway.accepts_writes:
                 return
-            self._threads = {number: one for number, one in self._threads.items() if one[0].is_alive()}
+            self._threads = {number: entry for number, entry in self._threads.items() if entry[0].is_alive()}
             for task in self._gateway.catalog.resharding.unfinished:
                 if task.number not in self._threads:
                     runner = _Runner(self._gateway, task.number, self._closing)

@@ -1,4 +1,4 @@
-"""This module runs COMMENT ON.
+"""COMMENT ON sets the comment of a schema object.
 
 Comments on tables, columns and legacy indexes are stored in the shards, and all others in the catalog.
 `gateway/views.py` reapplies the catalog's comments when the database opens.
@@ -71,7 +71,9 @@ def _comment_on_index(gateway: Gateway, table: Table, name: str, clause: tuple[s
         ((text,),) = duck.rows(
             connection, "SELECT comment FROM system.main.duckdb_tables() WHERE database_name = 'temp'"
         )
-    indexes = (replace(one, comment=text) if one is table.index(name) else one for one in table.indexes)
+    indexes = (
+        replace(index, comment=text) if index is table.index(name) else index for index in table.indexes
+    )
     gateway.views.publish(gateway.catalog.with_table(replace(table, indexes=tuple(indexes))))
 
 

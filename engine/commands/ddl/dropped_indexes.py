@@ -1,4 +1,4 @@
-"""This module drops on all shards an index that rejected a row during one shard's WAL replay.
+"""An index that rejected a row during one shard's WAL replay is dropped on all shards.
 
 Earlier releases could log a row without checking expression indexes first. The client was told that the row is
 committed, so it stays. The index can be recreated once its expression succeeds for every row.
@@ -28,7 +28,7 @@ def drop_everywhere(gateway: Gateway, indexes: Iterable[ExpressionIndex]) -> Non
     """
     connections = SessionConnections(gateway.instance, gateway.transactions)
     try:
-        for index in {(one.schema, one.name): one for one in indexes}.values():
+        for index in {(index.schema, index.name): index for index in indexes}.values():
             table = gateway.catalog.table(index.schema, index.table)
             if table is not None:
                 # Include the shard that has lost it: unless its WAL records the drop, a later replay might keep the

@@ -1,4 +1,4 @@
-"""This module logs the values of a column that an ALTER fills non-deterministically, as by `random()` or `now()`.
+"""A column's values are logged when an ALTER fills it non-deterministically, as with `random()` or `now()`.
 
 The statement runs unchanged, and is followed in the WAL by an UPDATE of every row with the values that it produced.
 `shard_changes.py` runs and records both.
@@ -66,8 +66,10 @@ def filled_column(gateway: Gateway, table: Table, alteration: Alteration) -> Fil
             hint="Add the field without a DEFAULT, then UPDATE the column.",
             position=call.start + 1,
         )
-    others = replace(table, columns=tuple(one for one in table.columns if fold(one.name) != fold(name)))
-    known = [one.column for one in insertable_columns(gateway, others)]
+    others = replace(
+        table, columns=tuple(column for column in table.columns if fold(column.name) != fold(name))
+    )
+    known = [insertable.column for insertable in insertable_columns(gateway, others)]
     return FilledColumn(table, name, identity_of(gateway, others, known))
 
 

@@ -1,4 +1,4 @@
-"""This module runs EXPORT DATABASE, and dispatches IMPORT DATABASE and COPY FROM DATABASE to their modules.
+"""EXPORT DATABASE runs here, while IMPORT DATABASE and COPY FROM DATABASE are dispatched to their modules.
 
 An export is a directory in DuckDB's own format, which any DuckDB can import: `schema.sql`, `load.sql`, and one file per
 table. Each table's sharding is a comment after its columns in `schema.sql`, which only duckraft reads. Tables with
@@ -119,7 +119,9 @@ def _export_in_transaction(context: Context, transaction: Transaction, statement
             sqlstate="25001",
             hint="COMMIT or ROLLBACK first.",
         )
-    if names := ", ".join(user_table(one.table) for one in context.gateway.catalog.grouped.values()):
+    if names := ", ".join(
+        user_table(distributed.table) for distributed in context.gateway.catalog.grouped.values()
+    ):
         # Each table is read by a separate statement.
         context.run(f"LOCK TABLE {names} IN SHARE MODE").close()
     if transaction.has_written or transaction.defines:

@@ -1,4 +1,4 @@
-"""This module finds the SELECTs of a query that existing cores can answer, and says why the others cannot.
+"""Matching finds the SELECTs of a query that existing cores can answer, and reports why the others do not match.
 
 A match holds for all values of its `Template`. The rewritten query has the names and types of the original.
 """
@@ -76,7 +76,7 @@ class Read:
         if not split.edges:
             return stored
         within = range_condition(f"({time.sql})", time.type, split.edges)
-        keys = (one if one.name in self.keys else replace(one, sql="NULL") for one in core.keys)
+        keys = (key if key.name in self.keys else replace(key, sql="NULL") for key in core.keys)
         edges = replace(core, keys=(*keys, time), condition=f"{core.condition} AND {within}")
         names = ", ".join(column.name for column in self.columns)
         return f"{stored} UNION ALL SELECT {names} FROM ({full_compute_sql(edges)})"

@@ -1,4 +1,4 @@
-"""This module has the base class of relations, which fetches, shows and writes their rows.
+"""The base class of relations fetches, shows and writes their rows.
 
 A relation is a query with its parameters and frames, on one connection. Creating it runs nothing, but binds its names
 and types, so a mistake is raised where it was written. Each use runs it again on current data. `relation.py` derives
@@ -72,7 +72,7 @@ class BoundRelation(FetchMethods):
     @property
     def description(self) -> list[tuple[str, DuckDBPyType, None, None, None, None, None]]:
         """Return the name and type of each column, in PEP 249 format."""
-        return [(one.name, sqltype(one.type), None, None, None, None, None) for one in self._columns]
+        return [(column.name, sqltype(column.type), None, None, None, None, None) for column in self._columns]
 
     @property
     def shape(self) -> tuple[int, int]:

@@ -1,4 +1,4 @@
-"""This module chooses the execution path for INSERT, COPY, UPDATE, DELETE, MERGE and TRUNCATE.
+"""An execution path is chosen for each INSERT, COPY, UPDATE, DELETE, MERGE and TRUNCATE.
 
 An UPDATE or DELETE that each shard can evaluate alone runs there as the user's SQL. Any other, and every MERGE, is
 computed at the gateway and applied to the shards row by row (`computed_rows.py`, `merge.py`). `insert.py` and
@@ -322,9 +322,11 @@ def planned_change(gateway: Gateway, statement: Statement, parameters: Parameter
 def _assigned(analysis: Analysis, parts: DmlParts) -> dict[str, Constant | None]:
     """Map each lowercase column that an UPDATE sets to its constant, or to None if the value is not constant."""
     constants = {
-        fold(one.this.name): constant_of(one.expression)
-        for one in analysis.root.expressions
-        if isinstance(one, exp.EQ) and isinstance(one.this, exp.Column) and not one.this.table
+        fold(assignment.this.name): constant_of(assignment.expression)
+        for assignment in analysis.root.expressions
+        if isinstance(assignment, exp.EQ)
+        and isinstance(assignment.this, exp.Column)
+        and not assignment.this.table
     }
     names = [fold(column) for clause in parts.clauses for column in clause.columns or ()]
     return {name: constants.get(name) for name in names}

@@ -1,4 +1,4 @@
-"""This module identifies a row in a way that is valid on every replica of a shard, which DuckDB's rowids are not.
+"""A row needs an identity that is valid on every replica of a shard, which DuckDB's rowids are not.
 
 The primary key identifies it. Without one, or if its equality is inexact, all columns do so together with an occurrence
 number. Among bitwise identical rows, it does not matter which one is modified.
@@ -167,7 +167,9 @@ class _Values:
 
 def _none_distinct(given: Sequence[str], here: Sequence[str]) -> str:
     """Return the SQL condition that two lists of expressions are pairwise equal, with NULL equal to NULL."""
-    return " AND ".join(f"{one} IS NOT DISTINCT FROM {other}" for one, other in zip(given, here, strict=True))
+    return " AND ".join(
+        f"{value} IS NOT DISTINCT FROM {other}" for value, other in zip(given, here, strict=True)
+    )
 
 
 def _numbered(name: str, relation: str, values: Sequence[str], order: str = "") -> str:

@@ -1,4 +1,4 @@
-"""This module runs the executions of one write with many sets of parameters as one change batch.
+"""The executions of one write with many sets of parameters run as one change batch.
 
 Each set becomes a row of the statement's source. That has the effect of the single executions as long as no two name
 the same row, so a batch ends before the first repetition. Whatever is no change batch runs one by one.
@@ -40,7 +40,7 @@ def run_repeated(
     if len(sets) < (_MIN_POINT_SETS if context.execution.is_point else MIN_SETS):
         return []
     statement, width = Statement(sql).numbered, len(sets[0])
-    if any(len(one) != width for one in sets) or parameter_names(statement.text) != {
+    if any(len(values) != width for values in sets) or parameter_names(statement.text) != {
         str(at + 1) for at in range(width)
     }:
         return []

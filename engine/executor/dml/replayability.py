@@ -1,4 +1,4 @@
-"""This module decides whether the WAL may store a write as the user's SQL, given the catalog and column defaults.
+"""Whether the WAL may store a write as the user's SQL also depends on the catalog and column defaults.
 
 `parser/determinism.py` analyzes the SQL, and `gateway/participants/time_literals.py` fixes the values of `now()` and
 similar functions.
@@ -45,7 +45,7 @@ def volatile_defaults(gateway: Gateway, columns: Iterable[Insertable]) -> frozen
     """Return the names of the columns whose defaults are not deterministic."""
     own = user_defined_names(gateway)
     return frozenset(
-        one.column.name
-        for one in columns
-        if one.default is not None and not is_replayable_expression(one.default, own)
+        entry.column.name
+        for entry in columns
+        if entry.default is not None and not is_replayable_expression(entry.default, own)
     )

@@ -1,4 +1,4 @@
-"""This module checks privileges on objects: relations and functions by name, views and macros by their bodies.
+"""Privileges on relations and functions are checked by name, and those for views and macros by their bodies.
 
 A view runs with its owner's privileges, and a macro with its caller's. Inside a view, a macro is also limited to the
 privileges of its own owner. A name that is not a relation may be a file path, and needs the privilege to read files.
@@ -245,7 +245,7 @@ class ObjectChecker:
                 target[2],
                 others | {"rowid"},
                 granted,
-                lambda macro: (one.trees for one, _ in self._macros(macro)),
+                lambda macro: (body.trees for body, _ in self._macros(macro)),
             )
             is_denied = search.reads_hidden_column(uses.trees)
         else:
@@ -321,7 +321,10 @@ class ObjectChecker:
     def _check_view(self, target: Object) -> None:
         """If the target is a view, check its body with the privileges of the role that it runs as."""
         catalog = self._gateway.catalog
-        view = next((one for one in catalog.definitions if one.key == ("VIEW", *target[1:])), None)
+        view = next(
+            (definition for definition in catalog.definitions if definition.key == ("VIEW", *target[1:])),
+            None,
+        )
         if catalog.access.is_barrier_for(self.trace.role, target):
             self.trace.protected.add(target)
         if view is None or not self._is_first_visit("view", target):

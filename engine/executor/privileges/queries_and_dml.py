@@ -1,4 +1,4 @@
-"""This module checks the privileges for queries and DML, based on what DuckDB's parser reports about them."""
+"""The privileges for queries and DML are checked against what DuckDB's parser reports about them."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ def advisory(checker: Checker, statement: Statement) -> None:
     if call is None:
         query(checker, statement)
     else:
-        checker.expressions(", ".join(one.text for one in call.arguments))
+        checker.expressions(", ".join(argument.text for argument in call.arguments))
 
 
 def row_locks(checker: Checker, statement: Statement) -> None:

@@ -1,4 +1,4 @@
-"""This module keeps what the planner has found for all sessions: routes by shape, and whole plans by text.
+"""The plan cache keeps the planner's results for all sessions: routes by shape, and whole plans by text.
 
 A route omits only the values of literals and parameters, and is evaluated again for those each time.
 """
@@ -49,9 +49,9 @@ def _by_slot(route: RoutedShape, literals: Sequence[str]) -> RoutedShape | None:
                 return None
             comparisons.append((replace(comparison, constants=constants), column, kind))
         equalities = tuple(
-            (replace(one, constants=constants), field)
-            for one, field in router.filter.equalities
-            if (constants := with_slots(one.constants, literals)) is not None
+            (replace(comparison, constants=constants), field)
+            for comparison, field in router.filter.equalities
+            if (constants := with_slots(comparison.constants, literals)) is not None
         )
         selected = replace(router.filter, equalities=equalities)
         routers.append(replace(router, comparisons=tuple(comparisons), filter=selected))

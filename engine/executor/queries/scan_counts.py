@@ -1,4 +1,4 @@
-"""This module counts the rows that streamed fragments scan and match, wherever they run, for EXPLAIN ANALYZE.
+"""EXPLAIN ANALYZE counts the rows that streamed fragments scan and match, wherever they run.
 
 A fragment runs once, with DuckDB's profiler on. Another node then reports its counts in answer to `LastScans`. If a
 fragment stops early or its node reports nothing, there are no totals, because they would be too low.
@@ -76,7 +76,9 @@ def scans_of(runs: Sequence[FragmentRun]) -> Scans:
     """Return the scanned and matched rows summed by table, or {} unless every run has reported."""
     reported = [run.scans for run in runs if run.scans is not None]
     return (
-        total_scans(one for scans in reported for one in scans.items()) if len(reported) == len(runs) else {}
+        total_scans(item for scans in reported for item in scans.items())
+        if len(reported) == len(runs)
+        else {}
     )
 
 

@@ -1,4 +1,4 @@
-"""This module obtains the row schemas of fragments from DuckDB, and caches them per session and plan.
+"""The row schemas of fragments come from DuckDB, and are cached per session and plan.
 
 The cache is bounded, and is cleared when any setting changes. Each entry belongs to one plan, which is valid for one
 catalog and one set of parameter types.
@@ -54,7 +54,7 @@ def describe_fragment(
     columns = tuple(
         Column(str(row[0]), str(row[1])) for row in duck.rows(connection, f"DESCRIBE {text}", used)
     )
-    states, others = dict(fragment.states), [one for one in columns if not has_states([one])]
+    states, others = dict(fragment.states), [column for column in columns if not has_states([column])]
     if is_transferable(columns, states):
         lists = encoding_list(columns), decoding_list(columns, states)
     elif is_remote and is_transferable(others, {}):

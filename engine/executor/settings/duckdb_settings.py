@@ -1,4 +1,4 @@
-"""This module applies SET, RESET and PRAGMA of DuckDB's own settings to the right connections of a session.
+"""SET, RESET and PRAGMA of DuckDB's own settings must reach the right connections of a session.
 
 As in DuckDB, a session setting applies wherever the session's statements run, and a global one to all sessions. No
 setting changes how the node replays its WAL or writes its files, and harmful values are rejected. `setting_classes.py`
@@ -82,7 +82,7 @@ def assigned_value(connection: duck.Connection, parsed: Configuration) -> str | 
         return None
     if parsed.constant is not None:
         return parsed.constant
-    if any(one.upper in ("SELECT", "FROM") for one in parsed.value):
+    if any(lexeme.upper in ("SELECT", "FROM") for lexeme in parsed.value):
         raise ProgrammingError("SET value cannot contain subqueries", sqlstate="42000")
     text = duck.rows(connection, f"SELECT CAST(({parsed.value_sql}) AS VARCHAR)")[0][0]
     return "NULL" if text is None else str(text)

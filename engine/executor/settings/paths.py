@@ -1,4 +1,4 @@
-"""This module runs USE, SET schema and SET search_path. As in DuckDB, each named schema must exist at that time.
+"""As in DuckDB, each schema that USE, SET schema or SET search_path names must exist at that time.
 
 `dispatch/name_resolution` resolves names by the path. DuckDB's own search paths are never changed.
 """
@@ -46,7 +46,7 @@ def set_path(context: Context, parsed: Configuration) -> None:
     )
     schemas = {(fold(database), fold(schema)) for database, schema in listed}
     current = (context.settings.search_path or SearchPath()).current.database
-    entries = tuple(_resolve_entry(one, current, schemas) for one in names)
+    entries = tuple(_resolve_entry(name, current, schemas) for name in names)
     if not is_list and fold(entries[0].database) in _INTERNAL:
         raise ProgrammingError(
             f'SET schema cannot be set to internal schema "{entries[0].database}"', sqlstate="3F000"

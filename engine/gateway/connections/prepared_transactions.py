@@ -1,4 +1,4 @@
-"""This module runs the internal commits behind PREPARE TRANSACTION, COMMIT PREPARED and ROLLBACK PREPARED.
+"""PREPARE TRANSACTION, COMMIT PREPARED and ROLLBACK PREPARED are implemented by internal commits.
 
 `prepare` always leaves the session without a transaction. `end` either completes the whole transaction, or raises and
 leaves it prepared. `transactions/prepared.py` keeps the prepared state, and `commands/transactions.py` decides who may
@@ -249,7 +249,7 @@ class TransactionPreparer:
             head, writers, unstaged if by_reference and not captures else head.shards, pinned
         ):
             operations = decode(body)
-            captured = [one for one in operations if one.sql == CAPTURED]
+            captured = [operation for operation in operations if operation.sql == CAPTURED]
             for operation in [*merge_operations(operations), *captured] if head.references else operations:
                 interruption.check()
                 if number in unstaged:

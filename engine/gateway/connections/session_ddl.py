@@ -1,4 +1,4 @@
-"""This module takes the locks for a session's DDL, and handles the rows that its transaction wrote earlier.
+"""A session's DDL takes locks, and must handle the rows that its transaction wrote earlier.
 
 DDL accesses the shards through several connections, which see only committed rows. The transaction's earlier writes are
 therefore committed first, and are undone together with the DDL. A *level* begins with the first DDL statement, and with
@@ -188,7 +188,7 @@ class SessionDdl:
         """
         is_saved = self._savepoints.has_at(self.level)
         if is_saved:
-            operations = {number: list(one.operations()) for number, one in transaction.writers.items()}
+            operations = {number: list(writer.operations()) for number, writer in transaction.writers.items()}
             self._levels.append(_Written(operations, list(transaction.locked)))
         elif not self._levels:
             self._levels.append(_Written())

@@ -1,4 +1,4 @@
-"""This module keeps an undo log for a transaction's changes to temporary objects and attached databases.
+"""An undo log records a transaction's changes to temporary objects and attached databases.
 
 DuckDB commits these changes immediately, because an open DuckDB transaction would hide other sessions' commits. Objects
 are identified by their OIDs, since names can be swapped or reused.
@@ -123,8 +123,8 @@ def _find_objects(
     connection: duck.Connection, kind: str, condition: str, value: object
 ) -> list[tuple[str, str, str, int]]:
     """Return (database, schema, name, OID) for the objects of a kind that satisfy a condition."""
-    one = kind.lower()
-    columns = f"database_name, schema_name, {one}_name AS name, {one}_oid AS oid"
+    noun = kind.lower()
+    columns = f"database_name, schema_name, {noun}_name AS name, {noun}_oid AS oid"
     return duck.rows(
-        connection, f"SELECT {columns} FROM system.main.duckdb_{one}s() WHERE {condition}", [value]
+        connection, f"SELECT {columns} FROM system.main.duckdb_{noun}s() WHERE {condition}", [value]
     )

@@ -1,4 +1,4 @@
-"""This module searches for key values in the latest committed rows and the transaction's own writes.
+"""The finder searches for key values in the latest committed rows and the transaction's own writes.
 
 At REPEATABLE READ, searches see the transaction's snapshot, and its locks detect what that snapshot misses. `checks.py`
 takes the locks that keep a result valid.
@@ -179,7 +179,9 @@ def shards_of(key: Key, values: Collection[Value] | None) -> Collection[int]:
         return all_shards(table)
     found: set[int] = set()
     for value in values:
-        placing = tuple(coerce(value[names.index(fold(one.name))], one.type) for one in table.strategy.key)
+        placing = tuple(
+            coerce(value[names.index(fold(column.name))], column.type) for column in table.strategy.key
+        )
         if UNDECIDED in placing:
             return all_shards(table)
         try:

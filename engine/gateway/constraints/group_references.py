@@ -1,4 +1,4 @@
-"""This module checks the foreign keys of new rows in the replication groups that store these rows.
+"""The foreign keys of new rows can be checked in the replication groups that store these rows.
 
 A group knows no foreign keys, so it checks on request a parent that it stores too. A transaction that removes a parent
 value locks it in each group that may have its children, so one group is enough. The rows are written first, because a
@@ -102,7 +102,9 @@ def answer_request(finder: Finder, data: bytes, *, may_block: bool) -> Result | 
         if (
             missing
             and may_block
-            and any(parent.table.key in one.tables for one in transactions.open().write_sets.values())
+            and any(
+                parent.table.key in write_set.tables for write_set in transactions.open().write_sets.values()
+            )
         ):
             transactions.write_sets.spill()
         if not missing or (may_block and has_many(finder, parent, missing)):

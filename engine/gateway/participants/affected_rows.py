@@ -1,4 +1,4 @@
-"""This module finds the rows that a WAL operation may update or delete, before the operation runs.
+"""Before a WAL operation runs, a search finds the rows that the operation may update or delete.
 
 It never misses a row. Extra rows only cost time, since unchanged rows cancel out, so an unrecognized statement is
 assumed to affect all rows. `row_changes.py` runs the resulting queries.
@@ -67,7 +67,7 @@ def of_change(sql: str, table: str) -> AffectedRows:
     `table` is its qualified target.
     """
     parts = parse_dml(sql)
-    if parts is None or parts.using or any(one.match is Match.BY_SOURCE for one in parts.clauses):
+    if parts is None or parts.using or any(clause.match is Match.BY_SOURCE for clause in parts.clauses):
         return all_rows(table)
     name = quote_identifier(parts.alias or parts.target[-1])
     target = sql[parts.target_start : parts.target_end] + (f" AS {name}" if parts.alias else "")

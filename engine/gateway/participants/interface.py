@@ -1,4 +1,4 @@
-"""This module defines the calls by which DML and constraints reach the shards of a table, wherever they are.
+"""DML and constraints reach the shards of a table through calls to a participant, wherever the shards are.
 
 Every call is part of the session's open transaction, and raises errors.Error. Tables are those of `Gateway.placed`, and
 a shard is an index into a table's placements.
@@ -83,7 +83,7 @@ class Write:
     @property
     def no_rows(self) -> str:
         """Return an SQL subquery that has the names and types of the write's input columns, and no rows."""
-        nulls = (f"CAST(NULL AS {one.type}) AS {quote_identifier(one.name)}" for one in self.columns)
+        nulls = (f"CAST(NULL AS {column.type}) AS {quote_identifier(column.name)}" for column in self.columns)
         return f"(SELECT {', '.join(nulls)} WHERE false)"
 
 

@@ -1,4 +1,4 @@
-"""This module checks a table's local keys after every write to one of its shards.
+"""A table's local keys are checked after every write to one of its shards.
 
 The writer has locked its rows, so no concurrent transaction can add one of their values. A small table is grouped by
 the key. In a large one, the hashes of the new rows are looked up in the key map, and only the candidates are compared.
@@ -37,10 +37,18 @@ def keys_on_shards(gateway: Gateway, table: Table) -> Sequence[UniqueKey]:
         return table.local_keys
     with gateway.internal_connection(about_rows=False) as connection:
         constraints = [
-            one for one in constraints_of(connection, table) if one.kind in ("PRIMARY KEY", "UNIQUE")
+            constraint
+            for constraint in constraints_of(connection, table)
+            if constraint.kind in ("PRIMARY KEY", "UNIQUE")
         ]
         indexes = unique_indexes(connection, table)
-    return [*(UniqueKey(one.name, KeyKind(one.kind), one.columns) for one in constraints), *indexes]
+    return [
+        *(
+            UniqueKey(constraint.name, KeyKind(constraint.kind), constraint.columns)
+            for constraint in constraints
+        ),
+        *indexes,
+    ]
 
 
 def takes_batches(gateway: Gateway, table: Table) -> bool:

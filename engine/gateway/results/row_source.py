@@ -1,4 +1,4 @@
-"""This module defines the interface of a result's row source, and the batch sizes for fetching."""
+"""A result fetches its rows through the row source interface, in batches of defined sizes."""
 
 from __future__ import annotations
 
@@ -19,8 +19,8 @@ ARROW_NESTING = 60
 def nests_too_deep(columns: Sequence[Column]) -> bool:
     """Return whether a column may exceed Arrow's nesting limit. A type's bracket count bounds its depth."""
     return any(
-        len(one.type) > ARROW_NESTING and one.type.count("[") + one.type.count("(") > ARROW_NESTING
-        for one in columns
+        len(column.type) > ARROW_NESTING and column.type.count("[") + column.type.count("(") > ARROW_NESTING
+        for column in columns
     )
 
 

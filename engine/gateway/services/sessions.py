@@ -1,4 +1,4 @@
-"""This module is the registry through which sessions observe and cancel each other.
+"""Sessions observe and cancel each other through a registry.
 
 `session.py` implements cancellation, and `admin/system_tables/activity.py` displays the activity.
 """
@@ -163,7 +163,7 @@ class Sessions:
             known = self._members.get(identifier)
         if known is not None:
             return known
-        return next((one for one in self.members() if _is_in_transaction(one, identifier)), None)
+        return next((member for member in self.members() if _is_in_transaction(member, identifier)), None)
 
     def statement_of(self, identifier: str) -> str:
         """Return the current or last statement of the session with this name or transaction id, or ""."""

@@ -1,4 +1,4 @@
-"""This module posts alerts to a webhook in the widely supported JSON format of Prometheus's Alertmanager.
+"""Alerts are posted to a webhook in the widely supported JSON format of Prometheus's Alertmanager.
 
 Each alert is a separate group and message. The sender never blocks on the receiver, and failed deliveries are retried
 (`outbox.py`). The URL comes from a setting.
@@ -178,7 +178,11 @@ def payload(events: Sequence[AlertEvent], origin: Origin = Origin()) -> dict[str
 
 def _common(found: Sequence[dict[str, str]]) -> dict[str, str]:
     """Return the items that all the dictionaries share."""
-    return {name: value for name, value in found[0].items() if all(one.get(name) == value for one in found)}
+    return {
+        name: value
+        for name, value in found[0].items()
+        if all(mapping.get(name) == value for mapping in found)
+    }
 
 
 def _alert(event: AlertEvent, origin: Origin) -> dict[str, Any]:

@@ -1,4 +1,4 @@
-"""This module finds the columns and decomposable aggregates that a SELECT needs from its star join.
+"""Usage analysis finds the columns and decomposable aggregates that a SELECT needs from its star join.
 
 It handles only a SELECT that aggregates or whose duplicates are irrelevant, and only if every name in it can be
 resolved with certainty. `star_parts.py` does the rewrite.
@@ -149,7 +149,7 @@ def _ignores_duplicates(select: exp.Select) -> bool:
         whole = whole.parent
     # Check all set operations, since sqlglot does not know that INTERSECT binds more tightly than the others.
     is_operand = whole is not select and all(
-        one.args.get("distinct") for one in whole.find_all(exp.SetOperation)
+        operation.args.get("distinct") for operation in whole.find_all(exp.SetOperation)
     )
     return select.args.get("distinct") is not None or (
         is_operand and not present_args(select) & {"limit", "offset"}

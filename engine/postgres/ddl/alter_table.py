@@ -1,4 +1,4 @@
-"""This module emulates what DuckDB's ALTER TABLE lacks: multiple actions, PostgreSQL's types and serial columns.
+"""ALTER TABLE is extended with what DuckDB lacks: multiple actions, PostgreSQL's types and serial columns.
 
     ALTER TABLE t ADD COLUMN a JSONB, ADD COLUMN b VARCHAR(50), ALTER COLUMN c TYPE NUMERIC
     ALTER TABLE t ADD COLUMN seq SERIAL                              existing rows are numbered
@@ -233,7 +233,7 @@ def _parse_add_column(text: str, reader: Reader, start: int, column: str, edits:
         else:
             continue
         edits.append(Edit(lexemes[at].start, lexemes[at + constraint.count(" ")].end, ""))
-    if numbering is not None and all(one.startswith("ADD UNIQUE") for one in later):
+    if numbering is not None and all(action.startswith("ADD UNIQUE") for action in later):
         later.insert(0, f"ALTER {quoted} SET NOT NULL")
     return _Action(composed_of(text, edits), column, adds=True, numbering=numbering, after=tuple(later))
 

@@ -1,4 +1,4 @@
-"""This module emulates what DuckDB's CREATE TABLE lacks: serial columns and PostgreSQL's types.
+"""CREATE TABLE is extended with what DuckDB lacks: serial columns and PostgreSQL's types.
 
 SERIAL and GENERATED … AS IDENTITY become a default that uses the column's own sequence (`serial_columns.py`). A
 GENERATED … STORED column is computed when it is read. An UNLOGGED table is as durable as any other.
@@ -83,7 +83,8 @@ class CreateTable(Statement):
             part: f" DEFAULT nextval({quote_string(name)}) NOT NULL" for part, name in sequences.items()
         }
         composed = composed_of(
-            self._sql, (Edit(one.start, one.end, one.type + defaults.get(one, "")) for one in self._parts)
+            self._sql,
+            (Edit(part.start, part.end, part.type + defaults.get(part, "")) for part in self._parts),
         )
         with in_statement(composed):
             return self._state.run(composed.sql)

@@ -1,4 +1,4 @@
-"""This module emulates PostgreSQL's DROP SEQUENCE, and the renaming of a sequence.
+"""Sequences are dropped and renamed as in PostgreSQL.
 
 CASCADE drops the defaults that use the sequence, and never a table as DuckDB's would. An owned sequence can be dropped
 unless it belongs to an identity column. A renamed sequence continues with its next value, and the defaults that use it
@@ -119,8 +119,8 @@ def _dependent_columns(state: PostgresClient, sequence: Sequence) -> list[tuple[
     return [
         (table, column)
         for table in gateway.catalog.listed_tables()
-        for column, one in column_sequences(gateway, table).items()
-        if one.key == sequence.key
+        for column, used in column_sequences(gateway, table).items()
+        if used.key == sequence.key
     ]
 
 

@@ -1,4 +1,4 @@
-"""This module replaces types that DuckDB lacks in DDL, so that a PostgreSQL dump loads with all its rows.
+"""Types that DuckDB lacks are replaced in DDL, so that a PostgreSQL dump loads with all its rows.
 
 `inet`, composite types and the like become text, a domain becomes its base type, and a numeric with more than 38 digits
 becomes a narrower one. Each substitution causes a warning that says what is lost, since a dump suppresses notices.
@@ -173,7 +173,14 @@ def _is_missing(state: PostgresClient, name: str) -> bool:
 def _definition(state: PostgresClient, name: str) -> str:
     """Return the DDL of the user-defined type `name`, or an empty string if there is none."""
     definitions = state.session.context.gateway.catalog.definitions
-    return next((one.sql for one in definitions if one.kind == "TYPE" and fold(one.name) == name), "")
+    return next(
+        (
+            definition.sql
+            for definition in definitions
+            if definition.kind == "TYPE" and fold(definition.name) == name
+        ),
+        "",
+    )
 
 
 def _warning(message: str, detail: str) -> Notice:

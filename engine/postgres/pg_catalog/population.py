@@ -1,4 +1,4 @@
-"""This module creates the relations of PostgreSQL's catalog, and fills them from duckraft's.
+"""The relations of PostgreSQL's catalog are created, and then filled from duckraft's catalog.
 
 They are ordinary tables in the gateway's memory. Schema information is refilled after DDL. Sizes, functions and
 sessions are filled when a statement mentions them.
@@ -191,9 +191,9 @@ def _materialized(gateway: Gateway) -> static.Columns:
     return static.columns(
         "view_schema:VARCHAR view_name:VARCHAR query:VARCHAR is_populated:BOOLEAN",
         [
-            (*key, one.query, one.is_populated)
-            for key, one in gateway.catalog.options.items()
-            if one.query or one.is_incremental
+            (*key, options.query, options.is_populated)
+            for key, options in gateway.catalog.options.items()
+            if options.query or options.is_incremental
         ],
     )
 

@@ -1,4 +1,4 @@
-"""This module predicts full disks, and shards that will become too large or too busy.
+"""Forecasts predict full disks, and shards that will become too large or too busy.
 
 A forecast never triggers an action. Sizes are projected a week ahead, and loads a day. `trends.py` finds the trends,
 and `shards.py` handles shards that already exceed a limit.
@@ -27,7 +27,9 @@ def forecasts(state: State) -> list[Advice]:
     """Return warnings of disks that will fill up and shards that will exceed a limit, the most urgent first."""
     return [
         advice
-        for _, advice in sorted((*_disk_forecasts(state), *_shard_forecasts(state)), key=lambda one: one[0])
+        for _, advice in sorted(
+            (*_disk_forecasts(state), *_shard_forecasts(state)), key=lambda forecast: forecast[0]
+        )
     ]
 
 

@@ -1,4 +1,4 @@
-"""This module spools segments on local disk until they are archived, so a store outage does not block the WAL.
+"""Segments are spooled on local disk until they are archived, so a store outage does not block the WAL.
 
 A segment is durable when `add` returns. The newest segment's file is always kept, because it determines where the next
 segment begins. The spool is thread-safe. `backup/relay.py` fills the segments and decides when to remove them.
@@ -34,7 +34,7 @@ class Spool:
         self._lock = threading.Lock()
         try:
             files = list(self.path.iterdir()) if self.path.exists() else []
-            found = {one: file.stat().st_size for file in files if (one := Segment.named(file.name))}
+            found = {segment: file.stat().st_size for file in files if (segment := Segment.named(file.name))}
         except OSError as error:
             raise file_error(error, f'cannot read "{self.path}"') from None
         self._sizes = dict(sorted(found.items()))

@@ -1,4 +1,4 @@
-"""This module parses a sample of a CSV or JSON file into rows of raw text, without inferring types."""
+"""A sample of a CSV or JSON file is parsed into rows of raw text, without inferring types."""
 
 from __future__ import annotations
 
@@ -74,8 +74,8 @@ def parse_json_grid(sample: Sample) -> Grid | None:
         return None
     keys = list(first[0])
     rows, later = (
-        [[_text(one[key]) for key in keys] for one in objects if one.keys() == first[0].keys()]
-        for objects in (first, [one for some in others for one in some])
+        [[_text(record[key]) for key in keys] for record in objects if record.keys() == first[0].keys()]
+        for objects in (first, [item for some in others for item in some])
     )
     return Grid(",", (), [keys, *rows], later)
 

@@ -1,4 +1,4 @@
-"""This module samples a bounded number of bytes from the start, middle and end of a file.
+"""A file is sampled by reading a bounded number of bytes from its start, middle and end.
 
 A sample never reads a large file in full, nor a source that can be read only once, such as a pipe. `mapped` and
 `open_decompressed` serve the few checks that need a whole file.
@@ -73,7 +73,7 @@ def matching_files(name: str, ending: str) -> list[Path]:
     if not has_magic(name):
         return [path]
     found = glob(str(path), recursive=True, include_hidden=True)  # noqa: PTH207  (it may be absolute)
-    files = [Path(one) for one in sorted(found) if not Path(one).is_dir()]
+    files = [Path(name) for name in sorted(found) if not Path(name).is_dir()]
     return files or [path]  # Brackets may be part of a name.
 
 

@@ -1,4 +1,4 @@
-"""This module renders the dashboard's dynamic parts from a snapshot."""
+"""The dashboard's dynamic parts are rendered from a snapshot."""
 
 from __future__ import annotations
 
@@ -62,7 +62,7 @@ def _findings(snapshot: Snapshot) -> Html:
     return join(
         (
             element("h1", count(len(found), "problem"), class_=worst, aria_live="polite"),
-            element("ul", *(_finding(one, snapshot.taken_at) for one in found), class_="findings"),
+            element("ul", *(_finding(finding, snapshot.taken_at) for finding in found), class_="findings"),
         )
     )
 

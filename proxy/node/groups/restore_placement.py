@@ -1,4 +1,4 @@
-"""This module spreads the groups of a restored cluster from its first node to the nodes that join.
+"""The groups of a restored cluster are spread from its first node to the nodes that join.
 
 The final number of nodes is unknown, so the groups are placed again whenever nodes have joined. This goes on for an
 hour, and beyond that until each group has its original number of replicas. After that the groups stay where they are,
@@ -119,5 +119,7 @@ class RestorePlacement:
         """Return the zone of each live, active node, by node name."""
         nodes = cluster_of(self._database.gateway).nodes()
         return {
-            one.name: one.zone for one in nodes if one.is_present and one.state == MemberState.ACTIVE.value
+            node.name: node.zone
+            for node in nodes
+            if node.is_present and node.state == MemberState.ACTIVE.value
         }

@@ -1,4 +1,4 @@
-"""This module holds the logic shared by the COPY readers in `copy_text.py` and `copy_csv.py`.
+"""The COPY readers in `copy_text.py` and `copy_csv.py` share their line-based logic.
 
 Most data takes the fast path, in which Arrow's CSV reader parses a block at a time. Malformed data, and escapes that
 Arrow cannot handle, take the exact path in Python, which parses field by field and produces the error messages.
@@ -198,7 +198,10 @@ class LineReader:
         names = [column_name(index) for index in range(len(self._columns))]
         try:
             rows = self.arrow(block, names)
-            arrays = [one.chunk(0) if one.num_chunks == 1 else one.combine_chunks() for one in rows.columns]
+            arrays = [
+                column.chunk(0) if column.num_chunks == 1 else column.combine_chunks()
+                for column in rows.columns
+            ]
             if has_backslash:
                 arrays = [self.unescaped(array) for array in arrays]
         except (pa.ArrowInvalid, ValueError):

@@ -1,4 +1,4 @@
-"""This module converts VARIANT values between DuckDB's internal members and Parquet's encoding, which Arrow uses.
+"""VARIANT values are converted between DuckDB's internal members and Parquet's encoding, which Arrow uses.
 
 For each row, DuckDB stores a list of nodes with their types and byte offsets, a list of the children of all objects and
 arrays, and a list of keys. Parquet stores one tree of bytes and a separate list of keys.
@@ -236,7 +236,7 @@ def _primitive(kind: int, data: Reader) -> bytes:
         number = _number(data.take(_decimal_bytes(digits)), signed=True)
         if not scale <= digits <= 38 or abs(number) >= 10**digits:
             raise malformed("a decimal in a VARIANT has too many digits")
-        parquet_type = next(one for one, size in _P_DECIMAL_BYTES.items() if size >= _decimal_bytes(digits))
+        parquet_type = next(code for code, size in _P_DECIMAL_BYTES.items() if size >= _decimal_bytes(digits))
         return bytes([parquet_type << 2, scale]) + number.to_bytes(
             _P_DECIMAL_BYTES[parquet_type], "little", signed=True
         )

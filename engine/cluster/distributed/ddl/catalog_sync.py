@@ -1,4 +1,4 @@
-"""This module copies a distributed table's definition from its groups into the catalog."""
+"""A distributed table's definition is copied from its groups into the catalog."""
 
 from __future__ import annotations
 
@@ -115,6 +115,6 @@ def _name_constraints(gateway: Gateway, table: Table, named: Sequence[tuple[str,
     """
     by_text = {text: iter([name for name, same in named if same == text]) for _, text in named}
     constraints = constraints_of(gateway.instance, table)
-    names = stored_names(next(by_text.get(one.text, iter(())), "") for one in constraints)
+    names = stored_names(next(by_text.get(constraint.text, iter(())), "") for constraint in constraints)
     if names != table.constraint_names:
         gateway.views.publish(gateway.catalog.with_table(replace(table, constraint_names=names)))

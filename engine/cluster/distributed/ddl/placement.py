@@ -1,4 +1,4 @@
-"""This module chooses the replication groups that store a new table.
+"""Placement chooses the replication groups that store a new table.
 
 They are the groups named in CREATE TABLE, the groups of the named nodes, or those of the co-located table. The default
 is all groups if the cluster replicates a shard to only some of its nodes. Each named node stores a part of the table:
@@ -87,9 +87,13 @@ def assign_partitions(
     `others` holds the tables to match. It is empty if an ON clause has named the groups, because their order then
     determines the assignment.
     """
-    for one in others:
-        if set(one.groups) == set(groups) and strategy.key and are_equivalent(one.table.strategy, strategy):
-            return one.groups
+    for other in others:
+        if (
+            set(other.groups) == set(groups)
+            and strategy.key
+            and are_equivalent(other.table.strategy, strategy)
+        ):
+            return other.groups
     return tuple(groups[part % len(groups)] for part in range(strategy.shard_count))
 
 

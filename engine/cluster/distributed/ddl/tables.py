@@ -1,4 +1,4 @@
-"""This module creates distributed tables: CREATE TABLE … ON GROUPS (a, b) or ON NODES (n1, n2).
+"""CREATE TABLE … ON GROUPS (a, b) or ON NODES (n1, n2) creates a distributed table.
 
 Each group gets a table of the same name, sharded by the same key over the group's own shards. The catalog lists the
 table only when all its groups have it, with its rows. Until then, a table that it replaces is unchanged.
@@ -252,7 +252,7 @@ def drop_leftovers(gateway: Gateway, sessions: GroupSessions) -> None:
     """
     sessions.planned.forget()  # The statement may have read what it drops.
     left = set(gateway.catalog.strays)
-    for stray in sorted(left, key=lambda one: (one.group, one.schema, one.name)):
+    for stray in sorted(left, key=lambda table: (table.group, table.schema, table.name)):
         if gateway.catalog.uncommitted is not None and stray.group not in sessions.changed:
             continue  # ROLLBACK could not bring it back there.
         target = ".".join(map(quote_identifier, (stray.schema, stray.name)))

@@ -1,4 +1,4 @@
-"""This module tells the result cache whether the groups that a query reads have changed, in one parallel round trip."""
+"""The result cache checks in one parallel round trip whether the groups that a query reads have changed."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ def data_versions(context: Context, statement: Statement, parameters: Parameters
     groups, sessions = groups_for(tables) if routed is None else [routed], context.nodes.in_groups()
     try:
         versions = complete_all(
-            [sessions.value(one, DataVersion(), is_harmless=True) for one in sorted(set(groups))]
+            [sessions.value(group, DataVersion(), is_harmless=True) for group in sorted(set(groups))]
         )
     except QueryCanceledError:
         raise

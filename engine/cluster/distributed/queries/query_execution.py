@@ -1,4 +1,4 @@
-"""This module runs a distributed query: each group executes its fragments, and this process merges the results.
+"""In a distributed query, each group executes its fragments, and this process merges the results.
 
 Local tables are sent to the groups if that moves less data. All other inputs are joined with the groups' rows here.
 Outside a transaction, a query is retried if a node is lost before it has produced rows.
@@ -317,7 +317,9 @@ def _start(
     `substitutes` are text replacements for the merge SQL.
     """
     for old, new in substitutes.items():
-        merge = tuple(one.replace(old, new) if isinstance(one, str) else one for one in planned.plan.merge)
+        merge = tuple(
+            piece.replace(old, new) if isinstance(piece, str) else piece for piece in planned.plan.merge
+        )
         planned = replace(planned, plan=replace(planned.plan, merge=merge))
     reads = GroupReads(context, read_by, planned, parameters, None if read_by is sessions else sessions)
     try:

@@ -1,4 +1,4 @@
-"""This module stores the rows of a distributed query for INSERT … SELECT, CREATE TABLE … AS and COPY … TO.
+"""Query sinks store the rows of a distributed query for INSERT … SELECT, CREATE TABLE … AS and COPY … TO.
 
 `forwarding/source_queries.py` splits the statement into its query and the rest. Both may need the session's connection,
 so the query's rows are buffered until the rest reads them as the table `storage.rows.INPUT_ROWS`. Large results spill
@@ -71,7 +71,9 @@ def buffer_query(
         if not are_distinct:
             columns = binder.describe(f"SELECT * FROM ({query}\n)") or ()
     listed = ""
-    if columns and (not are_distinct or has_states(columns) or any(has_union(one.type) for one in columns)):
+    if columns and (
+        not are_distinct or has_states(columns) or any(has_union(column.type) for column in columns)
+    ):
         with context.connections.probe_connection() as connection:
             out, listed = select_lists(connection, query, columns, parameters)
         query = f"SELECT {out} FROM ({query}\n)"

@@ -1,4 +1,4 @@
-"""This module detects deadlocks that span groups, including the metadata group, so that no group sees the cycle.
+"""Deadlocks are detected across groups, including the metadata group, where no single group sees the cycle.
 
 Each group reports its wait-for graph. A session there is attributed to its coordinating session by its application name
 (`label`). A node aborts only its own sessions, and only it knows which of them can be retried. So the nodes choose
@@ -187,7 +187,7 @@ def _wait_for_graph(context: Context, waiters: Sequence[_Waiter]) -> dict[str, S
 def _primary(gateway: Gateway) -> str | None:
     """Return the name of the metadata group's primary node, or None if there is none or no cluster."""
     nodes = () if gateway.cluster is None else gateway.cluster.nodes()
-    return next((one.name for one in nodes if one.is_primary), None)
+    return next((node.name for node in nodes if node.is_primary), None)
 
 
 def _session_label(gateway: Gateway, node: str | None, session: str, application: str) -> str:

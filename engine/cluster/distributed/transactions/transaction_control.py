@@ -1,4 +1,4 @@
-"""This module controls a transaction that is open in groups, from its first statement to its end or failure.
+"""A transaction that is open in groups is managed from its first statement to its end or failure.
 
 Savepoints are the same in all groups. A transaction that can only be rolled back holds no locks anywhere.
 `commit_driver.py` runs the commit, and `connections/metadata_group.py` runs these statements in the metadata group.
@@ -60,7 +60,9 @@ def _prepared_name(context: Context, statement: Statement) -> str | None:
 
     Only the primary knows the name.
     """
-    names = {public_name(one): one for one in context.gateway.transactions.prepared.names if others_of(one)}
+    names = {
+        public_name(name): name for name in context.gateway.transactions.prepared.names if others_of(name)
+    }
     command = statement.control if names else None
     return names.get(command.name) if isinstance(command, EndPrepared) else None
 

@@ -1,4 +1,4 @@
-"""This module proves that a query's expressions of a time are constant within each bucket of a view.
+"""A query's time expressions must be proven constant within each bucket of a view.
 
 A *shifted time* is the time itself, in another zone, or plus an interval. If each shift moves buckets onto buckets, a
 coarser step function of it is constant within them. A comparison with a limit is so in all but the limit's bucket.
@@ -170,7 +170,10 @@ class TimeProver:
             return None
         unit, weekday = sorted(arguments(given[1]), key=has_columns)
         weekday = weekday["child"] if cast_type(weekday) in ("DECIMAL", "DOUBLE", "INTEGER") else weekday
-        names = {function_name(weekday), *(fold(literal(one, "STRING")) for one in arguments(weekday))}
+        names = {
+            function_name(weekday),
+            *(fold(literal(argument, "STRING")) for argument in arguments(weekday)),
+        }
         if (
             names.isdisjoint(_WEEKDAYS)
             or interval_of(self._select, unit) != (0, 1, 0)

@@ -1,4 +1,4 @@
-"""This module proves that an expression of a time has one value for each bucket of that time.
+"""Some expressions of a time can be proven to have one value for each bucket of that time.
 
 A month can be computed from the hour, for example, and `ts >= DATE '2026-01-01'` can be decided by the day.
 """
@@ -62,7 +62,7 @@ def from_bucket(
 
 def _with_operand(node: Node, old: Node, new: Node) -> Node:
     """Return a copy of an expression with the node `old`, found by identity, replaced by `new`."""
-    changed: Node = replace_expressions(node, lambda one: new if one is old else None)
+    changed: Node = replace_expressions(node, lambda part: new if part is old else None)
     return changed
 
 

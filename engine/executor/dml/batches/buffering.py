@@ -1,4 +1,4 @@
-"""This module adds the outcome of a statement to the transaction's write sets, with its captured changes.
+"""A statement's outcome is added to the transaction's write sets, with its captured changes.
 
 Nothing here may fail for a reason in the data, so that a statement is buffered whole or not at all.
 """
@@ -105,7 +105,8 @@ def _buffer_deltas(
     names, id_ = [column.name for column in delta_columns(delta)], delta_id(transaction.log_id)
     weighted = [
         _with_constants(
-            rows.select(names), **dict(zip((one.name for one in DELTA_COLUMNS), (id_, sign), strict=True))
+            rows.select(names),
+            **dict(zip((column.name for column in DELTA_COLUMNS), (id_, sign), strict=True)),
         )
         for change in changes
         if change.old is None or change.new is None or not assigned.isdisjoint(names)

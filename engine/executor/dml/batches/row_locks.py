@@ -1,4 +1,4 @@
-"""This module locks the rows of a change batch: a few like any statement, and many as one sorted array of hashes."""
+"""A change batch locks a few rows as any statement does, and many rows as one sorted array of hashes."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ def _named_rows(target: BatchTable, values: KeyValues) -> list[PinnedRow] | None
     names = (
         [NEW_ROW] * len(values.rows)
         if values.key is None
-        else [(values.key.name, one) for one in values.plain]
+        else [(values.key.name, value) for value in values.plain]
     )
     numbers = [table.placements[shard] for shard in values.shards.tolist()]
     return list(zip(numbers, zip(*columns, strict=True), names, strict=True))

@@ -1,4 +1,4 @@
-"""This module runs point statements on the transaction's write sets, the memtables and the row caches.
+"""Point statements run on the transaction's write sets, the memtables and the row caches.
 
 A statement has the same effect and result as in DuckDB. If it falls back to DuckDB, it has changed nothing, and holds
 no lock that DuckDB's path would not take. `try_point` neither waits nor calls DuckDB.
@@ -221,7 +221,7 @@ class _Execution:
         else:
             at, values = plan.key_set
             keys = [(*key[:at], value, *key[at + 1 :]) for value in values(arguments)]
-            numbers = [plan.table.place(one)[0] for one in keys]
+            numbers = [plan.table.place(key)[0] for key in keys]
         if transaction is not None:
             if transaction.writers and not transaction.writers.keys().isdisjoint(numbers):
                 raise UnsupportedError
@@ -426,7 +426,7 @@ class _Execution:
         if release is not None:
             finder, changes = (
                 Finder(self._context.gateway, self._context.connections),
-                [one[2:4] for one in writes],
+                [write[2:4] for write in writes],
             )
             if not all(has_parents(finder, *link, changes, may_block=self._waits) for link in plan.parents):
                 release()

@@ -1,4 +1,4 @@
-"""This module emulates `ctid`, which clients use to read a table in ranges and to find rows again for writes.
+"""The emulated `ctid` lets clients read a table in ranges, and find rows again for writes.
 
 DuckDB's postgres extension reads `ctid BETWEEN '(0,0)'::tid AND '(1000,0)'::tid`, and deletes and updates rows by the
 ctids that it has read. Rows have no stable location here, so a ctid is derived from the primary key, or from all
@@ -172,7 +172,7 @@ def _edits(sql: str, lexemes: list[Lexeme], index: int, rows: _CtidBuilder) -> I
         return
     if follows == "IN" and (closing := matching_parenthesis(lexemes, index + 2)) is not None:
         listed = [_literal(lexemes, place) for place in range(index + 3, closing, 2)]
-        numbers = [one[0] for one in listed if one is not None]
+        numbers = [entry[0] for entry in listed if entry is not None]
         if numbers and len(numbers) == len(listed):
             yield Edit(start, lexemes[closing].end, rows.filter_sql(numbers))
             return
