@@ -1,4 +1,4 @@
-"""This module simulates crashes. Before each system call that changes a directory, it copies what could survive.
+"""Crashes are simulated by copying what could survive before each system call that changes a directory.
 
 A killed process leaves the files as they are. A power failure preserves the file contents and directory entries that
 were fsynced, and any subset of the sectors and entries that were written later.
@@ -136,7 +136,7 @@ class CrashingDisk:
     def _surviving_entries(self, directory: Path, survival_rate: float) -> dict[str, int]:
         """Return the directory entries that survive a power failure.
 
-        An unsynced change does with probability `survival_rate`.
+        An unsynced change survives with probability `survival_rate`.
         """
         durable, present = self._names[directory], self._current_entries(directory)
         chosen = {

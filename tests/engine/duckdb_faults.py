@@ -1,4 +1,4 @@
-"""This module injects a failure into each DuckDB call in turn. To run the scenarios:
+"""Each scenario injects a failure into every DuckDB call in turn. To run the scenarios:
 
     python -m tests.engine.duckdb_faults [WORD …]
 

@@ -1,4 +1,4 @@
-"""This module creates tables as earlier releases did, with DuckDB's keys and indexes on their shards."""
+"""Legacy tables are created as in earlier releases, with DuckDB's keys and indexes on their shards."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Statements that are very long or nest very deep get DuckDB's answer or an error, on every road, and never a crash."""
+"""Very long or deeply nested statements get DuckDB's result or an error on every path, and never crash."""
 
 from __future__ import annotations
 
@@ -65,7 +65,7 @@ STATEMENTS = {
 
 
 def outcome(run: Session | duckdb.DuckDBPyConnection, sql: str) -> object:
-    """The rows of a query, `done` for another statement that succeeds, `error` for one that fails."""
+    """Return a query's rows, `done` for another statement that succeeds, or `error` for one that fails."""
     try:
         rows = run.execute(sql).fetchall()
     except (Error, duckdb.Error):
@@ -75,7 +75,7 @@ def outcome(run: Session | duckdb.DuckDBPyConnection, sql: str) -> object:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", STATEMENTS)
-def test_the_answer_is_duckdbs(session: Session, name: str) -> None:
+def test_the_result_matches_duckdb(session: Session, name: str) -> None:
     plain = duckdb.connect()
     for sql in TABLES:
         session.execute(sql)

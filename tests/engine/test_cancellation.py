@@ -1,4 +1,4 @@
-"""Cancelling and timing out: statements of every kind, at any moment, with the session usable and nothing half done."""
+"""Any statement can be cancelled or time out at any point, leaving a usable session and no partial effects."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ _STATEMENTS = {
 
 @pytest.fixture
 def full(session: Session, tmp_path: Path) -> Session:
-    """t, u and an empty j: rows by hash of i. The session runs `_STATEMENTS` on them."""
+    """Provide a session for `_STATEMENTS`, with tables t, u and an empty j, hash-sharded by i."""
     session.execute("CREATE TABLE t (i BIGINT, k INT, v VARCHAR) SHARD BY HASH (i)")
     session.execute(f"INSERT INTO t SELECT range, range % 100, 'v' || range FROM range({_ROWS})")
     session.execute("CREATE TABLE u (i BIGINT, k INT, v VARCHAR) SHARD BY HASH (i)")
@@ -56,7 +56,7 @@ def _text(name: str, folder: Path) -> str:
 
 
 def _state(session: Session) -> list[object]:
-    """What must be as before after a statement that was cancelled."""
+    """Return the state that a cancelled statement must leave unchanged."""
     tables = rows(session, "SELECT table_name FROM duckraft.tables ORDER BY ALL")
     sums = [rows(session, f"SELECT count(*), sum(hash({name})) FROM {name}") for name in ("t", "u", "j")]
     return [tables, *sums]
@@ -69,7 +69,7 @@ def _read_all(session: Session, sql: str, pause_s: float = 0) -> None:
 
 
 def _error(session: Session, sql: str) -> Error | None:
-    """The error that a statement ends with, if it does."""
+    """Return the error that a statement raises, if any."""
     try:
         _read_all(session, sql)
     except Error as error:
@@ -99,7 +99,7 @@ def test_a_statement_is_cancelled_at_any_moment(full: Session, tmp_path: Path, n
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", ["routed", "split", "sorted", "insert", "create", "moves"])
-def test_time_that_is_up_ends_a_statement(full: Session, tmp_path: Path, name: str) -> None:
+def test_a_timeout_ends_a_statement(full: Session, tmp_path: Path, name: str) -> None:
     before = _state(full)
     rows(full, "SET statement_timeout = '20ms'")
     error = error_of(full, _text(name, tmp_path))
@@ -108,7 +108,7 @@ def test_time_that_is_up_ends_a_statement(full: Session, tmp_path: Path, name: s
     assert _state(full) == before
 
 
-def test_the_time_of_a_statement_ends_with_its_last_row(session: Session) -> None:
+def test_the_timeout_applies_until_the_last_row(session: Session) -> None:
     session.execute("SET statement_timeout = 50")
     with pytest.raises(QueryCanceledError, match="statement timeout"):
         _read_all(session, "FROM range(10000000)", pause_s=0.001)
@@ -122,14 +122,14 @@ def test_the_time_of_a_statement_ends_with_its_last_row(session: Session) -> Non
     assert done.fetchall() == []
 
 
-def test_no_time_is_up_without_a_timeout(session: Session) -> None:
+def test_a_statement_without_a_timeout_never_expires(session: Session) -> None:
     session.execute("SET statement_timeout = '10s'")
     session.execute("SET statement_timeout = 0")
     assert session.context.settings.statement_timeout_s is None
     assert rows(session, "SELECT sum(range) FROM range(1000000)") == [(499999500000,)]
 
 
-def test_a_cancel_when_nothing_runs_hits_nothing(session: Session) -> None:
+def test_cancelling_an_idle_session_has_no_effect(session: Session) -> None:
     session.cancel()
     assert rows(session, "SELECT 42") == [(42,)]
     session.cancel()
@@ -161,7 +161,7 @@ def test_a_cancel_spares_results_that_were_set_aside(session: Session) -> None:
     assert len(first.fetchall()) == 999_999
 
 
-def test_whoever_waits_for_a_writer_can_be_cancelled(database: Database, session: Session) -> None:
+def test_a_wait_for_a_writer_can_be_cancelled(database: Database, session: Session) -> None:
     session.execute("CREATE TABLE t (i BIGINT) SHARD BY HASH (i)")
     errors: list[Error] = []
     with database.session() as holder, database.session() as other:
@@ -188,7 +188,7 @@ def test_every_fragment_stops(full: Session, binding: str) -> None:
 
 @pytest.fixture
 def small() -> Iterator[Session]:
-    """A session with little memory and a table that is larger."""
+    """Provide a session with a table that exceeds its memory limit."""
     with Database.open(shards=2, threads=1, memory_limit="100MB") as database:
         session = database.session()
         session.execute("CREATE TABLE t (i BIGINT, v VARCHAR) SHARD BY HASH (i)")
@@ -201,7 +201,7 @@ def _used_mb(session: Session) -> float:
     return float(found[0][0]) / 1e6
 
 
-def test_a_query_that_needs_too_much_memory_gives_it_back(small: Session) -> None:
+def test_a_query_that_exceeds_the_memory_limit_frees_its_memory(small: Session) -> None:
     before_mb = _used_mb(small)
     error = error_of(small, "SELECT list(t.v) FROM t, range(100)")
     assert error.sqlstate == "53200"
@@ -210,7 +210,7 @@ def test_a_query_that_needs_too_much_memory_gives_it_back(small: Session) -> Non
 
 
 @pytest.mark.slow
-def test_a_query_that_needs_too_much_disk_gives_it_back(small: Session) -> None:
+def test_a_query_that_exceeds_the_disk_limit_frees_its_space(small: Session) -> None:
     before_mb = _used_mb(small)
     small.execute("SET max_temp_directory_size = '1MB'")
     error = error_of(small, "SELECT t.* FROM t, range(50) ORDER BY v DESC")

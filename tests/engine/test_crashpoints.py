@@ -25,7 +25,7 @@ for name in sys.argv[1:]:
 
 
 def run(armed: str, *reached: str) -> subprocess.CompletedProcess[str]:
-    """A process that reaches these crash points, one after the other, and prints each that it lives through."""
+    """Run a process that reaches these crash points in order, and prints each one that it survives."""
     environment = {**os.environ, crashpoints.VARIABLE: armed, "PYTHONPATH": os.pathsep.join(sys.path)}
     return subprocess.run(
         [sys.executable, "-c", PROGRAM, *reached],
@@ -42,14 +42,14 @@ def test_the_armed_point_kills_the_process_and_no_other_does() -> None:
     assert ended.stdout.split() == ["abort-appended"]
 
 
-def test_a_count_says_which_time_it_is() -> None:
+def test_a_count_selects_which_hit_kills_the_process() -> None:
     ended = run("log-truncated:2", "log-truncated", "decision-synced", "log-truncated", "decision-synced")
     assert ended.returncode == -signal.SIGKILL
     assert ended.stdout.split() == ["log-truncated", "decision-synced"]
 
 
 @pytest.mark.parametrize("value", ["no-such-point", "log-truncated:0", "log-truncated:x", "log-truncated:²"])
-def test_a_value_that_can_never_be_reached_ends_the_process_when_it_starts(value: str) -> None:
+def test_an_unreachable_crash_point_fails_at_startup(value: str) -> None:
     ended = run(value, "log-truncated")
     assert ended.returncode == 1
     assert crashpoints.VARIABLE in ended.stderr

@@ -1,4 +1,4 @@
-"""Directories that are not as they were written: opening them is refused or repairs them; nothing is lost silently."""
+"""Opening a damaged data directory either repairs it or fails. Nothing is lost silently."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ os._exit(0)
 
 @pytest.fixture(scope="module")
 def killed(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """A database that was killed after three changes of shard 0 and of shard 1; for making copies."""
+    """Create a template database that was killed after three writes to each of shards 0 and 1."""
     path = tmp_path_factory.mktemp("killed") / "db"
     create_database(path)
     run_python(KILLED, path)
@@ -52,12 +52,12 @@ def killed(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 @pytest.fixture
 def path(killed: Path, tmp_path: Path) -> Path:
-    """The one that was killed, to be damaged."""
+    """Return a copy of the killed database for the test to damage."""
     return Path(shutil.copytree(killed, tmp_path / "db"))
 
 
 def copy_of(path: Path) -> Path:
-    """A backup."""
+    """Make a backup copy."""
     target = path.with_name(f"{path.name}-copy")
     shutil.copytree(path, target)
     return target
@@ -74,11 +74,11 @@ def put_back(copy: Path, path: Path, *names: str) -> None:
 
 
 def segment(path: Path) -> Path:
-    """The last file of the WAL."""
+    """Return the last WAL segment."""
     return max((path / "logs" / "wal").glob("*.log"))
 
 
-def test_what_a_killed_process_has_committed_is_there(path: Path) -> None:
+def test_commits_survive_a_kill(path: Path) -> None:
     assert values_in(path) == AFTER
     assert values_in(path) == AFTER
 
@@ -97,7 +97,7 @@ def test_a_flipped_byte_in_a_log_is_refused(path: Path, which: int) -> None:
     assert "backup" in (error.hint or "")
 
 
-def test_a_torn_tail_is_cut_off_and_all_that_was_acknowledged_is_there(path: Path) -> None:
+def test_a_torn_tail_is_truncated_without_losing_acknowledged_commits(path: Path) -> None:
     with segment(path).open("ab") as file:
         file.write(b"\x07" * 100)
     with Database.open(path, threads=1) as database:
@@ -117,7 +117,7 @@ def test_a_tail_that_was_durable_is_not_taken_for_a_torn_one(path: Path) -> None
 
 
 def remove(*paths: Path) -> None:
-    """Files and directories."""
+    """Remove files and directories."""
     for path in paths:
         shutil.rmtree(path) if path.is_dir() else path.unlink()
 
@@ -165,7 +165,7 @@ LOST: dict[str, tuple[Callable[[Path], object], type[Exception], str]] = {
 
 @pytest.mark.quick
 @pytest.mark.parametrize("what", LOST)
-def test_what_is_lost_is_missed(path: Path, what: str) -> None:
+def test_missing_files_are_reported(path: Path, what: str) -> None:
     lose, kind, named = LOST[what]
     lose(path)
     error = open_error(path)
@@ -174,7 +174,7 @@ def test_what_is_lost_is_missed(path: Path, what: str) -> None:
     assert "backup" in (error.hint or "")
 
 
-def test_a_new_shard_whose_log_is_lost_is_missed_though_its_file_was_never_written(tmp_path: Path) -> None:
+def test_a_missing_log_is_detected_for_a_new_shard_whose_file_was_never_written(tmp_path: Path) -> None:
     path = tmp_path / "db"
     with Database.open(path, threads=1):
         pass
@@ -200,7 +200,7 @@ def test_a_file_that_is_newer_than_its_log_is_refused(path: Path) -> None:
     assert "duckraft_s0" in error.message
 
 
-def test_a_file_that_is_older_than_its_log_is_brought_up_to_it(path: Path) -> None:
+def test_a_file_older_than_its_log_is_rolled_forward(path: Path) -> None:
     copy = copy_of(path)
     run_python(KILLED, path)
     put_back(copy, path, "shards/0000.duckdb")
@@ -208,7 +208,7 @@ def test_a_file_that_is_older_than_its_log_is_brought_up_to_it(path: Path) -> No
 
 
 @pytest.mark.quick
-def test_a_file_for_which_the_log_has_not_everything_is_refused(path: Path) -> None:
+def test_a_file_that_needs_missing_log_entries_is_rejected(path: Path) -> None:
     copy = copy_of(path)
     with Database.open(path, threads=1) as database:
         database.session().execute("CHECKPOINT")
@@ -220,7 +220,7 @@ def test_a_file_for_which_the_log_has_not_everything_is_refused(path: Path) -> N
 
 
 @pytest.mark.parametrize("name", ["shards/0000.duckdb", "logs/wal"])
-def test_what_belongs_to_another_database_is_refused(path: Path, tmp_path: Path, name: str) -> None:
+def test_files_of_another_database_are_rejected(path: Path, tmp_path: Path, name: str) -> None:
     create_database(tmp_path / "another")
     put_back(tmp_path / "another", path, name)
     error = open_error(path)
@@ -267,7 +267,7 @@ def test_reading_a_shard_file_with_duckdb_does_no_harm(path: Path) -> None:
     assert values_in(path) == AFTER
 
 
-def test_a_second_process_is_told_who_has_the_directory(path: Path) -> None:
+def test_a_second_process_gets_an_error_naming_the_lock_holder(path: Path) -> None:
     with Database.open(path, threads=1) as database:
         said = run_python(
             "import sys\nfrom duckraft.engine.database import Database\n"

@@ -1,4 +1,4 @@
-"""Databases: their sessions, and what is imported before it is needed."""
+"""A database closes its sessions, and imports heavy modules lazily."""
 
 from __future__ import annotations
 

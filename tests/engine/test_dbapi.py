@@ -1,4 +1,4 @@
-"""DB-API 2.0, as PEP 249 has it."""
+"""The Python interface follows DB-API 2.0 (PEP 249)."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from tests.engine.executor.support import cancelling
 
 @pytest.fixture
 def connection() -> Iterator[dbapi.Connection]:
-    """A connection to a database in memory with a table of three rows."""
+    """Connect to an in-memory database with a table of three rows."""
     connection = dbapi.connect(shards=2)
     connection.execute("CREATE TABLE t (k INT PRIMARY KEY, v VARCHAR)")
     connection.execute("INSERT INTO t VALUES (1, 'a'), (2, 'b'), (3, NULL)")
@@ -25,7 +25,7 @@ def connection() -> Iterator[dbapi.Connection]:
     connection.close()
 
 
-def test_the_module_says_what_it_is() -> None:
+def test_module_globals() -> None:
     assert (dbapi.apilevel, dbapi.threadsafety, dbapi.paramstyle) == ("2.0", 1, "qmark")
     for name in (
         "Warning",
@@ -79,7 +79,7 @@ def test_fetching(connection: dbapi.Connection) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("sets", [[(10, "x")], [(10, "x"), (11, "y")]])
-def test_executemany_leaves_nothing_of_what_gives_rows(
+def test_executemany_rejects_statements_that_return_rows_without_effect(
     connection: dbapi.Connection, sets: list[tuple[int, str]]
 ) -> None:
     cursor = connection.cursor()
@@ -115,7 +115,7 @@ def test_rows_that_an_iteration_has_left_can_still_be_fetched(connection: dbapi.
         next(iterator)
 
 
-def test_so_many_rows_are_fetched_as_are_asked_for(connection: dbapi.Connection) -> None:
+def test_a_fetch_returns_the_requested_number_of_rows(connection: dbapi.Connection) -> None:
     cursor = connection.execute("SELECT * FROM range(10_000)")
     cursor.fetchone()
     connection.execute("SELECT 1")
@@ -128,7 +128,7 @@ def test_so_many_rows_are_fetched_as_are_asked_for(connection: dbapi.Connection)
 
 
 @pytest.mark.parametrize("parameters", ["ab", b"cd", 7, {7}, iter([7]), object()])
-def test_what_is_no_parameters_is_refused(connection: dbapi.Connection, parameters: Any) -> None:
+def test_invalid_parameters_are_rejected(connection: dbapi.Connection, parameters: Any) -> None:
     cursor = connection.cursor()
     with pytest.raises(dbapi.ProgrammingError, match="parameters must be a sequence") as refused:
         cursor.execute("SELECT ?, ?", parameters)
@@ -141,7 +141,9 @@ def test_what_is_no_parameters_is_refused(connection: dbapi.Connection, paramete
 
 @pytest.mark.slow
 @pytest.mark.parametrize("sql", [None, b"SELECT 1", 7])
-def test_what_is_no_statement_is_refused_and_harms_nothing(connection: dbapi.Connection, sql: Any) -> None:
+def test_an_invalid_statement_argument_is_rejected_without_side_effects(
+    connection: dbapi.Connection, sql: Any
+) -> None:
     with pytest.raises(dbapi.ProgrammingError, match="statement must be a str"):
         connection.execute(sql)
     with pytest.raises(dbapi.ProgrammingError, match="statement must be a str"):
@@ -186,7 +188,7 @@ def test_cursors_share_the_transaction_of_their_connection(tmp_path: Path) -> No
 
 
 @pytest.mark.slow
-def test_without_a_transaction_there_is_nothing_to_commit_or_to_undo(connection: dbapi.Connection) -> None:
+def test_commit_and_rollback_do_nothing_outside_a_transaction(connection: dbapi.Connection) -> None:
     connection.execute("INSERT INTO t VALUES (4, 'd')")
     connection.commit()
     connection.rollback()
@@ -210,7 +212,7 @@ def test_without_autocommit_the_first_statement_begins_a_transaction(connection:
 
 
 @pytest.mark.slow
-def test_definitions_end_a_transaction_that_has_only_read(connection: dbapi.Connection) -> None:
+def test_ddl_ends_a_transaction_that_has_only_read(connection: dbapi.Connection) -> None:
     connection.autocommit = False
     connection.execute("SELECT count(*) FROM t").fetchall()
     connection.execute("CREATE TABLE u (a INTEGER)")
@@ -251,7 +253,7 @@ def test_a_block_commits_unless_it_raises(tmp_path: Path) -> None:
     ids=["uniform", "mixed", "nulls", "large"],
 )
 @pytest.mark.parametrize("sql", ["INSERT INTO m VALUES (?, ?)", "insert into m (k, v) values (?,?) ;"])
-def test_many_rows_are_inserted_as_one_by_one(sql: str, sets: list[Sequence[object]]) -> None:
+def test_a_batch_insert_matches_row_by_row_inserts(sql: str, sets: list[Sequence[object]]) -> None:
     with duckraft.connect(shards=2) as connection:
         connection.execute("CREATE TABLE m (k INTEGER, v VARCHAR) SHARD BY HASH (k)")
         assert connection.executemany(sql, sets).rowcount == len(sets)
@@ -262,7 +264,7 @@ def test_many_rows_are_inserted_as_one_by_one(sql: str, sets: list[Sequence[obje
         assert connection.execute("SELECT * FROM m ORDER BY k").fetchall() == many
 
 
-def test_many_sets_are_run_all_or_none(connection: dbapi.Connection) -> None:
+def test_executemany_is_atomic(connection: dbapi.Connection) -> None:
     for count in (3, 300):
         sets = [(100 + index, "x") for index in range(count)] + [(1, "again")]
         with pytest.raises(dbapi.IntegrityError):
@@ -272,7 +274,7 @@ def test_many_sets_are_run_all_or_none(connection: dbapi.Connection) -> None:
     assert changed.rowcount == 2
 
 
-def test_the_error_of_a_set_is_told_although_those_before_it_went_well(connection: dbapi.Connection) -> None:
+def test_executemany_reports_an_error_in_a_later_parameter_set(connection: dbapi.Connection) -> None:
     with pytest.raises(dbapi.DataError, match="Could not convert string 'x'"):
         connection.executemany("INSERT INTO t VALUES (?, ?)", [(10, "a"), ("x", "b")])
     assert connection.execute("SELECT count(*) FROM t").fetchall() == [(3,)]
@@ -300,7 +302,7 @@ def test_threads_that_share_a_connection_get_their_own_rows(connection: dbapi.Co
     assert wrong == []
 
 
-def test_types_are_of_a_kind(connection: dbapi.Connection) -> None:
+def test_type_codes_match_type_objects(connection: dbapi.Connection) -> None:
     cursor = connection.execute(
         "SELECT 1 AS a, 1.50::DECIMAL(9, 2) AS b, 'x' AS c, 'x'::BLOB AS d, now() AS e, [1] AS f,"
         " [1.5::DECIMAL(4, 1)] AS g"
@@ -314,7 +316,7 @@ def test_types_are_of_a_kind(connection: dbapi.Connection) -> None:
     assert len({dbapi.NUMBER, dbapi.STRING, dbapi.ROWID}) == 3
 
 
-def test_values_are_made_of_what_the_standard_says() -> None:
+def test_standard_value_constructors() -> None:
     noon = time.mktime((2026, 11, 24, 12, 0, 0, 0, 0, -1))
     assert dbapi.DateFromTicks(noon) == dbapi.Date(2026, 11, 24)
     assert dbapi.TimeFromTicks(noon) == dbapi.Time(12, 0, 0)
@@ -361,7 +363,7 @@ def test_closed_objects_are_refused(connection: dbapi.Connection) -> None:
 
 
 @pytest.mark.slow
-def test_of_several_statements_the_last_takes_the_parameters_and_an_error_has_its_place() -> None:
+def test_the_last_statement_takes_the_parameters_and_errors_have_a_position() -> None:
     with duckraft.connect(shards=2) as connection:
         found = connection.execute("CREATE TABLE t AS SELECT 1 AS x; SELECT x + ? FROM t", [2])
         assert found.fetchall() == [(3,)]
@@ -373,7 +375,7 @@ def test_of_several_statements_the_last_takes_the_parameters_and_an_error_has_it
 
 
 class DeadlineError(Exception):
-    """What a program's own signal handler might raise."""
+    """An application's signal handler might raise this exception."""
 
 
 @pytest.mark.parametrize(

@@ -1,4 +1,4 @@
-"""The public compliance suite of DB-API 2.0 (PyPI: dbapi-compliance)."""
+"""The driver is tested with the public DB-API 2.0 compliance suite (PyPI: dbapi-compliance)."""
 
 from __future__ import annotations
 
@@ -11,22 +11,22 @@ from duckraft.engine import dbapi
 
 
 class TestEmbedded(dbapi20.DatabaseAPI20Test):  # type: ignore[misc]  # The suite is not typed.
-    """Each test with a database of its own."""
+    """Each test gets its own database."""
 
     driver = dbapi
     connect_kw_args: ClassVar[dict[str, Any]] = {"shards": 2}
 
     def tearDown(self) -> None:
-        """Nothing to drop: a database in memory goes with its connection."""
+        """Drop nothing, since an in-memory database is discarded with its connection."""
 
     def test_nextset(self) -> None:
-        """A statement has one result: the optional method is not there."""
+        """A statement has one result, so this optional method is absent."""
         with self._connect() as connection, connection.cursor() as cursor:
             assert not hasattr(cursor, "nextset")
             assert not hasattr(cursor, "callproc")
 
     def test_setoutputsize(self) -> None:
-        """Columns of any size come whole, whatever was asked for."""
+        """Values are never truncated, whatever size was requested."""
         with self._connect() as connection, connection.cursor() as cursor:
             cursor.setoutputsize(10, 0)
             cursor.execute("SELECT repeat('x', 1000)")
@@ -42,11 +42,11 @@ class TestEmbedded(dbapi20.DatabaseAPI20Test):  # type: ignore[misc]  # The suit
 
 
 class TestTransactional(TestEmbedded):
-    """The same with transactions, as PEP 249 has them at first."""
+    """The same tests run with transactions, which is the default in PEP 249."""
 
     connect_kw_args: ClassVar[dict[str, Any]] = {"shards": 2, "autocommit": False}
 
     def executeDDL2(self, cursor: dbapi.Cursor) -> None:  # noqa: N802  (the name is the suite's)
-        """Behind changes: they are committed first, as definitions cannot be part of a transaction."""
+        """Commit pending writes before running the DDL."""
         cursor.connection.commit()
         super().executeDDL2(cursor)

@@ -1,4 +1,4 @@
-"""A process that has not loaded the package `duckdb` does what one does that has. In other tests it is always there."""
+"""A process behaves the same without importing the `duckdb` package, which other tests always import."""
 
 from __future__ import annotations
 
@@ -56,7 +56,7 @@ _WITH = {
 
 
 def printed(script: str, folder: Path) -> tuple[str, str]:
-    """What a new process prints, and whether it has the package in the end."""
+    """Return a new process's output, and whether it imported the package."""
     folder.mkdir()
     root = str(Path(duckraft.__file__).parent.parent)
     program = f"import sys; sys.path.insert(0, {root!r})\n{script}\nprint('duckdb' in sys.modules)"
@@ -74,6 +74,6 @@ def test_values_errors_and_frames_need_no_package(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(("script", "found"), _WITH.values(), ids=_WITH)
-def test_what_needs_it_loads_it(script: str, found: str, tmp_path: Path) -> None:
+def test_the_package_is_imported_on_demand(script: str, found: str, tmp_path: Path) -> None:
     text, _ = printed(f"{_BEGINNING}assert 'duckdb' not in sys.modules\n{script}", tmp_path / "first")
     assert found in text

@@ -1,4 +1,4 @@
-"""What a forked process inherits: an error for whatever is asked of it, and a parent that notices nothing."""
+"""Inherited connections raise errors in a forked child, and the parent is unaffected."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ PATIENCE_S = 60
 
 
 def in_child(call: Callable[[], Any]) -> str:
-    """What a forked process makes of a call: its value, or the class and SQLSTATE of its error."""
+    """Run a call in a forked process, and return its value, or the class and SQLSTATE of its error."""
     receiving, sending = os.pipe()
     with warnings.catch_warnings():
         warnings.simplefilter(
@@ -55,7 +55,7 @@ def in_child(call: Callable[[], Any]) -> str:
 
 
 def check(connection: duckraft.Connection) -> None:
-    """Look at everything that a child has of a connection, and then at the parent's."""
+    """Check a connection in a forked child, and then in the parent."""
     connection.execute("CREATE TABLE t (k INT PRIMARY KEY)")
     connection.execute("INSERT INTO t SELECT range FROM range(20000)")
     cursor = connection.execute("SELECT k FROM t ORDER BY k")
@@ -103,8 +103,8 @@ def test_a_connection_to_a_server_stays_with_the_parent() -> None:
 
 
 @pytest.mark.parametrize("path", ["db", ":memory:"])
-def test_a_child_ends_as_any_program_does_and_holds_nothing(tmp_path: Path, path: str) -> None:
-    """DuckDB would wait for its threads, which are not there; the parent's directory is free once that closes it."""
+def test_a_child_exits_normally_and_holds_no_lock(tmp_path: Path, path: str) -> None:
+    """DuckDB would wait for threads that the child lacks. The directory is unlocked once the parent closes it."""
     program = f"""
 import gc, os, sys, duckraft
 connection = duckraft.connect({path!r})

@@ -1,4 +1,4 @@
-"""An fsync of the WAL that fails: what is said of the commit, what still works, what is found when reopening."""
+"""A failed WAL fsync leaves the commit in doubt, and the database is consistent after reopening."""
 
 from __future__ import annotations
 
@@ -24,13 +24,13 @@ BEFORE = {1: 0, 2: 0, 101: 0, 102: 0}
 
 @pytest.fixture
 def disk(monkeypatch: pytest.MonkeyPatch) -> FailingDisk:
-    """Whatever is opened from now on keeps its logs on it."""
+    """Inject fsync failures into the logs of databases that are opened from now on."""
     return FailingDisk(monkeypatch)
 
 
 @pytest.fixture
 def path(tmp_path: Path) -> Path:
-    """A database that is closed."""
+    """Return the path of a closed database."""
     create_database(tmp_path / "db")
     return tmp_path / "db"
 
@@ -46,7 +46,7 @@ WRITES = {
 
 
 @pytest.mark.parametrize("name", WRITES)
-def test_nobody_knows_what_became_of_the_commit_and_the_database_takes_no_more(
+def test_the_commit_outcome_is_unknown_and_further_writes_are_rejected(
     path: Path, disk: FailingDisk, name: str
 ) -> None:
     with Database.open(path, threads=1) as database:
@@ -77,7 +77,7 @@ def test_nobody_knows_what_became_of_the_commit_and_the_database_takes_no_more(
     assert values_in(path) == found | {99: 9}
 
 
-def test_what_the_disk_has_lost_is_nowhere_after_reopening(path: Path, disk: FailingDisk) -> None:
+def test_a_commit_lost_by_the_disk_is_absent_after_reopening(path: Path, disk: FailingDisk) -> None:
     (log,) = (path / "logs" / "wal").glob("*.log")
     with Database.open(path, threads=1) as database:
         session = database.session()
@@ -91,7 +91,7 @@ def test_what_the_disk_has_lost_is_nowhere_after_reopening(path: Path, disk: Fai
     assert values_in(path) == BEFORE | {1: 1}
 
 
-def test_sessions_that_wait_for_its_locks_are_told(path: Path, disk: FailingDisk) -> None:
+def test_sessions_waiting_for_the_failed_commits_locks_get_an_error(path: Path, disk: FailingDisk) -> None:
     with Database.open(path, threads=1) as database:
         first, second = database.session(), database.session()
         first.execute("BEGIN")
@@ -171,7 +171,7 @@ def test_closing_on_a_failing_disk_leaves_no_file_ahead_of_its_log(path: Path, d
     assert values_in(path) == dict.fromkeys(BEFORE, 1)
 
 
-def test_a_table_that_cannot_be_made_is_not_there(path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_failed_create_table_leaves_no_table(path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     with Database.open(path, threads=1) as database:
         session = database.session()
         monkeypatch.setattr(shard_files, "sync_directory", Mock(side_effect=OSError(errno.EIO, "I/O error")))
@@ -188,7 +188,7 @@ def test_a_table_that_cannot_be_made_is_not_there(path: Path, monkeypatch: pytes
     assert values_in(path) == BEFORE
 
 
-def test_a_table_whose_making_is_in_doubt_is_whole_or_gone(path: Path, disk: FailingDisk) -> None:
+def test_an_in_doubt_create_table_is_atomic(path: Path, disk: FailingDisk) -> None:
     with Database.open(path, threads=1) as database:
         session = database.session()
         disk.failing = {"logs/wal"}

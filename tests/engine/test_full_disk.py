@@ -1,4 +1,4 @@
-"""A disk that is full or read-only, under a whole database: clear errors, nothing half done, nothing lost."""
+"""A full or read-only disk causes clear errors, with no partial effects or data loss."""
 
 from __future__ import annotations
 
@@ -185,7 +185,7 @@ for name in ("db", "new"):
 
 
 def mounting() -> list[str]:
-    """The command under which a program may mount; skips the test where that is not allowed."""
+    """Return the command prefix that lets a program mount, or skip the test if that is not allowed."""
     command = ["unshare", "--user", "--map-root-user", "--mount"]
     if (
         shutil.which("unshare") is None

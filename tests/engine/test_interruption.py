@@ -1,4 +1,4 @@
-"""Running statements: cancelled busy or idle, expired, decided, undisturbed; locks whose waiting ends."""
+"""Cancels and timeouts interrupt statements and lock waits, except in uncancellable sections."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ _SOON_S = 20
 
 
 class _Interrupts:
-    """Counts interrupts, and lets a test wait for them."""
+    """This class counts interrupts, and lets a test wait for them."""
 
     def __init__(self) -> None:
         self.count = 0
@@ -30,7 +30,7 @@ class _Interrupts:
             self._changed.notify_all()
 
     def wait_for(self, count: int) -> bool:
-        """Wait until there were that many."""
+        """Wait for the given number of interrupts."""
         with self._changed:
             return self._changed.wait_for(lambda: self.count >= count, _SOON_S)
 
@@ -60,7 +60,7 @@ def test_a_busy_statement_is_interrupted_until_it_notices() -> None:
         interruption.check()
 
 
-def test_time_that_is_up_interrupts_too() -> None:
+def test_a_timeout_interrupts_a_statement() -> None:
     interrupts = _Interrupts()
     with _busy(interrupts, timeout_s=0.25) as running:  # It must not expire before the statement begins.
         assert interrupts.wait_for(2)
@@ -70,7 +70,7 @@ def test_time_that_is_up_interrupts_too() -> None:
         assert running.error is caught.value
 
 
-def test_an_idle_statement_raises_when_it_is_asked_again() -> None:
+def test_a_cancelled_idle_statement_raises_when_resumed() -> None:
     interrupts = _Interrupts()
     running = Running(interrupts)
     running.enter()
@@ -83,7 +83,7 @@ def test_an_idle_statement_raises_when_it_is_asked_again() -> None:
     running.end()
 
 
-def test_a_statement_that_is_over_is_left_alone() -> None:
+def test_a_finished_statement_is_not_interrupted() -> None:
     interrupts = _Interrupts()
     with _busy(interrupts) as running:
         running.end()
@@ -93,7 +93,7 @@ def test_a_statement_that_is_over_is_left_alone() -> None:
         assert running.error is None
 
 
-def test_what_is_decided_goes_through_and_the_next_step_stops() -> None:
+def test_a_cancel_is_deferred_until_it_is_allowed_again() -> None:
     interrupts = _Interrupts()
     with _busy(interrupts) as running:
         interruption.forbid_cancel()
@@ -104,14 +104,14 @@ def test_what_is_decided_goes_through_and_the_next_step_stops() -> None:
             interruption.allow_cancel()
 
 
-def test_nothing_is_decided_once_a_cancel_came() -> None:
+def test_an_uncancellable_section_cannot_start_after_a_cancel() -> None:
     with _busy(_Interrupts()) as running:
         running.cancel()
         with pytest.raises(QueryCanceledError):
             interruption.forbid_cancel()
 
 
-def test_cleaning_up_is_not_disturbed() -> None:
+def test_cleanup_is_not_interrupted() -> None:
     interrupts = _Interrupts()
     with _busy(interrupts) as running:
         with interruption.uninterruptible():
@@ -162,7 +162,7 @@ def test_outside_a_statement_there_is_nothing_to_stop() -> None:
         interruption.check()
 
 
-def test_what_waits_is_woken_when_its_statement_must_stop() -> None:
+def test_a_cancel_wakes_a_waiter() -> None:
     woken, later = threading.Event(), threading.Event()
     with _busy(lambda: None) as running:
         with interruption.wake_on_cancel(later.set):
@@ -175,18 +175,18 @@ def test_what_waits_is_woken_when_its_statement_must_stop() -> None:
     assert not later.is_set()
 
 
-def test_what_waits_is_woken_when_time_is_up() -> None:
+def test_a_timeout_wakes_a_waiter() -> None:
     woken = threading.Event()
     with _busy(lambda: None, timeout_s=0.01), interruption.wake_on_cancel(woken.set):
         assert woken.wait(_SOON_S)
 
 
-def test_what_waits_for_no_statement_is_not_woken() -> None:
+def test_a_waiter_outside_a_statement_is_not_woken() -> None:
     with interruption.wake_on_cancel(lambda: pytest.fail("nobody has asked for it")):
         interruption.check()
 
 
-def test_its_end_is_told_once_with_the_time_that_was_worked_on_it() -> None:
+def test_completion_is_reported_once_with_the_busy_time() -> None:
     told: list[tuple[float, float]] = []
     running = Running(lambda: None)
     running.on_end = lambda *times_s: told.append(times_s)

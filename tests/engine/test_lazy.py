@@ -1,4 +1,4 @@
-"""What is compiled late is what the standard library compiles at once."""
+"""Lazily compiled objects behave like their standard library counterparts."""
 
 from __future__ import annotations
 
@@ -92,7 +92,7 @@ def outcome(use: Callable[[Any], object], point: type) -> object:
 @pytest.mark.parametrize("use", USES.values(), ids=USES)
 @pytest.mark.parametrize("frozen", [True, False])
 @pytest.mark.parametrize("more", [{}, {"eq": False}, {"kw_only": True}, {"slots": False}], ids=str)
-def test_a_dataclass_is_as_the_standard_one_whatever_is_done_first(
+def test_a_lazy_dataclass_matches_the_standard_one_on_any_first_use(
     use: Callable[[Any], object], frozen: bool, more: dict[str, bool]
 ) -> None:
     options = {"frozen": frozen, "slots": True, **more}
@@ -127,7 +127,7 @@ def test_a_process_that_has_not_used_a_class_unpickles_it(monkeypatch: pytest.Mo
 
 
 @pytest.mark.slow
-def test_all_that_waits_in_the_modules_of_this_run_compiles() -> None:
+def test_all_lazy_objects_in_imported_modules_compile() -> None:
     modules = [module for name, module in list(sys.modules.items()) if name.startswith("duckraft.")]
     values = [value for module in modules for value in list(vars(module).values())]
     classes = {value for value in values if isinstance(value, type) and "__dataclass_fields__" in vars(value)}
@@ -147,7 +147,7 @@ def test_a_pattern_is_compiled_when_it_is_used() -> None:
         wrong.match("")
 
 
-def test_a_logger_tells_by_its_name_and_from_the_line_that_called_it(
+def test_a_logger_records_its_name_and_the_calling_line(
     caplog: pytest.LogCaptureFixture,
 ) -> None:
     lazy.logger("duckraft.test").warning("%d of them", 2)

@@ -1,4 +1,4 @@
-"""What statements that succeed have to tell reaches their user, on every way in."""
+"""Notices of successful statements reach the user through every interface."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ TELLING = Notice("it is late", "01000", hint="Go home.", severity="WARNING")
 
 @pytest.fixture(autouse=True)
 def _notices(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Whatever has `tell` in its text has something to tell, once, wherever it runs."""
+    """Make every statement that contains `tell` emit one notice, wherever it runs."""
     run = pipeline.run
 
     def telling(context: Context, statement: Statement, parameters: Parameters) -> Result:
@@ -50,7 +50,7 @@ def running(database: Database) -> Iterator[RunningServer]:
 
 
 @pytest.mark.slow
-def test_a_session_tells_what_succeeded_once(session: Session) -> None:
+def test_a_session_reports_notices_of_successful_statements_once(session: Session) -> None:
     session.execute("SELECT 1 AS tell")
     session.execute("SELECT 2")
     assert session.take_notices() == [TELLING]
@@ -74,7 +74,7 @@ def test_a_cursor_has_the_messages_of_its_last_statement() -> None:
 
 
 @pytest.mark.slow
-def test_a_server_tells_a_client_of_the_line_protocol(running: RunningServer) -> None:
+def test_notices_reach_a_line_protocol_client(running: RunningServer) -> None:
     with connect_remote(f"duckraft://ada@127.0.0.1:{running.port}") as remote, remote.session() as session:
         session.execute("CREATE TABLE tell (a INTEGER)")
         assert session.take_notices() == [TELLING]
@@ -85,7 +85,7 @@ def test_a_server_tells_a_client_of_the_line_protocol(running: RunningServer) ->
 
 
 @pytest.mark.slow
-def test_notices_are_a_key_that_older_clients_pass_over(running: RunningServer) -> None:
+def test_notices_use_a_key_that_older_clients_ignore(running: RunningServer) -> None:
     told = '"notices":[{"message":"it is late","sqlstate":"01000","hint":"Go home.","severity":"WARNING"}]'
     with socket.create_connection(("127.0.0.1", running.port), timeout=60) as client:
         client.sendall(b"SELECT 1 AS tell; CREATE TABLE tell (a INTEGER)\n")
@@ -99,7 +99,7 @@ def test_notices_are_a_key_that_older_clients_pass_over(running: RunningServer) 
     ]
 
 
-def test_the_shell_tells_them_beside_the_rows(
+def test_the_shell_prints_notices_separately_from_rows(
     database: Database, running: RunningServer, capsys: pytest.CaptureFixture[str]
 ) -> None:
     settings = Settings(format="csv", quiet=True)
@@ -113,7 +113,7 @@ def test_the_shell_tells_them_beside_the_rows(
 
 
 @pytest.mark.slow
-def test_a_node_passes_on_what_the_primary_tells() -> None:
+def test_a_node_forwards_the_primarys_notices() -> None:
     with two_nodes() as node, node.database.session() as session:
         session.execute("INSERT INTO t VALUES (4, 'tell')")
         assert session.take_notices() == [TELLING]

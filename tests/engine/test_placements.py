@@ -1,4 +1,4 @@
-"""Tables in any files, with shadows of them in the others, against one plain DuckDB."""
+"""Tables placed in arbitrary files, with shadow tables in the others, are compared with plain DuckDB."""
 
 from __future__ import annotations
 
@@ -79,7 +79,7 @@ LISTS = [
 
 
 def make_shadow(database: Database, name: str, files: tuple[int, ...]) -> None:
-    """It has other rows, columns and indexes than its table, so that whoever looks at it is found out."""
+    """Create a shadow with different rows, columns and indexes than its table, so that any use of it is detected."""
     gateway = database.gateway
     with gateway.write_lock:
         gateway.shard_files.ensure(files)
@@ -138,13 +138,13 @@ def placements_of(database: Database, name: str) -> tuple[int, ...]:
 
 
 @pytest.mark.parametrize("binding", ["attached", "streamed"])
-def test_queries_read_the_placements_alone(session: Session, plain, binding: str) -> None:
+def test_queries_read_only_the_placements(session: Session, plain, binding: str) -> None:
     session.context.settings.binding = binding
     compare(session, plain, QUERIES * 2)  # The second time by what the cache knows.
 
 
 @pytest.mark.parametrize("level", ["", "READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"])
-def test_changes_write_the_placements_alone(database: Database, session: Session, plain, level: str) -> None:
+def test_writes_modify_only_the_placements(database: Database, session: Session, plain, level: str) -> None:
     if level:
         session.execute(f"BEGIN ISOLATION LEVEL {level}")
     for sql in CHANGES:
@@ -169,7 +169,7 @@ def test_lists_show_no_shadow(database: Database, session: Session, plain) -> No
     compare(session, plain, LISTS)
 
 
-def test_an_index_of_a_shadow_is_none_of_the_user(session: Session) -> None:
+def test_a_shadows_index_is_not_a_user_index(session: Session) -> None:
     session.execute("DROP INDEX IF EXISTS junk_r")
     session.execute("CREATE INDEX junk_r ON c (v)")
     assert session.execute("SELECT table_name FROM duckdb_indexes()").fetchall() == [("c",)]
@@ -186,7 +186,9 @@ def test_operators_see_the_placements(database: Database, session: Session) -> N
     assert found == {2: 20, 6: 20}
 
 
-def test_a_new_table_lies_beside_its_like(database: Database, session: Session, monkeypatch) -> None:
+def test_a_new_table_is_colocated_with_similar_tables(
+    database: Database, session: Session, monkeypatch
+) -> None:
     session.execute("CREATE TABLE alike (id INTEGER PRIMARY KEY) SHARDS 2")
     session.execute("CREATE TABLE unlike (id BIGINT PRIMARY KEY) SHARDS 2")
     assert (placements_of(database, "alike"), placements_of(database, "unlike")) == ((7, 2), (0, 1))
@@ -206,7 +208,7 @@ def test_a_new_table_lies_beside_its_like(database: Database, session: Session, 
         session.execute("INSERT INTO two VALUES (1)")
 
 
-def test_a_table_that_is_made_again_may_change_its_files(tmp_path: Path) -> None:
+def test_a_recreated_table_may_use_different_files(tmp_path: Path) -> None:
     with Database.open(tmp_path / "db", threads=1) as database, database.session() as session:
         fill(database)
         session.execute("CREATE TABLE e SHARDS 2 AS FROM a")

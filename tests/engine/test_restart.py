@@ -75,7 +75,7 @@ def test_the_scenarios_find_a_commit_that_is_dropped(tmp_path, monkeypatch):
         duckdb_faults.embedded(tmp_path, "commit", "memory", only="COMMIT")
 
 
-def test_sessions_settings_sequences_and_definitions_survive(database):
+def test_sessions_settings_sequences_and_schema_survive(database):
     session = database.session()
     for sql in (
         "SET TimeZone = 'Asia/Tokyo'",
@@ -140,7 +140,7 @@ def test_ddl_that_is_being_prepared_survives(database, monkeypatch):
     assert rows(session, "FROM u") == [(1,)]
 
 
-def test_settings_that_cannot_be_repeated_keep_nothing_down(database, tmp_path):
+def test_settings_that_cannot_be_reapplied_do_not_block_a_restart(database, tmp_path):
     session = database.session()
     for setting in (
         "threads = 4",
@@ -233,7 +233,7 @@ def test_a_restart_that_fails_names_its_cause(database, monkeypatch):
         assert (error.sqlstate, error.hint[:20]) == ("53100", "Free some disk space")
 
 
-def test_a_database_in_memory_says_that_it_is_lost():
+def test_an_in_memory_database_reports_its_data_loss():
     with Database.open() as database:
         session = database.session()
         internal_error(database.gateway.instance)
@@ -283,12 +283,12 @@ def transfer_while_failing(home, victims, restarts, on=""):
     assert len(done) <= moves <= len(done) + len(unknown)
 
 
-def test_concurrent_transfers_stay_whole(database):
+def test_concurrent_transfers_stay_atomic(database):
     transfer_while_failing(database, [database], 4)
 
 
 @pytest.mark.slow
-def test_concurrent_transfers_between_groups_stay_whole(tmp_path):
+def test_concurrent_transfers_between_groups_stay_atomic(tmp_path):
     with ExitStack() as stack:
         home, east, west = (
             stack.enter_context(Database.open(tmp_path / name, shards=2, threads=1)) for name in "hew"

@@ -1,4 +1,4 @@
-"""A cluster with groups, whose parts are played by embedded databases, so that a moment can be any."""
+"""Embedded databases simulate a cluster with groups, so that it can be restored to any point in time."""
 
 from __future__ import annotations
 
@@ -28,8 +28,8 @@ from duckraft.engine.transactions.distributed.names import name_for
 GROUPS = (GroupOutline("East", "e", 3), GroupOutline("west", "w", 3), GroupOutline("unused", "u", 1))
 
 
-class Played:
-    """The home database, as "", and the groups East and west. Each has a table `t`."""
+class FakeCluster:
+    """This fake has the metadata group, named "", and the groups East and west. Each has a table `t`."""
 
     def __init__(self, folder: Path, opened: ExitStack) -> None:
         self.archive = str(folder / "archive")
@@ -54,7 +54,7 @@ class Played:
         return archiver_of(self.parts[id_].gateway)
 
     def run(self, id_: str, *statements: str) -> int:
-        """Gives a time behind them."""
+        """Run the statements, and return a time after them."""
         with self.parts[id_].session() as session:
             for sql in statements:
                 session.execute(sql).close()
@@ -66,13 +66,13 @@ class Played:
 
 
 @pytest.fixture
-def played(tmp_path: Path) -> Iterator[Played]:
+def fake_cluster(tmp_path: Path) -> Iterator[FakeCluster]:
     with ExitStack() as opened:
-        yield Played(tmp_path, opened)
+        yield FakeCluster(tmp_path, opened)
 
 
 def rows_in(path: Path) -> list[tuple[int, int]]:
-    """Of each part, how many rows it has, and how many transactions are prepared."""
+    """Return each group's number of rows and of prepared transactions."""
     found = []
     for part in ("home", "groups/e", "groups/w"):
         with Database.open(path / part, threads=1) as database, database.session() as session:
@@ -82,67 +82,79 @@ def rows_in(path: Path) -> list[tuple[int, int]]:
 
 
 @pytest.mark.slow
-def test_what_is_prepared_over_groups_ends_as_its_decider_says(played: Played, tmp_path: Path) -> None:
+def test_an_in_doubt_distributed_transaction_follows_its_deciding_group(
+    fake_cluster: FakeCluster, tmp_path: Path
+) -> None:
     name = "duckraft.1.East"
-    played.run("", "BEGIN", "INSERT INTO t VALUES (2)", "PREPARE TRANSACTION 'of a user'")
+    fake_cluster.run("", "BEGIN", "INSERT INTO t VALUES (2)", "PREPARE TRANSACTION 'of a user'")
     for id_ in ("", "w"):
-        prepared_us = played.run(id_, "BEGIN", "INSERT INTO t VALUES (1)", f"PREPARE TRANSACTION '{name}'")
+        prepared_us = fake_cluster.run(
+            id_, "BEGIN", "INSERT INTO t VALUES (1)", f"PREPARE TRANSACTION '{name}'"
+        )
     decision = f"INSERT INTO group_decisions (id, is_committed) VALUES ('{name}', true)"
-    decided_us = played.run("e", "BEGIN", "INSERT INTO t VALUES (1)", decision, "COMMIT")
-    played.flush()
+    decided_us = fake_cluster.run("e", "BEGIN", "INSERT INTO t VALUES (1)", decision, "COMMIT")
+    fake_cluster.flush()
     for time_us, rows in ((prepared_us, 0), (decided_us, 1)):
-        done = restore(played.archive, tmp_path / str(time_us), to=to_datetime(time_us), threads=1)
+        done = restore(fake_cluster.archive, tmp_path / str(time_us), to=to_datetime(time_us), threads=1)
         assert (done.groups, rows_in(done.path)) == (("East", "west"), [(rows, 1), (rows, 0), (rows, 0)])
 
 
 @pytest.mark.slow
-def test_what_a_user_has_prepared_over_groups_stays_prepared(played: Played, tmp_path: Path) -> None:
+def test_a_user_prepared_distributed_transaction_stays_prepared(
+    fake_cluster: FakeCluster, tmp_path: Path
+) -> None:
     name = name_for("1", "East", ["", "west"], "mine")
     for id_ in ("", "w", "e"):
-        time_us = played.run(id_, "BEGIN", "INSERT INTO t VALUES (1)", f"PREPARE TRANSACTION '{name}'")
-    played.flush()
+        time_us = fake_cluster.run(id_, "BEGIN", "INSERT INTO t VALUES (1)", f"PREPARE TRANSACTION '{name}'")
+    fake_cluster.flush()
     assert (
-        rows_in(restore(played.archive, tmp_path / "new", to=to_datetime(time_us), threads=1).path)
+        rows_in(restore(fake_cluster.archive, tmp_path / "new", to=to_datetime(time_us), threads=1).path)
         == [(0, 1)] * 3
     )
 
 
-def test_the_latest_moment_is_the_last_that_all_have_reached(played: Played, tmp_path: Path) -> None:
-    played.run("e", "INSERT INTO t VALUES (1)")
-    played.flush()
-    played.parts.pop("w").close()
-    played.run("e", "INSERT INTO t VALUES (2)")
-    add_outline(played.timeline, now_us(), Outline({"cluster_name": "second"}, GROUPS))
-    played.flush()
-    done = restore(played.archive, tmp_path / "copy", threads=1)
+def test_the_latest_restore_point_is_the_last_that_all_groups_reached(
+    fake_cluster: FakeCluster, tmp_path: Path
+) -> None:
+    fake_cluster.run("e", "INSERT INTO t VALUES (1)")
+    fake_cluster.flush()
+    fake_cluster.parts.pop("w").close()
+    fake_cluster.run("e", "INSERT INTO t VALUES (2)")
+    add_outline(fake_cluster.timeline, now_us(), Outline({"cluster_name": "second"}, GROUPS))
+    fake_cluster.flush()
+    done = restore(fake_cluster.archive, tmp_path / "copy", threads=1)
     assert (done.held_back_by, rows_in(done.path)) == ("west", [(0, 0), (1, 0), (0, 0)])
     assert Outline.in_directory(done.path) == Outline({"cluster_name": "first"}, GROUPS)
-    ends = {one.group: one.until_us for one in list_backups(played.archive)}
+    ends = {one.group: one.until_us for one in list_backups(fake_cluster.archive)}
     assert done.time_us == ends["west"] < min(ends[""], ends["East"])
 
 
 @pytest.mark.slow
-def test_groups_go_up_to_a_transaction_however_long_the_home_was_idle(played: Played, tmp_path: Path) -> None:
-    played.run("e", "INSERT INTO t VALUES (1)")
-    played.run("", "BEGIN", "INSERT INTO t VALUES (1)", "COMMIT")
-    played.run("w", "INSERT INTO t VALUES (1)")
-    played.flush()
-    with Changes(played.timeline, played.timeline.bases()[0].start) as changes:
+def test_groups_restore_to_a_transaction_despite_an_idle_metadata_group(
+    fake_cluster: FakeCluster, tmp_path: Path
+) -> None:
+    fake_cluster.run("e", "INSERT INTO t VALUES (1)")
+    fake_cluster.run("", "BEGIN", "INSERT INTO t VALUES (1)", "COMMIT")
+    fake_cluster.run("w", "INSERT INTO t VALUES (1)")
+    fake_cluster.flush()
+    with Changes(fake_cluster.timeline, fake_cluster.timeline.bases()[0].start) as changes:
         *_, mistake = (one.transaction for one in changes.read() if isinstance(one, Commit))
-    done = restore(played.archive, tmp_path / "copy", before=mistake, threads=1)
+    done = restore(fake_cluster.archive, tmp_path / "copy", before=mistake, threads=1)
     assert rows_in(done.path) == [(0, 0), (1, 0), (0, 0)]
 
 
-def test_a_dropped_group_goes_with_the_last_base_backup_that_may_need_it(played: Played) -> None:
-    played.parts.pop("w").close()
-    timeline, later = played.timeline, Outline({}, GROUPS[:1])
+def test_a_dropped_group_expires_with_the_last_base_backup_that_may_need_it(
+    fake_cluster: FakeCluster,
+) -> None:
+    fake_cluster.parts.pop("w").close()
+    timeline, later = fake_cluster.timeline, Outline({}, GROUPS[:1])
     add_outline(timeline, now_us(), later)
-    played.archiver("").back_up()
+    fake_cluster.archiver("").back_up()
     expire_outlines(timeline)
-    assert {one.group for one in list_backups(played.archive)} == {"", "East", "west"}
+    assert {one.group for one in list_backups(fake_cluster.archive)} == {"", "East", "west"}
     timeline.objects.delete([f"{timeline.name}/bases/{timeline.base_ids()[0]}"])
     expire_outlines(timeline)
-    assert {one.group for one in list_backups(played.archive)} == {"", "East"}
+    assert {one.group for one in list_backups(fake_cluster.archive)} == {"", "East"}
     assert (timeline.objects.names(f"{timeline.name}/groups/w"), outlines_from(timeline, 0)) == ([], [later])
 
 

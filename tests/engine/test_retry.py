@@ -22,7 +22,7 @@ def test_only_transient_errors_are_retried_and_only_in_time():
         retried(Mock(side_effect=[conflict, 7]), is_retryable, 0)
 
 
-def test_a_condition_is_tested_once_without_any_time():
+def test_a_zero_timeout_checks_the_condition_once():
     assert until(lambda: True, 0)
     assert not until(Mock(side_effect=[False, True]), 0)
 

@@ -1,4 +1,4 @@
-"""Sessions: queries and their errors, parameters, system tables, EXPLAIN, several at once, cancelling."""
+"""Sessions support queries, parameters, system tables, EXPLAIN, concurrency and cancellation."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ pytestmark = pytest.mark.sql
 
 
 def fill(session: Session) -> None:
-    """t: ten rows by hash of k."""
+    """Create table t with ten rows, hash-sharded by k."""
     session.execute("CREATE TABLE t (k INT, v VARCHAR) SHARD BY HASH (k)")
     session.execute("INSERT INTO t SELECT range, 'v' || range FROM range(10)")
 
@@ -94,7 +94,7 @@ def test_errors_have_a_state_and_a_position_in_the_users_text(
 
 @pytest.mark.sql("embedded", "server")
 @pytest.mark.usefixtures("table")
-def test_system_tables_can_be_asked_like_any_other(session: Session) -> None:
+def test_system_tables_can_be_queried_like_other_tables(session: Session) -> None:
     assert rows(session, "SHOW TABLES") == rows(session, "FROM duckraft.tables")
     assert rows(session, "SELECT table_name, rows, shards FROM duckraft.tables") == [("t", 10, 3)]
     assert rows(session, "SELECT sum(rows) FROM duckraft.shards WHERE table_name = 't'") == [(10,)]
@@ -108,7 +108,7 @@ def test_system_tables_can_be_asked_like_any_other(session: Session) -> None:
 
 @pytest.mark.sql("embedded", "server")
 @pytest.mark.usefixtures("table")
-def test_explain_route_tells_shard_and_reason(session: Session) -> None:
+def test_explain_route_shows_shard_and_reason(session: Session) -> None:
     result = session.execute("EXPLAIN ROUTE SELECT * FROM t WHERE k = 3")
     assert [column.name for column in result.columns] == ["table", "shard", "holds", "node", "reason"]
     [(name, shard, holds, node, reason)] = result.fetchall()
@@ -230,7 +230,7 @@ def test_a_closed_session_is_refused(database: Database) -> None:
         result.fetchall()
 
 
-def test_what_is_no_text_harms_no_other_statement(session: Session) -> None:
+def test_invalid_text_does_not_affect_other_statements(session: Session) -> None:
     with pytest.raises(TypeError):
         session.execute(None)  # type: ignore[arg-type]
     assert rows(session, "SELECT 1") == [(1,)]
@@ -239,7 +239,7 @@ def test_what_is_no_text_harms_no_other_statement(session: Session) -> None:
 @pytest.mark.slow
 @pytest.mark.internals
 @pytest.mark.parametrize("before", ["SELECT 1", "CREATE TEMP TABLE own (k INTEGER)", "BEGIN"])
-def test_questions_leave_the_rows_of_an_open_result(session: Session, before: str) -> None:
+def test_describe_and_plan_preserve_an_open_result(session: Session, before: str) -> None:
     session.execute("CREATE TABLE asked (k INTEGER) SHARD BY HASH (k)")
     session.execute(before)
     result = session.execute("FROM range(50000)")

@@ -8,7 +8,7 @@ from duckraft.engine.errors import OperationalError
 from duckraft.engine.tasks import BLOCKING, Signal, complete_all
 
 
-def test_all_requests_are_sent_before_a_reply_is_read_and_the_first_to_arrive_is_read_first():
+def test_all_requests_are_sent_first_and_replies_are_read_in_arrival_order():
     events, (slow, fast) = [], socket.socketpair()
 
     def request(name, own):

@@ -1,4 +1,4 @@
-"""Threads that the system does not give leave nothing behind that closing would wait for."""
+"""A thread that fails to start leaves nothing for shutdown to wait for."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from duckraft.engine.threads import run_in_background, start_thread
 
 
 def refuse_thread(_: threading.Thread) -> None:
-    """In the place of `Thread.start`, where there is no room for another thread."""
+    """Replace `Thread.start`, and fail as if the thread limit were reached."""
     raise RuntimeError("can't start new thread")
 
 
@@ -24,13 +24,13 @@ def _no_threads(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.mark.usefixtures("_no_threads")
-def test_a_thread_that_cannot_be_had_is_an_error() -> None:
+def test_a_failure_to_start_a_thread_is_an_error() -> None:
     with pytest.raises(OperationalError) as caught:
         start_thread(print, name="none")
     assert (caught.value.sqlstate, caught.value.retryable) == ("53000", True)
 
 
-def test_work_that_is_done_meanwhile_gives_its_value_or_its_error() -> None:
+def test_background_work_returns_its_value_or_raises_its_error() -> None:
     assert run_in_background(lambda: threading.current_thread().name, "other")() == "other"
     failing = run_in_background(lambda: 1 / 0, "other")
     with pytest.raises(ZeroDivisionError):
@@ -38,11 +38,11 @@ def test_work_that_is_done_meanwhile_gives_its_value_or_its_error() -> None:
 
 
 @pytest.mark.usefixtures("_no_threads")
-def test_without_a_thread_it_is_done_when_it_is_asked_for() -> None:
+def test_background_work_runs_on_demand_without_a_thread() -> None:
     assert run_in_background(threading.current_thread, "other")() is threading.current_thread()
 
 
-def test_time_limits_hold_again_once_there_are_threads(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_timeouts_work_again_once_threads_are_available(monkeypatch: pytest.MonkeyPatch) -> None:
     watchdog.reset()
     with monkeypatch.context() as patched:
         patched.setattr(threading.Thread, "start", refuse_thread)
@@ -61,7 +61,7 @@ def test_time_limits_hold_again_once_there_are_threads(monkeypatch: pytest.Monke
     running.end()
 
 
-def test_a_database_serves_on_and_closes_after_a_shortage_of_threads(
+def test_a_database_keeps_serving_and_closes_after_thread_exhaustion(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     with Database.open(tmp_path / "db") as database, database.session() as session:

@@ -1,4 +1,4 @@
-"""Databases of catalog format 2, whose shards had DuckDB's write-ahead logs and none of ours, become present ones."""
+"""Databases of catalog format 2, whose shards used only DuckDB's WAL, are upgraded to the current format."""
 
 from __future__ import annotations
 
@@ -83,7 +83,7 @@ os._exit(0)
 
 
 def rewrite_catalog(path: Path, number: int) -> None:
-    """Let the catalog file say another format."""
+    """Change the format version in the catalog file."""
     body = json.loads((path / "catalog.json").read_text())["catalog"]
     text = json.dumps([number, body], sort_keys=True, separators=(",", ":"))
     checksum = "sha256:" + hashlib.sha256(text.encode()).hexdigest()
@@ -98,7 +98,7 @@ def format_of(path: Path) -> int:
 
 @pytest.fixture
 def path(tmp_path: Path) -> Path:
-    """A directory as the old version leaves it when it is killed."""
+    """Create a directory as the old version leaves it after a kill."""
 
     path = tmp_path / "db"
     with legacy_tables():
@@ -114,7 +114,7 @@ def path(tmp_path: Path) -> Path:
     return path
 
 
-def test_an_old_database_is_brought_to_the_present_format_with_all_its_rows(path: Path) -> None:
+def test_an_upgrade_keeps_all_rows(path: Path) -> None:
     with Database.open(path, threads=1) as database:
         session = database.session()
         assert values(session) == ROWS
@@ -129,7 +129,7 @@ def test_an_old_database_is_brought_to_the_present_format_with_all_its_rows(path
 
 
 def die_at(path: Path, step: int) -> bool:
-    """Open the database in a process that is killed at a step of the upgrade; False if it came to its end."""
+    """Open the database in a process that is killed at an upgrade step. Return False if it finished."""
     done = subprocess.run(
         [sys.executable, "-c", DIES, path, str(step)],
         capture_output=True,
@@ -156,13 +156,13 @@ def test_a_crash_at_any_step_loses_nothing(path: Path) -> None:
     assert steps > 20
 
 
-def test_crashes_one_after_the_other_lose_nothing(path: Path) -> None:
+def test_repeated_crashes_lose_nothing(path: Path) -> None:
     for step in (9, 15, 21, 2):
         die_at(path, step)
     assert values_in(path) == ROWS
 
 
-def test_logs_that_have_entries_are_not_given_up_for_an_old_catalog(path: Path) -> None:
+def test_nonempty_logs_are_not_discarded_for_an_old_catalog(path: Path) -> None:
     with Database.open(path, threads=1) as database:
         database.session().execute("UPDATE t SET v = 11 WHERE k = 1")
     rewrite_catalog(path, 2)
@@ -183,7 +183,7 @@ def test_a_file_that_followed_a_log_is_not_taken_for_an_old_one(path: Path) -> N
 
 
 def refusal_of_file(path: Path) -> str:
-    """The message with which the database does not open; it may have made logs, which are empty."""
+    """Return the error message from opening the database. The attempt may create empty logs."""
     with pytest.raises(CatalogFileError) as caught:
         Database.open(path, threads=1)
     assert format_of(path) == 2

@@ -1,4 +1,4 @@
-"""This module fakes a cluster with two databases in one process: a primary, and the node under test.
+"""Two databases in one process fake a cluster: a primary, and the node under test.
 
 The node copies the primary's contents when a read must see them. Failures are simulated, such as a connection that is
 lost during a statement, or a missing primary.

@@ -1,4 +1,4 @@
-"""This module creates TLS certificates for tests, either self-signed or signed by another of them."""
+"""Test certificates for TLS are either self-signed or signed by another test certificate."""
 
 from __future__ import annotations
 

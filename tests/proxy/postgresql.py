@@ -1,4 +1,4 @@
-"""This module runs a private PostgreSQL server, with which a test or benchmark can compare duckraft."""
+"""A private PostgreSQL server gives tests and benchmarks a reference to compare duckraft with."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module runs a real server on a free port, in a thread of the test's process."""
+"""A real server runs on a free port, in a thread of the test's process."""
 
 from __future__ import annotations
 

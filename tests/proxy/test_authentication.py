@@ -1,4 +1,4 @@
-"""SCRAM against an independent client (scramp) and against the example of RFC 7677; nobody gets in by accident."""
+"""SCRAM is checked against an independent client (scramp) and RFC 7677, and rejects invalid logins."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ BOUND = Authentication({"ada": ADA}.get, b"server's secret", certificate_hash=b"
 
 
 def log_in(exchange: Exchange, password: str, *, seen_hash: bytes | None = None) -> str:
-    """Let scramp's client log in. Returns the mechanism that it has chosen."""
+    """Log in with scramp's client, and return the mechanism that it chose."""
     binding = None if seen_hash is None else ("tls-server-end-point", seen_hash)
     client = ScramClient(list(exchange.mechanisms), "whoever", password, channel_binding=binding)
     answer = exchange.first(client.mechanism_name, client.get_client_first().encode())
@@ -42,7 +42,7 @@ def refusal(exchange: Exchange, password: str) -> tuple[str, str]:
     return caught.value.sqlstate, caught.value.message
 
 
-def test_the_right_password_is_let_in_and_the_server_proves_itself() -> None:
+def test_the_correct_password_gives_mutual_authentication() -> None:
     assert log_in(AUTHENTICATION.exchange("ada"), "secret") == SCRAM
 
 
@@ -98,7 +98,7 @@ def test_a_proof_is_good_for_one_exchange() -> None:
         exchange.final(client_final)
 
 
-def test_channel_binding_is_chosen_where_both_can() -> None:
+def test_channel_binding_is_used_if_both_sides_support_it() -> None:
     exchange = BOUND.exchange("ada", is_encrypted=True)
     assert exchange.mechanisms == (SCRAM_PLUS, SCRAM)
     assert log_in(exchange, "secret", seen_hash=b"hash of the certificate") == SCRAM_PLUS
@@ -106,7 +106,7 @@ def test_channel_binding_is_chosen_where_both_can() -> None:
     assert BOUND.exchange("ada").mechanisms == (SCRAM,)
 
 
-def test_somebody_in_the_middle_is_found_out() -> None:
+def test_a_man_in_the_middle_is_detected() -> None:
     with pytest.raises(OperationalError) as caught:
         log_in(BOUND.exchange("ada", is_encrypted=True), "secret", seen_hash=b"hash of another")
     assert caught.value.sqlstate == "28000"
@@ -135,7 +135,7 @@ def test_bad_first_messages_are_violations(mechanism: str, data: bytes) -> None:
     assert caught.value.sqlstate == "08P01"
 
 
-def test_nobody_logs_in_for_another() -> None:
+def test_logging_in_on_behalf_of_another_user_is_rejected() -> None:
     with pytest.raises(NotSupportedError):
         AUTHENTICATION.exchange("ada").first(SCRAM, b"n,a=root,n=,r=abc")
 
@@ -159,7 +159,7 @@ def test_random_last_messages_never_log_in(data: bytes, proof: bytes) -> None:
             exchange.final(message)
 
 
-def test_a_proof_of_zeros_is_no_password() -> None:
+def test_an_all_zero_proof_is_rejected() -> None:
     for user in ("ada", "eve"):
         exchange = AUTHENTICATION.exchange(user)
         nonce = exchange.first(SCRAM, b"n,,n=,r=abc").split(b",")[0]
@@ -168,7 +168,7 @@ def test_a_proof_of_zeros_is_no_password() -> None:
         assert caught.value.sqlstate == "28P01"
 
 
-def test_a_password_that_is_sent_as_it_is() -> None:
+def test_cleartext_password() -> None:
     AUTHENTICATION.check("ada", "secret")
     for user, password in (("ada", "wrong"), ("eve", "secret")):
         with pytest.raises(OperationalError) as caught:
@@ -181,7 +181,7 @@ def pem(
     key: ec.EllipticCurvePrivateKey | ed25519.Ed25519PrivateKey,
     algorithm: hashes.HashAlgorithm | None,
 ) -> bytes:
-    """Write a certificate, and return what a client gets of it."""
+    """Write a certificate, and return it as a client receives it."""
     name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, "localhost")])
     begin = datetime.datetime(2026, 1, 1, tzinfo=datetime.UTC)
     certificate = (

@@ -1,4 +1,4 @@
-"""What every protocol's connections promise, shown by one that speaks lines of upper case."""
+"""The guarantees common to all protocols are tested with one that echoes lines in upper case."""
 
 from __future__ import annotations
 
@@ -20,10 +20,10 @@ from tests.engine.consensus.coordination.wait import until
 from tests.proxy.server_thread import serving
 
 
-class Shouting(Connection[bytes]):
-    """Answers each line in upper case. `wait` waits for the event `go`; `big` sends a lot; `bad` is no message.
+class UppercaseConnection(Connection[bytes]):
+    """This protocol echoes lines in upper case. `wait` blocks on the event `go`, `big` sends a lot, `bad` is invalid.
 
-    What answers `known` is long, and known without a worker.
+    The response to `known` is long, and needs no worker.
     """
 
     protocol = "shouting"
@@ -46,8 +46,8 @@ class Shouting(Connection[bytes]):
 
     def handle(self, message: bytes) -> None:
         if message == b"wait":
-            Shouting.waits.set()
-            Shouting.go.wait(30)
+            UppercaseConnection.waits.set()
+            UppercaseConnection.go.wait(30)
         if message == b"big":
             for _ in range(200):
                 self.send(b"x" * 100_000)
@@ -79,7 +79,7 @@ def read_all(client: socket.socket) -> bytes:
 
 
 def fill(client: socket.socket, line: bytes) -> int:
-    """Send a line again and again until nothing more is taken. Returns how many bytes were sent."""
+    """Send a line repeatedly until the socket blocks, and return the number of bytes sent."""
     sent = 0
     client.settimeout(0.2)
     with suppress(TimeoutError):
@@ -89,23 +89,23 @@ def fill(client: socket.socket, line: bytes) -> int:
     return sent
 
 
-def test_messages_are_answered_in_order_also_after_the_client_sends_no_more(database: Database) -> None:
-    with serving(database, Shouting) as running, connect(running.port) as client:
+def test_messages_are_answered_in_order_even_after_a_half_close(database: Database) -> None:
+    with serving(database, UppercaseConnection) as running, connect(running.port) as client:
         client.sendall(b"one\ntwo\nthree\nfour\n")
         client.shutdown(socket.SHUT_WR)
         assert read_all(client) == b"ONE\nTWOTHREE\nFOUR\n"
 
 
-def test_what_cannot_be_read_ends_the_connection_behind_the_answers_before_it(database: Database) -> None:
-    with serving(database, Shouting) as running, connect(running.port) as client:
+def test_invalid_input_closes_the_connection_after_earlier_responses(database: Database) -> None:
+    with serving(database, UppercaseConnection) as running, connect(running.port) as client:
         client.sendall(b"one\n")
         assert client.recv(100) == b"ONE\n"
         client.sendall(b"bad\n")
         assert read_all(client) == b"22000 bad line\n"
 
 
-def test_a_client_that_reads_slowly_gets_everything_and_holds_the_worker_back(database: Database) -> None:
-    with serving(database, Shouting) as running, connect(running.port) as client:
+def test_a_slow_reader_gets_everything_and_applies_backpressure(database: Database) -> None:
+    with serving(database, UppercaseConnection) as running, connect(running.port) as client:
         client.sendall(b"big\n")
         client.shutdown(socket.SHUT_WR)
         first = client.recv(10)
@@ -114,8 +114,8 @@ def test_a_client_that_reads_slowly_gets_everything_and_holds_the_worker_back(da
         assert len(first + read_all(client)) == 200 * 100_000 + 4
 
 
-def test_known_answers_wait_for_a_client_that_reads_slowly_too(database: Database) -> None:
-    with serving(database, Shouting) as running, connect(running.port) as client:
+def test_backpressure_applies_to_cached_responses(database: Database) -> None:
+    with serving(database, UppercaseConnection) as running, connect(running.port) as client:
         client.sendall(b"a\n")
         assert client.recv(100) == b"A\n"
         (connection,) = running.server.connections
@@ -127,18 +127,18 @@ def test_known_answers_wait_for_a_client_that_reads_slowly_too(database: Databas
         assert connection.transport.get_write_buffer_size() < 10_000_000
 
 
-def test_what_a_client_sends_ahead_is_left_in_the_network_beyond_so_many_bytes(database: Database) -> None:
+def test_buffering_of_pipelined_input_is_bounded(database: Database) -> None:
     limits = Limits(inbox_bytes=100_000)
-    Shouting.go.clear()
-    Shouting.waits.clear()
-    with serving(database, Shouting, limits=limits) as running, connect(running.port) as client:
+    UppercaseConnection.go.clear()
+    UppercaseConnection.waits.clear()
+    with serving(database, UppercaseConnection, limits=limits) as running, connect(running.port) as client:
         client.sendall(b"wait\n")
-        assert Shouting.waits.wait(30)
+        assert UppercaseConnection.waits.wait(30)
         line = b"x" * 9_999 + b"\n"
         sent = fill(client, line)
         (connection,) = running.server.connections
         assert sum(len(one) for one in connection._inbox if isinstance(one, bytes)) < 2_000_000
-        Shouting.go.set()
+        UppercaseConnection.go.set()
         sender = threading.Thread(target=client.sendall, args=(line[sent % len(line) :],))
         sender.start()
         expected = b"WAIT\n" + line.upper() * (sent // len(line) + 1)
@@ -149,34 +149,41 @@ def test_what_a_client_sends_ahead_is_left_in_the_network_beyond_so_many_bytes(d
         assert answer == expected
 
 
-def test_a_client_beyond_the_limit_is_told(database: Database) -> None:
-    with serving(database, Shouting, limits=Limits(connections=1)) as running, connect(running.port) as first:
+def test_a_client_over_the_connection_limit_gets_an_error(database: Database) -> None:
+    with (
+        serving(database, UppercaseConnection, limits=Limits(connections=1)) as running,
+        connect(running.port) as first,
+    ):
         first.sendall(b"a\n")
         assert first.recv(100) == b"A\n"
         with connect(running.port) as second:
             assert read_all(second).startswith(b"53300 too many clients")
 
 
-def test_a_client_that_does_not_log_in_is_told_and_left(database: Database) -> None:
+def test_a_login_timeout_sends_an_error_and_disconnects(database: Database) -> None:
     with (
-        serving(database, Shouting, limits=Limits(login_timeout_s=0.05)) as running,
+        serving(database, UppercaseConnection, limits=Limits(login_timeout_s=0.05)) as running,
         connect(running.port) as client,
     ):
         assert read_all(client) == b"08006 authentication timed out\n"
 
 
-def test_stopping_lets_what_runs_end_and_tells_the_idle(database: Database) -> None:
-    Shouting.go.clear()
-    Shouting.waits.clear()
-    with serving(database, Shouting) as running, connect(running.port) as busy, connect(running.port) as idle:
+def test_shutdown_waits_for_running_work_and_notifies_idle_clients(database: Database) -> None:
+    UppercaseConnection.go.clear()
+    UppercaseConnection.waits.clear()
+    with (
+        serving(database, UppercaseConnection) as running,
+        connect(running.port) as busy,
+        connect(running.port) as idle,
+    ):
         idle.sendall(b"a\n")
         assert idle.recv(100) == b"A\n"
         busy.sendall(b"wait\n")
-        assert Shouting.waits.wait(30)
+        assert UppercaseConnection.waits.wait(30)
         stopping = threading.Thread(target=running.stop)
         stopping.start()
         assert read_all(idle).startswith(b"57P01 ")
-        Shouting.go.set()
+        UppercaseConnection.go.set()
         assert read_all(busy).startswith(b"WAIT\n57P01 ")
         stopping.join()
         with pytest.raises(ConnectionRefusedError):
@@ -185,19 +192,22 @@ def test_stopping_lets_what_runs_end_and_tells_the_idle(database: Database) -> N
 
 def test_a_unix_socket_works_and_is_gone_afterwards(database: Database, tmp_path: Path) -> None:
     path = tmp_path / "socket"
-    with serving(database, Shouting, Address(path=str(path))), socket.socket(socket.AF_UNIX) as client:
+    with (
+        serving(database, UppercaseConnection, Address(path=str(path))),
+        socket.socket(socket.AF_UNIX) as client,
+    ):
         client.connect(str(path))
         client.sendall(b"a\n")
         assert client.recv(100) == b"A\n"
     assert not path.exists()
 
 
-def test_a_client_that_does_not_read_its_answers_holds_no_stop_up(
+def test_a_client_that_does_not_read_does_not_block_shutdown(
     database: Database, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("duckraft.proxy.server.SWEEP_S", 0.05)
     with (
-        serving(database, Shouting, limits=Limits(drain_timeout_s=0)) as running,
+        serving(database, UppercaseConnection, limits=Limits(drain_timeout_s=0)) as running,
         connect(running.port) as client,
     ):
         client.sendall(b"big\n")
@@ -206,11 +216,11 @@ def test_a_client_that_does_not_read_its_answers_holds_no_stop_up(
         assert not running.server.connections
 
 
-def test_a_client_that_does_not_read_its_answers_can_be_hung_up_on(
+def test_a_client_that_does_not_read_can_be_disconnected(
     database: Database, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("duckraft.proxy.connection._CLOSE_TIMEOUT_S", 0.05)
-    with serving(database, Shouting) as running, connect(running.port) as client:
+    with serving(database, UppercaseConnection) as running, connect(running.port) as client:
         client.sendall(b"big\n")
         assert client.recv(10)
         (connection,) = running.server.connections
@@ -223,7 +233,7 @@ def test_a_bug_in_a_protocol_ends_the_session_of_its_client(
 ) -> None:
     told: list[str] = []
     monkeypatch.setattr(threading, "excepthook", lambda about: told.append(str(about.exc_value)))
-    with serving(database, Shouting) as running, connect(running.port) as client:
+    with serving(database, UppercaseConnection) as running, connect(running.port) as client:
         client.sendall(b"a\n")
         assert client.recv(100) == b"A\n"
         (connection,) = running.server.connections
@@ -234,8 +244,8 @@ def test_a_bug_in_a_protocol_ends_the_session_of_its_client(
     assert told == ["a bug"]
 
 
-def test_a_client_whose_machine_is_gone_is_noticed(database: Database) -> None:
-    with serving(database, Shouting) as running, connect(running.port) as client:
+def test_a_dead_client_host_is_detected(database: Database) -> None:
+    with serving(database, UppercaseConnection) as running, connect(running.port) as client:
         client.sendall(b"a\n")
         assert client.recv(100) == b"A\n"
         (connection,) = running.server.connections

@@ -1,4 +1,4 @@
-"""What admin statements do to a server, by the statements of real clients."""
+"""Real clients control a server with admin statements."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ def server(database: Database) -> Iterator[RunningServer]:
 
 @pytest.fixture
 def reloads(database: Database, server: RunningServer) -> list[str]:
-    """The server obeys admin statements; the list grows with each RELOAD."""
+    """Enable admin statements, and return a list that grows with each RELOAD."""
     found: list[str] = []
     database.gateway.server = Control(server.server, lambda: found.append("reload"))
     return found
@@ -55,7 +55,7 @@ def rows(client: Client, sql: str) -> list[tuple[Any, ...]]:
 
 
 @pytest.mark.usefixtures("reloads")
-def test_a_client_sees_itself_and_what_the_server_counts(server: RunningServer) -> None:
+def test_a_client_sees_its_session_and_the_server_statistics(server: RunningServer) -> None:
     with connect(server) as client:
         ((session, protocol, statement),) = rows(
             client, "SELECT session, protocol, statement FROM duckraft.clients"
@@ -120,7 +120,7 @@ def test_a_session_that_is_killed_loses_its_connection(database: Database, serve
 
 
 @pytest.mark.quick
-def test_reload_is_done_and_shutdown_is_asked_for(server: RunningServer, reloads: list[str]) -> None:
+def test_reload_runs_and_shutdown_is_requested(server: RunningServer, reloads: list[str]) -> None:
     with connect(server, "admin") as client:
         client.execute("RELOAD")
         assert reloads == ["reload"]
@@ -138,7 +138,7 @@ def test_the_database_admin_takes_admin_statements_only(server: RunningServer) -
         assert rows(client, "SHOW VERSION")
 
 
-def test_by_lines_resume_is_taken_while_all_else_waits(database: Database) -> None:
+def test_the_line_protocol_accepts_resume_while_paused(database: Database) -> None:
     with serving(database, LinesConnection) as running:
         database.gateway.server = Control(running.server, lambda: None)
         with (

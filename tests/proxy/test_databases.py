@@ -1,4 +1,4 @@
-"""CREATE DATABASE and DROP DATABASE on a server: tables, files, clients and rights of each."""
+"""CREATE DATABASE and DROP DATABASE manage databases with separate tables, files, clients and privileges."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ def connect(server: RunningServer, name: str = "duckraft", user: str = "ada") ->
 
 
 def run(server: RunningServer, name: str, *statements: str, user: str = "ada") -> list[Any]:
-    """The rows of the last statement."""
+    """Run statements, and return the rows of the last."""
     with connect(server, name, user) as client:
         cursors = [client.execute(sql.encode()) for sql in statements]
         return cursors[-1].fetchall() if cursors[-1].description else []
@@ -94,14 +94,14 @@ def test_each_database_has_its_own_tables(server: RunningServer) -> None:
         ("DROP DATABASE IF EXISTS duckraft", "42809"),
     ],
 )
-def test_what_is_refused(server: RunningServer, sql: str, sqlstate: str) -> None:
+def test_invalid_database_statements_are_rejected(server: RunningServer, sql: str, sqlstate: str) -> None:
     options = "WITH ENCODING = 'utf-8' TEMPLATE template0 CONNECTION LIMIT = -1"
     run(server, "duckraft", f"CREATE DATABASE shop {options}", "CREATE DATABASE IF NOT EXISTS shop")
     assert refusal(server, "shop", "DROP DATABASE IF EXISTS other", sql) == sqlstate
     assert server.server.databases.names() == ["shop"]
 
 
-def test_it_is_dropped_under_no_client_but_by_force(
+def test_dropping_a_database_in_use_requires_force(
     server: RunningServer, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     run(server, "duckraft", "CREATE DATABASE shop")
@@ -117,7 +117,7 @@ def test_it_is_dropped_under_no_client_but_by_force(
 
 
 @pytest.mark.slow
-def test_its_files_outlast_the_server_and_a_crash(tmp_path: Path) -> None:
+def test_a_database_survives_a_restart_and_a_crash(tmp_path: Path) -> None:
     name = "../A b.aside"
     with served(tmp_path / "db") as server:
         run(server, "duckraft", f'CREATE DATABASE "{name}"')
@@ -134,7 +134,7 @@ def test_its_files_outlast_the_server_and_a_crash(tmp_path: Path) -> None:
         assert [entry.name for entry in (path / "databases").iterdir()] == ["copy"]
 
 
-def test_one_that_is_damaged_hinders_no_other_and_can_be_dropped(tmp_path: Path) -> None:
+def test_a_corrupt_database_affects_no_other_and_can_be_dropped(tmp_path: Path) -> None:
     with served(tmp_path) as server:
         run(server, "duckraft", "CREATE DATABASE shop")
     (tmp_path / "databases/shop/catalog.json").write_text("{")
@@ -145,7 +145,7 @@ def test_one_that_is_damaged_hinders_no_other_and_can_be_dropped(tmp_path: Path)
     assert list((tmp_path / "databases").iterdir()) == []
 
 
-def test_roles_are_those_of_the_server_and_grants_those_of_a_database(tmp_path: Path) -> None:
+def test_roles_are_per_server_and_grants_per_database(tmp_path: Path) -> None:
     with Database.open(tmp_path) as database, database.session() as session:
         for user in ("root SUPERUSER", "ada", "bob"):
             session.execute(f"CREATE USER {user} PASSWORD 'secret'")
@@ -179,7 +179,7 @@ def test_roles_are_those_of_the_server_and_grants_those_of_a_database(tmp_path: 
 
 
 @pytest.mark.slow
-def test_the_line_protocol_has_them_too() -> None:
+def test_the_line_protocol_supports_multiple_databases() -> None:
     with Database.open() as database, serving(database, LinesConnection) as server:
         url = f"duckraft://127.0.0.1:{server.port}"
         with duckraft.connect(url) as main:

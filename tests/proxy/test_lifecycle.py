@@ -1,4 +1,4 @@
-"""Serving clients until a signal or a statement ends it."""
+"""A server runs until a signal or a statement stops it."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from duckraft.proxy.server import Server
 from tests.proxy.certificates import make_certificate
 
 
-def test_signals_that_come_after_it_are_not_lost() -> None:
+def test_signals_after_serving_ends_are_not_lost() -> None:
     """A node that takes new files serves, stops and serves again in one process."""
     heard: list[int] = []
     before = signal.signal(signal.SIGTERM, lambda number, _: heard.append(number))
@@ -26,7 +26,7 @@ def test_signals_that_come_after_it_are_not_lost() -> None:
     assert heard == [signal.SIGTERM]
 
 
-def test_a_certificate_near_its_end_alarms_until_a_new_one_is_read(tmp_path: Path) -> None:
+def test_an_expiring_certificate_alerts_until_it_is_replaced(tmp_path: Path) -> None:
     certificate, key = make_certificate(tmp_path, age_days=85, left_days=5)
     left = (
         "SELECT round(value / 86400) FROM duckraft.metrics WHERE name = 'duckraft_certificate_left_seconds'"

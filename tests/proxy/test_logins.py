@@ -1,4 +1,4 @@
-"""What counts as one address, and what counts as a guess."""
+"""Login throttling groups addresses, and counts only real attempts."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ def log_ins() -> Iterator[Logins]:
         yield Logins(database, now=lambda: 0.0)
 
 
-def is_kept_out(log_ins: Logins, address: str) -> bool:
+def is_throttled(log_ins: Logins, address: str) -> bool:
     try:
         log_ins.check_rate("bob", address)
     except Error:
@@ -40,14 +40,16 @@ def is_kept_out(log_ins: Logins, address: str) -> bool:
         ("", "", True),
     ],
 )
-def test_an_address_is_that_of_one_customer(log_ins: Logins, one: str, other: str, are_one: bool) -> None:
+def test_addresses_are_grouped_by_customer_network(
+    log_ins: Logins, one: str, other: str, are_one: bool
+) -> None:
     for _ in range(FREE_FAILURES_OF_USER):
         log_ins.failed("bob", one, WRONG)
-    assert is_kept_out(log_ins, one)
-    assert is_kept_out(log_ins, other) == are_one
+    assert is_throttled(log_ins, one)
+    assert is_throttled(log_ins, other) == are_one
 
 
-def test_who_comes_too_early_does_not_wait_longer_for_it(log_ins: Logins) -> None:
+def test_an_early_retry_does_not_extend_the_delay(log_ins: Logins) -> None:
     for _ in range(FREE_FAILURES_OF_USER):
         log_ins.failed("bob", "192.0.2.1:1", WRONG)
     hints = set()

@@ -1,4 +1,4 @@
-"""Memory that was freed goes back to the system, and looking for more stops nobody for long."""
+"""Freed memory is returned to the operating system, and garbage collection pauses are short."""
 
 from __future__ import annotations
 
@@ -71,7 +71,7 @@ print(len(gc.get_objects()), gc.get_freeze_count(), int(left() is None))
 """
 
 
-def test_collections_spare_modules_that_come_late_and_still_find_garbage() -> None:
+def test_gc_skips_late_imports_and_still_finds_garbage() -> None:
     told = subprocess.run([sys.executable, "-c", _COLLECTING], capture_output=True, check=True, text=True)
     looked_at, spared, is_collected = map(int, told.stdout.split())
     assert looked_at < spared / 100

@@ -1,11 +1,11 @@
-"""Who makes way where there are too many."""
+"""Pending connections are evicted when there are too many."""
 
 from __future__ import annotations
 
 from duckraft.proxy.pending_connections import PendingConnections
 
 
-def test_whoever_has_the_most_pushes_out_its_own() -> None:
+def test_the_address_with_the_most_connections_evicts_its_own() -> None:
     crowd: PendingConnections[str] = PendingConnections()
     crowd.join("friend", "192.0.2.1:1")
     for port in range(3):

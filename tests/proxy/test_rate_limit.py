@@ -1,4 +1,4 @@
-"""Who has failed to log in waits, and nobody else."""
+"""Only clients with failed logins are delayed."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ def limited(limit: RateLimit, user: str, address: str) -> bool:
     return False
 
 
-def test_whoever_fails_waits_longer_each_time_but_no_longer_than_a_minute() -> None:
+def test_the_delay_grows_with_each_failure_up_to_a_minute() -> None:
     clock = Clock()
     limit = RateLimit(clock)
     waits = []
@@ -37,7 +37,7 @@ def test_whoever_fails_waits_longer_each_time_but_no_longer_than_a_minute() -> N
     assert waits[-1] == 60.0
 
 
-def test_others_are_not_kept_out() -> None:
+def test_other_clients_are_not_delayed() -> None:
     limit = RateLimit(Clock())
     for _ in range(FREE_FAILURES_OF_USER):
         limit.failed("bob", "h")
@@ -53,7 +53,7 @@ def test_an_address_that_guesses_names_waits_for_every_user() -> None:
     assert limited(limit, "amy", "h")
 
 
-def test_success_forgets_the_mistakes_before_it() -> None:
+def test_success_resets_the_failure_count() -> None:
     limit = RateLimit(Clock())
     for _ in range(FREE_FAILURES_OF_USER):
         limit.failed("bob", "h")

@@ -1,4 +1,4 @@
-"""The server, whatever its clients speak."""
+"""Server behaviour is independent of the client protocol."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ pytestmark = pytest.mark.slow
 
 
 @pytest.mark.quick
-def test_the_first_client_of_a_listener_has_it_do_what_the_next_ones_need() -> None:
+def test_the_first_client_triggers_the_listeners_warmup() -> None:
     done: queue.SimpleQueue[str] = queue.SimpleQueue()
     with Database.open(shards=1) as database, serving(database, LinesConnection) as running:
         listening = running.server.listen(LinesConnection, ANY_PORT, lambda: done.put("ready"))
@@ -50,7 +50,7 @@ def test_the_first_client_of_a_listener_has_it_do_what_the_next_ones_need() -> N
 @pytest.mark.parametrize(
     ("protocol", "said"), [(LinesConnection, b'{"starttls":true}\n'), (PostgresConnection, SSL_REQUEST)]
 )
-def test_nothing_is_read_between_the_agreement_and_the_handshake(
+def test_nothing_is_read_between_tls_negotiation_and_the_handshake(
     database: Database, tmp_path: Path, protocol: type[Connection[Any]], said: bytes
 ) -> None:
     tls = server_context(*make_certificate(tmp_path))
@@ -76,7 +76,7 @@ LONG = "SELECT count(*) FROM range(10000000) a, range(10000000) b WHERE a.range 
 
 @pytest.fixture
 def database() -> Iterator[Database]:
-    """With a user `bob`, who has a table."""
+    """Provide a database with a user `bob`, who has a table."""
     with Database.open(shards=1) as database, database.session() as session:
         for sql in ("CREATE USER ada SUPERUSER PASSWORD 'a'", "CREATE USER bob PASSWORD 'b'", TABLE, GRANT):
             session.execute(sql)
@@ -94,7 +94,7 @@ def postgres(running: RunningServer, user: str = "bob") -> psycopg.Connection[An
 
 
 @pytest.mark.parametrize("how", ["DROP USER bob", "ALTER USER bob NOLOGIN", "ALTER USER bob RENAME TO rob"])
-def test_a_user_that_is_gone_is_hung_up_on(database: Database, how: str) -> None:
+def test_a_dropped_user_is_disconnected(database: Database, how: str) -> None:
     with (
         serving(database, PostgresConnection) as running,
         closing(postgres(running)) as client,  # To leave it by `with` would commit, which it can't.
@@ -135,7 +135,7 @@ def copy_without_end(client: psycopg.Connection[Any]) -> None:
 
 @pytest.mark.quick
 @pytest.mark.parametrize("way", WAYS)
-def test_what_a_user_does_ends_with_it(database: Database, way: str) -> None:
+def test_dropping_a_user_ends_its_statements(database: Database, way: str) -> None:
     with (
         serving(database, PostgresConnection) as running,
         closing(postgres(running)) as client,  # To leave it by `with` would commit, which it can't.
@@ -166,7 +166,7 @@ def test_what_a_user_does_ends_with_it(database: Database, way: str) -> None:
 
 
 @pytest.mark.quick
-def test_a_client_of_the_line_protocol_is_hung_up_on_before_its_first_statement(database: Database) -> None:
+def test_a_line_protocol_client_is_disconnected_before_its_first_statement(database: Database) -> None:
     with serving(database, LinesConnection) as running, database.session() as own:
         url = f"duckraft://bob:b@127.0.0.1:{running.port}?sslmode=disable"
         with connect_remote(url) as remote, remote.session() as session:
@@ -185,7 +185,7 @@ STARTUP = startup(user="bob", database="duckraft")
 
 
 def linger(running: RunningServer, said: bytes, count: int) -> list[socket.socket]:
-    """Clients that say this, and nothing more."""
+    """Connect clients that send this data and then stay silent."""
     found = []
     for _ in range(count):
         client = socket.create_connection(("127.0.0.1", running.port))
@@ -195,7 +195,7 @@ def linger(running: RunningServer, said: bytes, count: int) -> list[socket.socke
 
 
 @pytest.mark.parametrize("said", [b"", STARTUP[:3], STARTUP])
-def test_who_does_not_log_in_keeps_nobody_out(database: Database, said: bytes) -> None:
+def test_unauthenticated_connections_do_not_block_logins(database: Database, said: bytes) -> None:
     with serving(database, PostgresConnection, limits=FULL) as running, ExitStack() as open_ones:
         for client in linger(running, said, 150):
             open_ones.enter_context(client)
@@ -210,10 +210,10 @@ def test_who_does_not_log_in_keeps_nobody_out(database: Database, said: bytes) -
         with pytest.raises(psycopg.OperationalError, match="too many clients already"):
             postgres(running, "ada")
         first.close()
-        until(lambda: is_let_in(running))
+        until(lambda: can_log_in(running))
 
 
-def is_let_in(running: RunningServer) -> bool:
+def can_log_in(running: RunningServer) -> bool:
     with suppress(psycopg.OperationalError), postgres(running, "ada"):
         return True
     return False
@@ -222,7 +222,9 @@ def is_let_in(running: RunningServer) -> bool:
 @pytest.mark.parametrize(
     "said", [b"", b'{"login": {"user": "bob"', b'{"login": {"user": "bob", "scram": "n,,n=,r=a"}}\n']
 )
-def test_nor_by_the_line_protocol(database: Database, said: bytes) -> None:
+def test_unauthenticated_line_protocol_connections_do_not_block_logins(
+    database: Database, said: bytes
+) -> None:
     with serving(database, LinesConnection, limits=FULL) as running, ExitStack() as open_ones:
         for client in linger(running, said, 150):
             open_ones.enter_context(client)
@@ -235,7 +237,7 @@ def test_nor_by_the_line_protocol(database: Database, said: bytes) -> None:
             remote.session()
 
 
-def test_where_nobody_logs_in_who_was_silent_for_long_makes_way() -> None:
+def test_a_silent_connection_is_evicted_on_a_server_without_users() -> None:
     limits = Limits(connections=1, login_timeout_s=0.05)
     with Database.open(shards=1) as database, serving(database, LinesConnection, limits=limits) as running:
         (silent,) = linger(running, b"", 1)
@@ -250,7 +252,7 @@ def answers(url: str) -> bool:
     return False
 
 
-def test_a_log_in_has_its_time_whatever_is_sent_meanwhile(database: Database, tmp_path: Path) -> None:
+def test_traffic_does_not_extend_the_login_timeout(database: Database, tmp_path: Path) -> None:
     certificate, key = make_certificate(tmp_path)
     options = {"limits": Limits(login_timeout_s=0.5), "tls": server_context(certificate, key)}
     with serving(database, PostgresConnection, **options) as running:

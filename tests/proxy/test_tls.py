@@ -1,4 +1,4 @@
-"""Which certificates a client accepts."""
+"""A client validates server certificates."""
 
 from __future__ import annotations
 

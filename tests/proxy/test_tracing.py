@@ -1,4 +1,4 @@
-"""Whether and where spans are sent, as the environment says."""
+"""Environment variables control whether and where spans are exported."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ from duckraft.proxy.tracing import configured_exporter, tracing
         ({"OTEL_TRACES_EXPORTER": "console", "OTEL_SDK_DISABLED": "true"}, ""),
     ],
 )
-def test_the_environment_asks_for_traces(environment: dict[str, str], exporter: str) -> None:
+def test_the_environment_enables_tracing(environment: dict[str, str], exporter: str) -> None:
     assert configured_exporter(environment) == exporter
 
 
@@ -38,7 +38,7 @@ def database() -> Iterator[Database]:
 
 @pytest.fixture
 def collector() -> Iterator[tuple[str, list[ExportTraceServiceRequest]]]:
-    """The address of one, and what it was sent."""
+    """Run a collector, and provide its address and the requests that it receives."""
     sent: list[ExportTraceServiceRequest] = []
 
     class Handler(BaseHTTPRequestHandler):
@@ -85,7 +85,7 @@ def test_spans_are_sent_before_the_server_ends(
         ("OTEL_SPAN_ATTRIBUTE_COUNT_LIMIT", "many", "OTEL_SPAN_ATTRIBUTE_COUNT_LIMIT"),
     ],
 )
-def test_what_cannot_be_done_is_a_warning(
+def test_an_unusable_configuration_logs_a_warning(
     database: Database,
     monkeypatch: pytest.MonkeyPatch,
     caplog: pytest.LogCaptureFixture,
@@ -101,7 +101,7 @@ def test_what_cannot_be_done_is_a_warning(
 
 
 @pytest.mark.parametrize("missing", ["opentelemetry", "opentelemetry.exporter"])
-def test_without_the_extra_the_log_tells_what_to_install(
+def test_a_missing_extra_logs_what_to_install(
     database: Database, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture, missing: str
 ) -> None:
     load = builtins.__import__

@@ -1,4 +1,4 @@
-"""Threads for what may block."""
+"""Worker threads run blocking work."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from tests.engine.test_threads import refuse_thread
 
 
 def _await_idle(workers: Workers) -> None:
-    """Return when the thread that is always there has nothing to do."""
+    """Wait until the permanent worker thread is idle."""
     ends_at = time.monotonic() + 60
     while not workers.idle:
         assert time.monotonic() < ends_at
@@ -45,7 +45,7 @@ def test_closing_waits_for_work_that_is_just_being_started(monkeypatch: pytest.M
         started.result()
 
 
-def test_without_another_thread_work_waits_for_one_that_is_there(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_work_waits_for_an_existing_thread_if_none_can_be_started(monkeypatch: pytest.MonkeyPatch) -> None:
     workers, free, done = Workers(), threading.Event(), threading.Semaphore(0)
     _await_idle(workers)
     workers.start(partial(free.wait, 60))

@@ -1,4 +1,4 @@
-"""This module provides the fixtures for the shell's tests."""
+"""The shell's tests share fixtures for a database and an interpreter."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module helps the shell's tests to run the command-line program as a process, and to query nodes."""
+"""The shell's tests run the command-line program as a process, and query nodes."""
 
 from __future__ import annotations
 

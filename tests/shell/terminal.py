@@ -1,4 +1,4 @@
-"""This module runs the shell in a real pseudo-terminal, and emulates the screen that a user would see."""
+"""The shell runs in a real pseudo-terminal, with an emulation of the screen that a user would see."""
 
 from __future__ import annotations
 

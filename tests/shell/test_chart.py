@@ -1,4 +1,4 @@
-"""Charts of results."""
+"""Results are drawn as charts."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ def _drawn(names: str, rows: list[Row], columns: int = 40, lines: int = 12, colo
     return draw(chart, columns, lines, colour)
 
 
-def test_names_have_bars_as_long_as_their_numbers() -> None:
+def test_bars_are_proportional_to_their_values() -> None:
     bars = _drawn("carrier flights", [("UA", 40), ("漢字", 20), (None, None)]).splitlines()
     assert [(bar[:4].split()[0], bar.count("█"), bar.split()[-1]) for bar in bars] == [
         ("UA", 32, "40"),
@@ -39,11 +39,11 @@ def test_several_columns_have_a_legend_and_a_bar_each() -> None:
     assert second.endswith("2.50")
 
 
-def test_what_does_not_fit_is_counted() -> None:
+def test_omitted_rows_are_counted() -> None:
     assert _drawn("name x", [(str(i), i) for i in range(13)]).endswith("… and 1 more row\n")
 
 
-def test_times_have_a_line_with_dates_below() -> None:
+def test_a_time_series_is_a_line_with_a_date_axis() -> None:
     chart = _drawn("day flights", [(date(2013, 1, 1 + day), day) for day in range(30)])
     assert "2013-01-01" in chart.splitlines()[-1]
     assert "\x1b" not in chart
@@ -51,17 +51,17 @@ def test_times_have_a_line_with_dates_below() -> None:
 
 
 @pytest.mark.parametrize("columns", [1, 10, 200])
-def test_any_window_has_a_chart(columns: int) -> None:
+def test_a_chart_is_drawn_at_any_window_size(columns: int) -> None:
     assert _drawn("i x", [(1, 2.0), (3, float("nan")), (2, 3.0)], columns)
     assert _drawn("name x", [("a", 2)], columns)
 
 
-def test_infinity_is_a_moment_like_others() -> None:
+def test_an_infinite_timestamp_can_be_plotted() -> None:
     chart = _drawn("at x", [(datetime(2020, 1, 1), 1), (datetime.max, 2)])
     assert "9999-12-31" in chart.splitlines()[-1]
 
 
-def test_a_value_cannot_steer_the_terminal() -> None:
+def test_a_value_cannot_inject_terminal_escapes() -> None:
     assert "\x1b" not in _drawn("name x\x1b[2J y", [("\x1b[2J", 2, 3)])
 
 
@@ -69,7 +69,7 @@ def test_a_single_column_is_drawn_in_the_order_of_its_rows() -> None:
     assert len(_drawn("x", [(1,), (5,), (3,)]).splitlines()) == 8
 
 
-def test_no_numbers_make_no_chart() -> None:
+def test_a_chart_requires_numbers() -> None:
     assert chart_of([Column("a", ""), Column("b", "")], [("x", True), ("y", None)]) is None
     assert chart_of([Column("a", "")], []) is None
 

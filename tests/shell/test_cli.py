@@ -1,4 +1,4 @@
-"""The command line: options, order, exit codes, what goes where."""
+"""The command line determines execution order, output streams and exit codes."""
 
 from __future__ import annotations
 
@@ -79,7 +79,7 @@ def test_wrong_usage_and_missing_files_exit_with_1(
     assert list(tmp_path.iterdir()) == []
 
 
-def test_sql_behind_the_path_is_told_where_it_belongs(capsys: Capture) -> None:
+def test_sql_after_the_path_gets_a_usage_hint(capsys: Capture) -> None:
     assert cli.run(["shop", "select 1"]) == exit_codes.USAGE
     assert "unexpected argument 'select 1': use -c for SQL" in capsys.readouterr().err
 
@@ -96,7 +96,7 @@ def test_an_sql_error_exits_with_3_and_stops(capsys: Capture) -> None:
     assert err.startswith("<command>:1:15: 42P01: ")
 
 
-def test_an_sql_error_that_is_passed_over_still_exits_with_3(capsys: Capture) -> None:
+def test_an_ignored_sql_error_still_exits_with_3(capsys: Capture) -> None:
     steps = ["-c", "selec", "-c", "select 1"]
     assert cli.run(["--on-error", "continue", "--format", "csv", *steps]) == exit_codes.SQL_ERROR
     assert capsys.readouterr().out == "1\n1\n"
@@ -149,7 +149,7 @@ def test_a_dash_is_standard_input() -> None:
 
 
 @pytest.mark.slow
-def test_input_that_is_no_text_is_refused() -> None:
+def test_non_text_input_is_rejected() -> None:
     done = run_process([], stdin=b"select '\xff';\n")
     assert (done.returncode, done.stdout) == (exit_codes.USAGE, "")
     assert done.stderr == "ERROR: standard input is not UTF-8: it looks like Windows-1252\n"
@@ -177,7 +177,7 @@ def test_a_statement_on_standard_input_runs_before_the_next_is_written() -> None
 
 @pytest.mark.slow
 @pytest.mark.parametrize("arguments", [["-c", "select 1"], ["-f", "-"], []])
-def test_what_only_a_prompt_needs_is_not_loaded(arguments: list[str]) -> None:
+def test_interactive_modules_are_not_imported_for_scripts(arguments: list[str]) -> None:
     program = (
         "import sys\n"
         "from duckraft.shell import cli\n"
@@ -196,7 +196,7 @@ def test_what_only_a_prompt_needs_is_not_loaded(arguments: list[str]) -> None:
 
 @pytest.mark.slow
 def test_a_small_query_loads_only_what_it_needs() -> None:
-    """Each of these takes 2 ms or more; `python -X importtime` tells who has loaded one."""
+    """Each of these modules takes 2 ms or more to import. `python -X importtime` shows what imported it."""
     unneeded = ["duckdb", "pyarrow", "numpy", "sqlglot", "importlib.metadata", "logging", "hashlib", "socket"]
     unneeded += ["subprocess", "concurrent.futures", "asyncio", "duckraft.proxy", "duckraft.shell.commands"]
     always_needed = ("measurements", "system_tables")
@@ -230,13 +230,15 @@ def test_a_small_query_loads_only_what_it_needs() -> None:
         ("SELECT 1, nosuch", 3, "", "<command>:1:11: 42703"),
     ],
 )
-def test_the_first_query_of_a_process_is_answered_as_all_are(sql: str, code: int, out: str, err: str) -> None:
-    """Its columns are found in another way, and what Arrow needs is not loaded yet."""
+def test_the_first_query_of_a_process_behaves_like_later_ones(
+    sql: str, code: int, out: str, err: str
+) -> None:
+    """The first query's columns are resolved differently, and Arrow's dependencies are not yet imported."""
     done = run_process(["--format", "csv", "-c", sql])
     assert (done.returncode, done.stdout, done.stderr[: len(err)]) == (code, out, err)
 
 
-def test_what_is_to_be_done_at_exit_is_done_before_the_process_ends() -> None:
+def test_exit_handlers_run_before_the_process_ends() -> None:
     program = (
         "import atexit, sys\n"
         "from duckraft.shell import __main__, cli\n"
@@ -250,7 +252,7 @@ def test_what_is_to_be_done_at_exit_is_done_before_the_process_ends() -> None:
 
 
 @pytest.mark.slow
-def test_a_reader_that_goes_away_ends_it_quietly() -> None:
+def test_a_broken_pipe_exits_quietly() -> None:
     with subprocess.Popen(
         command_line("--format", "csv", "-c", "from range(10_000_000)", "-c", "select 'never'"),
         stdout=subprocess.PIPE,
@@ -291,7 +293,7 @@ def test_a_signal_cancels_a_script(number: signal.Signals, exit_code: int, tmp_p
     assert run_process([str(tmp_path / "db"), "-c", "select 1"]).returncode == 0
 
 
-def test_an_exception_that_nobody_foresaw_leaves_no_traceback(
+def test_an_unexpected_exception_prints_no_traceback(
     capsys: Capture, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def fail(arguments: list[str]) -> int:
@@ -313,7 +315,7 @@ def test_variables_are_set_by_options(capsys: Capture) -> None:
 
 
 @pytest.mark.parametrize("definition", ["x", "a b=1", "QUIET=perhaps"])
-def test_a_wrong_variable_is_told(definition: str, capsys: Capture) -> None:
+def test_an_invalid_variable_is_reported(definition: str, capsys: Capture) -> None:
     assert cli.run(["-v", definition, "-c", "select 1"]) == exit_codes.USAGE
     assert definition in capsys.readouterr().err
 
@@ -369,7 +371,7 @@ def test_a_safe_shell_needs_a_database_without_users(capsys: Capture, tmp_path: 
     assert "without users" in capsys.readouterr().err
 
 
-def test_colours_can_be_asked_for_and_refused(capsys: Capture, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_colour_can_be_forced_on_or_off(capsys: Capture, monkeypatch: pytest.MonkeyPatch) -> None:
     for variable in ("NO_COLOR", "FORCE_COLOR"):
         monkeypatch.setenv(variable, "")
     for choice, is_coloured in (("auto", False), ("always", True), ("never", False)):
@@ -386,7 +388,7 @@ def test_colours_can_be_asked_for_and_refused(capsys: Capture, monkeypatch: pyte
         ("select 1;".encode("utf-16"), exit_codes.USAGE),
     ],
 )
-def test_what_is_no_script_is_refused(stdin: bytes, code: int) -> None:
+def test_invalid_standard_input_is_rejected_cleanly(stdin: bytes, code: int) -> None:
     done = run_process([], stdin=stdin)
     assert done.returncode == code
     assert "Traceback" not in done.stderr
@@ -394,7 +396,7 @@ def test_what_is_no_script_is_refused(stdin: bytes, code: int) -> None:
 
 
 @pytest.mark.slow
-def test_closed_streams_are_as_good_as_empty_ones() -> None:
+def test_closed_streams_are_treated_as_empty() -> None:
     program = shlex.join(command_line("-c", "select 1"))
     done = subprocess.run(["sh", "-c", f"{program} <&- >&- 2>&-"], env=environment(), check=False)
     assert done.returncode == 0

@@ -1,4 +1,4 @@
-"""Each format on the same rows, and what each promises about NULL, odd characters and large results."""
+"""Each format renders the same rows, and handles NULL, special characters and large results."""
 
 from __future__ import annotations
 
@@ -107,19 +107,19 @@ def test_every_format_has_a_golden_result() -> None:
     assert set(GOLDEN) == set(FORMATS)
 
 
-def test_other_names_of_formats_mean_some_that_there_are() -> None:
+def test_format_aliases_refer_to_existing_formats() -> None:
     assert set(ALIASES.values()) <= set(FORMATS)
     assert not ALIASES.keys() & FORMATS.keys()
 
 
 @pytest.mark.parametrize("kind", KINDS)
 @pytest.mark.parametrize("name", FORMATS)
-def test_rows_look_as_they_should(name: str, kind: str) -> None:
+def test_output_matches_the_golden_result(name: str, kind: str) -> None:
     assert render(name, COLUMNS, ROWS, kind=kind) == GOLDEN[name]
 
 
 @pytest.mark.parametrize("name", FORMATS)
-def test_batches_leave_no_trace(name: str) -> None:
+def test_batch_boundaries_do_not_affect_output(name: str) -> None:
     assert render(name, COLUMNS, *([row] for row in ROWS)) == GOLDEN[name]
 
 
@@ -161,7 +161,7 @@ def test_the_text_for_null_can_be_chosen(name: str) -> None:
     assert render(name, COLUMNS, ROWS, style=Style(null="∅")).count("∅") == 2
 
 
-def test_csv_keeps_null_apart_from_the_text_that_stands_for_it() -> None:
+def test_csv_distinguishes_null_from_the_null_string() -> None:
     columns = (Column("a", "VARCHAR"), Column("b", "INTEGER"))
     assert render("csv", columns, [("-", 1), (None, None)], style=Style(null="-")) == 'a,b\n"-",1\n-,-\n'
 
@@ -197,12 +197,12 @@ def test_tsv_is_one_line_a_row_whatever_the_values_hold() -> None:
     assert text == "a\\tb\\nc\\\\d\\re\n"
 
 
-def test_json_gives_columns_of_one_name_names_of_their_own() -> None:
+def test_json_renames_duplicate_columns() -> None:
     columns = tuple(Column(name, "INTEGER") for name in ("a", "a", "a_1", "a"))
     assert json.loads(render("jsonl", columns, [(1, 2, 3, 4)])) == {"a": 1, "a_2": 2, "a_1": 3, "a_3": 4}
 
 
-def test_a_json_array_whose_rows_fail_half_way_is_no_valid_json() -> None:
+def test_a_mid_stream_error_leaves_the_json_array_invalid() -> None:
     column = Column("a", "INTEGER")
 
     def failing() -> Iterator[Batch]:
@@ -220,7 +220,7 @@ def test_markdown_escapes_what_would_end_a_cell() -> None:
     assert "| a\\|b<br>c |" in render("markdown", (Column("t", "VARCHAR"),), [("a|b\nc",)])
 
 
-def test_a_table_aligns_characters_of_two_columns() -> None:
+def test_a_table_aligns_double_width_characters() -> None:
     text = render("table", (Column("t", "VARCHAR"), Column("n", "INTEGER")), [("日本", 1), ("é", 22)])
     assert text == " t    | n\n------+----\n 日本 |  1\n é    | 22\n".replace(" n\n", "  n\n", 1)
 
@@ -233,13 +233,13 @@ def test_control_characters_never_reach_a_terminal(kind: str) -> None:
         assert "\\x1b[31mred\\x07\\x9b\\t" in text.replace("\\\\", "\\")
 
 
-def test_a_line_break_in_a_value_is_shown_and_not_made() -> None:
+def test_a_line_break_in_a_value_is_escaped() -> None:
     text = render("table", (Column("t", "VARCHAR"), Column("n", "INTEGER")), [("one\ntwo", 1)])
     assert text == " t        | n\n----------+---\n one\\ntwo | 1\n"
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_inserted_rows_are_the_same_again(kind: str) -> None:
+def test_insert_output_round_trips(kind: str) -> None:
     columns = (Column("a b", "VARCHAR"), Column("f", "DOUBLE"), Column("ok", "BOOLEAN"))
     rows: list[Row] = [
         ("it's", 1e300, True),

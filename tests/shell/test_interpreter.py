@@ -1,4 +1,4 @@
-"""Statements and commands done in order, and what happens when one fails."""
+"""The interpreter runs statements and commands in order, and handles their errors."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ def test_quiet_means_no_tags(shell: Interpreter, capsys: pytest.CaptureFixture[s
     assert capsys.readouterr().err == ""
 
 
-def test_an_error_ends_a_script_and_tells_its_place(
+def test_an_error_ends_a_script_and_reports_its_location(
     shell: Interpreter, capsys: pytest.CaptureFixture[str]
 ) -> None:
     with pytest.raises(StopScript):
@@ -49,7 +49,7 @@ def test_an_error_ends_a_script_and_tells_its_place(
     assert shell.exit_code == exit_codes.SQL_ERROR
 
 
-def test_errors_can_be_passed_over_and_are_remembered(
+def test_errors_can_be_ignored_and_are_remembered(
     shell: Interpreter, capsys: pytest.CaptureFixture[str]
 ) -> None:
     shell.settings.stop_on_error = False
@@ -72,7 +72,7 @@ def test_a_script_knows_how_its_statements_ended(
     assert capsys.readouterr().out == "true 42703\nfalse 00000 42703\n"
 
 
-def test_a_variable_that_is_not_set_is_told(shell: Interpreter, capsys: pytest.CaptureFixture[str]) -> None:
+def test_an_unset_variable_is_reported(shell: Interpreter, capsys: pytest.CaptureFixture[str]) -> None:
     with pytest.raises(StopScript):
         shell.run_text("select :x + :y", "a.sql")
     err = capsys.readouterr().err
@@ -102,7 +102,7 @@ def test_bad_sql_gives_its_sqlstate(
     assert err.startswith(f"ERROR {sqlstate}: ")
 
 
-def test_an_error_after_some_rows_is_told_and_stops(
+def test_an_error_after_some_rows_is_reported_and_stops_the_script(
     shell: Interpreter, capsys: pytest.CaptureFixture[str]
 ) -> None:
     shell.settings.format = "jsonl"
@@ -123,7 +123,7 @@ def test_echo_and_timing_are_not_data(shell: Interpreter, capsys: pytest.Capture
 
 
 @pytest.mark.internals
-def test_who_has_seen_the_echo_can_interrupt_what_it_shows(
+def test_a_statement_is_interruptible_once_it_is_echoed(
     shell: Interpreter, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     shell.settings.echo = True
@@ -169,7 +169,7 @@ def test_a_script_that_runs_itself_ends(
     assert shell.exit_code == exit_codes.USAGE
 
 
-def test_a_missing_script_is_a_problem_with_a_file(
+def test_a_missing_script_is_a_file_error(
     shell: Interpreter, capsys: pytest.CaptureFixture[str], tmp_path: Path
 ) -> None:
     with pytest.raises(StopScript):
@@ -178,21 +178,21 @@ def test_a_missing_script_is_a_problem_with_a_file(
     assert shell.exit_code == exit_codes.USAGE
 
 
-def test_a_script_that_is_no_text_is_refused(shell: Interpreter, tmp_path: Path) -> None:
+def test_a_non_text_script_is_rejected(shell: Interpreter, tmp_path: Path) -> None:
     script = tmp_path / "latin1.sql"
     script.write_bytes(b"select '\xe9'")
     with pytest.raises(CommandError, match="not UTF-8"):
         shell.run_file(script)
 
 
-def test_quit_leaves_what_follows_undone(shell: Interpreter, capsys: pytest.CaptureFixture[str]) -> None:
+def test_quit_skips_the_remaining_input(shell: Interpreter, capsys: pytest.CaptureFixture[str]) -> None:
     with pytest.raises(Quit):
         shell.run_text("\\q\nselect 1;")
     assert capsys.readouterr().out == ""
 
 
 @pytest.mark.internals
-def test_an_exception_that_nobody_foresaw_is_an_error_like_others(
+def test_an_unexpected_exception_is_handled_like_other_errors(
     shell: Interpreter, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def fail(sql: str, arrow: object = None) -> None:
@@ -208,7 +208,7 @@ def test_an_exception_that_nobody_foresaw_is_an_error_like_others(
 
 @pytest.mark.internals
 @pytest.mark.slow
-def test_the_tutorial_shows_what_happens(shell: Interpreter, capsys: pytest.CaptureFixture[str]) -> None:
+def test_the_tutorial_matches_actual_output(shell: Interpreter, capsys: pytest.CaptureFixture[str]) -> None:
     shell.settings.quiet = True
     found = examples(PAGE.read_text())
     assert len(found) > 8
@@ -223,7 +223,7 @@ def test_the_tutorial_shows_what_happens(shell: Interpreter, capsys: pytest.Capt
             assert sorted((out + err).splitlines()) == sorted(shown.splitlines())
 
 
-def test_a_statement_in_which_something_is_looked_up_comes_back_to_the_prompt(shell: Interpreter) -> None:
+def test_an_unfinished_statement_returns_to_the_prompt_after_a_command(shell: Interpreter) -> None:
     shell.output.interactive = True
     shell.run_text("select *\nfrom \\dt")
     assert shell.next_input == "select *\nfrom "
@@ -232,13 +232,13 @@ def test_a_statement_in_which_something_is_looked_up_comes_back_to_the_prompt(sh
     assert shell.next_input == "select "
 
 
-def test_a_script_runs_what_stands_before_its_last_command(
+def test_a_script_runs_the_statement_before_its_last_command(
     shell: Interpreter, capsys: pytest.CaptureFixture[str]
 ) -> None:
     shell.run_text("select 42 \\echo before", "a.sql")
     assert [line.strip() for line in capsys.readouterr().out.splitlines()] == ["before", "42", "----", "42"]
 
 
-def test_a_text_about_standard_input_does_not_make_a_copy_of_it(shell: Interpreter, tmp_path: Path) -> None:
+def test_a_string_that_mentions_stdin_is_not_a_copy_from_stdin(shell: Interpreter, tmp_path: Path) -> None:
     shell.run_text(f"COPY (SELECT 'from stdin' AS x) TO '{tmp_path / 'out.csv'}';")
     assert shell.query(f"FROM '{tmp_path / 'out.csv'}'") == [("from stdin",)]

@@ -1,4 +1,4 @@
-"""The view of a statement that takes long."""
+"""The live view shows the progress of a long-running statement."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ def _text(bars: list[Bar], columns: int) -> str:
     return capture.get()
 
 
-def test_each_shard_has_a_bar_and_each_node_where_those_are_too_many() -> None:
+def test_bars_are_per_shard_or_per_node_if_there_are_many_shards() -> None:
     assert bars_of(_READ, 3) == [
         Bar("n1: shard 0", 1.0, 1000, 2_000_000),
         Bar("n1: shard 1", None, 500, 1_500_000),
@@ -42,7 +42,7 @@ def test_each_shard_has_a_bar_and_each_node_where_those_are_too_many() -> None:
     ]
 
 
-def test_shards_that_are_read_together_have_one_bar_with_what_duckdb_guesses() -> None:
+def test_shards_scanned_together_share_a_bar_with_duckdbs_estimate() -> None:
     assert bars_of([Step(None, "n1", [0, 1], "active", None, None, 40.0)], 9) == [
         Bar("n1: 2 shards", 0.4, None, None)
     ]
@@ -57,7 +57,7 @@ def test_the_view_fits_any_window() -> None:
         assert max(map(len, _text(bars_of(_READ, 9), columns).splitlines())) <= columns
 
 
-def test_the_line_at_the_end_has_what_is_known() -> None:
+def test_the_summary_line_shows_the_available_statistics() -> None:
     assert summary(_READ, 3.21) == "3.2 s: 3 shards on 2 nodes sent 1,500 rows, 3.5 MB"
     assert summary([Step("change", "n1", [0], "done", 1, None, None)], 1) == "1.0 s: 1 row written to 1 shard"
     assert summary([Step(None, "n1", [0, 1], "done", None, None, None)], 1) == "1.0 s on 2 shards"

@@ -1,4 +1,4 @@
-"""Files of this machine, read for a database that cannot do it."""
+"""Local files are read by the client for a database that cannot access them."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from duckraft.engine.types import Column
 from duckraft.shell.local_rows import LocalFile
 
 
-def test_texts_come_in_batches_of_so_many_characters(tmp_path: Path) -> None:
+def test_strings_are_batched_by_character_count(tmp_path: Path) -> None:
     file = tmp_path / "in.csv"
     file.write_text("1\n2\n" + "3" * 30 + "\n4\n")
     batches = list(LocalFile(str(file), "(HEADER false)").texts([Column("a", "VARCHAR")], 12))
@@ -18,7 +18,7 @@ def test_texts_come_in_batches_of_so_many_characters(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-def test_it_tells_what_is_guessed(tmp_path: Path) -> None:
+def test_a_guessed_date_format_gives_a_notice(tmp_path: Path) -> None:
     file = tmp_path / "in.csv"
     file.write_text("day\n03/04/2026\n", encoding="utf-16")
     local = LocalFile(str(file), "(ENCODING 'utf-16')")

@@ -1,4 +1,4 @@
-"""Where a database is."""
+"""A database location is parsed from one argument."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ import pytest
 from duckraft.shell.location import parse_location
 
 
-def test_a_word_is_a_directory_a_server_or_memory(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_location_is_a_directory_a_server_or_memory(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("HOME", "/nest")
     assert parse_location("~/ducks") == Path("/nest/ducks")
     assert parse_location("duckraft://ada@pond") == "duckraft://ada@pond"

@@ -1,4 +1,4 @@
-"""Errors as text."""
+"""Errors are formatted as text."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from duckraft.shell.messages import coloured, describe, describe_os_error
 
 
 class Terminal(io.StringIO):
-    """A stream that says that it is a terminal."""
+    """This stream claims to be a terminal."""
 
     def isatty(self) -> bool:
         return True
@@ -28,7 +28,7 @@ def test_an_error_shows_code_place_caret_and_hint() -> None:
     ]
 
 
-def test_line_ends_of_windows_are_none_of_a_line() -> None:
+def test_windows_line_endings_are_stripped_from_the_line() -> None:
     told = describe(Error("bad", position=12), "select 1,\r\n? \r\n")
     assert told.splitlines()[1:] == ["LINE 2: ? ", "        ^"]
 
@@ -67,7 +67,7 @@ def test_a_file_error_names_the_file() -> None:
     assert describe_os_error(FileNotFoundError(2, "", "a.sql")) == "a.sql: No such file or directory"
 
 
-def test_a_bug_shows_where_it_is_only_when_asked(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_bug_shows_its_traceback_only_on_request(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv("DUCKRAFT_DEBUG", raising=False)
     assert as_error(KeyError("x")).detail is None
     assert as_error(KeyError("x")).sqlstate == "XX000"
@@ -75,6 +75,6 @@ def test_a_bug_shows_where_it_is_only_when_asked(monkeypatch: pytest.MonkeyPatch
     assert "KeyError" in str(as_error(KeyError("x")).detail)
 
 
-def test_control_characters_are_shown_and_not_obeyed() -> None:
+def test_control_characters_are_escaped() -> None:
     error = Error("a\x1b[31mred\n\tb\x07\u202e", sqlstate="22023", hint="\x9b0m")
     assert describe(error) == "ERROR 22023: a\\x1b[31mred\n\tb\\x07\\u202e\nHINT: \\x9b0m"

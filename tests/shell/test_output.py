@@ -1,4 +1,4 @@
-"""Where rows go: files by their endings, programs, one result or all that follow."""
+"""One result or all later ones can be redirected to a file or a program."""
 
 from __future__ import annotations
 
@@ -18,12 +18,12 @@ from tests.shell.support import command_line, environment
 pytestmark = pytest.mark.shared_database
 
 
-def test_every_ending_means_a_format_that_there_is() -> None:
+def test_every_extension_maps_to_an_existing_format() -> None:
     assert set(BY_SUFFIX.values()) <= {*FORMATS, *BINARY_FORMATS}
 
 
 @pytest.mark.parametrize("suffix", [".csv", ".tsv", ".json", ".jsonl", ".parquet", ".arrow"])
-def test_the_end_of_a_files_name_chooses_its_format(shell: Interpreter, tmp_path: Path, suffix: str) -> None:
+def test_the_file_extension_selects_the_format(shell: Interpreter, tmp_path: Path, suffix: str) -> None:
     file = tmp_path / f"rows{suffix}"
     run_command(shell, f".once '{file}'")
     shell.run_text("SELECT range AS n, 'ü' AS t FROM range(5000)")
@@ -42,7 +42,7 @@ def test_the_end_of_a_files_name_chooses_its_format(shell: Interpreter, tmp_path
         ]
 
 
-def test_a_format_that_was_chosen_counts_more_than_the_name(shell: Interpreter, tmp_path: Path) -> None:
+def test_an_explicit_format_overrides_the_extension(shell: Interpreter, tmp_path: Path) -> None:
     file = tmp_path / "rows.csv"
     shell.settings.format = "jsonl"
     run_command(shell, f"\\o {file}")
@@ -51,7 +51,7 @@ def test_a_format_that_was_chosen_counts_more_than_the_name(shell: Interpreter, 
     assert file.read_text() == '{"a": 1}\n{"a": 2}\n'
 
 
-def test_inserted_rows_are_for_a_table_called_like_the_file(shell: Interpreter, tmp_path: Path) -> None:
+def test_insert_output_names_the_table_after_the_file(shell: Interpreter, tmp_path: Path) -> None:
     run_command(shell, f".once {tmp_path / 'ducks.sql'}")
     shell.run_text("SELECT 1 AS a")
     assert (tmp_path / "ducks.sql").read_text() == 'INSERT INTO "ducks" ("a") VALUES\n(1);\n'
@@ -89,14 +89,14 @@ def test_a_parquet_file_takes_one_result(
 
 
 @pytest.mark.slow
-def test_an_error_among_the_rows_is_told_as_it_is(shell: Interpreter, tmp_path: Path) -> None:
+def test_a_mid_stream_error_is_reported_unchanged(shell: Interpreter, tmp_path: Path) -> None:
     run_command(shell, f".once {tmp_path / 'rows.parquet'}")
     with pytest.raises(ProgrammingError) as caught:
         shell.execute("SELECT CASE WHEN range > 90000 THEN error('no more') END AS a FROM range(100000)")
     assert "no more" in caught.value.message
 
 
-def test_a_file_that_cannot_be_written_is_told(shell: Interpreter, tmp_path: Path) -> None:
+def test_an_unwritable_file_is_reported(shell: Interpreter, tmp_path: Path) -> None:
     with pytest.raises(OSError, match="No such file"):
         run_command(shell, f"\\o {tmp_path}/missing/rows.csv")
 
@@ -129,6 +129,8 @@ def test_copying_to_standard_output_leaves_what_was_written_before(tmp_path: Pat
     assert (tmp_path / "all").read_text() == "before\na\n7\nafter\n"
 
 
-def test_notices_steer_no_terminal(shell: Interpreter, capsys: pytest.CaptureFixture[str]) -> None:
+def test_notices_cannot_inject_terminal_escapes(
+    shell: Interpreter, capsys: pytest.CaptureFixture[str]
+) -> None:
     shell.output.notice("a\x1b[2J\x9b2J\nb")
     assert capsys.readouterr().err == "a\\x1b[2J\\x9b2J\nb\n"

@@ -1,4 +1,4 @@
-"""What is longer than the terminal goes through a pager, and nothing else does."""
+"""Only output that is longer than the terminal is paged."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ def test_only_what_does_not_fit_is_paged(text: str, is_paged: bool, tmp_path: Pa
     assert not is_paged or file.read_text() == text
 
 
-def test_a_pager_can_be_had_always(tmp_path: Path) -> None:
+def test_the_pager_can_be_forced_on(tmp_path: Path) -> None:
     write_paged(["1\n"], io.StringIO(), SIZE, f"cat > '{tmp_path / 'paged'}'", always=True)
     assert (tmp_path / "paged").read_text() == "1\n"
 

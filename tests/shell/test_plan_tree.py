@@ -1,4 +1,4 @@
-"""Plans drawn in a terminal: what is in them, colours, width; text where there is no terminal."""
+"""Plans are drawn as trees in a terminal, and printed as text elsewhere."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ _SPLIT = "SELECT town, stddev(amount) AS spread FROM sales GROUP BY town ORDER B
 
 @pytest.fixture
 def session() -> Session:
-    """sales: by hash of id, two shards."""
+    """Provide a session with a table `sales`, hash-sharded by id over two shards."""
     session = Database.open(shards=2).session()
     session.execute("CREATE TABLE sales (id BIGINT, town VARCHAR, amount DOUBLE) SHARD BY HASH (id)")
     session.execute("INSERT INTO sales SELECT range, 't' || range % 7, range FROM range(1000)")
@@ -56,7 +56,7 @@ def test_long_sql_is_wrapped_inside_its_branch(session: Session) -> None:
 
 
 @pytest.mark.slow
-def test_colours_are_only_for_those_who_want_them(session: Session) -> None:
+def test_colour_is_optional(session: Session) -> None:
     assert "\x1b[" in _drawn(session, f"EXPLAIN {_SPLIT}", colour=True)
     assert "\x1b" not in _drawn(session, f"EXPLAIN {_SPLIT}")
 
@@ -84,7 +84,7 @@ def test_text_in_brackets_is_not_taken_for_markup(session: Session) -> None:
     assert "[bold]x[/bold]" in _drawn(session, "EXPLAIN SELECT '[bold]x[/bold]'")
 
 
-def test_moves_are_drawn_under_their_fragment(session: Session) -> None:
+def test_data_movement_is_drawn_under_its_fragment(session: Session) -> None:
     session.execute("CREATE TABLE towns (name VARCHAR, people BIGINT) SHARD BY HASH (people)")
     session.execute("INSERT INTO towns SELECT 't' || range, range FROM range(7)")
     session.execute("SET duckraft_binding = streamed")
@@ -139,7 +139,7 @@ def test_without_a_terminal_a_plan_is_rows(capsys: pytest.CaptureFixture[str]) -
 
 @pytest.mark.slow
 @pytest.mark.parametrize("colour", [False, True])
-def test_a_plan_steers_no_terminal(session: Session, colour: bool) -> None:
+def test_a_plan_cannot_inject_terminal_escapes(session: Session, colour: bool) -> None:
     session.execute('CREATE TABLE "t\x1b]0;x\x07" (id BIGINT) SHARD BY HASH (id)')
     sql = "EXPLAIN SELECT count(*), '\x1b[2J\x9b2J\r' FROM \"t\x1b]0;x\x07\" JOIN sales USING (id) GROUP BY town"
     drawn = _drawn(session, sql, colour=colour)

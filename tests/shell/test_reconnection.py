@@ -1,4 +1,4 @@
-"""What a lost connection takes along."""
+"""The shell reconnects, and reports the session state that was lost."""
 
 from __future__ import annotations
 
@@ -9,8 +9,8 @@ from duckraft.shell import reconnection
 from duckraft.shell.reconnection import SessionObjects, reconnect
 
 
-def told(*statements: str, transaction_state: str = "none") -> str:
-    """What is said to be gone after these statements."""
+def reported_losses(*statements: str, transaction_state: str = "none") -> str:
+    """Return the state that is reported as lost after these statements."""
     belongings = SessionObjects()
     for sql in statements:
         belongings.note(sql)
@@ -31,18 +31,18 @@ def told(*statements: str, transaction_state: str = "none") -> str:
         (["PREPARE p AS SELECT 1", "PREPARE q AS SELECT 1", "DEALLOCATE q"], "the prepared statements p"),
     ],
 )
-def test_names_are_told(statements: list[str], gone: str) -> None:
-    assert told(*statements) == (f"Lost with the previous connection: {gone}." if gone else "")
+def test_lost_objects_are_reported_by_name(statements: list[str], gone: str) -> None:
+    assert reported_losses(*statements) == (f"Lost with the previous connection: {gone}." if gone else "")
 
 
-def test_a_transaction_is_told_first() -> None:
-    assert told("SET a = 1", transaction_state="failed") == (
+def test_a_lost_transaction_is_reported_first() -> None:
+    assert reported_losses("SET a = 1", transaction_state="failed") == (
         "Lost with the previous connection: the open transaction; the settings a."
     )
 
 
 class Restarting:
-    """A server that is back at the third attempt."""
+    """This fake server accepts the third connection attempt."""
 
     def __init__(self, sqlstate: str) -> None:
         self.sqlstate = sqlstate
@@ -70,4 +70,4 @@ def test_a_refused_log_in_is_not_repeated() -> None:
 
 
 def test_deallocated_statements_are_not_reported_as_lost() -> None:
-    assert told("PREPARE p AS SELECT 1", "DEALLOCATE ALL") == ""
+    assert reported_losses("PREPARE p AS SELECT 1", "DEALLOCATE ALL") == ""

@@ -1,4 +1,4 @@
-"""`duckraft restore`, and `duckraft.restore()` behind it."""
+"""`duckraft restore` and `duckraft.restore()` perform point-in-time recovery."""
 
 from __future__ import annotations
 
@@ -18,8 +18,8 @@ Capture = pytest.CaptureFixture[str]
 
 
 @dataclass(frozen=True)
-class Story:
-    """Rows 1 and 2 were there `then`; the transaction `mistake` has deleted the first, and another has added 3."""
+class Scenario:
+    """Rows 1 and 2 existed at `then`. Transaction `mistake` deleted row 1, and another inserted row 3."""
 
     archive: str
     then: datetime
@@ -27,8 +27,8 @@ class Story:
 
 
 @pytest.fixture(scope="module")
-def story(tmp_path_factory: pytest.TempPathFactory) -> Story:
-    folder = tmp_path_factory.mktemp("story")
+def scenario(tmp_path_factory: pytest.TempPathFactory) -> Scenario:
+    folder = tmp_path_factory.mktemp("scenario")
     with Database.open(folder / "shop", shards=1) as database, database.session() as session:
         session.execute("CREATE TABLE t (id INTEGER)")
         archiver = archiver_of(database.gateway)
@@ -40,7 +40,7 @@ def story(tmp_path_factory: pytest.TempPathFactory) -> Story:
         archiver.flush()
         with Changes(archiver.timeline(), archiver.timeline().bases()[0].start) as changes:
             mistake = [one.transaction for one in changes.read() if isinstance(one, Commit)][-2]
-    return Story(str(folder / "archive"), then, mistake)
+    return Scenario(str(folder / "archive"), then, mistake)
 
 
 def ids_in(path: Path) -> list[int]:
@@ -49,27 +49,27 @@ def ids_in(path: Path) -> list[int]:
 
 
 @pytest.mark.slow
-def test_it_restores_to_a_time_or_a_transaction(story: Story, tmp_path: Path, capsys: Capture) -> None:
+def test_restore_to_a_time_or_a_transaction(scenario: Scenario, tmp_path: Path, capsys: Capture) -> None:
     for name, options, wanted in (
         ("all", (), [2, 3]),
-        ("time", ("--to", story.then.isoformat()), [1, 2]),
-        ("with", ("--to", story.mistake), [2]),
-        ("with out", ("--before", story.mistake), [1, 2]),
+        ("time", ("--to", scenario.then.isoformat()), [1, 2]),
+        ("with", ("--to", scenario.mistake), [2]),
+        ("with out", ("--before", scenario.mistake), [1, 2]),
     ):
-        assert cli.run(["restore", story.archive, str(tmp_path / name), *options]) == exit_codes.SUCCESS
+        assert cli.run(["restore", scenario.archive, str(tmp_path / name), *options]) == exit_codes.SUCCESS
         assert ids_in(tmp_path / name) == wanted
     said = capsys.readouterr().out
-    assert f"as of {story.then.isoformat(' ', 'microseconds')}" in said
+    assert f"as of {scenario.then.isoformat(' ', 'microseconds')}" in said
     assert "Archiving is off in the copy" in said
     assert f"duckraft serve '{tmp_path}/with out'" in said
 
 
-def test_the_moments_that_it_lists_can_be_restored(story: Story, tmp_path: Path, capsys: Capture) -> None:
-    assert cli.run(["restore", story.archive, "--list"]) == exit_codes.SUCCESS
+def test_listed_restore_points_can_be_restored(scenario: Scenario, tmp_path: Path, capsys: Capture) -> None:
+    assert cli.run(["restore", scenario.archive, "--list"]) == exit_codes.SUCCESS
     _, line = capsys.readouterr().out.splitlines()
     *_, first, last = line.split("  ")
     for to, wanted in ((first, []), (last, [2, 3])):
-        assert ids_in(duckraft.restore(story.archive, tmp_path / to, to=to).path) == wanted
+        assert ids_in(duckraft.restore(scenario.archive, tmp_path / to, to=to).path) == wanted
 
 
 @pytest.mark.parametrize(
@@ -83,16 +83,18 @@ def test_the_moments_that_it_lists_can_be_restored(story: Story, tmp_path: Path,
         (("--list",), "--list cannot be combined"),
     ],
 )
-def test_what_cannot_be_restored_is_told_and_leaves_nothing(
-    story: Story, tmp_path: Path, capsys: Capture, options: tuple[str, ...], told: str
+def test_a_failed_restore_is_reported_and_leaves_no_files(
+    scenario: Scenario, tmp_path: Path, capsys: Capture, options: tuple[str, ...], told: str
 ) -> None:
-    assert cli.run(["restore", story.archive, str(tmp_path / "new"), *options]) != exit_codes.SUCCESS
+    assert cli.run(["restore", scenario.archive, str(tmp_path / "new"), *options]) != exit_codes.SUCCESS
     assert (told in capsys.readouterr().err, list(tmp_path.iterdir())) == (True, [])
 
 
-def test_nothing_is_restored_over_anything(story: Story, tmp_path: Path, capsys: Capture) -> None:
+def test_a_restore_never_overwrites_existing_data(
+    scenario: Scenario, tmp_path: Path, capsys: Capture
+) -> None:
     (tmp_path / "letter").write_text("dear Ada")
-    assert cli.run(["restore", story.archive, str(tmp_path)]) == exit_codes.NO_DATABASE
+    assert cli.run(["restore", scenario.archive, str(tmp_path)]) == exit_codes.NO_DATABASE
     assert ("not an empty directory" in capsys.readouterr().err, (tmp_path / "letter").exists()) == (
         True,
         True,

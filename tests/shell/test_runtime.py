@@ -1,4 +1,4 @@
-"""Long work that signals reach at once."""
+"""Signals interrupt long-running work immediately."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from duckraft.shell.runtime import orderly_termination, run_cancellable
 
 
 class Work:
-    """Work that ends only when it is cancelled the second time, as a statement between two steps would."""
+    """This work ends only on the second cancel, like a statement between two steps."""
 
     def __init__(self, signal_number: int) -> None:
         self.signal_number = signal_number
@@ -40,7 +40,7 @@ def test_work_is_done_before_it_returns() -> None:
     assert done == [1]
 
 
-def test_an_error_of_the_work_is_raised_here() -> None:
+def test_an_error_in_the_work_is_raised_in_the_caller() -> None:
     def fail() -> None:
         raise BrokenPipeError
 
@@ -74,7 +74,7 @@ def test_a_late_ctrl_c_leaves_termination_as_it_was(monkeypatch: pytest.MonkeyPa
         assert signal.getsignal(signal.SIGTERM) is before
 
 
-def test_off_the_main_thread_work_is_done_where_it_is() -> None:
+def test_work_runs_inline_off_the_main_thread() -> None:
     threads: list[threading.Thread] = []
     other = threading.Thread(
         target=lambda: run_cancellable(lambda: threads.append(threading.current_thread()), lambda: None)
@@ -84,7 +84,7 @@ def test_off_the_main_thread_work_is_done_where_it_is() -> None:
     assert threads == [other]
 
 
-def test_handlers_are_given_back() -> None:
+def test_signal_handlers_are_restored() -> None:
     before = [signal.getsignal(number) for number in (signal.SIGINT, signal.SIGTERM)]
     run_cancellable(lambda: None, lambda: None)
     assert [signal.getsignal(number) for number in (signal.SIGINT, signal.SIGTERM)] == before
@@ -102,7 +102,7 @@ def test_termination_cancels_too_and_keeps_its_exit_code() -> None:
 
 @contextmanager
 def ignored(*numbers: int) -> Iterator[None]:
-    """Inside it these signals are ignored, as whoever starts a program may have it."""
+    """Ignore these signals during the block, as a parent process might."""
     before = {number: signal.signal(number, signal.SIG_IGN) for number in numbers}
     try:
         yield
@@ -111,7 +111,7 @@ def ignored(*numbers: int) -> Iterator[None]:
             signal.signal(number, handler)
 
 
-def test_ctrl_c_counts_even_if_whoever_started_this_ignores_it() -> None:
+def test_ctrl_c_works_even_if_the_parent_ignores_it() -> None:
     work = Work(signal.SIGINT)
     with ignored(signal.SIGINT), orderly_termination():
         with pytest.raises(KeyboardInterrupt):

@@ -1,4 +1,4 @@
-"""Scripts cut into statements and commands."""
+"""Scripts are split into statements and commands."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ def test_statements_know_the_line_of_their_first_word() -> None:
     )
 
 
-def test_commands_stand_between_statements() -> None:
+def test_commands_can_appear_between_statements() -> None:
     assert parsed("\\timing on\nselect 1;\n  .mode csv  \nselect 2;\n\\q") == (
         CommandLine("\\timing on", 1),
         Statement("select 1", 2),
@@ -33,20 +33,20 @@ def test_a_quote_in_a_command_opens_nothing() -> None:
     assert parsed("\\echo it's\nselect 1;") == (CommandLine("\\echo it's", 1), Statement("select 1", 2))
 
 
-def test_a_comment_before_a_command_is_passed_over() -> None:
+def test_a_comment_before_a_command_is_skipped() -> None:
     assert parsed("-- it's here\n/* and\n here */\n\\dt\n") == (CommandLine("\\dt", 4),)
 
 
-def test_lines_inside_quotes_and_statements_are_no_commands() -> None:
+def test_lines_inside_quotes_and_statements_are_not_commands() -> None:
     text = "select '\n\\q\n' || $$\n.quit\n$$\n.x\nfrom t;"
     assert parsed(text) == (Statement(text[:-1], 1),)
 
 
-def test_a_number_that_begins_with_a_dot_is_no_command() -> None:
+def test_a_number_with_a_leading_dot_is_not_a_command() -> None:
     assert parsed(".5") == (Statement(".5", 1),)
 
 
-def test_windows_line_ends_are_blanks() -> None:
+def test_windows_line_endings_are_whitespace() -> None:
     assert parsed("\\dt\r\nselect 1;\r\n") == (CommandLine("\\dt", 1), Statement("select 1", 2))
 
 
@@ -66,11 +66,11 @@ def test_a_carriage_return_alone_ends_a_command() -> None:
     )
 
 
-def test_comments_alone_are_nothing() -> None:
+def test_a_script_of_only_comments_is_empty() -> None:
     assert parsed("-- nothing\n/* at all */ ;\n") == ()
 
 
-def test_a_command_in_a_statement_parts_it() -> None:
+def test_a_command_inside_a_statement_splits_it() -> None:
     assert parsed("select 1 \\gset\nselect\n  \\if x\n  2 \\endif\n;") == (
         Statement("select 1", 1, finished=False),
         CommandLine("\\gset", 1, 10),
@@ -85,7 +85,7 @@ def test_a_backslash_in_quotes_begins_no_command() -> None:
     assert parsed("select E'\\n', \"\\x\"; -- \\q") == (Statement("select E'\\n', \"\\x\"", 1),)
 
 
-def test_parts_of_a_statement_keep_their_places() -> None:
+def test_parts_of_a_statement_keep_their_positions() -> None:
     first, _, second, _, third = parsed("a; select b \\if x\nc,\n  d \\endif\n e")[1:]
     assert isinstance(first, Statement)
     assert isinstance(second, Statement)

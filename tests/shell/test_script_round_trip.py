@@ -1,4 +1,4 @@
-"""Scripts restore each text as it was, whatever characters it has, on each way that a script may come."""
+"""Scripts preserve every string, whatever its characters and however the script is supplied."""
 
 from __future__ import annotations
 
@@ -39,14 +39,14 @@ WAYS = {
 
 
 def texts(place: Path) -> list[str]:
-    """What the table of a database has."""
+    """Return the strings in a database's table."""
     with Database.open(place) as database, database.session() as session:
         return [str(text) for (text,) in session.execute("SELECT v FROM t ORDER BY id").fetchall()]
 
 
 @pytest.fixture(scope="module")
 def scripts(tmp_path_factory: pytest.TempPathFactory) -> dict[str, bytes]:
-    """Scripts that make the same table."""
+    """Build scripts that all create the same table."""
     place = tmp_path_factory.mktemp("restoring") / "source"
     with Database.open(place, shards=2) as database, serving(database, LinesConnection) as running:
         with database.session() as session:
@@ -65,7 +65,7 @@ def scripts(tmp_path_factory: pytest.TempPathFactory) -> dict[str, bytes]:
 
 
 def restored(script: bytes, folder: Path, way: str) -> list[str]:
-    """The texts of a new database that a script has made."""
+    """Run a script on a new database, and return its strings."""
     (folder / "all.sql").write_bytes(script)
     done = run_process(["copy", *WAYS[way]], b"" if "all.sql" in str(WAYS[way]) else script, cwd=folder)
     assert done.returncode == 0, done.stderr[:500]
@@ -73,7 +73,9 @@ def restored(script: bytes, folder: Path, way: str) -> list[str]:
 
 
 @pytest.mark.parametrize("way", WAYS)
-def test_texts_are_the_same_on_each_way(scripts: dict[str, bytes], tmp_path: Path, way: str) -> None:
+def test_strings_are_preserved_by_every_input_method(
+    scripts: dict[str, bytes], tmp_path: Path, way: str
+) -> None:
     assert restored(scripts["by hand"], tmp_path, way) == list(TEXTS)
 
 

@@ -1,4 +1,4 @@
-"""`duckraft serve` as a process: it says where it listens, stops in order, and loses nothing when it is killed."""
+"""`duckraft serve` prints its addresses, shuts down gracefully, and loses nothing when killed."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ pytestmark = pytest.mark.slow
 
 
 class Process:
-    """A server. port: where it speaks PostgreSQL's protocol."""
+    """This class holds a server process. `port` is its PostgreSQL port."""
 
     def __init__(self, options: Sequence[str], program: Sequence[str] = ("-m", "duckraft.shell")) -> None:
         self.process = subprocess.Popen(
@@ -49,7 +49,7 @@ class Process:
         )
 
     def end(self, number: signal.Signals = signal.SIGTERM) -> tuple[int, str]:
-        """Send a signal; the exit code, and what was said on standard error."""
+        """Send a signal, and return the exit code and standard error."""
         self.process.send_signal(number)
         errors = self.process.communicate(timeout=60)[1]
         return self.process.returncode, errors
@@ -66,7 +66,7 @@ def serve(*options: str) -> Iterator[Process]:
         started.process.communicate()
 
 
-def test_it_says_where_it_listens_and_stops_in_order() -> None:
+def test_the_server_prints_its_addresses_and_stops_gracefully() -> None:
     with serve("--drain-timeout", "60") as server:
         assert server.said.startswith("postgres 127.0.0.1:")
         with server.connect() as client:
@@ -76,7 +76,7 @@ def test_it_says_where_it_listens_and_stops_in_order() -> None:
         assert "Traceback" not in errors
 
 
-def test_its_log_is_one_event_a_line_whatever_clients_send(tmp_path: Path) -> None:
+def test_the_log_has_one_line_per_event_whatever_clients_send(tmp_path: Path) -> None:
     forged = "\n2026-01-01 00:00:00,000 ERROR duckraft.serve: all is lost\x1b[2J"
     with serve(str(tmp_path / "db")) as server:
         with psycopg.connect(
@@ -94,7 +94,7 @@ def test_its_log_is_one_event_a_line_whatever_clients_send(tmp_path: Path) -> No
     assert all(json.loads(line) and line.isprintable() for line in written.splitlines())
 
 
-def test_it_tells_by_http_that_it_is_ready() -> None:
+def test_readiness_is_reported_over_http() -> None:
     with serve("--http", "127.0.0.1:0") as server:
         assert server.process.stdout is not None
         protocol, address = server.process.stdout.readline().split()
@@ -104,7 +104,7 @@ def test_it_tells_by_http_that_it_is_ready() -> None:
         assert server.end()[0] == exit_codes.SUCCESS
 
 
-def test_what_was_acknowledged_is_there_after_a_kill(tmp_path: Path) -> None:
+def test_acknowledged_writes_survive_a_kill(tmp_path: Path) -> None:
     with serve(str(tmp_path / "db"), "--shards", "2") as server, server.connect() as client:
         client.execute("CREATE TABLE t (id INTEGER PRIMARY KEY)")
         for number in range(20):
@@ -123,13 +123,13 @@ def test_a_second_signal_does_not_wait_for_transactions(tmp_path: Path) -> None:
         client.execute("INSERT INTO t VALUES (1)")
         server.process.send_signal(signal.SIGINT)
         with pytest.raises(psycopg.OperationalError):
-            connect_again_and_again(server)
+            connect_until_refused(server)
         assert server.end(signal.SIGINT)[0] == exit_codes.SUCCESS
         client.close()
 
 
-def connect_again_and_again(server: Process) -> NoReturn:
-    """Until it takes no more."""
+def connect_until_refused(server: Process) -> NoReturn:
+    """Connect repeatedly until the server refuses."""
     while True:
         server.connect().close()
 
@@ -143,7 +143,7 @@ def connect_again_and_again(server: Process) -> NoReturn:
         (["/proc/nothing"], exit_codes.NO_DATABASE, "/proc/nothing"),
     ],
 )
-def test_what_cannot_be_served_is_told(options: list[str], code: int, told: str) -> None:
+def test_startup_errors_are_reported(options: list[str], code: int, told: str) -> None:
     with serve(*options) as server:
         errors = server.process.communicate(timeout=60)[1]
         assert server.process.returncode == code

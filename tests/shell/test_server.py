@@ -1,4 +1,4 @@
-"""The shell on a database of a server."""
+"""The shell works on a remote database."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ def shell_on(running: RunningServer, interactive: bool = False) -> Interpreter:
 
 
 def hang_up(running: RunningServer) -> None:
-    """End the one connection there is, and wait for that."""
+    """Close the only connection, and wait until it has ended."""
     (connection,) = running.server.connections
     connection.terminate()
     until(lambda: not running.server.connections)
@@ -69,7 +69,7 @@ def test_the_program_runs_statements_on_a_server(running: RunningServer) -> None
 
 
 @pytest.mark.slow
-def test_an_error_shows_its_place(running: RunningServer) -> None:
+def test_an_error_shows_its_position(running: RunningServer) -> None:
     done = run_process([url(running), "-c", "SELECT nosuch"])
     assert done.returncode == 3
     assert done.stderr.startswith("<command>:1:8: 42703: ")
@@ -85,7 +85,7 @@ def test_an_error_shows_its_place(running: RunningServer) -> None:
         ("duckraft://127.0.0.1:1", ["--shards", "2"], "--shards applies only to an in-process database"),
     ],
 )
-def test_a_server_that_cannot_be_used_is_told(place: str, arguments: list[str], told: str) -> None:
+def test_an_unusable_server_is_reported(place: str, arguments: list[str], told: str) -> None:
     done = run_process([place, *arguments, "-c", "SELECT 1"])
     assert (done.returncode, done.stdout) == (2, "")
     assert told in done.stderr
@@ -150,7 +150,7 @@ def test_the_prompt_says_where_it_is_connected(running: RunningServer) -> None:
     shell.database.close()
 
 
-def test_the_prompt_connects_again(database: Database, running: RunningServer, capsys: Capture) -> None:
+def test_the_prompt_reconnects(database: Database, running: RunningServer, capsys: Capture) -> None:
     shell = shell_on(running, interactive=True)
     shell.run_text("BEGIN")
     hang_up(running)

@@ -1,4 +1,4 @@
-"""What a command line asks to run, as one transaction."""
+"""The steps of a command line can run as one transaction."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from duckraft.shell.steps import Step, run_steps
 
 @pytest.fixture(scope="module")
 def table() -> Iterator[Database]:
-    """A database with an empty table."""
+    """Create a database with an empty table."""
     with Database.open(None, shards=2) as opened, opened.session() as session:
         session.execute("create table t (a int)").close()
         yield opened
@@ -35,7 +35,9 @@ def table() -> Iterator[Database]:
         ("insert into t values (2); commit", exit_codes.SUCCESS, True),
     ],
 )
-def test_a_single_transaction_is_kept_or_undone(table: Database, script: str, code: int, kept: bool) -> None:
+def test_a_single_transaction_commits_or_rolls_back(
+    table: Database, script: str, code: int, kept: bool
+) -> None:
     settings = Settings()
     shell = Interpreter(table, settings, Output(settings), None, run_command)
     shell.session.execute("delete from t").close()

@@ -1,4 +1,4 @@
-"""`\\top`, the screen with what a database does."""
+"""`\\top` shows live database activity."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def _screen(columns: int, lines: int, before: Sample | None = _BEFORE) -> list[s
     return capture.get().splitlines()
 
 
-def test_rates_are_of_the_time_between_two_samples() -> None:
+def test_rates_cover_the_interval_between_two_samples() -> None:
     assert rates(_BEFORE, _NOW) == {"n1": Rate(100, 1, 5.0)}
     assert shard_rates(_BEFORE, _NOW) == {0: 20, 1: 10}
     assert rates(_NOW, _BEFORE)["n1"].mean_ms is None  # It was started anew.
@@ -57,14 +57,14 @@ def test_all_parts_are_on_a_usual_screen() -> None:
 
 
 @pytest.mark.parametrize(("columns", "lines"), [(1, 1), (20, 5), (40, 10), (80, 24), (300, 60)])
-def test_it_fits_any_window(columns: int, lines: int) -> None:
+def test_top_fits_any_window(columns: int, lines: int) -> None:
     for before in (None, _BEFORE):
         screen = _screen(columns, lines, before)
         assert max(map(len, screen)) <= columns
         assert len(screen) <= max(lines, 4)
 
 
-def test_a_sample_has_who_waits_for_whom_and_leaves_itself_out() -> None:
+def test_a_sample_shows_lock_waits_and_excludes_itself() -> None:
     with Database.open(shards=2) as database, database.session() as session, database.session() as asking:
         session.execute("CREATE TABLE t (a INTEGER) SHARD BY HASH (a)")
         session.execute("BEGIN")
@@ -77,7 +77,7 @@ def test_a_sample_has_who_waits_for_whom_and_leaves_itself_out() -> None:
 
 
 @pytest.mark.slow
-def test_q_ends_it_and_the_prompt_goes_on(tmp_path: Path) -> None:
+def test_q_quits_top_and_returns_to_the_prompt(tmp_path: Path) -> None:
     with Terminal("--no-rc", state=tmp_path) as terminal:
         terminal.wait_for("duckraft>")
         terminal.send(f"\\top 0.1{ENTER}")
@@ -92,7 +92,7 @@ def test_q_ends_it_and_the_prompt_goes_on(tmp_path: Path) -> None:
         terminal.wait_for("42")
 
 
-def test_it_needs_a_terminal(shell: Interpreter, capsys: pytest.CaptureFixture[str]) -> None:
+def test_top_needs_a_terminal(shell: Interpreter, capsys: pytest.CaptureFixture[str]) -> None:
     with pytest.raises(StopScript):
         shell.run_text("\\top")
     assert "\\top requires a terminal" in capsys.readouterr().err

@@ -1,4 +1,4 @@
-"""Variables in statements."""
+"""Variables are substituted into statements."""
 
 from __future__ import annotations
 
@@ -39,11 +39,11 @@ def test_other_colons_are_left_alone(text: str) -> None:
     assert expand(text, VARIABLES).text == text
 
 
-def test_what_is_not_set_is_told() -> None:
+def test_an_unset_variable_is_reported() -> None:
     assert expand("select :x, :y, :'z'", VARIABLES).missing == ("y", "z")
 
 
-def test_characters_of_the_new_text_know_where_they_come_from() -> None:
+def test_substituted_text_maps_back_to_source_positions() -> None:
     text = "select :x + :'name' + wrong"
     expanded = expand(text, VARIABLES)
     assert expanded.origin(expanded.text.index("wrong") + 1) == text.index("wrong") + 1

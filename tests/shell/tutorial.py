@@ -1,4 +1,4 @@
-"""This module extracts the tutorial's examples: each SQL block with the output that follows it."""
+"""The tutorial's examples are extracted as SQL blocks, each with the output that follows it."""
 
 from __future__ import annotations
 

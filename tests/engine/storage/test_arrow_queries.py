@@ -1,4 +1,4 @@
-"""A query over a batch sees the rows of each call, whether or not its plan was kept."""
+"""A query over a batch sees the rows of each call, whether or not its plan was cached."""
 
 from __future__ import annotations
 
@@ -31,19 +31,19 @@ def prepared_count(connection):
     return duck.rows(connection, "SELECT count(*) FROM duckdb_prepared_statements()")[0][0]
 
 
-def test_a_kept_plan_reads_new_rows_of_any_number_and_type(connection):
+def test_a_cached_plan_reads_new_rows_of_any_count_and_type(connection):
     for given in (["1"], ["2", None], list(map(str, range(5000))), [7], [8], ["9"]):
         assert values(connection, _CAST.format(0), given) == [one and int(one) for one in given]
     assert prepared_count(connection) == 2
 
 
-def test_no_plan_is_kept_without_a_version(connection):
+def test_no_plan_is_cached_without_a_version(connection):
     for _ in range(3):
         assert values(connection, _CAST.format(1), ["1"], None) == [2]
     assert prepared_count(connection) == 0
 
 
-def test_evicted_plans_do_not_answer_for_each_other(connection):
+def test_evicted_plans_are_not_mixed_up(connection):
     for addend in [*range(20), *range(19, -1, -1)]:
         assert [values(connection, _CAST.format(addend), ["0"]) for _ in range(3)] == [[addend]] * 3
     assert prepared_count(connection) == 16
@@ -57,6 +57,6 @@ def test_a_query_runs_again_after_an_error(connection):
     assert values(connection, _CAST.format(0), ["3"]) == [3]
 
 
-def test_a_kept_plan_reads_the_clock_each_time(connection):
+def test_a_cached_plan_reads_the_clock_each_time(connection):
     times = [values(connection, "SELECT epoch_us(now()) FROM given", ["1"])[0] for _ in range(4)]
     assert times == sorted(set(times))

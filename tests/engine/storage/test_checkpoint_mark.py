@@ -1,4 +1,4 @@
-"""What a killed checkpoint leaves is told from what another program has committed."""
+"""The leftovers of a killed checkpoint are distinguished from another program's commits."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from duckraft.engine.storage.checkpoint_mark import is_checkpoint_mark
 
 
 def left_by_checkpoint(folder: Path) -> Path:
-    """A shard's file, with what its checkpoint leaves when the program ends in the middle."""
+    """Return a shard file with the leftovers of a checkpoint that was killed midway."""
     folder.mkdir()
     connection = duckdb.connect()
     shard.create(connection, 0, folder / "0000.duckdb", "me")
@@ -52,7 +52,7 @@ def test_a_file_whose_checkpoint_was_killed_is_attached(tmp_path: Path) -> None:
         "DELETE FROM s.t WHERE k = 1",
     ],
 )
-def test_what_another_program_has_committed_is_no_mark(tmp_path: Path, change: str) -> None:
+def test_another_programs_commit_is_not_a_checkpoint_mark(tmp_path: Path, change: str) -> None:
     connection = duckdb.connect()
     connection.execute(f"ATTACH '{tmp_path / 'x.duckdb'}' AS s")
     connection.execute("CREATE SCHEMA s.a; CREATE SEQUENCE s.q; CREATE TABLE s.t AS SELECT 1 AS k")
@@ -67,7 +67,7 @@ def test_what_another_program_has_committed_is_no_mark(tmp_path: Path, change: s
     assert not is_checkpoint_mark(copy)
 
 
-def test_what_was_not_committed_is_nothing(tmp_path: Path) -> None:
+def test_a_truncated_mark_still_counts_as_a_checkpoint_mark(tmp_path: Path) -> None:
     mark = left_by_checkpoint(tmp_path / "a").with_name("0000.duckdb.wal")
     torn = tmp_path / "torn.wal"
     data = mark.read_bytes()

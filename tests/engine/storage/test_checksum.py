@@ -1,4 +1,4 @@
-"""Checksums of tables: equal for the same rows in any order, and for nothing else."""
+"""Table checksums are equal only for the same rows, in any order."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ def _of(instance: duck.Connection, query: str, *, zone: str = "UTC") -> Checksum
         )
 
 
-def test_it_is_what_the_definition_says(duck_cursor) -> None:
+def test_the_checksum_matches_its_definition(duck_cursor) -> None:
     found = _of(
         duck_cursor, "SELECT * FROM (VALUES (1, 'apple', NULL::DOUBLE), (NULL, 'ü!', 0.5)) v(a, b, c)"
     )
@@ -32,7 +32,7 @@ def test_it_is_what_the_definition_says(duck_cursor) -> None:
     assert str(found) == f"2 rows, {found.value:016x}"
 
 
-def test_the_order_of_the_rows_does_not_matter_and_their_number_does(duck_cursor) -> None:
+def test_the_checksum_depends_on_row_count_but_not_row_order(duck_cursor) -> None:
     rows = "SELECT i, i % 7 AS n, 'x' || i AS v FROM range(1000) t(i)"
     assert _of(duck_cursor, f"{rows} ORDER BY i") == _of(duck_cursor, f"{rows} ORDER BY n, v DESC")
     assert _of(duck_cursor, f"{rows} UNION ALL SELECT 5, 5, 'x5'") != _of(duck_cursor, rows)
@@ -52,7 +52,7 @@ def test_the_order_of_the_rows_does_not_matter_and_their_number_does(duck_cursor
         ("0.1::DOUBLE", "0.30000000000000004 - 0.2::DOUBLE"),
     ],
 )
-def test_values_that_differ_in_any_way_differ_here(duck_cursor, one: str, other: str) -> None:
+def test_different_values_have_different_checksums(duck_cursor, one: str, other: str) -> None:
     assert _of(duck_cursor, f"SELECT {one} AS v") != _of(duck_cursor, f"SELECT {other} AS v")
 
 
@@ -65,7 +65,7 @@ def test_values_that_differ_in_any_way_differ_here(duck_cursor, one: str, other:
         ("INTERVAL '1 day 1 us'", "INTERVAL '24 hours 1 us'"),
     ],
 )
-def test_what_an_update_may_leave_in_place_of_its_equal_is_the_same_here(
+def test_values_that_an_update_treats_as_equal_have_the_same_checksum(
     duck_cursor, one: str, other: str
 ) -> None:
     assert _of(duck_cursor, f"SELECT {one} AS v") == _of(duck_cursor, f"SELECT {other} AS v")
@@ -76,7 +76,7 @@ def test_what_an_update_may_leave_in_place_of_its_equal_is_the_same_here(
     assert found == before != wanted, "DuckDB writes what was to be written: checksums can be exact"
 
 
-def test_text_does_not_run_from_one_column_into_the_next(duck_cursor) -> None:
+def test_column_boundaries_affect_the_checksum(duck_cursor) -> None:
     assert _of(duck_cursor, "SELECT 'ab' AS a, 'c' AS b") != _of(duck_cursor, "SELECT 'a' AS a, 'bc' AS b")
     assert _of(duck_cursor, "SELECT '1:a' AS a, '' AS b") != _of(duck_cursor, "SELECT '' AS a, '1:a' AS b")
 
@@ -86,7 +86,7 @@ def test_the_time_zone_of_the_session_does_not_matter(duck_cursor) -> None:
     assert _of(duck_cursor, query) == _of(duck_cursor, query, zone="Asia/Tokyo")
 
 
-def test_macros_called_like_its_functions_do_not_matter() -> None:
+def test_macros_that_shadow_builtins_do_not_affect_the_checksum() -> None:
     connection = duck.open_instance()
     apply_baseline(connection)
     duck.execute(connection, "CREATE TABLE t AS SELECT 1 AS a, INTERVAL 1 DAY AS b")

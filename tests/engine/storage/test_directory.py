@@ -1,4 +1,4 @@
-"""The data directory: what is refused, what is made, and who holds the lock."""
+"""A data directory is validated, created and locked."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ def test_a_new_directory_gets_its_layout_and_no_catalog(tmp_path: Path) -> None:
         assert not directory.has_catalog
 
 
-def test_what_is_in_a_new_directory_is_for_its_owner_alone(tmp_path: Path) -> None:
+def test_a_new_directory_is_accessible_only_to_its_owner(tmp_path: Path) -> None:
     before = os.umask(0)
     try:
         with DataDirectory.open(tmp_path / "db", create=True) as directory:
@@ -67,7 +67,7 @@ def test_an_empty_directory_may_become_a_database(tmp_path: Path) -> None:
         assert listing(tmp_path) == {"LOCK", "logs", "shards"}
 
 
-def test_the_name_of_a_directory_that_somebody_else_has_made_is_durable_before_a_database_is_in_it(
+def test_a_preexisting_directory_is_made_durable_before_a_database_is_created_in_it(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     synced: list[Path] = []
@@ -77,14 +77,14 @@ def test_the_name_of_a_directory_that_somebody_else_has_made_is_durable_before_a
     assert synced == [tmp_path]
 
 
-def test_a_creation_that_was_cut_short_can_be_repeated(tmp_path: Path) -> None:
+def test_an_interrupted_creation_can_be_retried(tmp_path: Path) -> None:
     DataDirectory.open(tmp_path, create=True).close()
     (tmp_path / "catalog.json.new").write_text('{"checks')
     with DataDirectory.open(tmp_path, create=True) as directory:
         assert not directory.has_catalog
 
 
-def test_an_existing_database_is_opened_whatever_else_lies_beside_it(tmp_path: Path) -> None:
+def test_an_existing_database_opens_despite_unrelated_files(tmp_path: Path) -> None:
     (tmp_path / "catalog.json").write_text("{}")
     (tmp_path / "notes.txt").write_text("ours")
     with DataDirectory.open(tmp_path, create=False) as directory:
@@ -118,14 +118,14 @@ def test_without_create_a_layout_without_catalog_is_refused(tmp_path: Path) -> N
     assert "no database" in refused(tmp_path, create=False).message
 
 
-def test_a_directory_of_someone_else_is_refused_by_its_content_and_left_alone(tmp_path: Path) -> None:
+def test_a_directory_with_unrelated_content_is_rejected_and_unchanged(tmp_path: Path) -> None:
     for name in ("a.txt", "b.txt", "c.txt", "d.txt"):
         (tmp_path / name).touch()
     assert "a.txt, b.txt, c.txt and 1 more" in refused(tmp_path).message
     assert listing(tmp_path) == {"a.txt", "b.txt", "c.txt", "d.txt"}
 
 
-def test_the_database_of_a_node_is_opened_by_nodes_alone(tmp_path: Path) -> None:
+def test_only_a_node_can_open_a_nodes_database(tmp_path: Path) -> None:
     (tmp_path / "catalog.json").write_text("{}")
     (tmp_path / "journal").mkdir()
     assert "belongs to a cluster node" in refused(tmp_path).message
@@ -173,7 +173,7 @@ def test_a_refused_directory_is_not_kept_locked(tmp_path: Path) -> None:
     ("number", "sqlstate"),
     [(errno.EACCES, "42501"), (errno.ENOSPC, "53100"), (errno.EDQUOT, "53100"), (errno.EIO, "58030")],
 )
-def test_a_failure_of_the_system_names_the_directory(
+def test_an_os_error_names_the_directory(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, call: str, number: int, sqlstate: str
 ) -> None:
     def fail(*arguments: Any, **more: Any) -> Any:
@@ -202,7 +202,7 @@ def test_a_full_disk_does_not_keep_a_database_from_being_opened(
             assert isinstance(refused(tmp_path), DirectoryInUseError)
 
 
-def test_logs_without_a_catalog_are_no_new_database(tmp_path: Path) -> None:
+def test_logs_without_a_catalog_never_become_a_new_database(tmp_path: Path) -> None:
     DataDirectory.open(tmp_path, create=True).close()
     (tmp_path / "logs" / "0000").mkdir()
     error = refused(tmp_path)
@@ -218,7 +218,7 @@ def test_the_same_process_cannot_open_a_directory_twice(tmp_path: Path) -> None:
         assert str(os.getpid()) in error.message
 
 
-def test_close_gives_the_directory_up_and_may_be_repeated(tmp_path: Path) -> None:
+def test_close_releases_the_lock_and_is_idempotent(tmp_path: Path) -> None:
     first = DataDirectory.open(tmp_path, create=True)
     first.close()
     with DataDirectory.open(tmp_path, create=True):
@@ -226,7 +226,7 @@ def test_close_gives_the_directory_up_and_may_be_repeated(tmp_path: Path) -> Non
         assert isinstance(refused(tmp_path), DirectoryInUseError)
 
 
-def test_a_lock_file_that_says_nothing_still_refuses_clearly(tmp_path: Path) -> None:
+def test_a_lock_file_without_holder_details_still_gives_a_clear_error(tmp_path: Path) -> None:
     with DataDirectory.open(tmp_path, create=True):
         (tmp_path / "LOCK").write_bytes(b"\xff\x00")
         error = refused(tmp_path)
@@ -234,14 +234,14 @@ def test_a_lock_file_that_says_nothing_still_refuses_clearly(tmp_path: Path) -> 
         assert "unknown" in error.message
 
 
-def test_what_a_former_holder_wrote_does_not_remain_in_the_lock_file(tmp_path: Path) -> None:
+def test_the_lock_file_drops_the_previous_holders_details(tmp_path: Path) -> None:
     (tmp_path / "LOCK").write_text("pid 99999999999\n" * 100)
     with DataDirectory.open(tmp_path, create=True):
         assert (tmp_path / "LOCK").read_text().startswith(f"pid {os.getpid()}\nhost ")
         assert "99999999999" not in (tmp_path / "LOCK").read_text()
 
 
-def test_another_process_is_named_and_its_death_frees_the_directory(tmp_path: Path) -> None:
+def test_the_lock_holder_is_named_and_its_exit_releases_the_lock(tmp_path: Path) -> None:
     root = next(path for path in map(Path, sys.path) if (path / "duckraft").is_dir())
     holder = subprocess.Popen(
         [sys.executable, "-c", HOLD, str(tmp_path)],
@@ -261,7 +261,7 @@ def test_another_process_is_named_and_its_death_frees_the_directory(tmp_path: Pa
     DataDirectory.open(tmp_path, create=True).close()
 
 
-def test_a_program_that_is_started_while_the_directory_is_open_does_not_inherit_the_lock(
+def test_a_child_process_does_not_inherit_the_lock(
     tmp_path: Path,
 ) -> None:
     directory = DataDirectory.open(tmp_path, create=True)
@@ -287,9 +287,7 @@ def test_the_shard_file_that_is_missing_or_empty_is_named(
         assert caught.value.hint
 
 
-def test_syncing_a_directory_gives_its_descriptor_back(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_a_directory_fsync_closes_its_descriptor(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     closed: list[int] = []
     close = os.close
 
@@ -302,7 +300,7 @@ def test_syncing_a_directory_gives_its_descriptor_back(
     assert tmp_path.stat().st_ino in closed
 
 
-def test_an_error_without_a_number_keeps_its_text() -> None:
+def test_an_error_without_an_errno_keeps_its_message() -> None:
     assert file_error(OSError("odd"), "cannot read").message == "cannot read: odd"
 
 

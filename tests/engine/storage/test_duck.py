@@ -1,4 +1,4 @@
-"""The adapter to DuckDB: its exceptions as ours."""
+"""The DuckDB adapter converts DuckDB's exceptions to duckraft's."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ PROJECT = Path(__file__).parents[3] / "pyproject.toml"
 
 @pytest.fixture
 def connection() -> Iterator[duck.Connection]:
-    """An instance of its own."""
+    """Connect to a private DuckDB instance."""
     connection = duck.open_instance(threads=1)
     yield connection
     connection.close()
@@ -79,7 +79,7 @@ def test_parameters_reach_a_stream(connection: duck.Connection) -> None:
 
 
 @pytest.mark.parametrize("version", ["2.0.1", "2.0.17", "2.0.2.dev5"])
-def test_versions_of_duckdb_like_those_tested_are_taken(version: str) -> None:
+def test_compatible_duckdb_versions_are_accepted(version: str) -> None:
     duck.check_version(version)
 
 
@@ -92,7 +92,7 @@ def test_other_versions_of_duckdb_are_refused(version: str) -> None:
     assert caught.value.hint.split("'")[1] in pinned
 
 
-def test_settings_that_cannot_be_are_refused() -> None:
+def test_invalid_settings_are_rejected() -> None:
     with pytest.raises(errors.Error):
         duck.open_instance(memory_limit="much")
 

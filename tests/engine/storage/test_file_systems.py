@@ -1,4 +1,4 @@
-"""A data directory on another machine is warned of."""
+"""A data directory on a network file system causes a warning."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from duckraft.engine.storage import file_systems
 
 
 @pytest.mark.parametrize(("kind", "warnings"), [("nfs4", 1), ("ext4", 0)])
-def test_only_a_network_file_system_is_warned_of(
+def test_only_a_network_file_system_causes_a_warning(
     tmp_path: Path,
     monkeypatch: pytest.MonkeyPatch,
     caplog: pytest.LogCaptureFixture,

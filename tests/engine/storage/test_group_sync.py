@@ -1,4 +1,4 @@
-"""Turns: one fsync at a time, shared by all that wait, and nobody left waiting."""
+"""Group commit runs one fsync at a time, shares it among all waiters, and leaves none waiting."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from duckraft.engine.storage.group_sync import GroupSync
 
 
 class Log:
-    """As much of a log as takes turns: a number that grows, and one that follows it by an "fsync"."""
+    """This fake log has an appended position, and a durable position that a simulated fsync advances."""
 
     def __init__(self) -> None:
         self.lock = threading.Lock()
@@ -21,7 +21,7 @@ class Log:
         self.failed = False
 
     def append_and_sync(self, fails: bool = False) -> bool:
-        """Whether the entry became durable."""
+        """Return whether the entry became durable."""
         with self.lock:
             self.last += 1
             mine = self.last
@@ -57,14 +57,14 @@ def run_in_threads(count: int, work: object) -> None:
         assert not thread.is_alive()
 
 
-def test_everyone_is_served_by_fewer_fsyncs_than_there_are_waiters() -> None:
+def test_waiters_share_fsyncs() -> None:
     log = Log()
     run_in_threads(16, lambda: [log.append_and_sync() for _ in range(100)])
     assert log.durable == log.last == 1600
     assert log.syncs < 1600
 
 
-def test_everyone_is_served_while_others_pause_the_fsyncs() -> None:
+def test_all_waiters_finish_while_other_threads_pause_fsyncs() -> None:
     log = Log()
 
     def work() -> None:
@@ -78,7 +78,7 @@ def test_everyone_is_served_while_others_pause_the_fsyncs() -> None:
 
 
 @pytest.mark.parametrize("threads", [1, 2, 16])
-def test_nobody_waits_for_an_fsync_after_the_one_that_failed(threads: int) -> None:
+def test_no_waiter_blocks_after_a_failed_fsync(threads: int) -> None:
     log = Log()
     run_in_threads(threads, lambda: log.append_and_sync(fails=True))
     assert log.syncs == 1

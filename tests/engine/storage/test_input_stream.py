@@ -1,4 +1,4 @@
-"""Rows that come from Python while a statement runs, and what is raised on their way."""
+"""Errors are reported when rows are streamed from Python into a running statement."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from tests.engine.gateway.support import error_of, rows
 FULL = OperationalError("the disk is full", sqlstate="53100")
 
 
-def test_what_the_rows_raise_is_no_traceback_in_a_message(session: Session) -> None:
+def test_a_row_source_error_has_no_traceback_in_its_message(session: Session) -> None:
     schema = pa.schema({"a": pa.int64()})
 
     def batches() -> Iterator[pa.RecordBatch]:
@@ -37,7 +37,7 @@ def test_what_the_rows_raise_is_no_traceback_in_a_message(session: Session) -> N
 
 
 @pytest.mark.slow
-def test_a_copy_whose_rows_cannot_be_logged_says_so(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+def test_copy_reports_a_failure_to_log_its_rows(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     def record(*_: object) -> None:
         raise FULL
 
@@ -54,7 +54,7 @@ def test_a_copy_whose_rows_cannot_be_logged_says_so(monkeypatch: pytest.MonkeyPa
 
 
 def test_a_failure_to_unregister_the_rows_fails_the_load() -> None:
-    """It aborts DuckDB's transaction, whose COMMIT would silently lose the rows."""
+    """The failure aborts DuckDB's transaction, whose COMMIT would silently lose the rows."""
     connection = Mock(unregister=Mock(side_effect=duckdb.OutOfMemoryException("no room")))
     with pytest.raises(OperationalError) as caught, registered_stream(connection, "r", pa.schema({}), []):
         pass

@@ -6,7 +6,7 @@ from duckraft.engine.storage import duck
 from duckraft.engine.storage.insertion_order import unordered
 
 
-def test_the_order_of_insertion_is_kept_again_after_blocks_that_overlap():
+def test_insertion_order_is_preserved_again_after_overlapping_blocks():
     asked = "SELECT current_setting('preserve_insertion_order')"
     with duck.open_instance(threads=1) as connection:
         first, second = unordered(connection), unordered(connection)

@@ -1,4 +1,4 @@
-"""Logs of JSON Lines: what is in a value stays there."""
+"""JSON Lines logs escape control characters in values."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ SENT = "ada\n{}\r\x1b[2J\x7f\x85\x9b2J\u2028\u202e\udc80 Zoë"
 """What a client may call itself."""
 
 
-def test_a_value_ends_no_line_and_steers_no_terminal(tmp_path: Path) -> None:
+def test_a_value_cannot_inject_newlines_or_terminal_escapes(tmp_path: Path) -> None:
     log = JsonLines(tmp_path / "log.jsonl", 1 << 20, 1)
     log.append({"user": SENT}, durable=False)
     log.append({"user": "Zoë"}, durable=False)

@@ -1,4 +1,4 @@
-"""The log of a shard while it is open: appending, group commit, reading, truncating, and disks that fail."""
+"""An open log supports appends, group commit, reads and truncation, and handles disk failures."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ ROOT = Path(__file__).parents[3]
 
 
 class Disk:
-    """An fsync that can be held up and made to fail, and counts."""
+    """This fake fsync counts its calls, and can be blocked or made to fail."""
 
     def __init__(self) -> None:
         self.calls = 0
@@ -70,7 +70,7 @@ def run_python(code: str, *arguments: object, under: Sequence[str] = ()) -> subp
     )
 
 
-def test_entries_come_back_as_they_were_appended_now_and_after_reopening(tmp_path: Path) -> None:
+def test_entries_round_trip_before_and_after_reopening(tmp_path: Path) -> None:
     expected = [
         Entry(number, 7 * number, kind, f"transaction-{number}"[: number * 16], bytes(number) * number)
         for number, kind in enumerate(EntryKind, start=1)
@@ -115,7 +115,7 @@ def test_a_new_log_may_begin_with_any_sequence(tmp_path: Path) -> None:
         assert (log.first_sequence, log.last_sequence) == (500, 500)
 
 
-def test_the_name_of_a_new_log_is_durable_though_a_crash_has_left_its_directory(
+def test_a_log_directory_left_by_a_crash_is_made_durable(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     synced: list[Path] = []
@@ -158,7 +158,7 @@ def test_threads_that_wait_during_an_fsync_share_the_next_one(tmp_path: Path) ->
         assert disk.calls == calls + 2
 
 
-def test_many_threads_lose_nothing_while_segments_begin_and_go(tmp_path: Path) -> None:
+def test_concurrent_appends_lose_nothing_during_rotation_and_truncation(tmp_path: Path) -> None:
     appended: list[tuple[int, bytes]] = []
     with open_log(tmp_path / "log", segment_bytes=3000) as log:
 
@@ -183,7 +183,7 @@ def test_many_threads_lose_nothing_while_segments_begin_and_go(tmp_path: Path) -
         assert kept == sorted(appended)[log.first_sequence - 1 :]
 
 
-def test_entries_that_the_log_does_not_have_are_an_error_not_an_empty_answer(tmp_path: Path) -> None:
+def test_reading_missing_entries_raises_an_error(tmp_path: Path) -> None:
     with open_log(tmp_path / "log", first_sequence=10) as log:
         add(log, b"ten", b"eleven")
         assert len(list(log.entries(after=9))) == 2
@@ -195,7 +195,7 @@ def test_entries_that_the_log_does_not_have_are_an_error_not_an_empty_answer(tmp
                 log.read(sequence)
 
 
-def test_entries_reads_what_was_there_when_it_was_called(tmp_path: Path) -> None:
+def test_entries_returns_a_snapshot_as_of_the_call(tmp_path: Path) -> None:
     with open_log(tmp_path / "log", segment_bytes=200) as log:
         add(log, b"a" * 90, b"b" * 90)
         entries = log.entries()
@@ -256,7 +256,7 @@ def test_a_truncation_that_fails_half_way_leaves_a_log_that_works_and_opens(
         assert len(segments_of(left)) < 5
 
 
-def test_an_fsync_that_fails_is_never_tried_again(tmp_path: Path) -> None:
+def test_a_failed_fsync_is_never_retried(tmp_path: Path) -> None:
     disk = Disk()
     with open_log(tmp_path / "log", sync=disk.sync) as log:
         add_durably(log, b"safe")
@@ -285,7 +285,7 @@ def test_an_fsync_that_fails_is_never_tried_again(tmp_path: Path) -> None:
         assert log.durable_sequence == 2
 
 
-def test_all_that_wait_for_an_fsync_that_fails_are_told(tmp_path: Path) -> None:
+def test_a_failed_fsync_raises_in_all_waiters(tmp_path: Path) -> None:
     disk = Disk()
     errors: list[LogFailedError] = []
     with open_log(tmp_path / "log", sync=disk.sync) as log:
@@ -326,7 +326,7 @@ def test_a_segment_that_cannot_be_finished_fails_the_log(tmp_path: Path) -> None
         assert bodies_of(log) == [b"x" * 100]
 
 
-def test_a_close_that_cannot_make_everything_durable_says_so_and_closes(tmp_path: Path) -> None:
+def test_close_reports_a_durability_failure_and_still_closes(tmp_path: Path) -> None:
     disk = Disk()
     log = open_log(tmp_path / "log", sync=disk.sync)
     add(log, b"one")
@@ -336,7 +336,7 @@ def test_a_close_that_cannot_make_everything_durable_says_so_and_closes(tmp_path
     log.close()
 
 
-def test_a_closed_log_is_durable_and_takes_nothing_more(tmp_path: Path) -> None:
+def test_a_closed_log_is_durable_and_rejects_appends(tmp_path: Path) -> None:
     log = open_log(tmp_path / "log")
     add(log, b"one")
     log.close()
@@ -350,7 +350,7 @@ def test_a_closed_log_is_durable_and_takes_nothing_more(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("room", [0, 1, 50, 99])
-def test_an_entry_for_which_the_disk_has_no_room_is_taken_back(
+def test_an_append_to_a_full_disk_is_rolled_back(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, room: int
 ) -> None:
     with open_log(tmp_path / "log") as log:
@@ -376,7 +376,7 @@ def test_an_entry_for_which_the_disk_has_no_room_is_taken_back(
         assert log.repaired_bytes == 0
 
 
-def test_an_entry_that_cannot_be_taken_back_fails_the_log(
+def test_a_failed_rollback_of_an_append_fails_the_log(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def fail(*_: object) -> int:
@@ -395,9 +395,7 @@ def test_an_entry_that_cannot_be_taken_back_fails_the_log(
         assert bodies_of(log) == [b"one"]
 
 
-def test_writes_that_the_system_cuts_short_are_continued(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_short_writes_are_continued(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     real = os.pwritev
     monkeypatch.setattr(os, "pwritev", lambda file, parts, at: real(file, [b"".join(parts)[:7]], at))
     parts = [b"%d," % number for number in range(100)] + [b"", b"end"]
@@ -414,7 +412,7 @@ def test_a_body_may_have_more_parts_than_the_system_writes_at_once(tmp_path: Pat
         assert bodies_of(log) == [b"".join(parts), b"next"]
 
 
-def test_a_body_beyond_the_limit_is_refused_and_the_log_goes_on(
+def test_an_oversized_body_is_rejected_and_the_log_stays_usable(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(log_module, "BODY_BYTES_MAX", 100)
@@ -468,7 +466,7 @@ for number in range(4):
 
 
 @pytest.mark.parametrize("after", [1, 100, 1000])
-def test_what_a_killed_process_acknowledged_is_there(tmp_path: Path, after: int) -> None:
+def test_acknowledged_entries_survive_a_kill(tmp_path: Path, after: int) -> None:
     child = subprocess.Popen(
         [sys.executable, "-c", KILLED, str(tmp_path / "log")],
         stdout=subprocess.PIPE,
@@ -537,14 +535,14 @@ for name in ("log", "new"):
 
 
 def mounting() -> list[str]:
-    """The command under which a program may mount; skips the test where that is not allowed."""
+    """Return the command prefix that lets a program mount, or skip the test if that is not allowed."""
     command = ["unshare", "--user", "--map-root-user", "--mount"]
     if shutil.which("unshare") is None or subprocess.run([*command, "true"], capture_output=True).returncode:
         pytest.skip("this system does not let us mount")
     return command
 
 
-def test_a_full_disk_is_an_error_and_the_log_goes_on_when_there_is_room(tmp_path: Path) -> None:
+def test_a_full_disk_is_an_error_and_the_log_recovers_when_space_is_freed(tmp_path: Path) -> None:
     result = run_python(FULL, tmp_path, under=mounting())
     assert (result.stdout, result.stderr) == ("done\n", "")
 
@@ -580,7 +578,7 @@ print([body[:1] for body in bodies_of(log)])
 """
 
 
-def test_a_file_that_must_not_grow_is_an_error_and_the_log_goes_on(tmp_path: Path) -> None:
+def test_a_file_size_limit_is_an_error_and_the_log_stays_usable(tmp_path: Path) -> None:
     result = run_python(LIMITED, tmp_path / "log")
     assert (result.stdout, result.stderr) == ("58030 File too large\n[b'x', b'z']\n", "")
 

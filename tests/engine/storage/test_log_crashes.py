@@ -1,4 +1,4 @@
-"""A log whose process is killed at any call, and which loses power at any call after it was opened again."""
+"""A log survives a kill at any system call, followed by a power failure at any call after reopening."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from .logs import add_durably, open_log
 
 
 class Work:
-    """A log that gets entries and is truncated, by a process that is killed before its call of this number."""
+    """This workload appends to and truncates a log, and is killed before a given system call."""
 
     def __init__(self, path: Path, killed_at: int) -> None:
         self.path = path
@@ -31,7 +31,7 @@ class Work:
         self.disk = CrashingDisk(path, Random(killed_at), self.look, share=0.04)
 
     def run(self) -> bool:
-        """Whether the process was killed before it was done."""
+        """Return whether the process was killed before it finished."""
         with self.disk.watched():
             self.disk.is_killed = self.is_killed
             with suppress(KilledError, LogFailedError):
@@ -62,19 +62,19 @@ class Work:
             log.close()
 
     def look(self, copy: Path) -> None:
-        """A crash: nothing that is needed is missing."""
+        """Check that a crash image has all required entries."""
         with self.opened(copy) as log:
             assert log.last_sequence >= self.durable
             assert log.first_sequence <= self.needed
 
 
 def made(directory: Path) -> Path:
-    """A new directory."""
+    """Create and return a directory."""
     directory.mkdir()
     return directory
 
 
-def test_what_a_killed_process_has_left_survives_a_power_cut(
+def test_a_log_recovered_after_a_kill_survives_a_power_failure(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(log_module, "_PREALLOCATED_BYTES", 100)

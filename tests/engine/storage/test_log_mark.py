@@ -1,4 +1,4 @@
-"""The mark of a log: what is read is what was written, or nothing."""
+"""Reading a log's mark returns the value that was written, or nothing."""
 
 from __future__ import annotations
 
@@ -22,11 +22,11 @@ def mark(tmp_path: Path) -> Iterator[MarkFile]:
     file.close()
 
 
-def test_a_new_mark_says_nothing(mark: MarkFile) -> None:
+def test_a_new_mark_is_empty(mark: MarkFile) -> None:
     assert mark.read() is None
 
 
-def test_a_mark_says_what_was_written_last(mark: MarkFile, tmp_path: Path) -> None:
+def test_a_mark_returns_the_last_value_written(mark: MarkFile, tmp_path: Path) -> None:
     synced: list[int] = []
     mark.note(Mark(1, 2**64 - 1))
     mark.save(Mark(3, 5), synced.append)
@@ -36,7 +36,7 @@ def test_a_mark_says_what_was_written_last(mark: MarkFile, tmp_path: Path) -> No
     other.close()
 
 
-def test_a_mark_with_any_flipped_byte_says_nothing(mark: MarkFile, tmp_path: Path) -> None:
+def test_a_mark_with_any_flipped_byte_is_ignored(mark: MarkFile, tmp_path: Path) -> None:
     mark.note(Mark(3, 5))
     for offset in range((tmp_path / "mark").stat().st_size):
         flip_bit(tmp_path / "mark", offset)
@@ -46,14 +46,14 @@ def test_a_mark_with_any_flipped_byte_says_nothing(mark: MarkFile, tmp_path: Pat
 
 
 @pytest.mark.parametrize("identity", [Identity(IDENTITY.database_id, 4), Identity("another", IDENTITY.shard)])
-def test_the_mark_of_another_shard_says_nothing(mark: MarkFile, tmp_path: Path, identity: Identity) -> None:
+def test_the_mark_of_another_shard_is_ignored(mark: MarkFile, tmp_path: Path, identity: Identity) -> None:
     mark.note(Mark(3, 5))
     other = MarkFile(tmp_path / "mark", identity)
     assert other.read() is None
     other.close()
 
 
-def test_a_mark_that_cannot_be_written_stays_as_it_was_and_only_save_says_so(
+def test_a_failed_write_leaves_the_mark_unchanged_and_only_save_reports_it(
     mark: MarkFile, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def fail(*_: object) -> int:

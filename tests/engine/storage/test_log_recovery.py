@@ -1,4 +1,4 @@
-"""Opening a log after a crash, and after damage: what is repaired, what is refused; nothing is lost silently."""
+"""Opening a crashed or corrupt log either repairs it or fails. Nothing is lost silently."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ SECTOR_BYTES = 16
 
 
 def ends(bodies: list[bytes]) -> list[int]:
-    """The offsets behind the segment's header and behind each entry."""
+    """Return the end offsets of the segment header and of each entry."""
     found = [HEADER_BYTES]
     for body in bodies:
         found.append(found[-1] + ENTRY_BYTES + len(body))
@@ -47,7 +47,7 @@ def ends(bodies: list[bytes]) -> list[int]:
 
 
 def crashed(directory: Path) -> Path:
-    """A log with SAFE entries that were made durable, and UNSAFE ones that were not, left by a crash."""
+    """Create a crashed log with SAFE durable entries and UNSAFE entries that were not fsynced."""
     with open_log(directory) as log:
         add_durably(log, *SAFE)
         add(log, *UNSAFE)
@@ -55,7 +55,7 @@ def crashed(directory: Path) -> Path:
 
 
 def refusal(directory: Path) -> LogDamagedError:
-    """The error of opening a damaged log, which must not change a byte of its segments."""
+    """Return the error from opening a corrupt log, and assert that its segments are unchanged."""
     before = [path.read_bytes() for path in segments_of(directory)]
     with pytest.raises(LogDamagedError) as caught:
         open_log(directory)
@@ -65,7 +65,7 @@ def refusal(directory: Path) -> LogDamagedError:
     return caught.value
 
 
-def test_a_log_cut_at_any_byte_behind_what_was_durable_keeps_all_whole_entries(tmp_path: Path) -> None:
+def test_truncation_after_the_durable_prefix_keeps_all_complete_entries(tmp_path: Path) -> None:
     left = crashed(tmp_path / "log")
     (path,) = segments_of(left)
     whole = path.read_bytes()
@@ -81,9 +81,7 @@ def test_a_log_cut_at_any_byte_behind_what_was_durable_keeps_all_whole_entries(t
 
 
 @pytest.mark.parametrize("marked", [True, False])
-def test_a_log_cut_at_any_byte_of_what_was_durable_is_refused_if_that_is_known(
-    tmp_path: Path, marked: bool
-) -> None:
+def test_truncation_within_the_known_durable_prefix_is_rejected(tmp_path: Path, marked: bool) -> None:
     left = crashed(tmp_path / "log")
     if not marked:
         (left / MARK_NAME).unlink()
@@ -117,7 +115,7 @@ def test_a_flipped_byte_anywhere_in_a_closed_log_is_an_error_with_file_and_offse
         assert bodies_of(log) == SAFE
 
 
-def test_without_a_mark_the_entries_behind_it_tell_that_a_damaged_one_was_durable(tmp_path: Path) -> None:
+def test_without_a_mark_later_entries_prove_that_a_corrupt_one_was_durable(tmp_path: Path) -> None:
     with open_log(tmp_path / "log") as log:
         add_durably(log, *SAFE)
     (path,) = segments_of(tmp_path / "log")
@@ -128,7 +126,7 @@ def test_without_a_mark_the_entries_behind_it_tell_that_a_damaged_one_was_durabl
         flip_bit(path, offset)
 
 
-def test_without_a_mark_damage_of_the_last_entry_is_taken_for_a_torn_tail_and_reported(
+def test_without_a_mark_a_corrupt_last_entry_is_reported_as_a_torn_tail(
     tmp_path: Path,
 ) -> None:
     with open_log(tmp_path / "log") as log:
@@ -144,7 +142,7 @@ def test_without_a_mark_damage_of_the_last_entry_is_taken_for_a_torn_tail_and_re
 @pytest.mark.slow
 @settings(max_examples=60)  # Each takes some fsyncs.
 @given(lost=st.sets(st.integers(0, sum(ENTRY_BYTES + len(body) for body in UNSAFE) // SECTOR_BYTES)))
-def test_sectors_that_never_reached_the_disk_cost_no_more_than_what_was_not_durable(
+def test_unwritten_sectors_lose_only_unsynced_entries(
     tmp_path_factory: pytest.TempPathFactory, lost: set[int]
 ) -> None:
     left = crashed(tmp_path_factory.mktemp("lost") / "log")
@@ -195,7 +193,7 @@ def test_a_missing_segment_is_refused(tmp_path: Path, which: int) -> None:
     refusal(tmp_path / "log")
 
 
-def test_a_log_that_lost_all_its_segments_is_not_begun_again(tmp_path: Path) -> None:
+def test_a_log_that_lost_all_segments_is_not_recreated(tmp_path: Path) -> None:
     for path in three_segments(tmp_path / "log"):
         path.unlink()
     assert "all its segments" in refusal(tmp_path / "log").message
@@ -209,7 +207,7 @@ def test_damage_in_a_segment_before_the_last_is_refused_without_a_mark_too(tmp_p
     assert f'"{first}" is damaged at byte' in refusal(tmp_path / "log").message
 
 
-def test_bytes_behind_the_end_of_a_segment_before_the_last_are_damage(tmp_path: Path) -> None:
+def test_trailing_bytes_in_an_earlier_segment_are_corruption(tmp_path: Path) -> None:
     first, *_ = three_segments(tmp_path / "log")
     with first.open("ab") as file:
         file.write(b"\0")
@@ -233,7 +231,7 @@ def test_a_segment_under_another_name_is_refused(tmp_path: Path) -> None:
     assert "renamed" in refusal(tmp_path / "log").message
 
 
-def test_a_newer_format_is_refused_and_said_to_be_newer(tmp_path: Path) -> None:
+def test_a_newer_format_is_rejected_as_newer(tmp_path: Path) -> None:
     open_log(tmp_path / "log").close()
     (path,) = segments_of(tmp_path / "log")
     data = bytearray(path.read_bytes())
@@ -245,14 +243,14 @@ def test_a_newer_format_is_refused_and_said_to_be_newer(tmp_path: Path) -> None:
 
 
 def forge(directory: Path, header: EntryHeader, body: bytes = b"") -> None:
-    """Put an entry with valid checksums at the end of a log, as no duckraft would."""
+    """Append a forged entry with valid checksums to a log."""
     (path,) = segments_of(directory)
     seed = int.from_bytes(path.read_bytes()[HEADER_BYTES - 4 : HEADER_BYTES], "little")
     with path.open("ab") as file:
         file.write(pack_entry_header(header, seed) + body)
 
 
-def test_a_length_beyond_the_end_of_the_file_is_not_believed(tmp_path: Path) -> None:
+def test_a_length_beyond_the_end_of_the_file_is_not_trusted(tmp_path: Path) -> None:
     with open_log(tmp_path / "log") as log:
         add_durably(log, b"one")
     forge(tmp_path / "log", EntryHeader(0, 2**32 - 1, 2, 0, 1, EntryKind.COMMIT, b"t"), b"short")
@@ -264,14 +262,14 @@ def test_a_length_beyond_the_end_of_the_file_is_not_believed(tmp_path: Path) -> 
 
 
 @pytest.mark.parametrize("sequence", [1, 3])
-def test_an_entry_that_is_not_the_next_one_is_damage(tmp_path: Path, sequence: int) -> None:
+def test_an_out_of_sequence_entry_is_corruption(tmp_path: Path, sequence: int) -> None:
     with open_log(tmp_path / "log") as log:
         add_durably(log, b"one")
     forge(tmp_path / "log", EntryHeader(crc32(b""), 0, sequence, 0, 0, EntryKind.COMMIT, b"t"))
     assert f"expected entry 2, found entry {sequence}" in refusal(tmp_path / "log").message
 
 
-def test_an_entry_of_an_unknown_kind_is_kept_and_said_to_be_newer_when_it_is_read(tmp_path: Path) -> None:
+def test_an_entry_of_unknown_kind_is_kept_and_reported_as_newer_on_read(tmp_path: Path) -> None:
     with open_log(tmp_path / "log") as log:
         add_durably(log, b"one")
     forge(tmp_path / "log", EntryHeader(crc32(b""), 0, 2, 0, 0, 200, b"t"))
@@ -281,7 +279,7 @@ def test_an_entry_of_an_unknown_kind_is_kept_and_said_to_be_newer_when_it_is_rea
             bodies_of(log)
 
 
-def test_a_truncation_that_was_cut_short_is_finished_whichever_files_are_left(tmp_path: Path) -> None:
+def test_an_interrupted_truncation_is_completed_whichever_files_remain(tmp_path: Path) -> None:
     before = three_segments(tmp_path / "log")
     left_by_crash = after_crash(tmp_path / "log")
     with open_log(tmp_path / "log", segment_bytes=200) as log:
@@ -298,7 +296,7 @@ def test_a_truncation_that_was_cut_short_is_finished_whichever_files_are_left(tm
         assert len(segments_of(directory)) == len(before) - len(gone)
 
 
-def test_a_segment_that_was_not_finished_is_cleared_away(tmp_path: Path) -> None:
+def test_an_unfinished_segment_is_removed(tmp_path: Path) -> None:
     with open_log(tmp_path / "log") as log:
         add_durably(log, b"one")
     half = segment_path(tmp_path / "log", 2).with_suffix(".new")
@@ -308,7 +306,7 @@ def test_a_segment_that_was_not_finished_is_cleared_away(tmp_path: Path) -> None
     assert not half.exists()
 
 
-def test_entries_that_are_not_known_to_be_durable_are_written_again_before_they_are_believed(
+def test_entries_not_known_to_be_durable_are_rewritten_on_open(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     left = crashed(tmp_path / "log")
@@ -340,7 +338,7 @@ def test_a_log_that_cannot_be_made_durable_is_not_opened(tmp_path: Path) -> None
 
 
 @pytest.mark.parametrize("damage", [b"", b"garbage" * 9])
-def test_a_damaged_mark_is_as_good_as_none(tmp_path: Path, damage: bytes) -> None:
+def test_a_corrupt_mark_is_treated_as_missing(tmp_path: Path, damage: bytes) -> None:
     left = crashed(tmp_path / "log")
     (left / MARK_NAME).write_bytes(damage)
     with open_log(left) as log:

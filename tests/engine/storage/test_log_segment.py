@@ -1,4 +1,4 @@
-"""The format of a segment, byte by byte, and how single entries are found and checked."""
+"""Segments have the documented byte format, and their entries can be located and verified."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ HEADERS = st.builds(
 
 
 def with_entries(directory: Path, *bodies: bytes) -> Segment:
-    """A segment with these entries, as a program that only knows the reference page would write it."""
+    """Write a segment with these entries, following only the documented format."""
     segment = create_segment(directory, IDENTITY, 7, os.fdatasync)
     seed = crc32(segment.path.read_bytes()[:60])
     with segment.path.open("ab") as file:
@@ -83,9 +83,7 @@ def test_an_entry_that_is_written_as_documented_is_read(tmp_path: Path) -> None:
 
 
 @given(HEADERS, st.integers(0, 2**32 - 1), st.binary(max_size=5))
-def test_a_header_is_read_as_it_was_written_and_with_no_other_seed(
-    header: EntryHeader, seed: int, before: bytes
-) -> None:
+def test_a_header_round_trips_only_with_its_own_seed(header: EntryHeader, seed: int, before: bytes) -> None:
     data = before + pack_entry_header(header, seed)
     assert unpack_entry_header(data, len(before), seed) == header
     assert unpack_entry_header(data, len(before), seed ^ 1) is None
@@ -109,7 +107,7 @@ def test_a_scan_stops_at_the_first_byte_that_is_wrong(tmp_path: Path) -> None:
         list(read_entries(segment, 7, 9))
 
 
-def test_the_tail_tells_what_later_entries_knew_to_be_durable(tmp_path: Path) -> None:
+def test_the_tail_reports_the_durable_position_recorded_by_later_entries(tmp_path: Path) -> None:
     segment = with_entries(tmp_path, b"first", b"second", b"third")
     size = segment.path.stat().st_size
     with segment.path.open("ab") as file:
@@ -119,7 +117,7 @@ def test_the_tail_tells_what_later_entries_knew_to_be_durable(tmp_path: Path) ->
     assert inspect_tail(segment) == (size, 0)
 
 
-def test_an_entry_is_recognised_across_the_pieces_in_which_a_tail_is_read(tmp_path: Path) -> None:
+def test_a_tail_entry_is_recognised_across_read_chunks(tmp_path: Path) -> None:
     for before in range(256 * 1024 - 60, 256 * 1024 + 10, 7):
         segment = with_entries(tmp_path, b"first")
         entry = segment.path.read_bytes()[64:]
@@ -138,7 +136,7 @@ def test_every_entry_of_a_long_segment_is_found_from_the_index(tmp_path: Path) -
         assert (entry.sequence, len(entry.body)) == (sequence, (sequence - 7) * 7 % 3000)
 
 
-def test_a_segment_that_cannot_be_made_leaves_nothing(tmp_path: Path) -> None:
+def test_a_failed_segment_creation_leaves_no_file(tmp_path: Path) -> None:
     def fail(descriptor: int) -> None:
         raise OSError(errno.ENOSPC, "No space left on device")
 

@@ -1,4 +1,4 @@
-"""An interval whose time is too long for Arrow is refused; it never arrives as another."""
+"""An interval that is too long for Arrow is rejected, never silently changed."""
 
 from __future__ import annotations
 
@@ -23,7 +23,9 @@ PLACES = (
 
 
 @pytest.mark.parametrize("place", PLACES)
-def test_the_longest_leaves_as_it_is_and_a_longer_one_does_not(duck_cursor, place: str) -> None:
+def test_the_longest_interval_is_exported_unchanged_and_a_longer_one_is_rejected(
+    duck_cursor, place: str
+) -> None:
     for sign in (1, -1):
         query = f"SELECT {place.format(f'to_months(99999) + to_microseconds({sign} * $1)')} AS v"
         own = duck_cursor.sql(query, params=[LONGEST_US]).to_arrow_table()
@@ -32,7 +34,7 @@ def test_the_longest_leaves_as_it_is_and_a_longer_one_does_not(duck_cursor, plac
             list(duck.arrow_stream(duck_cursor, query, [LONGEST_US + 1], 10))
 
 
-def test_a_load_stores_no_other_interval_than_it_was_given() -> None:
+def test_a_load_never_alters_an_interval() -> None:
     with Database.open(None) as database:
         session = database.session()
         session.execute("CREATE TABLE t (k INTEGER, span INTERVAL) SHARD BY HASH (k) SHARDS 2")

@@ -29,7 +29,7 @@ def rows(session, sql):
 @pytest.mark.parametrize(
     ("setting", "is_raised"), [("20MB", True), ("2GB", False), (None, False), ("-1", False)]
 )
-def test_the_limit_is_raised_only_if_memory_is_short_and_only_meanwhile(monkeypatch, setting, is_raised):
+def test_the_limit_is_raised_only_while_memory_is_short(monkeypatch, setting, is_raised):
     monkeypatch.setattr(MemoryBudget, "_is_under_pressure", False)  # Other tests run out of memory.
     with closing(duck.open_instance(1, setting)) as instance, instance.cursor() as connection:
         budget, before = MemoryBudget(), duck.rows(connection, LIMIT)
@@ -40,7 +40,7 @@ def test_the_limit_is_raised_only_if_memory_is_short_and_only_meanwhile(monkeypa
         budget.attach(None)
 
 
-def test_work_that_is_insisted_on_gets_what_it_needs():
+def test_run_with_reserve_may_exceed_the_limit():
     with closing(duck.open_instance(1, "5MB")) as instance, instance.cursor() as connection:
         budget, sql = MemoryBudget(), "SELECT len(list(i)) FROM range(6000000) r(i)"
         budget.attach(instance, "5MB")

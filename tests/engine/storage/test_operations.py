@@ -1,4 +1,4 @@
-"""Operations as bytes: what is read back runs as what was written."""
+"""Deserialized operations have the same effect as the originals."""
 
 from __future__ import annotations
 
@@ -102,7 +102,7 @@ _VALUES: list[Any] = [
 
 
 def _bound(connection: duckdb.DuckDBPyConnection, value: Any) -> tuple[Any, ...]:
-    """What DuckDB makes of a parameter."""
+    """Return a parameter as DuckDB binds it."""
     found = connection.execute("SELECT typeof($1), CAST($1 AS VARCHAR)", [value]).fetchone()
     assert found is not None
     return found
@@ -118,7 +118,7 @@ def test_a_parameter_is_bound_as_the_same_value_of_the_same_type(plain_cursor, v
     assert _bound(plain_cursor, again.parameters[0]) == _bound(plain_cursor, value)
 
 
-def test_text_parameters_by_name_or_number_and_settings_come_back() -> None:
+def test_sql_parameters_and_settings_round_trip() -> None:
     operations = [
         Operation("SELECT 1"),
         Operation("INSERT INTO t VALUES (?, ?)", [1, "x"]),
@@ -129,25 +129,25 @@ def test_text_parameters_by_name_or_number_and_settings_come_back() -> None:
     assert decode(encode([])) == []
 
 
-def test_half_a_surrogate_pair_is_refused() -> None:
+def test_a_lone_surrogate_is_rejected() -> None:
     with pytest.raises(ProgrammingError, match="surrogates"):
         encode([Operation("INSERT INTO t VALUES (?)", ["\ud800"])])
 
 
-def test_what_duckdb_does_not_bind_is_refused() -> None:
+def test_a_parameter_that_duckdb_cannot_bind_is_rejected() -> None:
     with pytest.raises(NotSupportedError, match="complex"):
         encode([Operation("SELECT ?", [1 + 2j])])
 
 
 @pytest.mark.parametrize("cut", range(1, 60))
-def test_bytes_that_are_cut_off_are_damage(cut: int) -> None:
+def test_truncated_bytes_are_corruption(cut: int) -> None:
     data = encode([Operation("INSERT INTO t VALUES (?, ?, ?)", [1, date(2020, 1, 1), Decimal("1.5")])])
     assert cut < len(data)
     with pytest.raises(LogDamagedError):
         decode(data[:-cut])
 
 
-def test_a_later_version_and_bytes_behind_the_end_are_damage() -> None:
+def test_a_newer_version_and_trailing_bytes_are_corruption() -> None:
     data = encode([Operation("SELECT 1")])
     with pytest.raises(LogDamagedError, match=f"version {VERSION_WITH_DIRECTIVES + 1}"):
         decode(bytes([VERSION_WITH_DIRECTIVES + 1]) + data[1:])
@@ -192,7 +192,7 @@ _TYPES = {
 
 
 @pytest.mark.parametrize("kind", _TYPES)
-def test_rows_of_every_type_come_back_as_they_were(duck_cursor, kind: str) -> None:
+def test_rows_of_every_type_round_trip(duck_cursor, kind: str) -> None:
     duck.execute(
         duck_cursor,
         f"CREATE OR REPLACE TABLE t AS SELECT CAST({_TYPES[kind]} AS {kind}) AS v, 1 AS n UNION ALL SELECT NULL, 2",
@@ -254,7 +254,7 @@ def test_rows_that_only_a_transaction_sees_are_carried_by_arrow_or_not_at_all() 
         list(rows_of(connection, "SELECT u FROM t", ["UNION(a INTEGER)"]))
 
 
-def test_rows_that_are_damaged_are_said_to_be() -> None:
+def test_corrupt_rows_are_reported() -> None:
     connection = duck.open_instance()
     for kind in ("INTEGER", "UNION(a INTEGER)"):
         (rows,) = rows_of(connection, f"SELECT CAST(1 AS {kind}) AS v", [kind])
@@ -297,7 +297,7 @@ def _insert(
     return Operation(head + row, list(parameters) or None, None, settings, len(head))
 
 
-def test_rows_of_inserts_that_begin_alike_are_joined_and_nothing_else_is() -> None:
+def test_only_inserts_with_the_same_prefix_are_merged() -> None:
     delete = Operation("DELETE FROM t")
     zoned = (("TimeZone", "UTC"),)
     found = merge_operations(

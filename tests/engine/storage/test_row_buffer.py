@@ -15,12 +15,12 @@ LIMIT_BYTES = 32 * 1000
 
 
 def numbers(batches: int) -> pa.RecordBatchReader:
-    """Batches of 400 bytes."""
+    """Generate batches of 400 bytes."""
     each = [pa.record_batch({"n": range(50 * at, 50 * at + 50)}) for at in range(batches)]
     return pa.RecordBatchReader.from_batches(each[0].schema, each)
 
 
-def test_rows_that_do_not_fit_come_back_whole_and_in_order() -> None:
+def test_spilled_rows_are_returned_complete_and_in_order() -> None:
     rows = RowBuffer(LIMIT_BYTES).read(numbers(5))
     assert isinstance(rows, pa.RecordBatchReader)
     assert rows.read_all()["n"].to_pylist() == list(range(250))
@@ -37,7 +37,7 @@ def test_all_relations_of_a_query_share_its_memory() -> None:
     ]
 
 
-def test_duckdb_knows_their_number_and_scans_them_repeatedly() -> None:
+def test_duckdb_knows_the_row_count_and_can_rescan() -> None:
     with duckdb.connect() as connection:
         duck.register(connection, "kept", RowBuffer(None).read(numbers(3)))
         assert "~150 rows" in duck.rows(connection, "EXPLAIN FROM kept")[0][1]

@@ -1,4 +1,4 @@
-"""Directories for what does not fit into memory: where they are, that they go, what a crash leaves."""
+"""Spill directories are removed on close and after a crash."""
 
 from __future__ import annotations
 
@@ -19,13 +19,13 @@ _SORT = "SELECT * FROM (SELECT range AS i, repeat('x', 200) || range AS v FROM r
 
 @pytest.fixture
 def temporary(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """The directory in which the system keeps temporary files."""
+    """Provide the system's temporary directory."""
     monkeypatch.setattr(tempfile, "tempdir", str(tmp_path))
     return tmp_path
 
 
 @pytest.mark.slow
-def test_a_database_in_memory_has_a_private_one_until_it_closes(temporary: Path) -> None:
+def test_an_in_memory_database_has_a_private_scratch_directory_until_closed(temporary: Path) -> None:
     with Database.open(threads=1, memory_limit="80MB") as database:
         path = database.gateway.scratch.path
         assert path.parent == temporary
@@ -37,7 +37,7 @@ def test_a_database_in_memory_has_a_private_one_until_it_closes(temporary: Path)
 
 
 @pytest.mark.slow
-def test_that_of_a_directory_is_inside_it(tmp_path: Path) -> None:
+def test_scratch_space_is_inside_the_data_directory(tmp_path: Path) -> None:
     with Database.open(tmp_path / "data", threads=1, memory_limit="80MB") as database:
         path = database.gateway.scratch.path
         assert path == tmp_path / "data" / "tmp"
@@ -47,7 +47,7 @@ def test_that_of_a_directory_is_inside_it(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-def test_what_a_crash_left_is_removed(temporary: Path, tmp_path: Path) -> None:
+def test_crash_leftovers_are_removed(temporary: Path, tmp_path: Path) -> None:
     program = "\n".join(
         (
             "import os, signal, sys, tempfile",
@@ -71,7 +71,7 @@ def test_what_a_crash_left_is_removed(temporary: Path, tmp_path: Path) -> None:
         assert not left[0].exists()
 
 
-def test_what_another_process_uses_and_what_is_not_ours_stays(temporary: Path) -> None:
+def test_directories_in_use_and_unrelated_files_are_kept(temporary: Path) -> None:
     (temporary / "duckraft-scratch-file").write_text("a file")
     (temporary / "elsewhere").mkdir()
     (temporary / "duckraft-scratch-link").symlink_to(temporary / "elsewhere")

@@ -1,4 +1,4 @@
-"""Shard files: made, marked, checked, taken back."""
+"""Shard files are created, marked, validated and discarded."""
 
 from __future__ import annotations
 
@@ -14,19 +14,19 @@ from duckraft.engine.storage import duck, shard
 
 @pytest.fixture
 def connection() -> Iterator[duck.Connection]:
-    """An instance of its own."""
+    """Connect to a private DuckDB instance."""
     connection = duck.open_instance(threads=1)
     yield connection
     connection.close()
 
 
 def make(connection: duck.Connection, number: int, path: Path, database_id: str) -> None:
-    """A shard file that is not attached."""
+    """Create a shard file, and leave it detached."""
     shard.create(connection, number, path, database_id)
     duck.execute(connection, f"DETACH {shard.alias(number)}")
 
 
-def test_a_shard_is_found_again(connection: duck.Connection, tmp_path: Path) -> None:
+def test_a_shard_can_be_reattached(connection: duck.Connection, tmp_path: Path) -> None:
     path = tmp_path / "0000.duckdb"
     make(connection, 0, path, "me")
     shard.attach(connection, 0, path, "me")
@@ -34,7 +34,7 @@ def test_a_shard_is_found_again(connection: duck.Connection, tmp_path: Path) -> 
 
 
 @pytest.mark.parametrize(("number", "database_id"), [(1, "me"), (0, "you")])
-def test_a_shard_that_is_not_ours_is_refused(
+def test_a_foreign_shard_is_rejected(
     connection: duck.Connection, tmp_path: Path, number: int, database_id: str
 ) -> None:
     path = tmp_path / "0000.duckdb"
@@ -52,13 +52,13 @@ def test_new_files_are_the_same_whatever_duckdb_would_choose(
     assert duck.rows(connection, asked, [shard.alias(0)]) == [(f"{duck.STORAGE_VERSION}+",)]
 
 
-def test_a_missing_file_is_not_made(connection: duck.Connection, tmp_path: Path) -> None:
+def test_a_missing_file_is_not_created(connection: duck.Connection, tmp_path: Path) -> None:
     with pytest.raises(MissingShardFileError, match=r"0000\.duckdb"):
         shard.attach(connection, 0, tmp_path / "0000.duckdb", "me")
     assert list(tmp_path.iterdir()) == []
 
 
-def test_what_a_crash_left_behind_is_made_again(connection: duck.Connection, tmp_path: Path) -> None:
+def test_a_file_left_by_a_crash_is_recreated(connection: duck.Connection, tmp_path: Path) -> None:
     path = tmp_path / "0000.duckdb"
     path.write_bytes(b"half a file")
     make(connection, 0, path, "me")
@@ -96,7 +96,7 @@ def test_a_shard_remembers_its_last_change(connection: duck.Connection, tmp_path
     assert shard.last_schema_change(connection, 0) == 9
 
 
-def test_a_shard_is_written_while_others_look_at_the_catalog(
+def test_a_shard_is_writable_during_concurrent_catalog_reads(
     connection: duck.Connection, tmp_path: Path
 ) -> None:
     over = threading.Event()

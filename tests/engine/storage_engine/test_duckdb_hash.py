@@ -22,7 +22,7 @@ def connect():
     return closing(duck.open_instance(threads=1))
 
 
-def test_it_agrees_with_this_version_of_duckdb():
+def test_the_hash_matches_the_installed_duckdb():
     assert duckdb_hash.is_computable(key_of(*sorted(TYPES)), connect)
     key, value = key_of("SMALLINT", "UUID", "BIGINT"), [-5, UUID("f1" * 16), -(2**63)]
     with connect() as connection:
@@ -40,7 +40,7 @@ def test_a_value_may_be_given_as_texts(text):
     assert duckdb_hash.hash_value(key, value) == expected
 
 
-def test_another_hash_is_noticed(monkeypatch):
+def test_a_hash_mismatch_is_detected(monkeypatch):
     monkeypatch.setattr(duckdb_hash, "_matches_duckdb", {})
     monkeypatch.setattr(duckdb_hash, "_MULTIPLIER", 3)
     assert not duckdb_hash.is_computable(key_of("UUID"), connect)

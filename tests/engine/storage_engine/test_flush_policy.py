@@ -30,7 +30,7 @@ def cost_s(writes_per_query, prefers_overlay):
 
 
 @pytest.mark.parametrize("writes_per_query", [0, 0.5, 50])
-def test_it_costs_little_more_than_the_best_fixed_interval(writes_per_query):
+def test_the_policy_costs_little_more_than_the_best_fixed_interval(writes_per_query):
     def every(interval):
         return lambda policy, _: policy._queries < interval
 

@@ -21,7 +21,7 @@ SETUP = (
 
 @pytest.fixture(autouse=True)
 def lookups(monkeypatch):
-    """Gives small tables maps, which are verified on every use. Returns the candidates that were looked up."""
+    """Give small tables key maps that are verified on every use, and return the candidates looked up."""
     monkeypatch.setattr(key_map, "SMALL_ROWS", 1)
     monkeypatch.setattr(key_map, "VERIFY", True)
     found, candidates = [], key_map.KeyMap.candidates

@@ -1,4 +1,4 @@
-"""Rows that the log has and DuckDB does not: seen by every reader, kept by every crash, never doubled."""
+"""Logged rows that are not yet in DuckDB are visible to all readers, survive crashes and are never duplicated."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ def session(database: Database) -> Session:
     session.execute(TABLE)
     for number in range(ENOUGH):
         session.execute(INSERT, [number, number])
-    assert waiting(database)
+    assert has_unflushed_rows(database)
     return session
 
 
@@ -50,13 +50,13 @@ def memtables(database: Database) -> list[Memtable]:
     return [store.memtable for store in database.gateway.transactions.stores.values()]
 
 
-def waiting(database: Database) -> bool:
-    """Whether some rows are not in DuckDB."""
+def has_unflushed_rows(database: Database) -> bool:
+    """Return whether some rows are not yet in DuckDB."""
     return any(memtable._active.tables for memtable in memtables(database))
 
 
 def listed(first: int) -> str:
-    """Eight rows, which are on both shards."""
+    """Return a VALUES list of eight rows that spans both shards."""
     return ", ".join(f"({first + at}, 1)" for at in range(8))
 
 
@@ -72,7 +72,7 @@ def listed(first: int) -> str:
         ("SELECT a.id FROM t a JOIN t b ON a.id = b.v ORDER BY 1 DESC LIMIT 1", [(ENOUGH - 1,)]),
     ],
 )
-def test_whoever_reads_or_changes_rows_finds_them_all(
+def test_reads_and_writes_see_unflushed_rows(
     database: Database, session: Session, sql: str, rows: list[tuple[int]]
 ) -> None:
     assert sorted(database.session().execute(sql).fetchall()) == rows
@@ -82,9 +82,9 @@ def test_whoever_reads_or_changes_rows_finds_them_all(
     "sql",
     ["FROM duckraft.transactions WHERE session LIKE 'duckraft.%'", "SET statement_timeout = '3s'"],
 )
-def test_who_only_watches_leaves_rows_waiting(database: Database, session: Session, sql: str) -> None:
+def test_monitoring_statements_do_not_flush(database: Database, session: Session, sql: str) -> None:
     database.session().execute(sql).close()
-    assert waiting(database)
+    assert has_unflushed_rows(database)
 
 
 @pytest.mark.parametrize(
@@ -96,12 +96,14 @@ def test_who_only_watches_leaves_rows_waiting(database: Database, session: Sessi
         "SELECT count(*) FROM query_table(chr(116)), duckraft.version",
     ],
 )
-def test_rows_are_found_beside_system_tables(database: Database, session: Session, count: str) -> None:
+def test_queries_that_also_read_system_tables_see_unflushed_rows(
+    database: Database, session: Session, count: str
+) -> None:
     assert database.session().execute(count).fetchall() == [(ENOUGH,)]
 
 
 @pytest.mark.slow
-def test_a_row_that_comes_while_another_asks_for_keys_is_not_missed(
+def test_a_row_inserted_during_a_key_lookup_is_not_missed(
     database: Database, session: Session, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     for number in range(500, 508):  # Writes in DuckDB clear the row cache.
@@ -127,13 +129,13 @@ def test_a_row_that_comes_while_another_asks_for_keys_is_not_missed(
             session.execute(f"INSERT INTO t VALUES ({number}, 1), ({number + 1000}, 1)")
 
 
-def test_a_plan_that_left_shards_out_finds_what_has_come_since(database: Database, session: Session) -> None:
+def test_a_plan_with_pruned_shards_sees_later_inserts(database: Database, session: Session) -> None:
     other = database.session()
     asked = "SELECT count(*) FROM t WHERE v = 800"
     assert other.execute(asked).fetchall() == [(0,)]
     for number in range(1000, 1000 + ENOUGH):
         session.execute(INSERT, [number, 800])
-    assert waiting(database)
+    assert has_unflushed_rows(database)
     assert other.execute(asked).fetchall() == [(ENOUGH,)]
 
 
@@ -150,11 +152,11 @@ def test_a_transaction_sees_what_was_committed_between_its_statements(
 
 
 @pytest.mark.slow
-def test_a_key_is_taken_however_its_insert_is_written(database: Database, session: Session) -> None:
+def test_a_duplicate_key_is_detected_for_every_form_of_insert(database: Database, session: Session) -> None:
     other = "INSERT INTO t (v, id) VALUES (?, ?)"
     for number in range(1000, 1000 + 2 * ENOUGH):
         session.execute(INSERT if number % 2 else other, [number] * 2)
-    assert waiting(database)
+    assert has_unflushed_rows(database)
     for text in (INSERT, other):
         for number in (1000, 1001, 1000 + 2 * ENOUGH - 2, 1000 + 2 * ENOUGH - 1):
             with pytest.raises(IntegrityError):
@@ -163,7 +165,7 @@ def test_a_key_is_taken_however_its_insert_is_written(database: Database, sessio
 
 
 @pytest.mark.slow
-def test_keys_below_the_highest_come_in_once(database: Database, session: Session) -> None:
+def test_keys_below_the_maximum_can_be_inserted_only_once(database: Database, session: Session) -> None:
     session.execute("INSERT INTO t SELECT i, 0 FROM range(1000, 3000, 2) r(i)")
     for number in range(3001, 1001, -2):
         session.execute(INSERT, [number, 1])
@@ -173,7 +175,7 @@ def test_keys_below_the_highest_come_in_once(database: Database, session: Sessio
     assert session.execute("SELECT count(*) FROM t WHERE id >= 1000").fetchall() == [(2000,)]
 
 
-def test_a_key_is_taken_though_others_changed_the_shard_before_its_commit(
+def test_a_duplicate_key_is_detected_despite_concurrent_writes_to_the_shard(
     database: Database, session: Session, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     other, write = database.session(), SessionWriteSets.finish
@@ -204,7 +206,7 @@ def test_rows_survive_a_crash_once(database: Database, session: Session, tmp_pat
 
 
 @pytest.mark.slow
-def test_what_was_acknowledged_before_a_kill_is_there(tmp_path: Path) -> None:
+def test_acknowledged_rows_survive_a_kill(tmp_path: Path) -> None:
     child = f"""
 from duckraft.engine.database import Database
 session = Database.open({str(tmp_path / "data")!r}, shards=2).session()
@@ -234,7 +236,7 @@ for number in range(100_000):
         "acknowledged:5",
     ],
 )
-def test_a_list_of_rows_is_there_after_a_kill_or_not(tmp_path: Path, armed: str) -> None:
+def test_a_multi_row_insert_is_atomic_across_a_kill(tmp_path: Path, armed: str) -> None:
     child = f"""
 from duckraft.engine.database import Database
 session = Database.open({str(tmp_path / "data")!r}).session()
@@ -258,7 +260,7 @@ for number in range(1, 100):
 
 
 @pytest.mark.slow
-def test_logs_do_not_grow_for_ever_where_each_commit_is_of_several_shards(
+def test_logs_stay_bounded_with_multi_shard_commits(
     database: Database, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(store, "CHECKPOINT_BYTES", 10_000)
@@ -272,7 +274,7 @@ def test_logs_do_not_grow_for_ever_where_each_commit_is_of_several_shards(
 
 
 @pytest.mark.slow
-def test_logs_do_not_grow_for_ever_where_all_lists_are_of_one_shard(
+def test_logs_stay_bounded_with_single_shard_inserts(
     database: Database, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(store, "CHECKPOINT_BYTES", 10_000)
@@ -285,7 +287,7 @@ def test_logs_do_not_grow_for_ever_where_all_lists_are_of_one_shard(
 
 
 @pytest.mark.slow
-def test_lists_of_rows_are_seen_whole(database: Database) -> None:
+def test_multi_row_inserts_become_visible_atomically(database: Database) -> None:
     database.session().execute(TABLE)
     database.session().execute("INSERT INTO t VALUES (0, 0), (1, 0), (2, 0), (3, 0)")
     is_over = threading.Event()
@@ -333,7 +335,7 @@ def test_a_flush_that_fails_loses_nothing(
     assert session.execute("SELECT count(*) FROM t").fetchall() == [(ENOUGH,)]
 
 
-def test_a_flush_that_was_interrupted_behind_its_commit_doubles_nothing(
+def test_a_flush_interrupted_after_its_commit_duplicates_no_rows(
     database: Database, session: Session, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def interrupted(*_: object) -> None:
@@ -347,7 +349,7 @@ def test_a_flush_that_was_interrupted_behind_its_commit_doubles_nothing(
 
 
 @pytest.mark.slow
-def test_readers_beside_many_writers_miss_nothing_that_was_acknowledged(database: Database) -> None:
+def test_readers_see_all_acknowledged_rows_of_concurrent_writers(database: Database) -> None:
     database.session().execute(TABLE)
     acknowledged = [0] * 6
     rounds = 150

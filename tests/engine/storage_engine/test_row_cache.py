@@ -1,4 +1,4 @@
-"""Whole pages: what they hold, how many are read at a time, and what they cost."""
+"""The row cache reads whole pages, several at a time where they fit."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ def test_a_page_gives_the_values_of_duckdb(database):
     assert cache.get(layout, ("b", -4)) is cache.get(layout, ("a", 0)) is UNKNOWN
 
 
-def test_once_the_size_of_pages_is_known_a_miss_brings_a_whole_run(database):
+def test_a_miss_prefetches_a_run_once_the_page_size_is_known(database):
     cache, layout = cache_of(
         database,
         "CREATE TABLE t (k INT PRIMARY KEY, v INT)",
@@ -71,7 +71,7 @@ def test_text_keys_above_the_greatest_are_known_to_be_free_until_they_are_writte
     assert cache.get(layout, ("é",)) is UNKNOWN
 
 
-def test_no_run_is_read_that_would_push_out_other_pages(database):
+def test_prefetching_does_not_evict_other_pages(database):
     cache, layout = cache_of(
         database, "CREATE TABLE t (k INT PRIMARY KEY)", "INSERT INTO t FROM range(20000)"
     )
@@ -81,7 +81,7 @@ def test_no_run_is_read_that_would_push_out_other_pages(database):
     assert [cache.get(layout, (key,)) for key in (17001, 2000, 5001)] == [(17001,), UNKNOWN, (5001,)]
 
 
-def test_a_small_page_brings_no_run_of_long_rows(database):
+def test_a_small_page_does_not_trigger_a_prefetch_of_long_rows(database):
     cache, layout = cache_of(
         database,
         "CREATE TABLE t (k INT PRIMARY KEY, s VARCHAR)",

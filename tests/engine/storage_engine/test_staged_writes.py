@@ -1,4 +1,4 @@
-"""How long staged writes defer automatic checkpoints."""
+"""Staged writes defer automatic checkpoints for a limited time."""
 
 from __future__ import annotations
 

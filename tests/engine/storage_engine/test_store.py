@@ -27,7 +27,7 @@ def database(tmp_path):
 
 @contextmanager
 def checkpointing(database, monkeypatch):
-    """While the shard's checkpoint has begun and not ended."""
+    """Keep a checkpoint of the shard in progress during the block."""
     execute, begun, may_end = duck.execute, threading.Event(), threading.Event()
 
     def slowly(connection, sql, *arguments):

@@ -1,4 +1,4 @@
-"""This module interprets the golden scripts of the lock tests. Each file has one lock table, and one command per line:
+"""Each golden script of the lock tests has one lock table, and one command per line:
 
 in S: T            enlist transaction T in session S
 T lock r MODE      request a lock, and wait if necessary. Modes: IS, IX, S, SIX, X

@@ -1,4 +1,4 @@
-"""Concurrent commits: what they share, what they wait for, and how they fail."""
+"""Concurrent commits share fsyncs, and stay in order when one fails."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ def insert_on_both_shards(database: Database, key: int) -> None:
 
 
 def commit_during_one_fsync(database: Database, sync: Mock) -> list[Future[None]]:
-    """The finished commits of `KEYS`, which were all logged before the first fsync returned."""
+    """Return the finished commits of `KEYS`, which were all logged before the first fsync returned."""
     log, logged = wal_of(database), threading.Event()
     expected = log.last_sequence + len(KEYS)
     log._sync = lambda _: sync(logged.wait(30))
@@ -69,7 +69,7 @@ def test_a_failed_fsync_leaves_all_logged_commits_in_doubt(database: Database) -
     assert sum(values(database.session()).values()) == 0
 
 
-def test_commits_behind_one_that_duckdb_rejects_succeed_and_are_replayed_in_order(
+def test_commits_after_one_that_duckdb_rejects_succeed_and_are_replayed_in_order(
     database: Database, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     commit = Mock(side_effect=OperationalError("out of memory", sqlstate="53200"))

@@ -1,4 +1,4 @@
-"""Commits wait while they are held, go on when the time is over, and whoever has held them learns of it."""
+"""Commits wait during a pause and resume when it expires. The pause's owner learns that it was broken."""
 
 from __future__ import annotations
 
@@ -45,13 +45,13 @@ def commit(holds: CommitPauses) -> None:
 
 
 def waiting(holds: CommitPauses, count: int) -> None:
-    """Wait until so many commits wait."""
+    """Wait until the given number of commits are blocked."""
     done = threading.Event()
     while holds._waiting < count:
         done.wait(0.001)
 
 
-def test_a_commit_waits_until_it_is_let_go() -> None:
+def test_a_commit_waits_until_the_pause_is_released() -> None:
     holds = CommitPauses()
     with ThreadPoolExecutor() as pool:
         one, other = holds.hold(WAIT_S), holds.hold(WAIT_S)
@@ -63,7 +63,7 @@ def test_a_commit_waits_until_it_is_let_go() -> None:
         late.result(WAIT_S)
 
 
-def test_no_hold_is_whole_once_another_node_has_been_the_primary() -> None:
+def test_a_change_of_primary_invalidates_a_pause() -> None:
     holds = CommitPauses()
     held = holds.hold(WAIT_S)
     holds.forget()
@@ -71,7 +71,7 @@ def test_no_hold_is_whole_once_another_node_has_been_the_primary() -> None:
     assert not holds.release_held(held)
 
 
-def test_a_hold_waits_for_commits_that_have_begun() -> None:
+def test_a_pause_waits_for_commits_in_progress() -> None:
     holds, begun, may_end = CommitPauses(), threading.Event(), threading.Event()
 
     def slow() -> None:
@@ -90,7 +90,7 @@ def test_a_hold_waits_for_commits_that_have_begun() -> None:
         assert holds.release_held(held.result(WAIT_S))
 
 
-def test_who_holds_too_long_learns_that_a_commit_was_faster() -> None:
+def test_a_commit_after_expiry_invalidates_a_pause() -> None:
     now_s = 0.0
     holds = CommitPauses(lambda: now_s)
     held = holds.hold(1.0)
@@ -102,7 +102,7 @@ def test_who_holds_too_long_learns_that_a_commit_was_faster() -> None:
     assert not holds.release_held(held)
 
 
-def test_the_next_hold_lets_those_go_first_who_wait() -> None:
+def test_waiting_commits_run_before_the_next_pause() -> None:
     holds, order = CommitPauses(), list[str]()
 
     def noting() -> None:

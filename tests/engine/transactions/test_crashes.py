@@ -1,4 +1,4 @@
-"""A real SIGKILL at every crash point: what was acknowledged is there, nothing is there by half, and all goes on."""
+"""After a real SIGKILL at any crash point, commits are durable and atomic, and the database is usable."""
 
 from __future__ import annotations
 
@@ -45,8 +45,8 @@ CRASHES = [
 
 
 @dataclass(slots=True)
-class Told:
-    """What a child has said before it was killed."""
+class ChildOutput:
+    """This class holds what a child printed before it was killed."""
 
     committed: set[int] = field(default_factory=set)
     undone: set[int] = field(default_factory=set)
@@ -54,8 +54,8 @@ class Told:
 
 
 @dataclass(frozen=True, slots=True)
-class Found:
-    """What is in a database. transactions: those whose rows are there."""
+class Contents:
+    """This class describes a database's contents. `transactions` lists those whose rows are present."""
 
     transactions: frozenset[int]
     digest: object
@@ -63,7 +63,7 @@ class Found:
 
 @pytest.fixture(scope="module")
 def original(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """A database with the tables of the child, closed."""
+    """Create and close a database with the child's tables."""
     path = tmp_path_factory.mktemp("crashes") / "original"
     with Database.open(path, shards=SHARDS, threads=1) as database:
         session = database.session()
@@ -74,15 +74,15 @@ def original(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 @pytest.fixture
 def directory(original: Path, tmp_path: Path) -> Iterator[Path]:
-    """A copy of it."""
+    """Return a copy of the original database."""
     path = tmp_path / "database"
     shutil.copytree(original, path)
     yield path
     shutil.rmtree(path)
 
 
-def run(directory: Path, armed: str, count: int = 0, *modes: str) -> tuple[int, Told]:
-    """A child's exit code, and what it said."""
+def run(directory: Path, armed: str, count: int = 0, *modes: str) -> tuple[int, ChildOutput]:
+    """Run a child, and return its exit code and output."""
     environment = {**os.environ, crashpoints.VARIABLE: armed, "PYTHONPATH": os.pathsep.join(sys.path)}
     ended = subprocess.run(
         [sys.executable, crash_child.__file__, str(directory), str(count), *modes],
@@ -92,7 +92,7 @@ def run(directory: Path, armed: str, count: int = 0, *modes: str) -> tuple[int, 
         check=False,
     )
     assert ended.stderr == ""
-    told = Told()
+    told = ChildOutput()
     for line in ended.stdout.splitlines():
         word, _, number = line.partition(" ")
         if word != "end":
@@ -100,8 +100,8 @@ def run(directory: Path, armed: str, count: int = 0, *modes: str) -> tuple[int, 
     return ended.returncode, told
 
 
-def look(directory: Path) -> Found:
-    """Open the database and check that no transaction is there by half."""
+def look(directory: Path) -> Contents:
+    """Open the database, and check that no transaction is partially applied."""
     with Database.open(directory, threads=1) as database:
         session = database.session()
         parts = session.execute("SELECT tx, count(*), count(DISTINCT k) FROM part GROUP BY tx").fetchall()
@@ -109,14 +109,12 @@ def look(directory: Path) -> Found:
         counters = session.execute("SELECT DISTINCT n FROM counter").fetchall()
         assert [tuple(row) for row in counters] == [(len(parts),)]
         digest = session.execute("SELECT sum(hash(k, tx, filler)) FROM part").fetchall()
-    return Found(frozenset(number for number, *_ in parts), digest)
+    return Contents(frozenset(number for number, *_ in parts), digest)
 
 
 @pytest.mark.quick_cases(1)
 @pytest.mark.parametrize("kills", CRASHES, ids=" ".join)
-def test_after_kills_everything_acknowledged_is_there_and_nothing_by_half(
-    kills: tuple[str, ...], directory: Path
-) -> None:
+def test_commits_are_durable_and_atomic_across_kills(kills: tuple[str, ...], directory: Path) -> None:
     deadly, *again = kills
     status, told = run(directory, deadly, count=20)
     assert status == -signal.SIGKILL
@@ -171,7 +169,7 @@ def test_a_prepared_transaction_outlives_a_kill_with_its_locks_until_it_is_ended
     assert look(directory).transactions == found.transactions | {last}
 
 
-def test_every_crash_point_is_deadly_in_some_test() -> None:
+def test_every_crash_point_is_covered_by_a_test() -> None:
     deadly = {armed.partition(":")[0] for kills in CRASHES for armed in kills}
     assert deadly | {*DEADLY, *pair.CRASH_POINTS, *IN_MIGRATION, *DDL_STEPS, *CRASH_POINTS} == set(
         crashpoints.NAMES

@@ -1,4 +1,4 @@
-"""Deadlocks in a lock table: circles of any length are found, their youngest is named, and only while they exist."""
+"""Deadlock detection finds current cycles of any length, and picks the youngest transaction as the victim."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from duckraft.engine.transactions.locks import LockTable, Mode, Request, compati
 
 
 def _ring(table: LockTable, owners: list[str]) -> list[Request]:
-    """Each has its own resource and waits for that of the next one; the last request closes the circle."""
+    """Make each transaction lock one resource and wait for the next. The last request closes the cycle."""
     for owner in owners:
         assert table.try_acquire(owner, (owner,), Mode.EXCLUSIVE)
     requests = []
@@ -25,7 +25,7 @@ def _ring(table: LockTable, owners: list[str]) -> list[Request]:
 
 
 @pytest.mark.parametrize("size", [2, 3, 4, 17, 500])
-def test_a_circle_of_any_length_is_found_from_the_request_that_closes_it(size: int) -> None:
+def test_a_cycle_of_any_length_is_found_from_the_request_that_closes_it(size: int) -> None:
     table = LockTable()
     owners = [f"t{number:03}" for number in range(size)]
     random.Random(size).shuffle(owners)
@@ -37,7 +37,7 @@ def test_a_circle_of_any_length_is_found_from_the_request_that_closes_it(size: i
     assert deadlock.still_exists(table, circle)
 
 
-def test_a_chain_is_no_circle() -> None:
+def test_a_chain_is_not_a_cycle() -> None:
     table = LockTable()
     requests = _ring(table, ["t1", "t2", "t3"])
     table.withdraw(requests[0])
@@ -45,7 +45,7 @@ def test_a_chain_is_no_circle() -> None:
 
 
 @pytest.mark.parametrize("gone", [0, 1, 2])
-def test_a_circle_that_has_dissolved_meanwhile_kills_nobody(gone: int) -> None:
+def test_a_resolved_cycle_has_no_victim(gone: int) -> None:
     table = LockTable()
     requests = _ring(table, ["t1", "t2", "t3"])
     circle = deadlock.find_cycle(table, requests[-1])
@@ -54,8 +54,8 @@ def test_a_circle_that_has_dissolved_meanwhile_kills_nobody(gone: int) -> None:
     assert not deadlock.still_exists(table, circle)
 
 
-def test_the_same_transactions_that_wait_for_each_other_no_more_are_left_alone() -> None:
-    """t1 has given back what t2 waited for and t2 waits again, for somebody else: all are waiting, but in no circle."""
+def test_a_waiter_with_a_new_blocker_is_not_deadlocked() -> None:
+    """t1 released the lock that t2 wanted, and t2 now waits for another transaction. All wait, but not in a cycle."""
     table = LockTable()
     first, second = _ring(table, ["t1", "t2"])
     circle = deadlock.find_cycle(table, second)
@@ -67,7 +67,7 @@ def test_the_same_transactions_that_wait_for_each_other_no_more_are_left_alone()
     assert not deadlock.still_exists(table, circle)
 
 
-def test_those_who_all_wait_but_not_for_each_other_any_more_are_left_alone() -> None:
+def test_waiters_that_no_longer_block_each_other_are_not_aborted() -> None:
     table = LockTable()
     assert table.try_acquire("t1", ("x",), Mode.SHARED)
     assert table.try_acquire("t3", ("x",), Mode.SHARED)
@@ -82,7 +82,7 @@ def test_those_who_all_wait_but_not_for_each_other_any_more_are_left_alone() -> 
     assert not deadlock.still_exists(table, circle)
 
 
-def test_one_who_waits_for_a_circle_is_not_part_of_it() -> None:
+def test_a_transaction_waiting_on_a_cycle_is_not_part_of_it() -> None:
     table = LockTable()
     _ring(table, ["t1", "t2"])
     bystander = table.request("t9", ("t1",), Mode.SHARED)
@@ -90,7 +90,7 @@ def test_one_who_waits_for_a_circle_is_not_part_of_it() -> None:
     assert deadlock.find_cycle(table, bystander) is None
 
 
-def test_a_record_says_who_waited_for_what_and_ran_what() -> None:
+def test_a_deadlock_record_lists_waiters_resources_and_statements() -> None:
     table = LockTable()
     circle = deadlock.find_cycle(table, _ring(table, ["t1", "t2"])[-1])
     assert circle is not None
@@ -106,9 +106,9 @@ def test_a_record_says_who_waited_for_what_and_ran_what() -> None:
 
 
 def _stuck(table: LockTable) -> set[str]:
-    """By brute force: who can never go on, since among those he waits for are such as can never go on.
+    """Find by brute force the sessions that can never proceed.
 
-    Sessions that do not wait end in time, and those behind them go on, until nothing changes any more.
+    Sessions that are not waiting finish and unblock their waiters, until a fixed point is reached.
     """
     waits: dict[str, set[str]] = {}
     for line in table.snapshot():
@@ -127,7 +127,7 @@ def _stuck(table: LockTable) -> set[str]:
     )
 )
 @settings(max_examples=300)
-def test_looking_when_a_wait_begins_finds_every_deadlock(steps: list[tuple[int, str, Mode]]) -> None:
+def test_checking_at_the_start_of_each_wait_finds_every_deadlock(steps: list[tuple[int, str, Mode]]) -> None:
     table = LockTable()
     for number, name, mode in steps:
         owner = f"t{number}"

@@ -18,7 +18,7 @@ INDEX = "CREATE INDEX i ON t ((CAST(s AS INTEGER)))"
 
 
 def is_refused(database: Database, session: Session, *statements: str) -> Error:
-    """The error of the last statement, which leaves everything as it was and the shards in use."""
+    """Check that the last statement fails, changes nothing and leaves the shards usable."""
     before = contents(database)
     for statement in statements[:-1]:
         session.execute(statement).fetchall()
@@ -30,7 +30,7 @@ def is_refused(database: Database, session: Session, *statements: str) -> Error:
 
 @pytest.fixture(autouse=True)
 def table(session: Session, legacy: None) -> None:
-    """t: rows 0 to 9, whose texts are numbers."""
+    """Create table t with rows 0 to 9, whose strings are numeric."""
     session.execute(TABLE)
     session.execute(INDEX)
     session.execute("INSERT INTO t SELECT range, range FROM range(10)")
@@ -69,7 +69,7 @@ def test_a_file_is_refused(database: Database, session: Session, tmp_path: Path)
     assert is_refused(database, session, f"COPY t FROM '{file}'").sqlstate == "22P02"
 
 
-def test_what_the_transaction_has_mended_or_taken_back_is_committed(session: Session) -> None:
+def test_a_transaction_commits_once_its_bad_rows_are_fixed_or_undone(session: Session) -> None:
     for statement in (
         "BEGIN",
         "INSERT INTO t VALUES (30, 'abc'), (31, 'abc')",
@@ -90,7 +90,7 @@ def test_a_row_that_a_foreign_key_changes_is_refused(database: Database, session
     assert "'none'" in is_refused(database, session, "DELETE FROM p").message
 
 
-def test_the_sessions_settings_do_not_count_and_stay(database: Database, session: Session) -> None:
+def test_session_settings_are_ignored_and_preserved(database: Database, session: Session) -> None:
     session.execute("CREATE TABLE d (id INT PRIMARY KEY, v INT)")
     session.execute("CREATE INDEX j ON d ((10 // v))")
     session.execute("SET error_on_division_by_zero = false")
@@ -112,7 +112,7 @@ def test_a_column_may_be_called_rowid(database: Database, session: Session) -> N
 @pytest.mark.parametrize(
     "alteration", ["ALTER v TYPE TINYINT", "ALTER v TYPE BIGINT USING (2147483647 + v)::INT"]
 )
-def test_an_alteration_is_refused_whose_rows_an_index_does_not_take(
+def test_alter_is_rejected_if_its_rows_cannot_be_indexed(
     database: Database, session: Session, alteration: str
 ) -> None:
     session.execute("CREATE TABLE a (id INT PRIMARY KEY, v INT)")
@@ -154,7 +154,7 @@ def test_only_expressions_that_may_fail_cost_anything(duck_cursor, keys: str, ma
 
 
 @pytest.mark.slow
-def test_nothing_refused_is_found_when_the_database_opens_again(tmp_path: Path) -> None:
+def test_rejected_rows_are_absent_after_reopening(tmp_path: Path) -> None:
     with Database.open(tmp_path / "db", shards=2) as database, database.session() as session:
         session.execute(TABLE)
         session.execute(INDEX)

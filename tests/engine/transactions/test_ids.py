@@ -1,4 +1,4 @@
-"""Ids of transactions: unique, sorted by age, whatever the clock does."""
+"""Transaction IDs are unique and ordered by age, whatever the clock does."""
 
 from __future__ import annotations
 
@@ -9,18 +9,18 @@ from itertools import pairwise
 from duckraft.engine.transactions.ids import TransactionIds
 
 
-def test_an_id_says_when_and_where_it_was_made() -> None:
+def test_an_id_encodes_its_time_and_origin() -> None:
     assert re.fullmatch(r"0000000000000fff-00a7-[0-9a-f]{8}", TransactionIds(0xA7, lambda: 0xFFF).next())
 
 
-def test_the_younger_is_the_greater_though_the_clock_stands_or_goes_back() -> None:
+def test_ids_increase_when_the_clock_stalls_or_goes_back() -> None:
     times = iter([1000, 1000, 5, 1001, 2**63, 7])
     ids = TransactionIds(1, lambda: next(times))
     made = [ids.next() for _ in range(6)]
     assert all(older < younger for older, younger in pairwise(made))
 
 
-def test_two_processes_whose_clocks_say_the_same_make_different_ids() -> None:
+def test_processes_with_equal_clocks_generate_different_ids() -> None:
     assert TransactionIds(1, lambda: 1).next() != TransactionIds(1, lambda: 1).next()
 
 

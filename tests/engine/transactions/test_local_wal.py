@@ -1,4 +1,4 @@
-"""What the WAL of an embedded database retains."""
+"""An embedded database retains WAL records only while they are needed."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Locks between threads: how waits end, that nothing is left of them, deadlocks, and everything at once under load."""
+"""The lock manager ends waits cleanly and resolves deadlocks between threads, also under load."""
 
 from __future__ import annotations
 
@@ -28,8 +28,8 @@ _SOON_S = 20
 
 
 @pytest.fixture(autouse=True)
-def _no_second_look(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Whoever is not woken sleeps on, so that a wake-up that is missing is seen."""
+def _no_periodic_recheck(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Keep waiters asleep until they are woken, so that a missed wake-up is detected."""
     monkeypatch.setattr(lock_manager, "_DEADLOCK_CHECK_S", 1000.0)
 
 
@@ -52,7 +52,7 @@ def _until(condition: Callable[[], bool]) -> None:
 
 
 def _waiting(locks: Locks, *owners: str) -> None:
-    """Wait until these wait."""
+    """Wait until these transactions are blocked."""
     _until(lambda: {line.owner for line in locks.snapshot() if not line.granted} >= set(owners))
 
 
@@ -62,7 +62,7 @@ def _error(future: Future[bool]) -> Error:
     return error
 
 
-def test_a_lock_that_is_free_is_had_at_once_and_again(locks: Locks) -> None:
+def test_a_free_lock_is_granted_immediately_and_is_reentrant(locks: Locks) -> None:
     assert locks.acquire("t1", ("x",), _X)
     assert locks.acquire("t1", ("x",), _S)
     assert locks.held("t1") == {("x",): _X}
@@ -70,7 +70,7 @@ def test_a_lock_that_is_free_is_had_at_once_and_again(locks: Locks) -> None:
     assert locks.snapshot() == []
 
 
-def test_who_waits_goes_on_when_the_lock_is_given_back(locks: Locks, pool: ThreadPoolExecutor) -> None:
+def test_a_waiter_proceeds_when_the_lock_is_released(locks: Locks, pool: ThreadPoolExecutor) -> None:
     locks.acquire("t1", ("x",), _X)
     readers = [pool.submit(locks.acquire, f"r{number}", ("x",), _S) for number in range(5)]
     _waiting(locks, *(f"r{number}" for number in range(5)))
@@ -78,7 +78,7 @@ def test_who_waits_goes_on_when_the_lock_is_given_back(locks: Locks, pool: Threa
     assert all(reader.result(_SOON_S) for reader in readers)
 
 
-def test_who_does_not_wait_raises_or_does_without(locks: Locks) -> None:
+def test_nowait_raises_and_skip_returns_false(locks: Locks) -> None:
     locks.acquire("t1", (("rows", "main", "t", 3), (1, "a")), _X)
     with pytest.raises(LockTimeoutError, match=r"lock on key \(1, 'a'\) of main\.t$") as caught:
         locks.acquire("t2", (("rows", "main", "t", 3), (1, "a")), _S, wait="nowait")
@@ -89,9 +89,7 @@ def test_who_does_not_wait_raises_or_does_without(locks: Locks) -> None:
     assert [line.owner for line in locks.snapshot()] == ["t1", "t2"]
 
 
-def test_time_that_is_up_ends_a_wait_and_lets_those_behind_go_on(
-    locks: Locks, pool: ThreadPoolExecutor
-) -> None:
+def test_a_timeout_ends_a_wait_and_unblocks_later_waiters(locks: Locks, pool: ThreadPoolExecutor) -> None:
     locks.acquire("t1", ("x",), _S)
     writer = pool.submit(locks.acquire, "t2", ("x",), _X, timeout_s=0.5)
     _until(lambda: len(locks.snapshot()) == 2 or writer.done())  # Its time may be up on a busy machine.
@@ -112,7 +110,7 @@ def _as_statement(running: Running, wait: Callable[[], bool]) -> bool:
         running.end()
 
 
-def test_a_statement_that_is_cancelled_waits_no_more(locks: Locks, pool: ThreadPoolExecutor) -> None:
+def test_a_cancel_ends_a_lock_wait(locks: Locks, pool: ThreadPoolExecutor) -> None:
     locks.acquire("t1", ("x",), _X)
     running = Running(lambda: None)
     waiter = pool.submit(_as_statement, running, lambda: locks.acquire("t2", ("x",), _X))
@@ -124,7 +122,7 @@ def test_a_statement_that_is_cancelled_waits_no_more(locks: Locks, pool: ThreadP
     assert [line.owner for line in locks.snapshot()] == ["t1"]
 
 
-def test_a_statement_whose_time_is_up_waits_no_more(locks: Locks, pool: ThreadPoolExecutor) -> None:
+def test_a_statement_timeout_ends_a_lock_wait(locks: Locks, pool: ThreadPoolExecutor) -> None:
     locks.acquire("t1", ("x",), _X)
     running = Running(lambda: None, timeout_s=0.05)
     waiter = pool.submit(_as_statement, running, lambda: locks.acquire("t2", ("x",), _X))
@@ -145,7 +143,9 @@ def test_a_statement_that_was_cancelled_before_does_not_wait(locks: Locks) -> No
     assert [line.owner for line in locks.snapshot()] == ["t1"]
 
 
-def test_what_cannot_be_stopped_waits_until_it_has_the_lock(locks: Locks, pool: ThreadPoolExecutor) -> None:
+def test_an_uncancellable_wait_lasts_until_the_lock_is_granted(
+    locks: Locks, pool: ThreadPoolExecutor
+) -> None:
     locks.acquire("t1", ("x",), _X)
     interrupted = threading.Semaphore(0)
     running = Running(interrupted.release)
@@ -163,7 +163,7 @@ def test_what_cannot_be_stopped_waits_until_it_has_the_lock(locks: Locks, pool: 
     assert waiter.result(_SOON_S)
 
 
-def test_a_killed_transaction_waits_no_more_and_gets_nothing_more(
+def test_a_killed_transaction_stops_waiting_and_gets_no_more_locks(
     locks: Locks, pool: ThreadPoolExecutor
 ) -> None:
     locks.enlist("t2", "s2")
@@ -184,14 +184,14 @@ def test_a_killed_transaction_waits_no_more_and_gets_nothing_more(
     assert locks.acquire("s2", ("free",), _X)
 
 
-def test_nobody_is_killed_who_is_not_there(locks: Locks) -> None:
+def test_killing_an_unknown_transaction_has_no_effect(locks: Locks) -> None:
     locks.enlist("t1", "s1")
     locks.release_all("t1")
     assert not locks.kill("t1")
     assert locks.acquire("t1", ("x",), _X)
 
 
-def test_killing_one_who_waits_without_a_transaction_ends_that_wait_only(
+def test_killing_a_waiter_without_a_transaction_ends_only_that_wait(
     locks: Locks, pool: ThreadPoolExecutor
 ) -> None:
     locks.acquire("s1", ("x",), _X)
@@ -217,7 +217,7 @@ def test_locks_of_a_session_are_counted_and_outlive_its_transactions(locks: Lock
 
 
 def _chain(locks: Locks, owner: str, *resources: Resource, after: threading.Barrier) -> bool:
-    """A transaction that locks some things, the first of them before anybody goes on, and ends."""
+    """Run a transaction that takes several locks, the first of them before any other transaction proceeds."""
     try:
         locks.acquire(owner, resources[0], _X)
         after.wait(_SOON_S)
@@ -227,7 +227,7 @@ def _chain(locks: Locks, owner: str, *resources: Resource, after: threading.Barr
 
 
 @pytest.mark.parametrize("size", [2, 3, 12])
-def test_of_a_circle_the_youngest_gives_way_and_the_others_go_on(
+def test_the_youngest_in_a_cycle_is_aborted_and_the_others_proceed(
     locks: Locks, pool: ThreadPoolExecutor, size: int
 ) -> None:
     owners = [f"t{number:02}" for number in range(size)]
@@ -250,7 +250,7 @@ def test_of_a_circle_the_youngest_gives_way_and_the_others_go_on(
     assert locks.snapshot() == []
 
 
-def test_no_time_to_wait_is_time_enough_to_see_a_deadlock(locks: Locks, pool: ThreadPoolExecutor) -> None:
+def test_a_deadlock_is_detected_with_a_zero_timeout(locks: Locks, pool: ThreadPoolExecutor) -> None:
     locks.acquire("t1", ("x",), _X)
     locks.acquire("t2", ("y",), _X)
     with pytest.raises(LockTimeoutError):
@@ -263,7 +263,7 @@ def test_no_time_to_wait_is_time_enough_to_see_a_deadlock(locks: Locks, pool: Th
     assert older.result(_SOON_S)
 
 
-def test_of_two_who_read_and_both_want_to_write_one_gives_way(locks: Locks, pool: ThreadPoolExecutor) -> None:
+def test_a_lock_upgrade_deadlock_aborts_one_reader(locks: Locks, pool: ThreadPoolExecutor) -> None:
     for owner in ("t1", "t2"):
         locks.acquire(owner, ("x",), _S)
     younger = pool.submit(locks.acquire, "t2", ("x",), _X)
@@ -275,7 +275,7 @@ def test_of_two_who_read_and_both_want_to_write_one_gives_way(locks: Locks, pool
     assert older.result(_SOON_S)
 
 
-def test_those_behind_one_who_gives_way_go_on(locks: Locks, pool: ThreadPoolExecutor) -> None:
+def test_waiters_queued_after_a_victim_proceed(locks: Locks, pool: ThreadPoolExecutor) -> None:
     locks.acquire("t1", ("x",), _S)
     locks.acquire("t2", ("y",), _X)
     younger = pool.submit(locks.acquire, "t2", ("x",), _X)
@@ -289,7 +289,7 @@ def test_those_behind_one_who_gives_way_go_on(locks: Locks, pool: ThreadPoolExec
     assert older.result(_SOON_S)
 
 
-def test_a_wait_that_closes_two_circles_ends_both(locks: Locks, pool: ThreadPoolExecutor) -> None:
+def test_a_wait_that_closes_two_cycles_resolves_both(locks: Locks, pool: ThreadPoolExecutor) -> None:
     for owner in ("t2", "t3"):
         locks.acquire(owner, ("shared",), _S)
     locks.acquire("t1", ("x",), _X)
@@ -317,7 +317,7 @@ def test_a_deadlock_through_the_lock_of_a_session_is_found(locks: Locks, pool: T
     assert row.result(_SOON_S)
 
 
-def test_a_circle_that_resolves_itself_before_it_is_looked_at_again_kills_nobody(
+def test_a_cycle_resolved_before_the_recheck_has_no_victim(
     locks: Locks, pool: ThreadPoolExecutor, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def statement(owner: str) -> str:
@@ -335,9 +335,7 @@ def test_a_circle_that_resolves_itself_before_it_is_looked_at_again_kills_nobody
     assert locks.deadlocks() == []
 
 
-def test_a_circle_that_is_only_the_order_of_a_queue_kills_nobody(
-    locks: Locks, pool: ThreadPoolExecutor
-) -> None:
+def test_a_cycle_caused_only_by_queue_order_has_no_victim(locks: Locks, pool: ThreadPoolExecutor) -> None:
     locks.acquire("t1", ("shard",), _IX)
     locks.acquire("t3", ("key",), _X)
     reader = pool.submit(locks.acquire, "t2", ("shard",), _S)
@@ -352,7 +350,7 @@ def test_a_circle_that_is_only_the_order_of_a_queue_kills_nobody(
     assert locks.deadlocks() == []
 
 
-def test_a_circle_that_was_missed_is_found_at_the_second_look(
+def test_a_missed_cycle_is_found_by_the_recheck(
     locks: Locks, pool: ThreadPoolExecutor, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     seen = threading.Event()
@@ -388,7 +386,7 @@ def test_the_last_deadlocks_are_remembered(locks: Locks, pool: ThreadPoolExecuto
 
 
 class _Guarded:
-    """Sixteen numbers that only who holds the lock may touch, and what was seen of others who did, too."""
+    """This class holds sixteen lock-protected counters, and records conflicting accesses."""
 
     def __init__(self) -> None:
         self.numbers = [0] * 16
@@ -397,7 +395,7 @@ class _Guarded:
         self._writers = [0] * 16
 
     def read(self, index: int) -> None:
-        """Touch it under a shared lock."""
+        """Access a counter under a shared lock."""
         self._readers[index] += 1
         if self._writers[index]:
             self.offences.append(f"{index} is read while it is written")
@@ -405,7 +403,7 @@ class _Guarded:
         self._readers[index] -= 1
 
     def write(self, index: int) -> None:
-        """Touch it under an exclusive lock."""
+        """Access a counter under an exclusive lock."""
         self._writers[index] += 1
         before = self.numbers[index]
         if self._writers[index] > 1:
@@ -416,7 +414,7 @@ class _Guarded:
 
 
 def _busy_session(locks: Locks, guarded: _Guarded, number: int, written: list[int]) -> None:
-    """Transactions of all kinds. Each ends with a lock or a known error, and what it wrote is counted."""
+    """Run mixed transactions and count their writes. Each gets its lock or an expected error."""
     chance = random.Random(number)
     session = f"s{number:02}"
     for count in range(60):
@@ -460,7 +458,7 @@ def test_many_threads_with_errors_of_all_kinds_lose_nothing(locks: Locks, pool: 
     assert locks.snapshot() == []
 
 
-def test_a_hot_lock_is_handed_on_in_the_order_of_its_queue(locks: Locks, pool: ThreadPoolExecutor) -> None:
+def test_a_contended_lock_is_granted_in_queue_order(locks: Locks, pool: ThreadPoolExecutor) -> None:
     order: list[int] = []
 
     def take(number: int) -> None:

@@ -1,4 +1,4 @@
-"""The lock table: recorded scripts, modes by definition, and random histories against a model of what must hold."""
+"""The lock table is checked with golden scripts, the definitions of its modes, and random histories."""
 
 from __future__ import annotations
 
@@ -17,12 +17,12 @@ FILES = sorted((Path(__file__).parent / "locks").glob("*.test"))
 
 
 @pytest.mark.parametrize("path", FILES, ids=lambda path: path.stem)
-def test_locks_are_as_recorded(path: Path, rewrite: bool) -> None:
+def test_golden_lock_scripts(path: Path, rewrite: bool) -> None:
     check_file(path, LockScript().run, rewrite)
 
 
 def _allows(mode: Mode) -> tuple[bool, bool, bool, bool]:
-    """What a mode allows: to lock parts for reading, to lock parts for writing, to read all, to write all."""
+    """Return what a mode allows: to lock parts for reading or writing, to read all, to write all."""
     return {
         Mode.INTENTION_SHARED: (True, False, False, False),
         Mode.INTENTION_EXCLUSIVE: (True, True, False, False),
@@ -61,7 +61,7 @@ _STEPS = st.lists(
 
 
 class _Model:
-    """A lock table together with what must hold of it, checked after every step. t1 and s1 are of one session."""
+    """This model checks a lock table's invariants after every step. t1 and s1 belong to one session."""
 
     def __init__(self) -> None:
         self.table = LockTable()
@@ -70,7 +70,7 @@ class _Model:
         self.counts: dict[tuple[str, str, Mode], int] = {}
 
     def step(self, action: str, owner: str, name: str, mode: Mode) -> None:
-        """Do something and check that all is well. Somebody who waits asks for nothing more."""
+        """Run one action and check the invariants. A waiting transaction makes no further requests."""
         waits = next((request for request in self.waiting if request.owner == owner), None)
         resource = (name,)
         match action:
@@ -112,7 +112,7 @@ class _Model:
             self.waiting.append(request)
 
     def _in_the_way(self, owner: str, name: str, mode: Mode) -> bool:
-        """Whether a new request must wait: by the definition of fairness, from what SHOW LOCKS shows."""
+        """Return whether fairness requires a new request to wait, judging by the output of SHOW LOCKS."""
         session = "s1" if owner == "t1" else owner
         lines = [line for line in self.table.snapshot() if line.resource == (name,)]
         own = [line.mode for line in lines if line.granted and line.session == session]
@@ -158,7 +158,7 @@ class _Model:
 @pytest.mark.slow
 @given(_STEPS)
 @settings(max_examples=300)
-def test_random_histories_keep_all_promises(steps: list[tuple[str, str, str, Mode]]) -> None:
+def test_random_histories_preserve_all_invariants(steps: list[tuple[str, str, str, Mode]]) -> None:
     model = _Model()
     for step in steps:
         model.step(*step)
@@ -188,7 +188,7 @@ def test_a_queue_is_served_in_its_order(modes: list[Mode]) -> None:
     assert table.snapshot() == []
 
 
-def test_giving_up_what_was_granted_meanwhile_takes_back_that_and_no_more() -> None:
+def test_withdrawing_a_granted_request_releases_only_that_grant() -> None:
     table = LockTable()
     table.try_acquire("t1", ("x",), Mode.EXCLUSIVE)
     request = table.request("t2", ("x",), Mode.SHARED)
@@ -201,7 +201,7 @@ def test_giving_up_what_was_granted_meanwhile_takes_back_that_and_no_more() -> N
     assert table.release("t2", ("x",), Mode.SHARED) == [behind]
 
 
-def test_a_request_is_given_up_only_once() -> None:
+def test_a_request_is_withdrawn_only_once() -> None:
     table = LockTable()
     table.try_acquire("t1", ("x",), Mode.EXCLUSIVE)
     request = table.request("t2", ("x",), Mode.SHARED)

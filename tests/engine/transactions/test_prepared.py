@@ -83,7 +83,7 @@ def check_all_have(members: Members, expected: list[Any]) -> None:
 
 
 def forbid_execution(monkeypatch):
-    """Fails the test if a logged operation of the user's runs again."""
+    """Fail the test if a logged user operation runs again."""
     apply = KeyedWrites.apply
 
     def only_the_head(self, operation, *rest):
@@ -120,7 +120,7 @@ def test_a_load_is_copied_out_of_the_wal_only_by_a_checkpoint(database: Database
     assert (run(database, COMMIT, "CHECKPOINT", TOTALS), stored_parts(database)) == (LOADED, 0)
 
 
-def test_it_stays_in_the_wal_if_the_last_checkpoint_fails(
+def test_a_prepared_transaction_stays_in_the_wal_if_the_last_checkpoint_fails(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def full(*_: Any) -> None:
@@ -133,7 +133,9 @@ def test_it_stays_in_the_wal_if_the_last_checkpoint_fails(
         assert run(database, COMMIT, TOTALS) == LOADED
 
 
-def test_no_checkpoint_comes_while_it_ends(database: Database, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_no_checkpoint_runs_while_a_prepared_transaction_ends(
+    database: Database, monkeypatch: pytest.MonkeyPatch
+) -> None:
     erase, written = prepared.erase, []
 
     def after_checkpoints(*arguments: Any) -> None:
@@ -186,7 +188,7 @@ def test_a_watch_sees_the_writes_at_the_commit(database: Database) -> None:
     assert watch.take() == {0: None}
 
 
-def test_it_survives_a_failover_a_crash_and_a_file_copy(members: Members) -> None:
+def test_a_prepared_transaction_survives_a_failover_a_crash_and_a_file_copy(members: Members) -> None:
     primary = members.primary()
     run(primary.database, *LOAD, PREPARE)
     assert is_by_reference(primary.database)
@@ -243,7 +245,7 @@ def test_a_node_that_does_not_know_its_peers_logs_no_directive(
 
 
 @pytest.mark.parametrize("between", ["SELECT 1", "BACKUP"])
-def test_a_restore_has_it_prepared_or_committed(tmp_path: Path, between: str) -> None:
+def test_a_transaction_is_restored_as_prepared_or_committed(tmp_path: Path, between: str) -> None:
     with open_archived(tmp_path, TABLE) as database:
         run(database, *LOAD, PREPARE, between)
         assert is_by_reference(database)
@@ -258,7 +260,7 @@ def test_a_restore_has_it_prepared_or_committed(tmp_path: Path, between: str) ->
         assert rows(session, TOTALS) == LOADED
 
 
-def test_a_standby_follows_it_and_can_commit_it_after_promotion(tmp_path: Path) -> None:
+def test_a_standby_can_commit_a_prepared_transaction_after_promotion(tmp_path: Path) -> None:
     with closing(Pair(tmp_path)) as pair:
         pair.follow(TABLE)
         pair.change(*LOAD, PREPARE, COMMIT)
@@ -269,7 +271,7 @@ def test_a_standby_follows_it_and_can_commit_it_after_promotion(tmp_path: Path) 
         assert run(pair.standby, COMMIT, TOTALS) == LOADED
 
 
-def test_a_change_stream_shows_it_at_the_commit(tmp_path: Path) -> None:
+def test_a_change_stream_shows_a_prepared_transaction_at_its_commit(tmp_path: Path) -> None:
     with consumer.archived(tmp_path, TABLE) as connection:
         before = consumer.current_position(connection)
         consumer.run(connection, *LOAD, PREPARE, "ROLLBACK PREPARED 'p'", *LOAD, PREPARE)

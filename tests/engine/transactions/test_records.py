@@ -1,4 +1,4 @@
-"""The bodies of WAL records."""
+"""WAL record bodies have the specified format."""
 
 from __future__ import annotations
 

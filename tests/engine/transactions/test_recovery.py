@@ -1,4 +1,4 @@
-"""Replaying the WAL: together or one by one, from where a checkpoint ended, and only what belongs."""
+"""Recovery replays the WAL from the last checkpoint, in batches or record by record."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ def rows(session: Session, sql: str) -> list[Row]:
 
 
 def in_files(folder: Path) -> list[Row]:
-    """The rows of t in the files of its two shards, without their logs."""
+    """Return the rows of t in its two shard files, without replaying the WAL."""
     instance = duck.open_instance(1, None)
     found: list[Row] = []
     for number in (0, 1):
@@ -39,7 +39,7 @@ def in_files(folder: Path) -> list[Row]:
 
 
 def killed(path: Path, *statements: str) -> Path:
-    """The directory of a database as a kill behind these statements leaves it."""
+    """Return a data directory as a kill after these statements leaves it."""
     with Database.open(path, shards=2, threads=1) as database:
         session = database.session()
         for sql in statements:
@@ -50,7 +50,7 @@ def killed(path: Path, *statements: str) -> Path:
 
 
 @pytest.mark.slow
-def test_what_duckdb_cannot_do_in_one_transaction_is_run_again_in_several(tmp_path: Path) -> None:
+def test_replay_splits_a_batch_that_duckdb_cannot_run_in_one_transaction(tmp_path: Path) -> None:
     changes = (
         "INSERT INTO t SELECT range, 0 FROM range(20)",
         "UPDATE t SET v = k",
@@ -65,9 +65,7 @@ def test_what_duckdb_cannot_do_in_one_transaction_is_run_again_in_several(tmp_pa
 
 
 @pytest.mark.parametrize("moment", ["now()", "strptime('2026-01-31 12:00 +0000', '%Y-%m-%d %H:%M %z')"])
-def test_a_moment_that_became_local_time_is_the_same_when_its_change_runs_again(
-    tmp_path: Path, moment: str
-) -> None:
+def test_replay_reproduces_a_conversion_to_local_time(tmp_path: Path, moment: str) -> None:
     with Database.open(tmp_path / "db", shards=2, threads=1) as database:
         session = database.session()
         session.execute("SET TimeZone = 'Asia/Tokyo'")
@@ -84,7 +82,7 @@ def test_a_moment_that_became_local_time_is_the_same_when_its_change_runs_again(
     assert found == [(k, local) for k, local, _ in written]
 
 
-def test_a_change_runs_again_with_the_casts_of_its_session(tmp_path: Path) -> None:
+def test_replay_uses_the_casts_of_the_original_session(tmp_path: Path) -> None:
     changes = (
         "SET old_implicit_casting = true",
         "CREATE TABLE t (k INT PRIMARY KEY, v VARCHAR) SHARD BY HASH (k)",
@@ -94,7 +92,7 @@ def test_a_change_runs_again_with_the_casts_of_its_session(tmp_path: Path) -> No
         assert rows(database.session(), "FROM t") == [(1, "42")]
 
 
-def test_an_entry_that_cannot_be_run_again_is_named(tmp_path: Path) -> None:
+def test_an_entry_that_cannot_be_replayed_is_named(tmp_path: Path) -> None:
     with Database.open(tmp_path / "db", shards=2, threads=1) as database:
         database.session().execute(TABLE)
         log = wal_of(database)
@@ -127,7 +125,7 @@ def test_duckdb_writes_no_checkpoints_by_itself() -> None:
     instance.close()
 
 
-def test_a_checkpoint_waits_for_those_in_its_way_and_then_says_so(
+def test_a_blocked_checkpoint_waits_and_then_reports_it(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     path = tmp_path / "db"
@@ -156,9 +154,7 @@ def test_a_checkpoint_waits_for_those_in_its_way_and_then_says_so(
         assert rows(database.session(), "SELECT sum(v) FROM t") == [(12,)]
 
 
-def test_checkpoints_come_by_themselves_when_much_was_logged(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_wal_growth_triggers_a_checkpoint(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(store, "CHECKPOINT_ENTRIES", 10)
     with Database.open(tmp_path / "db", shards=1, threads=1) as database:
         session = database.session()
@@ -170,7 +166,7 @@ def test_checkpoints_come_by_themselves_when_much_was_logged(
         assert log.last_sequence - log.first_sequence < 10
 
 
-def test_nothing_is_done_twice_if_a_reader_kept_the_last_checkpoint_from_being_written(
+def test_nothing_is_applied_twice_if_a_reader_blocked_the_last_checkpoint(
     tmp_path: Path,
 ) -> None:
     database = Database.open(tmp_path / "data", shards=1)

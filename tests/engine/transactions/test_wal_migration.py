@@ -1,4 +1,4 @@
-"""Directories with per-shard logs, as commits 9e6dc85 and 89c60f1c left them after SIGKILL.
+"""Directories with per-shard logs, as commits 9e6dc85 and 89c60f1c left them after SIGKILL, are migrated.
 
 `tests/released/logs.tar.xz` has the tables of `crash_child.py`. Transaction 1 is checkpointed, 2 on shard 1 only, and 3
 nowhere. 4 is a load that was rolled back. 5 is a load whose two-phase commit reached the crash point in the directory's

@@ -1,4 +1,4 @@
-"""The keys that transactions have written."""
+"""A watch records the keys that transactions write."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from duckraft.engine.transactions.watches import Watches
 TABLES = {("main", "t"): 0, ("main", "u"): 1}
 
 
-def test_keys_are_told_once_and_only_of_its_tables():
+def test_keys_are_reported_once_and_only_for_watched_tables():
     watch = Watches().begin(TABLES)
     watch.note(
         [
@@ -21,7 +21,7 @@ def test_keys_are_told_once_and_only_of_its_tables():
     assert (watch.take(), watch.take()) == ({0: {(1,)}}, {})
 
 
-def test_a_whole_shard_and_too_many_keys_are_any(monkeypatch):
+def test_a_whole_shard_write_or_too_many_keys_marks_all_keys_as_written(monkeypatch):
     monkeypatch.setattr(watches, "MAX_KEYS", 2)
     watch = Watches().begin(TABLES)
     watch.note([(rows_on(("main", "t"), 0), None), (rows_on(("main", "t"), 0), (1,))])
@@ -29,7 +29,7 @@ def test_a_whole_shard_and_too_many_keys_are_any(monkeypatch):
     assert watch.take() == {0: None, 1: None}
 
 
-def test_one_ends_or_all():
+def test_watches_end_individually_or_together():
     known = Watches()
     first, second, third = (known.begin(TABLES) for _ in range(3))
     known.end(first)

@@ -1,4 +1,4 @@
-"""Values that Python has not, for clients of a server and of a node that is not the primary."""
+"""Values that Python cannot represent reach clients of a server and of a replica."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ def remote() -> Iterator[RemoteSession]:
         yield session
 
 
-def test_months_and_infinity_come_to_those_who_want_them_exactly(remote: RemoteSession) -> None:
+def test_months_and_infinity_are_exact_on_request(remote: RemoteSession) -> None:
     sql = "SELECT INTERVAL 1 MONTH AS i, DATE 'infinity' AS d, [TIMESTAMP_NS '2026-01-31 12:34:56.123456789'] AS t"
     exact = ("1 month", "infinity", ["2026-01-31 12:34:56.123456789"])
     assert remote.execute(sql, arrow=texts).fetchall() == [exact]

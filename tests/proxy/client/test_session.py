@@ -1,4 +1,4 @@
-"""A session on a server, beside one of the same database in this process."""
+"""A remote session is compared with an embedded session on the same database."""
 
 from __future__ import annotations
 
@@ -73,7 +73,7 @@ def embedded(database: Database) -> Iterator[Session]:
 
 
 def outcome(session: Session | RemoteSession, sql: str, parameters: Any = None) -> Any:
-    """What a statement gives, with the types of the values; or its error."""
+    """Return a statement's values with their types, or its error."""
     try:
         result = session.execute(sql, parameters)
         rows = result.fetchall()
@@ -129,9 +129,7 @@ VALUES = [
 
 @pytest.mark.quick_cases(42)
 @pytest.mark.parametrize("value", VALUES)
-def test_a_value_is_the_one_that_the_embedded_database_gives(
-    remote: RemoteSession, embedded: Session, value: str
-) -> None:
+def test_values_match_the_embedded_database(remote: RemoteSession, embedded: Session, value: str) -> None:
     for sql in (f"SELECT {value} AS a, 1", f"SELECT [{value}] AS a", f"SELECT {{'x': {value}}} AS a"):
         assert outcome(remote, sql) == outcome(embedded, sql)
 
@@ -153,7 +151,7 @@ NESTED_VALUES = st.recursive(
 @pytest.mark.slow
 @settings(max_examples=40, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(value=NESTED_VALUES)
-def test_a_nested_value_is_the_one_that_the_embedded_database_gives(
+def test_nested_values_match_the_embedded_database(
     remote: RemoteSession, embedded: Session, value: str
 ) -> None:
     sql = f"SELECT {value} AS a"
@@ -186,7 +184,7 @@ def test_parameters_can_have_names(remote: RemoteSession) -> None:
 
 
 @pytest.mark.slow
-def test_statements_tell_what_they_tell_in_the_embedded_database() -> None:
+def test_statement_outcomes_match_the_embedded_database() -> None:
     told = []
     with (
         Database.open(shards=2) as other,
@@ -234,7 +232,7 @@ def test_a_result_stays_readable_while_the_next_statements_run(remote: RemoteSes
     assert small.fetchall() == [(7,)]
 
 
-def test_an_error_among_the_rows_is_that_of_its_result(remote: RemoteSession) -> None:
+def test_a_mid_stream_error_is_raised_by_its_own_result(remote: RemoteSession) -> None:
     sql = "SELECT CASE WHEN range = 90000 THEN error('late') ELSE range END FROM range(100000)"
     result = remote.execute(sql)
     assert remote.execute("SELECT 42").fetchall() == [(42,)]
@@ -242,7 +240,7 @@ def test_an_error_among_the_rows_is_that_of_its_result(remote: RemoteSession) ->
         result.fetchall()
 
 
-def test_a_result_that_is_given_up_ends_its_statement(remote: RemoteSession) -> None:
+def test_abandoning_a_result_ends_its_statement(remote: RemoteSession) -> None:
     for close in (True, False):
         result = remote.execute("SELECT * FROM range(100000000000)")
         assert result.fetchone() == (0,)
@@ -275,7 +273,7 @@ def test_a_cancel_that_overtakes_its_statement_is_not_lost(
         remote.execute(LONG).fetchall()
 
 
-def test_what_is_cancelled_is_the_statement_and_not_the_next(remote: RemoteSession) -> None:
+def test_a_cancel_does_not_affect_the_next_statement(remote: RemoteSession) -> None:
     for _ in range(50):
         result = remote.execute("SELECT 1")
         remote.cancel()
@@ -304,7 +302,7 @@ def test_a_statement_that_is_too_long_leaves_the_session_as_it_is(remote: Remote
     assert remote.execute("SELECT length(?)", ["x" * (15 << 20)]).fetchall() == [(15 << 20,)]
 
 
-def test_the_transaction_is_known(remote: RemoteSession) -> None:
+def test_the_client_tracks_transaction_status(remote: RemoteSession) -> None:
     assert not remote.in_transaction
     remote.execute("BEGIN")
     assert remote.transaction_state == "open"
@@ -315,13 +313,13 @@ def test_the_transaction_is_known(remote: RemoteSession) -> None:
     assert not remote.in_transaction
 
 
-def test_a_ping_says_that_the_server_is_there(remote: RemoteSession) -> None:
+def test_ping_reaches_the_server(remote: RemoteSession) -> None:
     remote.execute("SELECT * FROM range(100000)").fetchmany(1)
     remote.ping()
     assert remote.execute("SELECT 42").fetchall() == [(42,)]
 
 
-def test_a_connection_that_is_lost_is_told_and_its_session_closed(database: Database) -> None:
+def test_a_lost_connection_raises_and_closes_the_session(database: Database) -> None:
     with serving(database, LinesConnection) as running:
         remote = connect_remote(url(running)).session()
         remote.execute("SELECT 1").fetchall()
@@ -333,7 +331,7 @@ def test_a_connection_that_is_lost_is_told_and_its_session_closed(database: Data
         remote.execute("SELECT 3")
 
 
-def test_rows_that_were_not_read_go_with_their_session(remote: RemoteSession) -> None:
+def test_unread_rows_are_discarded_with_their_session(remote: RemoteSession) -> None:
     reader = remote.execute("SELECT * FROM range(100000)").fetch_record_batch()
     reader.read_next_batch()
     remote.close()
@@ -341,7 +339,7 @@ def test_rows_that_were_not_read_go_with_their_session(remote: RemoteSession) ->
         reader.read_all()
 
 
-def test_of_a_statement_whose_answer_is_lost_nobody_knows_the_outcome() -> None:
+def test_a_lost_response_means_an_unknown_outcome() -> None:
     with socket.create_server(("127.0.0.1", 0)) as listener:
         port = listener.getsockname()[1]
 
@@ -365,7 +363,7 @@ def test_of_a_statement_whose_answer_is_lost_nobody_knows_the_outcome() -> None:
 @pytest.mark.parametrize(
     "greeting", [b"", b"SSH-2.0-OpenSSH\n", b"[1]\n", b'{"duckraft":"9","protocol":9}\n']
 )
-def test_what_is_no_server_of_ours_is_told(greeting: bytes) -> None:
+def test_a_non_duckraft_server_is_reported(greeting: bytes) -> None:
     with socket.create_server(("127.0.0.1", 0)) as listener:
         port = listener.getsockname()[1]
 
@@ -382,14 +380,14 @@ def test_what_is_no_server_of_ours_is_told(greeting: bytes) -> None:
     assert caught.value.sqlstate in ("08P01", "08006")
 
 
-def test_who_comes_to_the_port_for_postgresql_is_told_at_once(database: Database) -> None:
+def test_connecting_to_the_postgresql_port_fails_immediately(database: Database) -> None:
     with serving(database, PostgresConnection) as running, pytest.raises(OperationalError) as caught:
         connect_remote(f"duckraft://127.0.0.1:{running.port}?connect_timeout=20")
     assert caught.value.sqlstate == "08006"
     assert "the line protocol port" in str(caught.value.hint)
 
 
-def test_a_server_that_says_nothing_is_not_waited_for_for_ever() -> None:
+def test_a_silent_server_times_out() -> None:
     with socket.create_server(("127.0.0.1", 0)) as listener:
         port = listener.getsockname()[1]
         with pytest.raises(OperationalError) as caught:
@@ -397,7 +395,7 @@ def test_a_server_that_says_nothing_is_not_waited_for_for_ever() -> None:
     assert caught.value.sqlstate == "08001"
 
 
-def test_nobody_there_is_told(tmp_path: Path) -> None:
+def test_a_refused_connection_is_reported(tmp_path: Path) -> None:
     with pytest.raises(OperationalError) as caught:
         connect_remote(f"duckraft:///?socket={tmp_path / 'nothing'}")
     assert caught.value.sqlstate == "08001"
@@ -413,7 +411,7 @@ def certificate(tmp_path_factory: pytest.TempPathFactory) -> tuple[Path, Path]:
 
 @pytest.fixture(scope="module")
 def guarded(certificate: tuple[Path, Path]) -> Iterator[RunningServer]:
-    """A server with a user, which can encrypt."""
+    """Run a server with a user and TLS support."""
     with Database.open(shards=1) as database:
         with database.session() as session:
             session.execute("CREATE USER ada PASSWORD 'sécret' SUPERUSER")
@@ -441,7 +439,7 @@ def test_a_wrong_password_and_an_unknown_user_look_alike(
     assert str(caught.value) == f'password authentication failed for user "{user}"'
 
 
-def test_a_person_is_asked_if_no_password_is_to_be_had(
+def test_the_user_is_prompted_for_a_missing_password(
     guarded: RunningServer, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     monkeypatch.delenv("DUCKRAFT_PASSWORD", raising=False)
@@ -461,7 +459,7 @@ def test_a_person_is_asked_if_no_password_is_to_be_had(
 
 
 @pytest.mark.slow
-def test_a_certificate_is_checked_where_that_is_wanted(
+def test_the_certificate_is_verified_on_request(
     guarded: RunningServer, certificate: tuple[Path, Path], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("DUCKRAFT_PASSWORD", "sécret")
@@ -506,7 +504,7 @@ def test_a_client_can_have_a_certificate_of_its_own(
             key.chmod(0o600)
 
 
-def test_a_server_that_does_not_encrypt_is_left_if_it_must(running: RunningServer) -> None:
+def test_a_server_without_tls_is_rejected_if_tls_is_required(running: RunningServer) -> None:
     with pytest.raises(OperationalError, match="does not support TLS"):
         connect_remote(f"{url(running)}?sslmode=require")
 
@@ -551,7 +549,7 @@ def test_options_of_an_embedded_database_are_refused_with_a_url(running: Running
 
 
 @pytest.mark.slow
-def test_it_serves_as_the_session_that_another_node_has_at_the_primary() -> None:
+def test_a_remote_session_works_as_a_nodes_session_on_the_primary() -> None:
     with two_nodes() as node:
         assert node.primary is not None
         with (

@@ -1,4 +1,4 @@
-"""URLs of servers, and where passwords come from."""
+"""Server URLs are parsed, and passwords are read from the environment or a file."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from duckraft.engine.errors import OperationalError, ProgrammingError
 from duckraft.proxy.client.target import Target
 
 
-def test_a_url_names_everything() -> None:
+def test_a_full_url_is_parsed() -> None:
     target = Target.parse(
         "duckraft://ada%40x:p%3Aw@[::1]:7000/duckraft?sslmode=verify-full&sslrootcert=/ca.pem&connect_timeout=2.5"
         "&application_name=etl"
@@ -19,7 +19,7 @@ def test_a_url_names_everything() -> None:
     assert str(target) == "duckraft://ada%40x@[::1]:7000/duckraft"
 
 
-def test_what_a_url_leaves_out_has_a_default(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_omitted_url_parts_have_defaults(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("getpass.getuser", lambda: "someone")
     assert Target.parse("duckraft://") == Target("127.0.0.1", 5433, "someone")
 
@@ -28,12 +28,12 @@ def test_what_a_url_leaves_out_has_a_default(monkeypatch: pytest.MonkeyPatch) ->
     ("url", "port"),
     [("postgresql://h", 5433), ("postgres://h:6000/", 6001), ("postgres://h,other:6000", 5433)],
 )
-def test_a_url_of_postgresql_means_the_port_behind_it(url: str, port: int) -> None:
+def test_a_postgresql_url_maps_to_the_next_port(url: str, port: int) -> None:
     target = Target.parse(url)
     assert (target.host, target.port) == ("h", port)
 
 
-def test_the_environment_says_what_a_url_does_not(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_environment_supplies_omitted_url_parts(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("DUCKRAFT_USER", "eve")
     monkeypatch.setenv("DUCKRAFT_SSLMODE", "require")
     monkeypatch.setenv("DUCKRAFT_SSLCERT", "/me.pem")
@@ -52,7 +52,7 @@ def test_the_environment_says_what_a_url_does_not(monkeypatch: pytest.MonkeyPatc
         ("sslmode=prefer&sslcert=/me", "prefer"),
     ],
 )
-def test_files_ask_for_the_mode_that_uses_them(options: str, mode: str) -> None:
+def test_certificate_files_imply_an_sslmode(options: str, mode: str) -> None:
     assert Target.parse(f"duckraft://h?{options}").sslmode == mode
 
 
@@ -117,13 +117,15 @@ def passwords(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
         (Target("h", 1, "ada", password="own"), "own"),
     ],
 )
-def test_the_first_line_that_fits_has_the_password(
+def test_the_first_matching_line_supplies_the_password(
     passwords: Path, target: Target, password: str | None
 ) -> None:
     assert target.find_password() == password
 
 
-def test_the_environment_comes_before_the_file(passwords: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_environment_overrides_the_password_file(
+    passwords: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setenv("DUCKRAFT_PASSWORD", "env")
     assert Target("h", 1, "ada").find_password() == "env"
 
@@ -134,7 +136,7 @@ def test_a_password_file_that_others_may_read_is_refused(passwords: Path) -> Non
         Target("h", 1, "ada").find_password()
 
 
-def test_no_password_file_is_no_password(passwords: Path) -> None:
+def test_a_missing_password_file_gives_no_password(passwords: Path) -> None:
     passwords.unlink()
     assert Target("h", 1, "ada").find_password() is None
 

@@ -1,4 +1,4 @@
-"""What a client makes of frames that are damaged, or whose reading is interrupted."""
+"""The client handles corrupt frames and interrupted reads."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ Ends = tuple[Wire, socket.socket]
 
 @pytest.fixture
 def ends() -> Iterator[Ends]:
-    """The client's end of a connection, and the socket of a server that the test plays."""
+    """Provide the client's end of a connection, and the socket of a fake server."""
     here, there = socket.socketpair()
     with here, there:
         here.setblocking(False)

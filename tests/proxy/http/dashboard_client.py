@@ -1,4 +1,4 @@
-"""This module runs a server with its dashboard in the test's process, and sends it HTTP requests."""
+"""A server and its dashboard run in the test's process, and receive HTTP requests."""
 
 from __future__ import annotations
 

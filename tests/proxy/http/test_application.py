@@ -1,4 +1,4 @@
-"""What a node answers by HTTP: by a real server on a free port."""
+"""A node's HTTP endpoints are tested on a real server on a free port."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ def node(database: Database) -> Iterator[Dashboard]:
         yield node
 
 
-def test_it_lives_and_is_ready_until_it_is_paused(node: Dashboard) -> None:
+def test_a_node_is_live_and_ready_until_paused(node: Dashboard) -> None:
     assert (node.ask("/healthz").status, node.ask("/readyz").status) == (200, 200)
     node.serving.server.may_run.clear()
     try:
@@ -36,7 +36,7 @@ def test_it_lives_and_is_ready_until_it_is_paused(node: Dashboard) -> None:
         node.serving.server.may_run.set()
 
 
-def test_the_page_shows_the_node_and_loads_nothing_from_elsewhere(node: Dashboard) -> None:
+def test_the_dashboard_shows_the_node_and_loads_no_external_resources(node: Dashboard) -> None:
     page = node.ask("/")
     assert (page.status, page.headers["content-type"]) == (200, "text/html; charset=utf-8")
     assert "<h3>local</h3>" in page.text
@@ -47,7 +47,7 @@ def test_the_page_shows_the_node_and_loads_nothing_from_elsewhere(node: Dashboar
         assert node.ask(f"/{name}").status == 200
 
 
-def test_changes_come_as_they_happen_and_only_what_has_changed(node: Dashboard) -> None:
+def test_updates_are_streamed_incrementally(node: Dashboard) -> None:
     with node.changes() as changes:
         first = next(changes)
         assert {"state", "findings", "nodes"} <= first.keys()
@@ -63,13 +63,11 @@ def test_changes_come_as_they_happen_and_only_what_has_changed(node: Dashboard) 
 
 
 @pytest.mark.parametrize(("host", "status"), [("evil.example", 421), ("localhost:80", 200), ("[::1]", 200)])
-def test_without_users_it_answers_to_no_name_that_others_could_give_it(
-    node: Dashboard, host: str, status: int
-) -> None:
+def test_untrusted_host_headers_are_rejected_without_users(node: Dashboard, host: str, status: int) -> None:
     assert node.ask("/", Host=host).status == status
 
 
-def test_what_is_not_there_is_told(node: Dashboard) -> None:
+def test_an_unknown_resource_is_reported(node: Dashboard) -> None:
     assert node.ask("/nothing").status == 404
     assert node.ask("/", "DELETE").status == 405
 
@@ -84,7 +82,7 @@ def test_a_real_parser_reads_the_metrics(node: Dashboard) -> None:
     assert found["duckraft_statement_duration_seconds"].type == "histogram"
 
 
-def test_a_statement_is_shown_as_text_whatever_is_in_it(database: Database, node: Dashboard) -> None:
+def test_statement_text_is_escaped(database: Database, node: Dashboard) -> None:
     with database.session() as session, node.changes() as changes:
         session.execute("BEGIN")
         session.execute("SELECT '<script>alert(1)</script>'").fetchall()
@@ -105,9 +103,7 @@ def test_the_plan_of_a_session_is_a_tree(database: Database, node: Dashboard) ->
     assert "The statement has finished" in node.ask("/sessions/s0/plan").text
 
 
-def test_many_who_look_leave_room_for_those_who_probe(
-    node: Dashboard, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_many_viewers_do_not_block_health_probes(node: Dashboard, monkeypatch: pytest.MonkeyPatch) -> None:
     with node.changes() as changes:
         assert next(changes)
         monkeypatch.setattr(application, "MAX_STREAMS", 1)
@@ -115,7 +111,7 @@ def test_many_who_look_leave_room_for_those_who_probe(
         assert (refused.status, refused.text) == (503, "Too many dashboard connections to this node.\n")
 
 
-def test_without_users_nobody_stops_anything(node: Dashboard) -> None:
+def test_sessions_cannot_be_stopped_without_users(node: Dashboard) -> None:
     origin = f"http://{node.page.address}"
     assert "operates" not in node.ask("/").text
     refused = node.ask("/sessions/s1/end", "POST", Origin=origin)
@@ -125,7 +121,7 @@ def test_without_users_nobody_stops_anything(node: Dashboard) -> None:
     )
 
 
-def test_what_was_told_of_alerts_is_among_the_events(database: Database, node: Dashboard) -> None:
+def test_alert_notifications_appear_in_the_events(database: Database, node: Dashboard) -> None:
     with database.session() as session:
         session.execute("CREATE ALERT full WHEN false MESSAGE 'no room for <b>'")
         session.execute("TEST ALERT full")

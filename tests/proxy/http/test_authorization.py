@@ -1,4 +1,4 @@
-"""Who may look at a node by HTTP."""
+"""HTTP access to a node is subject to authorization."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ def run(database: Database, sql: str) -> None:
         session.execute(sql).close()
 
 
-def test_where_there_are_users_one_logs_in_who_may_monitor(node: Dashboard) -> None:
+def test_a_login_with_the_monitor_privilege_is_required_once_users_exist(node: Dashboard) -> None:
     asked = node.ask("/")
     assert (asked.status, asked.headers["www-authenticate"][:5]) == (401, "Basic")
     assert "local" not in asked.text
@@ -54,7 +54,9 @@ def test_where_there_are_users_one_logs_in_who_may_monitor(node: Dashboard) -> N
 
 
 @pytest.mark.slow
-def test_a_log_in_is_recorded_once_and_ends_with_the_password(database: Database, node: Dashboard) -> None:
+def test_a_login_is_recorded_once_and_ends_when_the_password_changes(
+    database: Database, node: Dashboard
+) -> None:
     for _ in range(3):
         assert node.ask("/", log_in="ada:löng:").status == 200
     log_ins = [line for line in database.access.audit() if line.protocol == "http"]
@@ -65,7 +67,7 @@ def test_a_log_in_is_recorded_once_and_ends_with_the_password(database: Database
 
 
 @pytest.mark.slow
-def test_whoever_guesses_waits(node: Dashboard, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_failed_logins_are_throttled(node: Dashboard, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(node.serving.server.logins._limit, "_now", lambda: 0.0)
     statuses = [node.ask("/", log_in=f"root:{guess}").status for guess in range(5)]
     assert statuses[0] == 401
@@ -73,14 +75,14 @@ def test_whoever_guesses_waits(node: Dashboard, monkeypatch: pytest.MonkeyPatch)
 
 
 @pytest.mark.slow
-def test_a_stream_ends_when_its_reader_may_look_no_longer(database: Database, node: Dashboard) -> None:
+def test_a_stream_ends_when_its_user_loses_access(database: Database, node: Dashboard) -> None:
     with node.changes(log_in="ada:löng:") as changes:
         assert next(changes)
         run(database, "REVOKE MONITOR ON SYSTEM FROM ada")
         assert list(changes) is not None  # It has an end.
 
 
-def test_with_a_certificate_it_is_https_with_the_newest(database: Database, tmp_path: Path) -> None:
+def test_https_uses_the_newest_certificate(database: Database, tmp_path: Path) -> None:
     folders = [tmp_path / "old", tmp_path / "new"]
     pairs = []
     for folder in folders:
@@ -95,7 +97,7 @@ def test_with_a_certificate_it_is_https_with_the_newest(database: Database, tmp_
 
 
 @pytest.mark.slow
-def test_who_may_operate_ends_sessions_from_the_page_itself_alone(
+def test_an_operator_can_end_sessions_only_from_the_dashboard_itself(
     database: Database, node: Dashboard
 ) -> None:
     here = f"http://{node.page.address}"

@@ -1,4 +1,4 @@
-"""Browsers that connect and ask nothing."""
+"""Browsers may connect without sending a request."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from duckraft.proxy.http.connection import MAX_CONNECTIONS
 from .dashboard_client import serve_dashboard
 
 
-def test_who_asks_nothing_keeps_nobody_out() -> None:
+def test_idle_connections_do_not_block_other_clients() -> None:
     with Database.open(shards=1) as database, serve_dashboard(database) as page, ExitStack() as open_ones:
         address = (page.page.address.host, page.page.address.port)
         for number in range(MAX_CONNECTIONS + 20):

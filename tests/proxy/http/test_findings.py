@@ -1,4 +1,4 @@
-"""What the page says is wrong."""
+"""The dashboard reports cluster problems as findings."""
 
 from __future__ import annotations
 
@@ -32,15 +32,15 @@ def snapshot(*nodes: dict[str, Any], **changed: Any) -> Snapshot:
 PRIMARY = node("n1", role="primary")
 
 
-def test_nothing_is_wrong_with_nodes_that_are_there() -> None:
+def test_healthy_nodes_have_no_findings() -> None:
     assert find(snapshot(PRIMARY, node("n2"), node("n3", status="draining"))) == []
 
 
-def test_nothing_is_wrong_while_a_drained_node_is_away() -> None:
+def test_an_absent_drained_node_has_no_findings() -> None:
     assert find(snapshot(PRIMARY, node("n2"), node("n3", status="down", health=0, is_drained=True))) == []
 
 
-def test_nothing_is_wrong_while_nodes_join() -> None:
+def test_joining_nodes_have_no_findings() -> None:
     assert (
         find(snapshot(PRIMARY, *(node(name, status="joining", health=None) for name in ("n2", "n3")))) == []
     )
@@ -62,11 +62,11 @@ def test_nothing_is_wrong_while_nodes_join() -> None:
         ),
     ],
 )
-def test_what_is_wrong_is_told(given: Snapshot, level: Level, told: str) -> None:
+def test_problems_are_reported(given: Snapshot, level: Level, told: str) -> None:
     assert [(found.level, found.what) for found in find(given)] == [(level, told)]
 
 
-def test_a_lost_node_is_told_with_the_time_at_which_it_was_lost_last() -> None:
+def test_a_lost_node_is_reported_with_the_time_of_its_latest_loss() -> None:
     events = [
         {"event": "lost", "node": "n2", "happened_at": datetime(2026, 12, 19, tzinfo=UTC)},
         {"event": "lost", "node": "n2", "happened_at": EARLIER},
@@ -83,13 +83,13 @@ def test_the_loss_of_most_nodes_comes_first() -> None:
     assert len(found) == 3
 
 
-def test_a_replica_that_is_far_behind_is_told_with_since_when() -> None:
+def test_a_lagging_replica_is_reported_with_the_start_of_its_lag() -> None:
     replicas = [{"node": "n2", "is_present": True, "lag_s": 600.0}]
     (found,) = find(snapshot(PRIMARY, node("n2"), replicas=replicas))
     assert (found.what, found.since) == ("Node n2 is lagging", EARLIER)
 
 
-def test_who_waits_for_long_is_told_with_who_is_in_the_way() -> None:
+def test_a_long_lock_wait_is_reported_with_its_blocker() -> None:
     with Database.open(shards=1) as database:
         holder, waiter = database.session(), database.session()
         holder.execute("LOCK RESOURCE 'a'")
@@ -114,7 +114,7 @@ def ask_for_lock(session: Session) -> None:
     session.execute("LOCK RESOURCE 'a'")
 
 
-def test_an_alert_that_fires_is_told_unless_it_is_silenced_or_told_already() -> None:
+def test_a_firing_alert_is_reported_unless_silenced_or_duplicate() -> None:
     alert = {"name": "imports", "state": "firing", "level": "error", "message": "late", "since": EARLIER}
     alerts = [
         {**alert, "silenced_until": None},

@@ -1,4 +1,4 @@
-"""Figures of the last minutes."""
+"""The history keeps the statistics of the last few minutes."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ def run(database: Database, sql: str) -> None:
             return
 
 
-def test_a_point_has_what_happened_since_the_one_before() -> None:
+def test_a_point_holds_the_delta_since_the_previous_one() -> None:
     with Database.open(shards=1) as database:
         history = History(database.gateway)
         run(database, "SELECT 1")
@@ -33,7 +33,7 @@ def test_a_point_has_what_happened_since_the_one_before() -> None:
         assert (idle.statements_per_s, idle.median_s, idle.running) == (0.0, None, 0)
 
 
-def test_it_keeps_a_fixed_number_of_points() -> None:
+def test_the_history_keeps_a_fixed_number_of_points() -> None:
     with Database.open(shards=1) as database:
         history = History(database.gateway)
         for second in range(POINTS + 20):

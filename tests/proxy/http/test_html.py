@@ -1,4 +1,4 @@
-"""HTML that cannot be injected into."""
+"""Escaping prevents HTML injection."""
 
 from __future__ import annotations
 

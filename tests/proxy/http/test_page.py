@@ -1,4 +1,4 @@
-"""The page in a real browser: what somebody has opened stays open while things change."""
+"""In a real browser, expanded dashboard elements stay open across updates."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ def test_an_open_plan_stays_open_on_a_phone_while_others_come_and_go() -> None:
         assert complaints == []
 
 
-def test_a_page_that_hears_nothing_says_so_and_asks_again() -> None:
+def test_the_dashboard_reports_a_silent_stream_and_reconnects() -> None:
     with Database.open(shards=1) as database, serve_dashboard(database) as node, browsing() as browser:
         page = browser.new_page()
         page.clock.install()

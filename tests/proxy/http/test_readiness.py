@@ -1,4 +1,4 @@
-"""Whether a node of a cluster can serve."""
+"""Readiness shows whether a cluster node can serve clients."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ def fall_behind(cluster: FakeCluster) -> None:
         (fall_behind, "replication lag exceeds 10 s"),
     ],
 )
-def test_a_node_is_ready_that_has_caught_up_and_knows_a_primary(
+def test_a_node_is_ready_once_it_has_caught_up_and_knows_a_primary(
     trouble: Callable[[FakeCluster], None], why: str | None
 ) -> None:
     cluster = FakeCluster()

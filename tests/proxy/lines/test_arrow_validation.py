@@ -1,4 +1,4 @@
-"""Arrow that a server does not let DuckDB read."""
+"""The server validates Arrow data before DuckDB reads it."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ def times(micros: int) -> pa.Array:
         opaque("hugeint", pa.array([bytes(16)], pa.binary(16))),
     ],
 )
-def test_sound_rows_pass(column: pa.Array) -> None:
+def test_valid_rows_are_accepted(column: pa.Array) -> None:
     assert checked_schema(stream(column)).types == [column.type]
 
 
@@ -47,7 +47,7 @@ def test_sound_rows_pass(column: pa.Array) -> None:
     ],
     ids=["other bytes", "cut off", "no UTF-8", "index", "time"],
 )
-def test_unsound_rows_are_refused(data: bytes) -> None:
+def test_invalid_rows_are_rejected(data: bytes) -> None:
     with pytest.raises(DataError, match="invalid Arrow data"):
         checked_schema(data)
 
@@ -59,7 +59,7 @@ def test_compressed_rows_are_refused(column: pa.Array) -> None:
 
 
 @pytest.mark.parametrize("name", ["bit", "hugeint"])
-def test_bytes_that_duckdb_would_take_unseen_are_refused_at_any_depth(name: str) -> None:
+def test_unchecked_extension_types_are_rejected_at_any_depth(name: str) -> None:
     nested = pa.ListArray.from_arrays([0, 1], opaque(name, pa.array([b""])))
     with pytest.raises(NotSupportedError, match=f'column "c" has unsupported Arrow extension type {name}'):
         checked_schema(stream(nested))

@@ -1,4 +1,4 @@
-"""Rows as Arrow between a client and its server, both ways."""
+"""Client and server exchange rows as Arrow in both directions."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ def url(database: Database) -> Iterator[str]:
 
 @pytest.fixture(params=["frames", "base64"])
 def remote(url: str, request: pytest.FixtureRequest) -> Iterator[RemoteSession]:
-    """A current client, and one that behaves as if either side did not know frames."""
+    """Provide a current client, and one that behaves as if either side lacked frame support."""
     with connect_remote(url) as database, database.session() as session:
         assert session._wire.supports_frames
         session._wire.supports_frames = request.param == "frames"
@@ -55,7 +55,7 @@ def count(session: RemoteSession) -> int:
 
 
 @pytest.mark.parametrize("wish", [always, exact_arrow])
-def test_every_type_comes_as_the_same_arrow_as_embedded(
+def test_arrow_of_every_type_matches_the_embedded_database(
     database: Database, remote: RemoteSession, wish: AlwaysArrow
 ) -> None:
     query = "SELECT * EXCLUDE (double_array) FROM test_all_types()"  # NaN is not equal to itself.
@@ -87,7 +87,7 @@ def test_current_peers_use_no_base64(
 def test_frames_of_thousands_of_buffers_arrive_whole(
     database: Database, tmp_path: Path, sslmode: str
 ) -> None:
-    """More pieces than one vectored write takes, and more bytes than the socket holds."""
+    """The frame has more buffers than one vectored write accepts, and more bytes than the socket buffers."""
     table = pa.table({f"c{at}": [None, "", f"value {at}"] * 1000 for at in range(600)})
     with (
         serving(database, LinesConnection, tls=server_context(*make_certificate(tmp_path))) as running,
@@ -105,7 +105,7 @@ def test_batches_stay_readable_while_other_statements_run(remote: RemoteSession)
     assert first.num_rows + sum(batch.num_rows for batch in batches) == 100_000
 
 
-def test_endless_batches_are_cancelled_or_given_up(remote: RemoteSession) -> None:
+def test_endless_batches_can_be_cancelled_or_abandoned(remote: RemoteSession) -> None:
     batches = remote.execute("FROM range(1e12::BIGINT)", arrow=always).batches()
     next(batches)
     remote.cancel()
@@ -117,7 +117,7 @@ def test_endless_batches_are_cancelled_or_given_up(remote: RemoteSession) -> Non
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("many", "width"), [(0, 1), (3, 1), (20_000, 1000)])
-def test_rows_go_ahead_of_their_statement(remote: RemoteSession, many: int, width: int) -> None:
+def test_rows_are_uploaded_before_their_statement(remote: RemoteSession, many: int, width: int) -> None:
     assert remote.execute(INSERT, None, rows(many, width).to_reader()).rowcount == many
     found = remote.execute("SELECT count(DISTINCT id), coalesce(sum(length(name)), 0) FROM t").fetchall()
     assert found == [(many, many * width)]
@@ -126,7 +126,7 @@ def test_rows_go_ahead_of_their_statement(remote: RemoteSession, many: int, widt
 
 
 @pytest.mark.slow
-def test_a_query_reads_them_too(remote: RemoteSession) -> None:
+def test_a_query_can_read_uploaded_rows(remote: RemoteSession) -> None:
     result = remote.execute(
         'SELECT id FROM "rows handed in"', None, rows(300_000).to_reader(1000), arrow=always
     )
@@ -134,7 +134,7 @@ def test_a_query_reads_them_too(remote: RemoteSession) -> None:
 
 
 @pytest.mark.parametrize("cancels", [False, True])
-def test_none_count_of_rows_that_do_not_come_to_their_end(remote: RemoteSession, cancels: bool) -> None:
+def test_an_incomplete_upload_inserts_no_rows(remote: RemoteSession, cancels: bool) -> None:
     def batches() -> Iterator[pa.RecordBatch]:
         yield from rows(5).to_batches()
         if not cancels:
@@ -148,7 +148,7 @@ def test_none_count_of_rows_that_do_not_come_to_their_end(remote: RemoteSession,
     assert count(remote) == 2
 
 
-def test_a_row_that_fits_into_no_line_is_refused(remote: RemoteSession) -> None:
+def test_a_row_longer_than_the_line_limit_is_rejected(remote: RemoteSession) -> None:
     with pytest.raises(ProgrammingError, match="a single row is") as caught:
         remote.execute(INSERT, None, rows(1, 16 << 20).to_reader())
     assert (caught.value.sqlstate, count(remote)) == ("54000", 0)

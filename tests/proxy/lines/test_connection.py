@@ -1,4 +1,4 @@
-"""The line protocol as a client without a library sees it."""
+"""The line protocol is tested over a raw socket."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ LONG = "SELECT sum(a.range * b.range) FROM range(10000000) a, range(1000000) b"
 
 
 class Client:
-    """Sends lines and reads replies."""
+    """This client sends lines and reads replies."""
 
     def __init__(self, connection: socket.socket) -> None:
         self.socket = connection
@@ -41,31 +41,31 @@ class Client:
         self._file = connection.makefile("rb")
 
     def send(self, *lines: str | dict[str, Any]) -> None:
-        """Send these, each as a line."""
+        """Send each argument as a line."""
         texts = [line if isinstance(line, str) else json.dumps(line) for line in lines]
         self.socket.sendall("".join(f"{text}\n" for text in texts).encode())
 
     def read(self) -> Any:
-        """The next reply; None at the end."""
+        """Return the next reply, or None at EOF."""
         line = self._file.readline()
         return json.loads(line) if line else None
 
     def frame(self) -> bytes:
-        """The body of the next reply, which is a frame."""
+        """Return the body of the next reply, which must be a frame."""
         assert self._file.read(4) == b"\x00\x41\x52\x57"
         return self._file.read(int.from_bytes(self._file.read(8), "little"))
 
     def error(self) -> str:
-        """The SQLSTATE of the next reply, which is an error."""
+        """Return the SQLSTATE of the next reply, which must be an error."""
         return str(self.read()["error"]["sqlstate"])
 
     def rest(self) -> list[Any]:
-        """The replies up to the end of the connection, after which nothing more is sent."""
+        """Stop sending, and return all replies up to EOF."""
         self.socket.shutdown(socket.SHUT_WR)
         return [json.loads(line) for line in self._file if line.strip()]
 
     def encrypt(self) -> None:
-        """Go on by TLS."""
+        """Upgrade the connection to TLS."""
         self.send({"starttls": True})
         assert self.read() == {"starttls": True}
         self._file.close()
@@ -75,14 +75,14 @@ class Client:
         self._file = self.socket.makefile("rb")
 
     def close(self) -> None:
-        """Hang up."""
+        """Close the connection."""
         self._file.close()
         self.socket.close()
 
 
 @contextmanager
 def connected(running: RunningServer, greets: bool = True) -> Iterator[Client]:
-    """A client behind the greeting."""
+    """Connect a client, and read the greeting."""
     client = Client(socket.create_connection(("127.0.0.1", running.port)))
     try:
         if greets:
@@ -110,7 +110,7 @@ def client(running: RunningServer) -> Iterator[Client]:
         yield client
 
 
-def test_the_greeting_says_what_is_spoken(running: RunningServer) -> None:
+def test_the_greeting_identifies_the_protocol(running: RunningServer) -> None:
     with connected(running, greets=False) as client:
         greeting = client.read()
     assert greeting.pop("duckraft")
@@ -142,7 +142,7 @@ def test_several_statements_on_a_line_end_at_the_first_error(client: Client) -> 
     assert counted == [2]
 
 
-def test_what_has_no_statement_has_an_end(client: Client) -> None:
+def test_an_empty_statement_gets_an_end_reply(client: Client) -> None:
     client.send("-- nothing;", ";", "", {"id": 1, "sql": ""})
     ends = client.rest()
     assert [end["end"]["tag"] for end in ends] == ["", "", ""]
@@ -158,7 +158,7 @@ def test_requests_are_answered_in_order_under_their_ids(client: Client) -> None:
 
 
 @pytest.mark.slow
-def test_the_end_tells_of_the_transaction(client: Client) -> None:
+def test_the_end_reply_has_the_transaction_status(client: Client) -> None:
     client.send("BEGIN", "SELECT nosuch", "SELECT 1", "ROLLBACK")
     begun, failed, refused, ended = client.rest()
     assert begun["end"]["transaction"] == "open"
@@ -168,7 +168,7 @@ def test_the_end_tells_of_the_transaction(client: Client) -> None:
 
 
 @pytest.mark.slow
-def test_the_end_tells_of_a_transaction_that_runs_at_the_primary() -> None:
+def test_the_end_reply_has_the_status_of_a_transaction_on_the_primary() -> None:
     with (
         two_nodes() as node,
         serving(node.database, LinesConnection) as running,
@@ -190,7 +190,7 @@ def test_several_statements_cannot_have_parameters(client: Client) -> None:
     assert (failed["id"], failed["error"]["sqlstate"]) == (1, "42601")
 
 
-def test_a_line_that_is_no_request_does_no_harm(client: Client) -> None:
+def test_an_invalid_request_leaves_the_connection_usable(client: Client) -> None:
     client.send("{", {"id": 3, "nosuch": 1}, "SELECT 1")
     first, second, *answer = client.rest()
     assert first["error"]["sqlstate"] == second["error"]["sqlstate"] == "08P01"
@@ -205,7 +205,7 @@ def test_a_last_line_needs_no_line_break(client: Client) -> None:
 
 
 @pytest.mark.slow
-def test_a_cancel_reaches_what_runs_and_what_waits(client: Client) -> None:
+def test_a_cancel_reaches_running_and_queued_requests(client: Client) -> None:
     client.send(
         {"id": "runs", "sql": LONG}, {"id": "waits", "sql": "SELECT 1"}, {"id": "stays", "sql": "SELECT 2"}
     )
@@ -216,13 +216,13 @@ def test_a_cancel_reaches_what_runs_and_what_waits(client: Client) -> None:
     assert stays == [2]
 
 
-def test_a_cancel_without_an_id_reaches_what_runs(client: Client) -> None:
+def test_a_cancel_without_an_id_targets_the_running_request(client: Client) -> None:
     client.send(LONG, {"cancel": True})
     assert client.error() == "57014"
 
 
 @pytest.mark.slow
-def test_a_cancel_that_takes_its_time_spares_the_next_statement(
+def test_a_slow_cancel_does_not_affect_the_next_statement(
     running: RunningServer, client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     cancelling, next_begins = threading.Event(), threading.Event()
@@ -251,7 +251,7 @@ def test_a_cancel_that_takes_its_time_spares_the_next_statement(
 
 
 @pytest.mark.slow
-def test_a_cancel_ends_rows_that_are_sent(client: Client) -> None:
+def test_a_cancel_stops_a_streaming_result(client: Client) -> None:
     client.send({"id": 1, "sql": "SELECT * FROM range(1000000000)"})
     assert client.read()["id"] == 1
     assert client.read() == [0]
@@ -282,7 +282,7 @@ def test_a_line_that_is_too_long_ends_the_connection(database: Database) -> None
         assert replies[-1]["error"]["sqlstate"] == "54000", replies
 
 
-def test_a_client_that_is_turned_away_is_told_why(database: Database) -> None:
+def test_a_rejected_client_gets_the_reason(database: Database) -> None:
     limits = Limits(connections=1)
     with (
         serving(database, LinesConnection, limits=limits) as running,
@@ -293,7 +293,7 @@ def test_a_client_that_is_turned_away_is_told_why(database: Database) -> None:
 
 
 @pytest.mark.slow
-def test_a_client_that_leaves_ends_its_statement(
+def test_a_disconnect_cancels_the_statement(
     running: RunningServer, database: Database, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(connection, "PROBE_S", 0.05)
@@ -325,19 +325,19 @@ def test_nothing_runs_before_the_log_in(guarded: Database) -> None:
         assert only["error"]["sqlstate"] == "28000"
 
 
-def test_a_line_before_the_log_in_is_short(guarded: Database) -> None:
+def test_lines_have_a_lower_length_limit_before_login(guarded: Database) -> None:
     with serving(guarded, LinesConnection) as running, connected(running) as client:
         client.send("x" * (1 << 17))
         assert client.error() == "54000"
 
 
-def test_a_password_is_not_taken_where_others_could_read_it(guarded: Database) -> None:
+def test_a_password_is_rejected_on_an_insecure_connection(guarded: Database) -> None:
     with serving(guarded, LinesConnection) as running, connected(running) as client:
         client.send({"login": {"user": "ada", "password": "secret"}})
         assert client.error() == "28000"
 
 
-def test_a_password_is_taken_over_a_unix_socket(guarded: Database, tmp_path: Path) -> None:
+def test_a_password_is_accepted_over_a_unix_socket(guarded: Database, tmp_path: Path) -> None:
     path = tmp_path / "socket"
     with serving(guarded, LinesConnection, Address(path=str(path))):
         for password, expected in (("secret", {"welcome": {"user": "ada"}}), ("wrong", None)):
@@ -355,13 +355,13 @@ def test_a_password_is_taken_over_a_unix_socket(guarded: Database, tmp_path: Pat
             client.close()
 
 
-def test_a_database_that_is_not_there_is_told(running: RunningServer) -> None:
+def test_an_unknown_database_is_reported(running: RunningServer) -> None:
     with connected(running) as client:
         client.send({"login": {"database": "nosuch"}})
         assert client.error() == "3D000"
 
 
-def test_a_version_that_is_not_spoken_is_told(running: RunningServer) -> None:
+def test_an_unsupported_version_is_reported(running: RunningServer) -> None:
     with connected(running) as client:
         client.send({"login": {"protocol": 2}})
         reply = client.read()["error"]
@@ -398,7 +398,7 @@ def test_arrow_comes_in_frames_only_if_the_request_asks_for_them(client: Client)
     assert (line, values) == ([[b64encode(stream).decode()]], [2])
 
 
-def test_rows_go_ahead_in_frames_and_an_empty_one_takes_them_back(client: Client) -> None:
+def test_rows_are_uploaded_in_frames_and_an_empty_frame_discards_them(client: Client) -> None:
     client.socket.sendall(framed(STREAM) + framed(b"") + framed(STREAM))
     client.send({"rows": b64encode(STREAM).decode()}, HANDED_IN)
     assert client.rest()[1:-1] == [[10], [0], [10], [0]]
@@ -434,7 +434,7 @@ def test_an_oversized_frame_ends_the_connection_at_its_header(client: Client) ->
 @pytest.mark.parametrize(
     ("sent", "sqlstate"), [(framed(STREAM), "28000"), (framed(b"", 1 << 17), "54000")], ids=["small", "large"]
 )
-def test_no_frame_is_taken_before_the_log_in(guarded: Database, sent: bytes, sqlstate: str) -> None:
+def test_frames_are_rejected_before_login(guarded: Database, sent: bytes, sqlstate: str) -> None:
     with serving(guarded, LinesConnection) as running, connected(running) as client:
         client.socket.sendall(sent)
         assert (client.error(), client.read()) == (sqlstate, None)
@@ -463,7 +463,7 @@ def test_a_connection_can_be_encrypted(guarded: Database, tls: ssl.SSLContext) -
         assert client.read()["tag"] == "SELECT"
 
 
-def test_a_server_may_take_encrypted_connections_only(database: Database, tls: ssl.SSLContext) -> None:
+def test_a_server_can_require_tls(database: Database, tls: ssl.SSLContext) -> None:
     with (
         serving(database, LinesConnection, tls=tls, requires_tls=True) as running,
         connected(running) as client,
@@ -472,22 +472,20 @@ def test_a_server_may_take_encrypted_connections_only(database: Database, tls: s
         assert client.error() == "28000"
 
 
-def test_what_stands_behind_starttls_in_plain_text_is_not_taken(
-    database: Database, tls: ssl.SSLContext
-) -> None:
+def test_plaintext_pipelined_after_starttls_is_not_accepted(database: Database, tls: ssl.SSLContext) -> None:
     with serving(database, LinesConnection, tls=tls) as running, connected(running) as client:
         client.send({"starttls": True}, "SELECT 1")
         assert client.error() == "08P01"
 
 
-def test_a_server_without_certificate_says_so(client: Client) -> None:
+def test_starttls_fails_without_a_server_certificate(client: Client) -> None:
     client.send({"starttls": True})
     assert client.error() == "0A000"
     assert client.read() is None
 
 
 @pytest.mark.parametrize("cut", [0, 4])
-def test_what_a_page_has_a_browser_send_is_not_run(
+def test_an_http_request_from_a_browser_is_not_executed(
     running: RunningServer, database: Database, cut: int
 ) -> None:
     request = b"POST / HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\nCREATE TABLE stolen (a INTEGER)\n"

@@ -1,4 +1,4 @@
-"""Lines and binary frames in one stream of bytes."""
+"""Lines and binary frames share one byte stream."""
 
 from __future__ import annotations
 
@@ -19,7 +19,9 @@ _MESSAGES = st.lists(st.one_of(st.tuples(st.just(True), _BYTES), st.tuples(st.ju
 
 
 @given(_MESSAGES, st.lists(st.integers(0, 150)))
-def test_it_does_not_matter_how_the_bytes_arrive(messages: list[tuple[bool, bytes]], cuts: list[int]) -> None:
+def test_parsing_is_independent_of_chunk_boundaries(
+    messages: list[tuple[bool, bytes]], cuts: list[int]
+) -> None:
     stream = b"".join(
         frame_header([data]) + data if is_frame else data + b"\n" for is_frame, data in messages
     )
@@ -41,18 +43,18 @@ def test_a_body_can_be_received_in_place(size: int) -> None:
     assert (splitter.space, splitter.feed(b"next\n")) == (None, [b"next"])
 
 
-def test_a_frame_of_the_greatest_length_is_taken() -> None:
+def test_a_frame_of_the_maximum_length_is_accepted() -> None:
     assert Splitter(3).feed(frame_header([b"a", b"bc"]) + b"abc") == [b"abc"]
 
 
 @pytest.mark.parametrize(("splitter", "length"), [(Splitter(3), 4), (Splitter(), 2**64 - 1)])
-def test_a_longer_one_is_refused_at_its_header(splitter: Splitter, length: int) -> None:
+def test_an_oversized_frame_is_rejected_at_its_header(splitter: Splitter, length: int) -> None:
     with pytest.raises(OperationalError, match="exceeds the limit") as caught:
         splitter.feed(MARKER + length.to_bytes(8, "little"))
     assert caught.value.sqlstate == "54000"
 
 
-def test_a_lack_of_memory_is_an_error_of_ours(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_running_out_of_memory_raises_a_duckraft_error(monkeypatch: pytest.MonkeyPatch) -> None:
     def fail(_: int) -> None:
         raise MemoryError
 

@@ -1,4 +1,4 @@
-"""Queries of clients that tell only afterwards whether they want values or Arrow."""
+"""A client can choose between Python values and Arrow after it has sent a query."""
 
 from __future__ import annotations
 
@@ -57,7 +57,7 @@ def make_w(session: Session, count: int) -> None:
 
 
 @pytest.mark.parametrize("count", [1, 5000])
-def test_a_short_query_ends_unasked_and_is_exact_arrow_still(
+def test_a_short_query_finishes_before_the_fetch_and_still_gives_exact_arrow(
     database: Database, remote: RemoteSession, count: int
 ) -> None:
     result = remote.execute(f"SELECT {MONTH} FROM range({count})")
@@ -75,9 +75,7 @@ def test_an_idle_cancel_leaves_the_rows_of_a_short_query(remote: RemoteSession) 
 
 
 @pytest.mark.parametrize("count", SIZES)
-def test_no_timeout_runs_out_while_rows_wait_to_be_asked_for(
-    database: Database, remote: RemoteSession, count: int
-) -> None:
+def test_an_unfetched_result_does_not_time_out(database: Database, remote: RemoteSession, count: int) -> None:
     remote.execute("SET statement_timeout = '1h'")
     result = remote.execute(f"FROM range({count})")
     until(lambda: not is_running(database))
@@ -85,7 +83,7 @@ def test_no_timeout_runs_out_while_rows_wait_to_be_asked_for(
 
 
 @pytest.mark.slow
-def test_a_long_query_has_its_effects_unasked(
+def test_a_long_query_has_its_side_effects_without_a_fetch(
     database: Database, remote: RemoteSession, other: Session
 ) -> None:
     other.execute("CREATE OR REPLACE SEQUENCE s")
@@ -97,9 +95,7 @@ def test_a_long_query_has_its_effects_unasked(
 
 @pytest.mark.slow
 @pytest.mark.parametrize("count", SIZES)
-def test_rows_that_nobody_has_changed_leave_as_arrow(
-    remote: RemoteSession, other: Session, count: int
-) -> None:
+def test_unchanged_rows_are_sent_as_arrow(remote: RemoteSession, other: Session, count: int) -> None:
     make_w(other, count - 1)
     other.execute("CREATE OR REPLACE VIEW of_w (m) AS FROM w")
     other.execute("INSERT INTO w VALUES (?)", [count - 1])
@@ -143,7 +139,7 @@ def test_arrow_of_values_has_the_time_zone_of_the_session(remote: RemoteSession,
     assert (table["t"].type.tz, table.num_rows) == ("Asia/Kolkata", count)
 
 
-def test_a_macro_draws_once(remote: RemoteSession, other: Session) -> None:
+def test_a_macro_advances_its_sequence_once(remote: RemoteSession, other: Session) -> None:
     other.execute("CREATE SEQUENCE drawn")
     other.execute("CREATE MACRO draw() AS [nextval('drawn')]")
     assert remote.execute("SELECT draw() AS l").fetch_arrow_table()["l"].to_pylist() == [[1]]
@@ -158,13 +154,13 @@ def test_parameters_are_those_of_the_statement(remote: RemoteSession) -> None:
 
 
 @pytest.mark.slow
-def test_rows_that_were_read_do_not_come_again(remote: RemoteSession) -> None:
+def test_fetched_rows_are_not_returned_again(remote: RemoteSession) -> None:
     result = remote.execute("FROM range(40000)")
     result.fetchmany(2048)
     assert result.fetch_arrow_table()["range"].to_pylist() == list(range(2048, 40_000))
 
 
-def test_rows_that_have_come_outlive_their_server(database: Database) -> None:
+def test_received_rows_stay_readable_after_the_server_stops(database: Database) -> None:
     with ExitStack() as stack:
         with serving(database, LinesConnection) as running:
             connected = stack.enter_context(connect_remote(f"duckraft://127.0.0.1:{running.port}"))
@@ -173,7 +169,7 @@ def test_rows_that_have_come_outlive_their_server(database: Database) -> None:
 
 
 @pytest.mark.slow
-def test_rows_that_are_given_up_leave_the_transaction_as_it_is(remote: RemoteSession) -> None:
+def test_abandoning_a_result_preserves_the_transaction(remote: RemoteSession) -> None:
     remote.execute("BEGIN")
     for _ in range(5):
         remote.execute(ENDLESS).close()

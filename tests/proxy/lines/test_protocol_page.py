@@ -1,9 +1,9 @@
-"""docs/specifications/line-protocol.md: its transcripts and its client, run against a real server.
+"""The transcripts and the client in docs/specifications/line-protocol.md run against a real server.
 
-A line `> …` of a `transcript` block is sent, a line `< …` must come; `…` stands for anything. Each block is a
-connection of its own, which begins behind the greeting unless the block shows it; all see the same database.
-`transcript users` is run on a server with a user, `transcript tls` on one that encrypts. `DUCKRAFT_REWRITE_DOCS=1`
-writes what comes into the page.
+In a `transcript` block, a line `> …` is sent and a line `< …` is expected; `…` matches anything. Each block has its own
+connection, and starts after the greeting unless it shows one. All blocks share a database. `transcript users` runs on a
+server with a user, and `transcript tls` on one with TLS. `DUCKRAFT_REWRITE_DOCS=1` writes the actual replies into the
+page.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ _BLOCK = re.compile(r"^```transcript ?(\w*)\n(.*?)^```$", re.MULTILINE | re.DOTA
 
 @pytest.fixture(scope="module")
 def ports(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, int]]:
-    """Where the servers of the page listen, by the word behind `transcript`."""
+    """Provide the servers' ports, keyed by the word after `transcript`."""
     tls = server_context(*make_certificate(tmp_path_factory.mktemp("tls")))
     with ExitStack() as stack:
         plain, guarded = (stack.enter_context(Database.open(shards=2)) for _ in range(2))
@@ -47,7 +47,7 @@ def ports(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, int]]:
 
 
 class Transcript:
-    """One block, while it is run."""
+    """This class runs one transcript block."""
 
     def __init__(self, port: int, lines: list[str]) -> None:
         self._socket = socket.create_connection(("127.0.0.1", port), timeout=30)
@@ -56,7 +56,7 @@ class Transcript:
         self._lines = lines
 
     def run(self, rewrite: bool) -> list[str]:
-        """The block as it is when it is run. rewrite: replies that it lacks are added."""
+        """Run the block, and return the actual transcript. With `rewrite`, add the replies that it lacks."""
         if not self._lines[0].startswith("< "):
             self._read()
         found: list[str] = []
@@ -76,7 +76,7 @@ class Transcript:
         return found
 
     def close(self) -> str:
-        """Hang up; what came that the block does not show."""
+        """Disconnect, and return the replies that the block does not show."""
         try:
             self._socket.shutdown(socket.SHUT_WR)
             return "".join(line.decode() for line in self._file if line.strip())
@@ -87,11 +87,11 @@ class Transcript:
             self._socket.close()
 
     def _is_answer(self, index: int) -> bool:
-        """Whether a reply stands behind a request, and not behind the beginning of TLS."""
+        """Return whether a reply follows a request rather than the start of TLS."""
         return next(line for line in reversed(self._lines[:index]) if line[:2] != "< ").startswith("> ")
 
     def _written_anew(self, index: int) -> list[str]:
-        """All that comes now, each as the line of the page that stands there if that fits."""
+        """Return all pending replies, keeping the page's line wherever it matches."""
         found: list[str] = []
         self._socket.settimeout(0.5)
         while True:
@@ -141,7 +141,7 @@ def _fits(expected: str, text: str) -> bool:
 
 
 @pytest.mark.slow
-def test_the_transcripts_of_the_page_are_what_happens(ports: dict[str, int]) -> None:
+def test_the_documented_transcripts_match_the_server(ports: dict[str, int]) -> None:
     rewrite = bool(os.environ.get("DUCKRAFT_REWRITE_DOCS"))
     written = PAGE.read_text()
     assert len(_BLOCK.findall(written)) > 10
@@ -170,7 +170,7 @@ def _printed(code: str) -> str:
     return "".join(said)
 
 
-def test_the_table_of_states_is_the_one_that_counts() -> None:
+def test_the_documented_state_table_matches_the_code() -> None:
     names = {"starttls": "StartTls", "login": "Login", "response": "Response", "statements": "Statements"}
     names |= {"rows": "Rows", "undefined": "Undefined", "fetch": "Fetch"}
     rows = re.findall(

@@ -1,4 +1,4 @@
-"""What replies tell."""
+"""Error replies use classes that clients know."""
 
 from __future__ import annotations
 
@@ -10,6 +10,6 @@ from duckraft.proxy.client.login import error_of
 from duckraft.proxy.lines import replies
 
 
-def test_an_error_of_a_class_that_clients_do_not_know_arrives_as_the_nearest_that_they_do() -> None:
+def test_an_unknown_error_class_maps_to_the_nearest_known_one() -> None:
     arrived = error_of(json.loads(replies.error(1, not_primary("it hands over")))["error"])
     assert (type(arrived), arrived.sqlstate) == (OperationalError, "57P03")

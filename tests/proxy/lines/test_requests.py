@@ -1,4 +1,4 @@
-"""Lines of a client, cut and read."""
+"""Client input is split into lines and parsed."""
 
 from __future__ import annotations
 
@@ -83,7 +83,7 @@ def test_a_line_is_read(line: bytes, expected: Request | None) -> None:
         (b'{"sql":"x","params":[' + b"9" * 5000 + b"]}", "08P01", None),
     ],
 )
-def test_a_line_that_is_no_request_is_told_in_its_place(line: bytes, sqlstate: str, identifier: Any) -> None:
+def test_an_invalid_request_is_reported_in_order(line: bytes, sqlstate: str, identifier: Any) -> None:
     read = read_line(line)
     assert isinstance(read, Malformed)
     assert (read.error.sqlstate, read.id) == (sqlstate, identifier)
@@ -93,7 +93,7 @@ LINES = [b'{"id":1,"sql":"select 1"}', b"select 2", b"", b'{"ping":3}', "select 
 
 
 @given(st.lists(st.integers(0, 100), max_size=12))
-def test_it_does_not_matter_how_the_bytes_arrive(cuts: list[int]) -> None:
+def test_parsing_is_independent_of_chunk_boundaries(cuts: list[int]) -> None:
     stream = b"\n".join(LINES) + b"\n"
     reader, found, start = Reader(1000), [], 0
     for cut in [*sorted(cuts), len(stream)]:
@@ -115,7 +115,7 @@ def test_a_line_that_is_too_long_is_refused_before_it_is_complete(pieces: list[b
     assert caught.value.sqlstate == "54000"
 
 
-def test_a_line_of_the_longest_length_is_taken() -> None:
+def test_a_line_of_the_maximum_length_is_accepted() -> None:
     reader = Reader(10)
     assert reader.feed(b"select 123\nselect 4") == [Statements(None, "select 123")]
 
@@ -128,7 +128,7 @@ def test_a_line_of_the_longest_length_is_taken() -> None:
         rb'{"sql":"select ?","params":[{"deep":["\ud83d x"]}]}',
     ],
 )
-def test_half_a_surrogate_pair_is_no_text(line: bytes) -> None:
+def test_a_lone_surrogate_is_rejected(line: bytes) -> None:
     read = read_line(line)
     assert isinstance(read, Malformed)
     assert (read.error.sqlstate, read.id) == ("22021", None)

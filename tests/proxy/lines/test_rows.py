@@ -1,4 +1,4 @@
-"""Rows in JSON."""
+"""Rows are encoded as JSON."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def test_rows_can_share_a_line() -> None:
     assert lines(["INTEGER"], [(1,), (2,), (3,)], 2) == ["[[1],[2]]", "[[3]]"]
 
 
-def test_values_that_json_lacks_are_texts() -> None:
+def test_values_that_json_lacks_are_strings() -> None:
     types = ["DOUBLE", "BIGINT", "DECIMAL(18,8)", "BLOB", "DOUBLE[]"]
     rows = [
         (math.nan, 1 << 53, Decimal("1E-8"), b"\0\xff", [math.inf, None]),
@@ -59,7 +59,7 @@ def test_values_that_json_lacks_are_texts() -> None:
         ("UUID", UUID(int=255), "00000000-0000-0000-0000-0000000000ff"),
     ],
 )
-def test_a_value_has_the_text_that_the_protocol_says(kind: str, value: object, text: str) -> None:
+def test_values_have_the_specified_text_format(kind: str, value: object, text: str) -> None:
     rows = [(None, None), (value, [value])]
     written = lines([kind, f"{kind}[]"], rows)
     assert written == ["[null,null]", f'["{text}",["{text}"]]']
@@ -67,7 +67,7 @@ def test_a_value_has_the_text_that_the_protocol_says(kind: str, value: object, t
     assert RowDecoder(columns).rows(map(json.loads, written)) == rows
 
 
-def test_a_map_is_pairs_and_a_union_says_what_it_is() -> None:
+def test_a_map_is_encoded_as_pairs_and_a_union_with_its_tag() -> None:
     types = ["MAP(INTEGER[], DATE)", "UNION(a DECIMAL(4,2), b VARCHAR)"]
     (line,) = lines(types, [({"key": [[1]], "value": [None]}, Decimal("1.50"))])
     assert json.loads(line) == [[[[1], None]], {"type": "DECIMAL", "value": "1.50"}]
@@ -77,7 +77,7 @@ def test_a_map_is_pairs_and_a_union_says_what_it_is() -> None:
 @pytest.mark.parametrize(
     "text", ["10000-01-01", "0044-03-15 (BC)", "294247-01-10 04:00:54", "24:00:00", "24:00:00+00"]
 )
-def test_a_moment_that_python_lacks_stays_the_text_that_it_is(kind: str, text: str) -> None:
+def test_a_timestamp_outside_pythons_range_stays_a_string(kind: str, text: str) -> None:
     columns = [Column("a", kind)]
     (line,) = RowEncoder(columns).lines([(text,)]).splitlines()
     assert RowDecoder(columns).rows([json.loads(line)]) == [(text,)]
@@ -112,11 +112,11 @@ def test_a_line_that_is_cut_off_is_refused(length: int) -> None:
         RowDecoder([Column("a", "VARCHAR")]).line(b'[["' + b"x" * length)
 
 
-def test_no_rows_are_no_lines() -> None:
+def test_an_empty_result_has_no_lines() -> None:
     assert lines(["INTEGER"], []) == []
 
 
-def test_nothing_is_remembered_of_columns_with_long_names() -> None:
+def test_columns_with_long_names_are_not_cached() -> None:
     short, long = (Column("a", "INTEGER"),), (Column("a" * 20_000, "INTEGER"),)
     assert row_encoder(short) is row_encoder(short)
     assert row_encoder(long) is not row_encoder(long)

@@ -1,4 +1,4 @@
-"""Values that say themselves what they are: parameters, and results whose type leaves it open."""
+"""Parameters, and results of ambiguous type, are encoded as self-describing values."""
 
 from __future__ import annotations
 
@@ -50,7 +50,7 @@ NESTED = st.recursive(
 
 @pytest.mark.slow
 @given(NESTED)
-def test_a_value_that_is_written_and_read_is_what_it_was(value: Any) -> None:
+def test_values_round_trip(value: Any) -> None:
     line = json.dumps(values.encode_tagged(value), allow_nan=False)
     read = decode_tagged(json.loads(line))
     assert read == value
@@ -58,7 +58,7 @@ def test_a_value_that_is_written_and_read_is_what_it_was(value: Any) -> None:
 
 
 @given(st.integers())
-def test_no_number_is_written_that_floating_point_does_not_have(value: int) -> None:
+def test_json_numbers_are_exactly_representable_as_doubles(value: int) -> None:
     written = values.integer(value)
     assert int(written) == value
     assert isinstance(written, str) or int(float(written)) == written
@@ -85,7 +85,7 @@ def test_intervals_are_iso_8601(value: timedelta, text: str) -> None:
 
 
 @pytest.mark.parametrize("text", ["", "P", "PT", "P1Y", "1D", "P1D2H", "PT1.5H", "P1DT", "PT1.1234567S"])
-def test_what_is_no_interval_is_refused(text: str) -> None:
+def test_an_invalid_interval_is_rejected(text: str) -> None:
     with pytest.raises(ValueError, match="interval"):
         values.read_interval(text)
 
@@ -152,13 +152,13 @@ def test_a_parameter_that_does_not_fit_its_type_is_refused(kind: str, value: Any
 
 
 @pytest.mark.parametrize("value", [{}, {"a": 1}, {"type": "INTEGER"}, {"type": 1, "value": 2}])
-def test_an_object_without_a_type_is_no_value(value: Any) -> None:
+def test_an_object_without_a_type_is_rejected(value: Any) -> None:
     with pytest.raises(DataError) as caught:
         decode_tagged(value)
     assert caught.value.sqlstate == "22P02"
 
 
-def test_what_cannot_be_sent_is_refused() -> None:
+def test_an_unserializable_value_is_rejected() -> None:
     with pytest.raises(ProgrammingError) as caught:
         values.encode_tagged(object())
     assert caught.value.sqlstate == "22023"

@@ -1,4 +1,4 @@
-"""This module fakes a node's Raft log, replica and peers, so that its reactions to them can be unit-tested."""
+"""A fake Raft log, replica and peers allow a node's reactions to them to be unit-tested."""
 
 from __future__ import annotations
 

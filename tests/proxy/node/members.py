@@ -1,4 +1,4 @@
-"""This module runs the nodes of a cluster in the test's process."""
+"""The nodes of a test cluster run in the test's process."""
 
 from __future__ import annotations
 

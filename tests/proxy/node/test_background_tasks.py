@@ -1,4 +1,4 @@
-"""What a node does by itself: its parts work together, on a database whose log is played."""
+"""A node's background tasks work together, on a database with a fake Raft log."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from tests.engine.consensus.coordination.wait import until
 from .fake_node import COMMITTED, FakeNode
 
 
-def test_a_node_that_waits_for_a_person_does_so_though_the_store_was_away_at_first(
+def test_a_node_awaits_manual_recovery_despite_an_initial_store_outage(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     set_state, tries = Membership.set_state, list[str]()

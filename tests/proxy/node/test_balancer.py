@@ -1,4 +1,4 @@
-"""The primary follows its advice, in a cluster that is values."""
+"""The primary carries out balancing advice in a fake cluster."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ OLD, NEW = ("n1", "n2"), ("n1", "n3")
 
 
 class Fixture:
-    """A group on n1 and n2. noted: the events."""
+    """This fixture has a group on n1 and n2, and records events in `noted`."""
 
     def __init__(self, database: Database) -> None:
         self.database = database
@@ -55,7 +55,7 @@ def home() -> Iterator[Fixture]:
 
 
 @pytest.mark.slow
-def test_a_drained_node_gives_its_replica_away_once_the_nodes_are_calm(home: Fixture) -> None:
+def test_a_drained_nodes_replica_moves_once_the_cluster_is_stable(home: Fixture) -> None:
     home.live(100)
     home.cluster.drain("n2", 1)
     home.live(2)
@@ -69,7 +69,7 @@ def test_a_drained_node_gives_its_replica_away_once_the_nodes_are_calm(home: Fix
 @pytest.mark.parametrize(
     ("balancing", "primary", "surveys"), [("off", "n1", 0), ("advise", "n1", 2), ("on", "n3", 0)]
 )
-def test_only_the_primary_acts_and_only_if_it_is_told_to(home: Fixture, balancing, primary, surveys) -> None:
+def test_only_the_primary_balances_and_only_when_enabled(home: Fixture, balancing, primary, surveys) -> None:
     home.cluster.configure("balancing", balancing)
     home.cluster.fail_over(primary, 1)
     home.cluster.drain("n2", 1)
@@ -78,7 +78,7 @@ def test_only_the_primary_acts_and_only_if_it_is_told_to(home: Fixture, balancin
 
 
 @pytest.mark.slow
-def test_a_calm_cluster_is_measured_once_in_an_interval(home: Fixture) -> None:
+def test_a_stable_cluster_is_measured_once_per_interval(home: Fixture) -> None:
     home.live(100)
     home.groups.asked.clear()
     home.live(300)
@@ -86,7 +86,7 @@ def test_a_calm_cluster_is_measured_once_in_an_interval(home: Fixture) -> None:
 
 
 @pytest.mark.parametrize(("is_lost", "nodes"), [(False, NEW), (True, OLD)])
-def test_the_move_of_an_earlier_primary_is_finished_or_taken_back(home: Fixture, is_lost, nodes) -> None:
+def test_a_previous_primarys_move_is_finished_or_rolled_back(home: Fixture, is_lost, nodes) -> None:
     begin_move(home.cluster.store, Move("g1", OLD, NEW))
     home.records.place("g1", ("n1", "n2", "n3"))
     if is_lost:
@@ -96,7 +96,7 @@ def test_the_move_of_an_earlier_primary_is_finished_or_taken_back(home: Fixture,
 
 
 @pytest.mark.parametrize("group", ["gone", "g1"])
-def test_a_move_is_forgotten_if_a_person_has_dropped_or_placed_the_group_since(home: Fixture, group) -> None:
+def test_a_move_is_discarded_after_a_manual_drop_or_placement(home: Fixture, group) -> None:
     begin_move(home.cluster.store, Move(group, OLD, NEW))
     home.records.place("g1", ("n2", "n3"))
     home.live(3)
@@ -104,9 +104,7 @@ def test_a_move_is_forgotten_if_a_person_has_dropped_or_placed_the_group_since(h
 
 
 @pytest.mark.parametrize("trouble", ["deposed", "lost"])
-def test_a_move_is_given_up_when_it_cannot_go_on_and_stays_recorded(
-    home: Fixture, trouble, monkeypatch
-) -> None:
+def test_a_stuck_move_is_abandoned_and_stays_recorded(home: Fixture, trouble, monkeypatch) -> None:
     home.groups.absent.add("n3")  # It never gets its copy.
     place = GroupRecords.place
 
@@ -122,7 +120,7 @@ def test_a_move_is_given_up_when_it_cannot_go_on_and_stays_recorded(
 
 
 @pytest.mark.parametrize(("is_paused", "nodes"), [(False, OLD), (True, NEW)])
-def test_nothing_is_begun_while_a_task_is_at_work(home: Fixture, is_paused, nodes) -> None:
+def test_no_move_starts_while_a_task_is_running(home: Fixture, is_paused, nodes) -> None:
     catalog = home.database.catalog
     task = Task(1, (("main", "t"),), "", Layout(), 0, 0, Stage.COPYING, is_paused=is_paused)
     home.database.gateway.catalogs.publish(catalog.with_resharding(catalog.resharding.with_task(task)))
@@ -131,7 +129,7 @@ def test_nothing_is_begun_while_a_task_is_at_work(home: Fixture, is_paused, node
     assert home.nodes == nodes
 
 
-def test_remove_node_drains_it_and_waits_until_it_keeps_nothing(home: Fixture) -> None:
+def test_remove_node_drains_it_and_waits_until_it_is_empty(home: Fixture) -> None:
     removing = threading.Thread(target=home.database.failover.remove, args=("n2",))
     home.groups.released.clear()
     removing.start()
@@ -142,7 +140,7 @@ def test_remove_node_drains_it_and_waits_until_it_keeps_nothing(home: Fixture) -
     assert home.groups.released == [("g1", ("n2",))]
 
 
-def test_remove_node_drains_none_whose_place_nobody_can_take(home: Fixture) -> None:
+def test_remove_node_does_not_drain_a_node_without_a_replacement(home: Fixture) -> None:
     home.lose("n3")
     with pytest.raises(OperationalError) as caught:
         home.database.failover.remove("n2")

@@ -1,4 +1,4 @@
-"""What a cluster is not founded from, and what an attempt leaves."""
+"""Bootstrap rejects unsafe sources, and cleans up after an earlier attempt."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The time goes along with statements between nodes."""
+"""Clock values are propagated with statements between nodes."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from duckraft.proxy.client.target import Target
 from duckraft.proxy.node.clock_propagation import ClockPropagator, ClockWire
 
 
-def test_a_clock_that_is_behind_goes_on_from_the_other_one_and_tells_nothing_twice() -> None:
+def test_a_lagging_clock_catches_up_and_no_timestamp_is_sent_twice() -> None:
     ahead, behind = LogClock(lambda: 900), LogClock(lambda: 100)
     here, there = socket.socketpair()
     with here, there:

@@ -1,4 +1,4 @@
-"""What a node does in its cluster for an admin, while the others are gone."""
+"""A node handles admin operations while its peers are down."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from .fake_node import FakeNode, report
 def _primary_of(
     voters: set[int], hand_over: Callable[..., None] = lambda *_: None
 ) -> tuple[NodeCluster, Any]:
-    """Node 1, which alone is there of three members, and the status of its log."""
+    """Return node 1, the only live member of three, and the status of its log."""
     status = SimpleNamespace(leader=1, is_full=False, membership=SimpleNamespace(voters=voters))
     links = SimpleNamespace(
         me=SimpleNamespace(name="n1", number=1), serve=lambda *_: None, on_message=lambda *_: None
@@ -59,7 +59,7 @@ def test_a_failover_that_finds_no_successor_ends_as_soon_as_that_is_known() -> N
     assert time.monotonic() - started_at < 5
 
 
-def test_a_repair_is_done_when_the_node_has_begun_again_and_not_before() -> None:
+def test_a_repair_completes_only_after_the_node_restarts() -> None:
     node = FakeNode()
     node.links.serve = node.links.on_message = lambda *_: None
     node.links.ask = lambda *_: [b""]

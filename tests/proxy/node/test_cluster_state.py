@@ -1,4 +1,4 @@
-"""What a node knows of members and settings, while they change and while the store has lost them."""
+"""A node caches members and settings as they change, even if the store loses them."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from duckraft.proxy.node.events import Events
 from tests.engine.consensus.coordination.wait import WAIT_TIMEOUT_S, until
 
 
-def test_it_follows_the_store_and_keeps_what_that_loses() -> None:
+def test_the_state_follows_the_store_and_survives_its_data_loss() -> None:
     store, told = LocalStore(), list[str]()
     members, configuration, events = Membership(store), ClusterConfiguration(store), Events(Counter())
     lost = threading.Event()
@@ -31,7 +31,7 @@ def test_it_follows_the_store_and_keeps_what_that_loses() -> None:
     members.join(Member("n1", "id1", ""))
 
     def take() -> None:
-        """The first time, the store that is needed for what follows from the settings is away."""
+        """Fail the first time, as if the store needed to apply the settings were unavailable."""
         told.append(state.settings.replication_mode)
         if len(told) == 1:
             raise StoreUnavailableError("away")

@@ -1,4 +1,4 @@
-"""How a node takes the files of another one."""
+"""A node copies its data files from another node."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from duckraft.proxy.node import data_replica
 
 
 class Sending:
-    """Links to nodes that all send their files."""
+    """These fake links lead to nodes that all send their files."""
 
     me = SimpleNamespace(cluster="c", number=2)
     describe = str
@@ -24,9 +24,7 @@ class Sending:
         yield b"files"
 
 
-def test_files_for_which_there_is_no_room_are_asked_for_again(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_a_file_copy_is_retried_after_a_full_disk(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     errors = [
         OperationalError("the disk fails", sqlstate="58030"),
         OperationalError("full", sqlstate="53100"),
@@ -43,7 +41,7 @@ def test_files_for_which_there_is_no_room_are_asked_for_again(
     data_replica.copy_files(tmp_path / "database", cast("Any", Sending()), [1], lambda: None)
 
 
-def test_files_that_were_set_aside_make_room_for_those_that_come(
+def test_set_aside_files_are_deleted_to_make_space_for_a_copy(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     files, old = tmp_path / "database", tmp_path / "database.old"

@@ -1,4 +1,4 @@
-"""The directory of a node: one node's, one process's, and readable after a crash."""
+"""A node directory belongs to one node and one process, and is readable after a crash."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from duckraft.engine.errors import DirectoryInUseError, OperationalError
 from duckraft.proxy.node.directory import FILE_NAME, NodeDirectory
 
 
-def test_a_new_node_keeps_its_id_and_what_it_becomes(tmp_path: Path) -> None:
+def test_a_new_node_persists_its_id_and_state(tmp_path: Path) -> None:
     with NodeDirectory.open(tmp_path / "n1", "n1") as new:
         assert not new.is_member
         assert len(new.identity.id) == 32
@@ -24,7 +24,7 @@ def test_a_new_node_keeps_its_id_and_what_it_becomes(tmp_path: Path) -> None:
     assert (tmp_path / "n1").stat().st_mode & 0o777 == 0o700
 
 
-def test_it_belongs_to_one_process_and_one_node(tmp_path: Path) -> None:
+def test_a_directory_belongs_to_one_process_and_one_node(tmp_path: Path) -> None:
     with NodeDirectory.open(tmp_path, "n1"), pytest.raises(DirectoryInUseError):
         NodeDirectory.open(tmp_path, "n1")
     with pytest.raises(OperationalError, match='belongs to the node "n1"') as caught:
@@ -41,12 +41,12 @@ def test_a_damaged_file_is_refused_and_left_as_it_is(text: str, tmp_path: Path) 
     assert (tmp_path / FILE_NAME).read_text() == text
 
 
-def test_a_format_of_a_later_version_is_told(tmp_path: Path) -> None:
+def test_a_newer_format_is_reported(tmp_path: Path) -> None:
     (tmp_path / FILE_NAME).write_text('{"format": 2}')
     with pytest.raises(OperationalError, match="has format 2"):
         NodeDirectory.open(tmp_path, "n1")
 
 
-def test_what_cannot_be_a_directory_is_told(tmp_path: Path) -> None:
+def test_an_invalid_directory_path_is_reported(tmp_path: Path) -> None:
     with pytest.raises(OperationalError, match="cannot create the directory"):
         NodeDirectory.open(tmp_path / "a" / "b", "n1")

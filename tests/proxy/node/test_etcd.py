@@ -1,4 +1,4 @@
-"""Clusters whose coordination store is a real etcd: who may share it, and what goes on without it."""
+"""Clusters use a real etcd as their coordination store, and tolerate its outages."""
 
 from __future__ import annotations
 
@@ -33,13 +33,13 @@ pytestmark = pytest.mark.slow
 
 
 def etcd_at(member: EtcdMember, prefix: str = "duckraft/") -> EtcdOptions:
-    """For nodes that use this one."""
+    """Return the configuration for nodes that use this etcd."""
     return EtcdOptions((member.url,), prefix)
 
 
 @pytest.fixture(scope="module")
 def member(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EtcdMember]:
-    """An etcd for all tests: each has keys of its own there."""
+    """Run one etcd for all tests, each of which uses its own keys."""
     with etcd_cluster(tmp_path_factory.mktemp("etcd"), 1) as (member,):
         yield member
 
@@ -51,7 +51,7 @@ def nodes(member: EtcdMember, tmp_path: Path) -> Iterator[Nodes]:
     nodes.close()
 
 
-def test_nodes_meet_in_etcd_and_agree_there(nodes: Nodes, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_nodes_coordinate_through_etcd(nodes: Nodes, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(
         "duckraft.engine.consensus.coordination.lease_keeper._REVOKE_TIMEOUT_S", WAIT_TIMEOUT_S
     )
@@ -66,7 +66,7 @@ def test_nodes_meet_in_etcd_and_agree_there(nodes: Nodes, monkeypatch: pytest.Mo
     assert nodes.start("n2").links.me.number == 2
 
 
-def test_while_etcd_is_away_changes_go_on_and_nodes_start(
+def test_writes_continue_and_nodes_start_during_an_etcd_outage(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("duckraft.proxy.node.etcd._REQUEST_TIMEOUT_S", 0.3)
@@ -92,9 +92,7 @@ def test_while_etcd_is_away_changes_go_on_and_nodes_start(
         assert eventually(lambda: connected_members(first) == {"n1", "n2"})
 
 
-def test_keys_that_etcd_has_lost_are_put_back_and_nobody_counts_as_removed(
-    nodes: Nodes, member: EtcdMember
-) -> None:
+def test_lost_etcd_keys_are_restored_and_no_node_counts_as_removed(nodes: Nodes, member: EtcdMember) -> None:
     first = nodes.start("n1")
     nodes.start("n2", first.address)
     settings = ClusterConfiguration(first.coordination.store)
@@ -110,7 +108,7 @@ def test_keys_that_etcd_has_lost_are_put_back_and_nobody_counts_as_removed(
     assert nodes.failures == {}
 
 
-def test_an_etcd_that_is_set_back_to_a_backup_makes_nobody_a_stranger(tmp_path: Path) -> None:
+def test_restoring_etcd_from_a_backup_evicts_no_member(tmp_path: Path) -> None:
     """The second node has joined since, and has all that was committed."""
     with etcd_cluster(tmp_path, 1) as (member,), closing(Nodes(tmp_path, etcd_at(member))) as nodes:
         first = nodes.start("n1")
@@ -136,10 +134,10 @@ def test_an_etcd_that_is_set_back_to_a_backup_makes_nobody_a_stranger(tmp_path: 
         assert nodes.failures == {}
 
 
-def test_a_primary_that_does_not_know_all_members_leaves_it_to_another_to_put_the_keys_back(
+def test_a_primary_with_stale_membership_does_not_restore_the_keys(
     tmp_path: Path,
 ) -> None:
-    """It was cut off from etcd when they joined; they would count as removed."""
+    """The primary was cut off from etcd when other nodes joined, so they would count as removed."""
     store = LocalStore()
     cluster = claim_prefix(store, "id1")
     with EtcdCoordination(store, cluster, tmp_path) as coordination:
@@ -158,7 +156,7 @@ def test_a_second_cluster_cannot_take_the_keys_of_the_first(nodes: Nodes) -> Non
         nodes.start("other")
 
 
-def test_an_etcd_may_want_certificates_and_a_login(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_etcd_can_require_certificates_and_a_login(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("duckraft.engine.consensus.coordination.etcd_gateway.FAIL_FAST_AFTER_S", 0.0)
     certificate = make_certificate(tmp_path)
     (tmp_path / "password").touch(0o600)
@@ -204,7 +202,7 @@ def test_an_etcd_may_want_certificates_and_a_login(tmp_path: Path, monkeypatch: 
         open_etcd(replace(duck, password_file=None))
 
 
-def test_nodes_that_disagree_about_the_store_do_not_come_together(nodes: Nodes, tmp_path: Path) -> None:
+def test_nodes_with_different_stores_cannot_form_a_cluster(nodes: Nodes, tmp_path: Path) -> None:
     in_etcd, etcd = nodes.start("n1"), nodes.etcd
     assert etcd is not None
     nodes.etcd = None

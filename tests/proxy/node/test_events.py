@@ -1,4 +1,4 @@
-"""What a node notes of its cluster."""
+"""A node records cluster events."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ def test_each_change_is_recorded_once() -> None:
     assert counts == {"present": 2, "primary": 1, "unwell": 1, "well": 1, "lost": 1}
 
 
-def test_a_primary_that_has_died_is_not_it_again_while_the_next_one_is_elected_again() -> None:
+def test_a_dead_primary_is_not_recorded_again_during_its_successors_reelection() -> None:
     events = Events(Counter())
     dead, alive = (replace(report(name), is_primary=True) for name in ("n1", "n2"))
     elected = replace(alive, term=6)
@@ -48,7 +48,7 @@ def test_a_primary_that_has_died_is_not_it_again_while_the_next_one_is_elected_a
     assert [one.node for one in events.latest()] == ["n2"]
 
 
-def test_a_primary_that_is_lost_and_found_is_recorded_though_it_is_the_same() -> None:
+def test_the_return_of_the_same_primary_is_recorded() -> None:
     events = Events(Counter())
     primary = heard(replace(report("n1"), is_primary=True))
     for vacant_s in (0.0, 0.5, 1.5, 2.0, 0.0, 0.0):

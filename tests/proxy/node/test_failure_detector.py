@@ -1,4 +1,4 @@
-"""Who counts as there."""
+"""The failure detector decides which nodes are alive."""
 
 from __future__ import annotations
 
@@ -13,12 +13,12 @@ from .fake_node import FakeNode, report
 
 
 def a_minute_later(monkeypatch: pytest.MonkeyPatch, module: str) -> None:
-    """As if this node had been paused."""
+    """Simulate a one-minute pause of this node."""
     later = SimpleNamespace(monotonic=lambda: time.monotonic() + 60)
     monkeypatch.setattr(f"duckraft.proxy.node.{module}.time", later)
 
 
-def test_who_was_paused_does_not_take_the_others_for_gone(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_paused_node_does_not_suspect_its_peers(monkeypatch: pytest.MonkeyPatch) -> None:
     node = FakeNode()
     assert node.detector.answers(2)
     a_minute_later(monkeypatch, "failure_detector")
@@ -28,7 +28,7 @@ def test_who_was_paused_does_not_take_the_others_for_gone(monkeypatch: pytest.Mo
     assert not node.detector.is_awake()
 
 
-def test_who_has_said_nothing_for_long_is_gone_and_stays_so_behind_a_pause(
+def test_a_long_silent_node_stays_down_after_a_local_pause(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     node, since_s = FakeNode(), time.monotonic() - 30

@@ -1,4 +1,4 @@
-"""How old what a node shows may be."""
+"""A node bounds the staleness of its data."""
 
 from __future__ import annotations
 
@@ -14,13 +14,13 @@ from .test_failure_detector import a_minute_later
 
 
 def follower(monkeypatch: pytest.MonkeyPatch) -> tuple[FakeNode, Freshness]:
-    """A node that follows another one, and has been awake for a while."""
+    """Create a follower that has been running for a while."""
     node = FakeNode(leader=2)
     monkeypatch.setattr(node.detector, "_awake_from_s", time.monotonic() - 60)
     return node, Freshness(node.links, node.replica, node.state, node.detector)
 
 
-def test_it_is_as_old_as_what_was_heard_of_the_primary(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_staleness_follows_the_last_contact_with_the_primary(monkeypatch: pytest.MonkeyPatch) -> None:
     node, freshness = follower(monkeypatch)
     assert freshness.staleness_s() > 60  # It has just begun, perhaps after a day.
     freshness.tick(COMMITTED - 1)
@@ -34,14 +34,14 @@ def test_it_is_as_old_as_what_was_heard_of_the_primary(monkeypatch: pytest.Monke
     assert freshness.staleness_s() > 59
 
 
-def test_it_grows_old_while_the_disk_of_the_log_hangs(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_staleness_grows_while_the_log_disk_hangs(monkeypatch: pytest.MonkeyPatch) -> None:
     node, freshness = follower(monkeypatch)
     node.journal.led_s = time.monotonic() - 60
     freshness.tick(COMMITTED)
     assert freshness.staleness_s() > 60
 
 
-def test_a_commit_may_be_heard_of_as_late_as_the_next_heartbeat(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_commit_may_be_learned_as_late_as_the_next_heartbeat(monkeypatch: pytest.MonkeyPatch) -> None:
     node, freshness = follower(monkeypatch)
     node.state.settings = ClusterSettings.of({"heartbeat_interval": "10s", "failure_timeout": "30s"})
     freshness.tick(COMMITTED)

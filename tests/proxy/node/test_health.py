@@ -1,4 +1,4 @@
-"""How well a node is, and whom it asks for that."""
+"""A node's health depends on its database and its disk."""
 
 from __future__ import annotations
 
@@ -18,8 +18,8 @@ from duckraft.proxy.node.health import Health
 from tests.engine.consensus.coordination.wait import until
 
 
-def test_a_database_that_answers_with_errors_is_not_well(monkeypatch: pytest.MonkeyPatch) -> None:
-    """As DuckDB does to everything after a fatal error, at once."""
+def test_a_database_that_returns_errors_is_unhealthy(monkeypatch: pytest.MonkeyPatch) -> None:
+    """After a fatal error, DuckDB fails every call immediately."""
     monkeypatch.setattr("duckraft.proxy.node.health.SLOW_S", 60.0)
     status: Any = SimpleNamespace(failure=None)
     with Database.open(shards=1) as database:
@@ -39,7 +39,7 @@ def test_a_database_that_answers_with_errors_is_not_well(monkeypatch: pytest.Mon
         assert not any("errors" in ailment for ailment in look())
 
 
-def test_a_node_whose_disk_hangs_is_not_well(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_node_with_a_hung_disk_is_unhealthy(monkeypatch: pytest.MonkeyPatch) -> None:
     goes_on = threading.Event()
     monkeypatch.setattr("duckraft.proxy.node.health.SLOW_S", 0.01)
     monkeypatch.setattr("duckraft.proxy.node.health.host_health_problems", lambda _: goes_on.wait(30) and [])
@@ -52,8 +52,8 @@ def test_a_node_whose_disk_hangs_is_not_well(monkeypatch: pytest.MonkeyPatch) ->
         until(lambda: health.state(status, is_full=False) == (100, ()))
 
 
-def test_the_database_is_asked_nothing_any_more_once_that_is_over(monkeypatch: pytest.MonkeyPatch) -> None:
-    """It could not be closed otherwise."""
+def test_a_stopped_health_check_no_longer_queries_the_database(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Otherwise the database could not be closed."""
     monkeypatch.setattr("duckraft.proxy.node.health.SLOW_S", 60.0)
     with Database.open(shards=1) as database:
         asking, asked = database.gateway.internal_connection, []

@@ -1,4 +1,4 @@
-"""What nodes remember of each other's logs."""
+"""Nodes keep high-water marks of each other's logs."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ STATUS = Status(
 """Of node 3, before it was stopped."""
 
 
-def test_what_one_node_remembers_outlives_the_others_and_tells_an_older_copy() -> None:
+def test_one_nodes_mark_outlives_its_peers_and_detects_a_stale_copy() -> None:
     with connected_nodes(3) as (one, two, three):
         addresses = {state.number: state.address for state in three.states()}
         first, second, third = HighWaterMarks(one), HighWaterMarks(two), HighWaterMarks(three)
@@ -33,7 +33,7 @@ def test_what_one_node_remembers_outlives_the_others_and_tells_an_older_copy() -
                 third.check("database", older)
 
 
-def test_a_leader_remembers_what_was_acknowledged_to_it_and_not_what_it_has_sent() -> None:
+def test_a_leader_records_acknowledged_rather_than_sent_positions() -> None:
     with connected_nodes(3) as (one, _, three):
         addresses = {state.number: state.address for state in three.states()}
         first, third = HighWaterMarks(one), HighWaterMarks(three)
@@ -47,7 +47,7 @@ def test_a_leader_remembers_what_was_acknowledged_to_it_and_not_what_it_has_sent
             third.check("database", replace(STATUS, term=6))
 
 
-def test_a_log_that_may_not_be_durable_is_not_told_of() -> None:
+def test_a_log_that_may_not_be_durable_is_not_reported() -> None:
     with connected_nodes(1) as (one,):
         marks = HighWaterMarks(one)
         for status in (STATUS, replace(STATUS, is_full=True), replace(STATUS, failure="its disk")):

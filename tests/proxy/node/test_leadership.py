@@ -1,4 +1,4 @@
-"""Who should be the primary, among nodes that are played."""
+"""Leadership moves to a suitable node in a fake cluster."""
 
 from __future__ import annotations
 
@@ -22,19 +22,19 @@ from .fake_node import COMMITTED, FakeNode, report
 
 
 @contextmanager
-def office(node: FakeNode) -> Iterator[Leadership]:
-    office = Leadership(node.links, node.replica, node.state, node.reports, node.detector)
+def leadership(node: FakeNode) -> Iterator[Leadership]:
+    leadership = Leadership(node.links, node.replica, node.state, node.reports, node.detector)
     try:
-        yield office
+        yield leadership
     finally:
-        office.close()
+        leadership.close()
 
 
-def test_who_is_elected_with_much_to_replay_makes_way_for_one_that_is_ready() -> None:
-    """Not for the third, which is drained."""
+def test_a_leader_with_a_replay_backlog_transfers_to_a_ready_node() -> None:
+    """The third node is drained, so it is not a candidate."""
     node = FakeNode()
     node.heard[2] = ReceivedReport(report("n2", COMMITTED - 1), time.monotonic())
-    with office(node) as mine:
+    with leadership(node) as mine:
         mine.tick(report("n1", 0))
     assert node.successors == [2]
 
@@ -47,16 +47,16 @@ def test_who_is_elected_with_much_to_replay_makes_way_for_one_that_is_ready() ->
         (0, report("n2", health=30)),
     ],
 )
-def test_who_leads_stays_where_no_other_would_be_ready_sooner(applied: int, other: Report) -> None:
+def test_a_leader_stays_if_no_other_node_would_be_ready_sooner(applied: int, other: Report) -> None:
     node = FakeNode()
     node.heard[2] = ReceivedReport(other, time.monotonic())
-    with office(node) as mine:
+    with leadership(node) as mine:
         mine.tick(report("n1", applied))
     assert node.successors == []
 
 
 def _steps_down(node: FakeNode) -> None:
-    """The next one that is asked takes the lead."""
+    """Make the next leadership transfer succeed."""
 
     def transfer(number: int) -> None:
         node.successors.append(number)
@@ -65,15 +65,15 @@ def _steps_down(node: FakeNode) -> None:
     node.transfer, node.replica.is_primary = transfer, True
 
 
-def test_a_primary_that_is_not_well_gives_way() -> None:
+def test_an_unhealthy_primary_steps_down() -> None:
     node = FakeNode()
     _steps_down(node)
-    with office(node) as mine:
+    with leadership(node) as mine:
         mine.tick(replace(report("n1", health=20), is_primary=True))
         until(lambda: node.successors == [2])
 
 
-def test_a_node_that_does_not_vote_yet_is_no_successor() -> None:
+def test_a_non_voter_cannot_be_the_successor() -> None:
     node = FakeNode()
     node.status = replace(
         node.status,
@@ -83,7 +83,7 @@ def test_a_node_that_does_not_vote_yet_is_no_successor() -> None:
     node.state.members.append(replace(node.state.members[0], name="n4", number=4))
     node.heard[4] = ReceivedReport(report("n4"), time.monotonic())
     _steps_down(node)
-    with office(node) as mine:
+    with leadership(node) as mine:
         mine.hand_over(None, 10.0)
     assert node.successors == [2]
 
@@ -93,7 +93,7 @@ def test_a_node_that_has_just_joined_is_awaited_as_the_successor() -> None:
     first_report, looks = node.heard.pop(2), itertools.count()
     node.reports.heard = lambda: node.heard | ({2: first_report} if next(looks) > 3 else {})
     _steps_down(node)
-    with office(node) as mine:
+    with leadership(node) as mine:
         mine.hand_over(None, 10.0)
     assert node.successors == [2]
 
@@ -107,7 +107,7 @@ def test_the_successor_catches_up_before_any_transaction_waits():
         return [b"true" if len(paused) > 2 else b"false"]
 
     node.links.ask = ask
-    with office(node) as mine:
+    with leadership(node) as mine:
         mine.hand_over(2, 600.0)
     assert (paused, node.successors) == ([False, False, False, True], [2])
     assert not node.transactions.quiescer
@@ -118,7 +118,7 @@ def test_an_open_transaction_ends_first_and_new_ones_go_on_between_the_attempts(
     _steps_down(node)
     writing = node.transactions.begin("s1")
     writing.defines = True
-    with office(node) as mine, ThreadPoolExecutor(1) as pool:
+    with leadership(node) as mine, ThreadPoolExecutor(1) as pool:
         handing_over = pool.submit(mine.hand_over, 2, 600.0)
         until(lambda: bool(node.transactions.quiescer))
         node.transactions.roll_back(node.transactions.begin("s2"))
@@ -134,7 +134,7 @@ def test_an_idle_transaction_does_not_prevent_a_failover(monkeypatch, has_writte
     node = FakeNode()
     _steps_down(node)
     node.transactions.begin("s1").defines = has_written
-    with office(node) as mine:
+    with leadership(node) as mine:
         mine.hand_over(2, timeout_s)
     assert node.successors == [2]
 
@@ -147,7 +147,7 @@ def test_no_transfer_begins_to_a_node_that_cannot_take_over(trouble):
     node.heard[2] = ReceivedReport(report("n2", is_serving=trouble != "stopping"), time.monotonic())
     node.links.is_lost = lambda _: trouble == "lost"
     node.links.ask = lambda *_: [b"false"]
-    with office(node) as mine, pytest.raises(OperationalError, match="did not take over"):
+    with leadership(node) as mine, pytest.raises(OperationalError, match="did not take over"):
         mine.hand_over(2, 0.1)
     assert node.successors == []
 
@@ -155,7 +155,7 @@ def test_no_transfer_begins_to_a_node_that_cannot_take_over(trouble):
 def test_a_node_that_has_just_handed_over_has_nothing_left_to_do():
     """DRAIN NODE asks for what a drained primary also does by itself."""
     node = FakeNode(leader=2)
-    with office(node) as mine:
+    with leadership(node) as mine:
         mine.hand_over(None, 600.0)
     assert node.successors == []
 
@@ -163,7 +163,7 @@ def test_a_node_that_has_just_handed_over_has_nothing_left_to_do():
 @pytest.mark.slow
 def test_a_node_that_stops_does_not_wait_for_a_successor_that_does_not_take_over() -> None:
     node, ended = FakeNode(), list[str]()
-    with office(node) as mine:
+    with leadership(node) as mine:
 
         def hand_over() -> None:
             with pytest.raises(OperationalError, match="did not take over"):
@@ -178,9 +178,9 @@ def test_a_node_that_stops_does_not_wait_for_a_successor_that_does_not_take_over
 
 
 @pytest.mark.slow
-def test_nobody_waits_long_for_a_successor_that_has_fallen_silent(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_wait_for_a_silent_successor_is_short(monkeypatch: pytest.MonkeyPatch) -> None:
     node = FakeNode()
     monkeypatch.setattr(node.detector, "answers", lambda _: not node.successors)
-    with office(node) as mine, pytest.raises(OperationalError, match="did not take over"):
+    with leadership(node) as mine, pytest.raises(OperationalError, match="did not take over"):
         mine.hand_over(2, 600.0)
     assert node.successors == [2]

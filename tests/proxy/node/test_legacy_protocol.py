@@ -34,7 +34,7 @@ def test_a_request_is_translated_in_both_directions(typed, sql, parameters):
     assert request_of(sql, parameters, is_from_coordinator=True) == typed
 
 
-def test_the_text_of_a_client_gains_nothing():
+def test_client_sql_cannot_become_a_coordinator_request():
     assert request_of(LOCKED, None, is_from_coordinator=False) == Execute(LOCKED)
     assert not request_of(*statement_of(Execute(LOCKED)), is_from_coordinator=True).hints
     with pytest.raises(ProgrammingError, match="only nodes"):

@@ -1,4 +1,4 @@
-"""A node that says that it is there, to a store that forgets it."""
+"""A node announces its liveness to a store that loses the record."""
 
 from __future__ import annotations
 
@@ -13,13 +13,13 @@ from duckraft.proxy.node.liveness import LivenessAnnouncer
 from tests.engine.consensus.coordination.wait import until
 
 
-def test_a_store_that_was_set_back_just_now_does_not_remove_a_node() -> None:
+def test_a_recently_restored_store_does_not_remove_a_node() -> None:
     store, checks, removed = LocalStore(), list[int](), list[Error]()
     members, attended = Membership(store), list[Member]()
     me = Member("n1", "id1", "127.0.0.1:1", number=1)
 
     def check() -> None:
-        """All is well; then the store is another one; then it has got back what it lacked."""
+        """Simulate a healthy store, then a replaced one, then one whose data has been restored."""
         checks.append(1)
         if len(checks) == 2:
             members.join(me)

@@ -1,4 +1,4 @@
-"""Nodes that found a cluster, join it, leave it, come back to it and move."""
+"""Nodes bootstrap, join, leave and rejoin a cluster, and change their addresses."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ def nodes(tmp_path: Path) -> Iterator[Nodes]:
 
 
 def voters(node: ClusterMember) -> set[int]:
-    """Which nodes keep the coordination store, as a node knows."""
+    """Return the voters of the coordination store, as one node sees them."""
     assert isinstance(node.coordination, RaftCoordination)
     return set(node.coordination.node.status().membership.voters)
 
@@ -75,7 +75,7 @@ def test_nodes_find_each_other_when_all_have_moved_if_one_address_is_known(nodes
     assert eventually(lambda: first.directory.addresses == second.directory.addresses == addresses)
 
 
-def test_a_removed_node_is_told_so_and_does_not_come_back_by_itself(nodes: Nodes) -> None:
+def test_a_removed_node_is_notified_and_does_not_rejoin_automatically(nodes: Nodes) -> None:
     first = nodes.start("n1")
     nodes.start("n2", first.address)
     first.coordination.change_membership(Change(ChangeKind.REMOVE, 2), TIMEOUT_S)
@@ -106,7 +106,7 @@ def test_a_node_that_is_removed_before_it_has_the_database_ends(nodes: Nodes) ->
 
 
 @pytest.mark.parametrize(("secret", "sqlstate"), [("secret", "42710"), ("another", "28P01")])
-def test_who_cannot_join_is_told_at_once(nodes: Nodes, secret: str, sqlstate: str) -> None:
+def test_a_rejected_join_fails_immediately(nodes: Nodes, secret: str, sqlstate: str) -> None:
     """One has the name of a member and an empty directory, the other does not know the secret."""
     first = nodes.start("n1")
     nodes.start("n2", first.address)
@@ -119,7 +119,7 @@ def test_who_cannot_join_is_told_at_once(nodes: Nodes, secret: str, sqlstate: st
 
 
 @pytest.mark.parametrize("step", ["NodeDirectory.join", "promote"])
-def test_who_is_interrupted_while_it_becomes_a_member_becomes_one_the_next_time(
+def test_an_interrupted_join_completes_on_the_next_start(
     nodes: Nodes, step: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     first = nodes.start("n1")
@@ -146,7 +146,7 @@ def copy_whole(source: Path, target: Path) -> bool:
 
 @pytest.mark.quick
 def test_a_copy_of_a_nodes_directory_is_refused_while_the_node_runs(nodes: Nodes, tmp_path: Path) -> None:
-    """Wherever it is to listen."""
+    """The copy's listen address makes no difference."""
     nodes.start("n1")
     assert eventually(lambda: copy_whole(nodes.path / "n1", tmp_path / "copy"))
     options = MemberOptions("n1", tmp_path / "copy", listen="127.0.0.1:0", secret_file=nodes.path / "secret")
@@ -158,7 +158,7 @@ def test_a_copy_of_a_nodes_directory_is_refused_while_the_node_runs(nodes: Nodes
 
 
 def test_a_node_with_an_older_copy_of_its_directory_is_refused(nodes: Nodes, tmp_path: Path) -> None:
-    """It would count as one that has what it had acknowledged."""
+    """The node would be assumed to have all the entries that it had acknowledged."""
     first = nodes.start("n1")
     for name in ("n2", "n3"):
         nodes.start(name, first.address)
@@ -179,7 +179,7 @@ def test_a_node_with_an_older_copy_of_its_directory_is_refused(nodes: Nodes, tmp
 
 
 def test_a_cluster_that_is_restored_as_a_whole_starts(nodes: Nodes, tmp_path: Path) -> None:
-    """Though its copies are of different times."""
+    """The nodes' backups were taken at different times."""
     addresses = {name: f"127.0.0.1:{port}" for name, port in zip(("n1", "n2"), free_ports(2), strict=True)}
     nodes.start("n1", listen=addresses["n1"])
     nodes.start("n2", addresses["n1"], listen=addresses["n2"])
@@ -197,10 +197,10 @@ def test_a_cluster_that_is_restored_as_a_whole_starts(nodes: Nodes, tmp_path: Pa
     assert nodes.ask("SELECT a FROM t") == [(7,)]
 
 
-def test_a_copy_of_the_database_that_was_not_whole_yet_is_no_older_one(
+def test_an_incomplete_database_copy_is_not_treated_as_stale(
     nodes: Nodes, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """A node that is interrupted while it takes over another one's files lacks what it had, and may."""
+    """A node that is interrupted while copying a peer's files may lack data that it had before."""
     first = nodes.start("n1")
     nodes.start("n2", first.address)  # Only a primary sends files, and n1 alone would be no quorum.
     third = nodes.start("n3", first.address)
@@ -234,7 +234,7 @@ def test_a_member_without_its_database_takes_a_copy_and_votes_again(nodes: Nodes
 
 
 @pytest.mark.quick
-def test_nodes_that_need_a_copy_at_the_same_time_leave_a_quorum_that_lets_them_in_again(nodes: Nodes) -> None:
+def test_nodes_that_need_a_copy_concurrently_leave_a_quorum_to_readmit_them(nodes: Nodes) -> None:
     first = nodes.start("n1")
     others = [nodes.start(name, first.address) for name in ("n2", "n3")]
     for node in others:
@@ -250,7 +250,7 @@ def test_nodes_that_need_a_copy_at_the_same_time_leave_a_quorum_that_lets_them_i
 
 
 @pytest.mark.quick
-def test_a_node_joins_though_more_is_changed_meanwhile_than_the_log_keeps(
+def test_a_node_joins_although_concurrent_writes_exceed_log_retention(
     nodes: Nodes, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(journal, "SETTINGS", Settings(trailing_entries=0))

@@ -1,4 +1,4 @@
-"""What a node shows of the others."""
+"""A node's overview shows the state of its peers."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ def overview(node: FakeNode) -> Overview:
     return Overview(node.replica, duties)
 
 
-def test_a_node_that_is_gone_keeps_what_does_not_change_with_that() -> None:
+def test_a_down_node_keeps_its_static_attributes() -> None:
     node = FakeNode()
     node.heard[2] = ReceivedReport(report("n2"), time.monotonic() - 60)
     _, gone, drained = overview(node).nodes()
@@ -35,8 +35,8 @@ def test_a_node_that_is_gone_keeps_what_does_not_change_with_that() -> None:
     assert gone.is_leader
 
 
-def test_a_member_that_was_never_heard_is_joining_until_it_has_had_time_to_say_something() -> None:
-    """Else an alert could tell that it is down."""
+def test_a_member_without_a_report_counts_as_joining_for_a_grace_period() -> None:
+    """Otherwise an alert could report it as down."""
     node = FakeNode()
     del node.heard[3]
 

@@ -1,4 +1,4 @@
-"""System tables of other nodes: told by those that answer, an error for each of the others, soon."""
+"""A query of peers' system tables promptly returns rows or an error for each node."""
 
 from __future__ import annotations
 
@@ -22,22 +22,22 @@ CREDENTIALS = Credentials(b"only the nodes of this cluster know it")
 
 @pytest.fixture
 def database() -> Iterator[Database]:
-    """The one of the second node."""
+    """Provide the second node's database."""
     with Database.open(shards=1) as database:
         yield database
 
 
 @pytest.fixture
 def hangs() -> Iterator[threading.Event]:
-    """Set when the third node, which does not answer, may."""
+    """Provide an event that unblocks the hung third node."""
     event = threading.Event()
     yield event
     event.set()
 
 
 @pytest.fixture
-def telling(database: Database, hangs: threading.Event) -> Iterator[PeerQueries]:
-    """Of the first of four nodes: the second answers, the third hangs, the fourth is not heard from."""
+def first_node_queries(database: Database, hangs: threading.Event) -> Iterator[PeerQueries]:
+    """Provide peer queries for the first of four nodes: the second responds, the third hangs, the fourth is down."""
 
     def wait(_: Peer, __: bytes) -> Iterable[bytes]:
         hangs.wait()
@@ -60,9 +60,11 @@ def telling(database: Database, hangs: threading.Event) -> Iterator[PeerQueries]
         hangs.set()
 
 
-def test_those_that_answer_tell_and_the_others_keep_nobody(database: Database, telling: PeerQueries) -> None:
+def test_unresponsive_nodes_do_not_block_the_results_of_others(
+    database: Database, first_node_queries: PeerQueries
+) -> None:
     session = database.session()
-    while isinstance((told := telling.ask("sessions", 0.5))["n2"], Error):
+    while isinstance((told := first_node_queries.ask("sessions", 0.5))["n2"], Error):
         pass  # A busy machine may hold that one up for so long, too.
     assert {name: isinstance(rows, Error) for name, rows in told.items()} == {
         "n2": False,
@@ -74,6 +76,6 @@ def test_those_that_answer_tell_and_the_others_keep_nobody(database: Database, t
 
 
 @pytest.mark.slow
-def test_only_tables_of_a_node_are_told(telling: PeerQueries) -> None:
-    refused = telling.ask("users", 0.5)["n2"]
+def test_only_per_node_tables_are_served(first_node_queries: PeerQueries) -> None:
+    refused = first_node_queries.ask("users", 0.5)["n2"]
     assert isinstance(refused, Error)

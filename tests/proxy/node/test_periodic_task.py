@@ -1,4 +1,4 @@
-"""Work that is done again and again."""
+"""A periodic task repeats until it is closed."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from duckraft.engine.retry import until
 from duckraft.proxy.node.periodic_task import PeriodicTask
 
 
-def test_it_goes_on_behind_errors_until_it_is_closed() -> None:
+def test_a_task_continues_after_errors_until_closed() -> None:
     done = list[int]()
 
     def work() -> None:
@@ -21,7 +21,7 @@ def test_it_goes_on_behind_errors_until_it_is_closed() -> None:
     assert not until(lambda: len(done) > count, 0.01)
 
 
-def test_it_can_be_woken_before_it_is_due():
+def test_a_task_can_be_woken_early():
     done = []
     with closing(PeriodicTask("test", lambda: done.append(1), 3600)) as repeating:
         repeating.wake()

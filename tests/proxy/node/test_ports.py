@@ -1,4 +1,4 @@
-"""Free ports that can be kept."""
+"""Free ports are chosen so that a node can keep them."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from duckraft.proxy.node import ports
 from duckraft.proxy.node.ports import free_ports
 
 
-def test_they_are_different_free_and_not_those_of_connections() -> None:
+def test_ports_are_distinct_free_and_not_ephemeral() -> None:
     found = free_ports(20)
     assert len(set(found)) == 20
     assert all(ports.LOWEST <= port < ports.HIGHEST for port in found)
@@ -19,7 +19,7 @@ def test_they_are_different_free_and_not_those_of_connections() -> None:
         pass
 
 
-def test_one_that_is_taken_is_passed_over(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_port_in_use_is_skipped(monkeypatch: pytest.MonkeyPatch) -> None:
     first = free_ports(1)[0]
     monkeypatch.setattr(ports, "LOWEST", first)
     monkeypatch.setattr(ports, "HIGHEST", first + 1)

@@ -1,4 +1,4 @@
-"""Whether there is a primary, and for how long there was none."""
+"""The monitor tracks whether there is a primary, and for how long there has been none."""
 
 from __future__ import annotations
 
@@ -14,13 +14,13 @@ from .fake_node import FakeNode, report
 
 
 def hear(node: FakeNode, *reports: Report, age_s: float = 0.0) -> None:
-    """What nodes 1, 2, … say last."""
+    """Set the latest reports of nodes 1, 2 and so on."""
     node.heard |= {
         number: ReceivedReport(one, time.monotonic() - age_s) for number, one in enumerate(reports, 1)
     }
 
 
-def test_who_calls_itself_the_primary_is_it_while_most_follow() -> None:
+def test_a_node_counts_as_primary_while_a_majority_follows_it() -> None:
     node, primary = FakeNode(), replace(report("n2"), is_primary=True)
     lost = report("n3", has_leader=False)
     hear(node, report("n1"), primary, lost)
@@ -29,14 +29,14 @@ def test_who_calls_itself_the_primary_is_it_while_most_follow() -> None:
     assert node.primary_monitor.primary() is None
 
 
-def test_one_that_has_died_is_no_primary() -> None:
+def test_a_dead_node_is_not_the_primary() -> None:
     node = FakeNode()
     hear(node, report("n1"), replace(report("n2"), is_primary=True), report("n3"))
     node.heard[2] = ReceivedReport(node.heard[2].report, time.monotonic() - 60)
     assert node.primary_monitor.primary() is None
 
 
-def test_an_election_is_given_its_time(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_election_gets_a_grace_period(monkeypatch: pytest.MonkeyPatch) -> None:
     node = FakeNode()
     hear(node, report("n1"), replace(report("n2"), is_primary=True), report("n3"))
     node.primary_monitor.tick()

@@ -1,4 +1,4 @@
-"""What a node does when it cannot go on."""
+"""A node restarts or reports an error when it cannot continue."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ OPTIONS = NodeOptions(MemberOptions("n1", Path("n1")))
 
 @pytest.fixture(autouse=True)
 def _same_process(monkeypatch: pytest.MonkeyPatch) -> None:
-    """It stays as other tests need it."""
+    """Preserve the process state that other tests need."""
     monkeypatch.setattr(process, "prepare_process", lambda _: None)
     monkeypatch.setattr(process, "SWITCH_S", sys.getswitchinterval())
 
@@ -27,7 +27,7 @@ def full(*_: object) -> None:
     raise OperationalError("there is no room", sqlstate="53100")
 
 
-def test_a_node_whose_disk_was_full_starts_again_where_it_was(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_node_restarts_in_place_after_a_full_disk(monkeypatch: pytest.MonkeyPatch) -> None:
     lives: list[tuple[str, ...]] = []
 
     def run(options: NodeOptions, announce: Announce) -> None:
@@ -43,7 +43,7 @@ def test_a_node_whose_disk_was_full_starts_again_where_it_was(monkeypatch: pytes
     assert lives == [(), ("127.0.0.1:7",), ("127.0.0.1:7",)]
 
 
-def test_a_node_that_cannot_start_says_so(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_startup_failure_is_reported(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(process, "_run", full)
     with pytest.raises(OperationalError, match="no room"):
         process.run_node(OPTIONS, lambda *_: None)

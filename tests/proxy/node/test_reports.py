@@ -1,4 +1,4 @@
-"""What nodes tell each other of themselves."""
+"""Nodes exchange status reports."""
 
 from __future__ import annotations
 
@@ -23,15 +23,15 @@ def heard(*, is_primary: bool, term: int) -> ReceivedReport:
 @pytest.mark.parametrize(
     ("terms", "primary"), [({}, None), ({1: 4}, 1), ({1: 4, 3: 5}, 3), ({1: 6, 3: 5}, 1)]
 )
-def test_of_several_that_say_so_the_one_of_the_last_term_is_the_primary(
+def test_the_claimant_with_the_highest_term_is_the_primary(
     terms: dict[int, int], primary: int | None
 ) -> None:
-    """As when one was killed, or has been paused, and another took its place."""
+    """This happens when a killed or paused primary has been replaced."""
     reports = {number: heard(is_primary=True, term=term) for number, term in terms.items()}
     assert primary_among({2: heard(is_primary=False, term=7), **reports}) == primary
 
 
-def test_what_a_newer_version_tells_besides_is_passed_over() -> None:
+def test_unknown_fields_from_a_newer_version_are_ignored() -> None:
     receive: list[Callable[[int, bytes], None]] = []
     links: Any = SimpleNamespace(on_message=lambda _, handler: receive.append(handler))
     told = {**asdict(heard(is_primary=True, term=4).report), "clock": 0.0, "mood": "fine"}
@@ -40,8 +40,8 @@ def test_what_a_newer_version_tells_besides_is_passed_over() -> None:
     assert reports.heard()[2].report.term == 4
 
 
-def test_what_only_the_primary_before_had_is_no_lag(monkeypatch: pytest.MonkeyPatch) -> None:
-    """As after an election during a load: nothing came of the last entries of who led."""
+def test_entries_that_only_the_old_primary_had_do_not_count_as_lag(monkeypatch: pytest.MonkeyPatch) -> None:
+    """After an election during a load, the old leader's last entries are discarded."""
     receive: list[Callable[[int, bytes], None]] = []
     links: Any = SimpleNamespace(on_message=lambda _, handler: receive.append(handler))
     reports = Reports(links, lambda: pytest.fail("nobody has asked"))

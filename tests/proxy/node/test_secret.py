@@ -1,4 +1,4 @@
-"""The secret of a cluster: for its owner alone."""
+"""Only its owner may read the cluster secret."""
 
 from __future__ import annotations
 
@@ -10,14 +10,14 @@ from duckraft.engine.errors import OperationalError
 from duckraft.proxy.node.secret import SECRET_NAME, make_secret, read_secret
 
 
-def test_who_founds_a_cluster_gets_a_secret_that_stays(tmp_path: Path) -> None:
+def test_bootstrap_generates_a_persistent_secret(tmp_path: Path) -> None:
     secret = read_secret(tmp_path, None, makes=True)
     assert len(secret) >= 32
     assert read_secret(tmp_path, None, makes=True) == secret
     assert (tmp_path / SECRET_NAME).stat().st_mode & 0o777 == 0o600
 
 
-def test_who_joins_has_the_secret_or_is_told_to_get_it(tmp_path: Path) -> None:
+def test_joining_without_the_secret_explains_how_to_get_it(tmp_path: Path) -> None:
     with pytest.raises(OperationalError, match=r"cluster secret file .* does not exist") as caught:
         read_secret(tmp_path, None, makes=False)
     assert "--secret-file" in (caught.value.hint or "")

@@ -1,4 +1,4 @@
-"""Sessions that a node opens at another one for its clients."""
+"""A node opens sessions on another node for its clients."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ BOB = Client("bob", "postgres", "10.0.0.7:5000", "psql")
 
 
 class Pair:
-    """Two nodes. here: opens sessions at the other, whose database is `database`."""
+    """This class holds two nodes. `here` opens sessions on the other, whose database is `database`."""
 
     def __init__(self, database: Database, running: RunningServer, here: Links, there: Links) -> None:
         self.database = database
@@ -85,7 +85,7 @@ def batch(*values: int) -> pa.RecordBatch:
     return pa.record_batch({"a": list(values)})
 
 
-def test_rows_go_ahead_of_the_statement_that_reads_them(serving_pair: Pair) -> None:
+def test_rows_are_uploaded_before_the_statement_that_reads_them(serving_pair: Pair) -> None:
     with serving_pair.here.open(2, BOB, 10) as session:
         session.execute("CREATE TABLE t (a BIGINT)")
         for rows in (None, batch(1), None, batch(2, 3), batch(4)):
@@ -103,7 +103,7 @@ def begin_load(session: NodeSession) -> None:
     session.begin_load(Execute(INSERT))
 
 
-def hand_in_forever(session: NodeSession, rows: pa.RecordBatch) -> None:
+def upload_forever(session: NodeSession, rows: pa.RecordBatch) -> None:
     while True:
         session.upload_rows(rows)
 
@@ -121,7 +121,7 @@ def test_a_load_that_fails_stops_its_sender(serving_pair: Pair) -> None:
     with serving_pair.here.open(2, BOB, 10) as session:
         begin_load(session)
         with pytest.raises(Error, match="CHECK"):
-            hand_in_forever(session, batch(*range(-50_000, 0)))
+            upload_forever(session, batch(*range(-50_000, 0)))
         assert session.execute("FROM t").fetchall() == []
 
 
@@ -135,14 +135,14 @@ def test_a_stalled_load_can_be_cancelled(serving_pair: Pair, monkeypatch: pytest
     monkeypatch.setattr(LoadStream, "put", stall)
     with serving_pair.here.open(2, BOB, 10) as session, ThreadPoolExecutor(1) as pool:
         begin_load(session)
-        sending = pool.submit(hand_in_forever, session, batch(*range(1, 50_000)))
+        sending = pool.submit(upload_forever, session, batch(*range(1, 50_000)))
         wait_for(lambda: is_stalled.is_set() and session.is_running)
         session.cancel()
         assert sending.exception().sqlstate == "57014"
 
 
 @pytest.mark.parametrize("how", ["no rows", "a statement", "hanging up"])
-def test_a_load_that_is_broken_off_writes_nothing(serving_pair: Pair, how: str) -> None:
+def test_an_aborted_load_writes_nothing(serving_pair: Pair, how: str) -> None:
     with serving_pair.here.open(2, BOB, 10) as session:
         begin_load(session)
         session.upload_rows(batch(2))
@@ -156,7 +156,7 @@ def test_a_load_that_is_broken_off_writes_nothing(serving_pair: Pair, how: str) 
         assert other.execute("FROM t").fetchall() == []
 
 
-def test_rows_come_as_arrow_with_every_type_as_it_was(serving_pair: Pair) -> None:
+def test_arrow_results_preserve_every_type(serving_pair: Pair) -> None:
     query = (
         "SELECT i, 'x' || i AS s, i::HUGEINT << 100 AS h, INTERVAL 3 MONTH AS m FROM range(?) r(i) ORDER BY i"
     )
@@ -176,14 +176,14 @@ def test_rows_come_as_arrow_with_every_type_as_it_was(serving_pair: Pair) -> Non
 
 
 @pytest.mark.quick
-def test_rows_for_a_client_that_is_no_duckdb_come_with_its_casts(serving_pair: Pair) -> None:
+def test_rows_for_a_non_duckdb_client_use_its_casts(serving_pair: Pair) -> None:
     with serving_pair.here.open(2, BOB, 10) as session:
         table = session.execute("SELECT INTERVAL 3000000 HOURS AS span", arrow=lossless).fetch_arrow_table()
     assert table.to_pylist() == [{"span": "3000000:00:00"}]
 
 
 @pytest.mark.quick
-def test_rows_that_cannot_be_kept_fail_their_statement_and_no_other(
+def test_rows_that_cannot_be_buffered_fail_only_their_statement(
     serving_pair: Pair, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(upload_buffer, "_IN_MEMORY_BYTES", 1)
@@ -201,7 +201,7 @@ def test_rows_that_cannot_be_kept_fail_their_statement_and_no_other(
 
 
 @pytest.mark.quick
-def test_a_node_of_an_earlier_version_gets_none(pair: Pair) -> None:
+def test_an_older_node_is_sent_no_rows(pair: Pair) -> None:
     services = pair.there._links._services
     del (
         services._sockets["session-with-staging"],
@@ -231,7 +231,7 @@ def test_arrow_travels_in_frames_if_the_other_node_knows_them(pair: Pair, knows_
     assert found == pa.table(rows)
 
 
-def test_it_works_for_the_client_of_the_other_node_with_the_privileges_of_its_user(
+def test_a_forwarded_session_has_its_clients_identity_and_privileges(
     serving_pair: Pair,
 ) -> None:
     with serving_pair.database.session() as own:
@@ -246,14 +246,14 @@ def test_it_works_for_the_client_of_the_other_node_with_the_privileges_of_its_us
             session.execute("SELECT * FROM secrets")
 
 
-def test_clients_of_other_nodes_do_not_take_the_places_of_those_here(serving_pair: Pair) -> None:
+def test_forwarded_sessions_do_not_use_local_connection_slots(serving_pair: Pair) -> None:
     sessions = [serving_pair.here.open(2, BOB, 10) for _ in range(3)]
     for session in sessions:
         assert session.execute("SELECT 1").fetchall() == [(1,)]
         session.close()
 
 
-def test_a_server_whose_clients_must_encrypt_takes_what_nodes_say_as_it_comes(serving_pair: Pair) -> None:
+def test_requiring_tls_of_clients_does_not_affect_node_sessions(serving_pair: Pair) -> None:
     serving_pair.running.server.requires_tls = True
     with serving_pair.here.open(2, BOB, 10) as session:
         assert session.execute("SELECT 1").fetchall() == [(1,)]
@@ -266,7 +266,7 @@ def test_a_server_that_is_about_to_start_is_waited_for(pair: Pair) -> None:
     session.close()
 
 
-def test_a_server_that_stops_says_so_before_anything_is_done(serving_pair: Pair) -> None:
+def test_a_stopping_server_refuses_before_running_anything(serving_pair: Pair) -> None:
     session = serving_pair.here.open(2, BOB, 10)
     session.execute("CREATE TABLE t (a INTEGER)")
     serving_pair.running.stop()
@@ -296,7 +296,7 @@ def test_an_error_names_the_cluster_that_cannot_be_used(
 
 
 @pytest.mark.quick
-def test_the_time_goes_along_in_both_directions(serving_pair: Pair, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_clock_propagates_in_both_directions(serving_pair: Pair, monkeypatch: pytest.MonkeyPatch) -> None:
     here, there = LogClock(lambda: 100), LogClock(lambda: 5)
     monkeypatch.setattr("duckraft.proxy.node.sessions.ClockWire", partial(ClockWire, clock=here))
     monkeypatch.setattr("duckraft.proxy.node.sessions.ClockPropagator", partial(ClockPropagator, there))

@@ -1,4 +1,4 @@
-"""This module provides a client of a database with one small table."""
+"""The `client` fixture is connected to a database with one small table."""
 
 from __future__ import annotations
 

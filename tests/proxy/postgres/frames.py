@@ -1,4 +1,4 @@
-"""This module encodes the PostgreSQL client messages that `reader.py` decodes."""
+"""PostgreSQL client messages are encoded here, for `reader.py` to decode."""
 
 from __future__ import annotations
 

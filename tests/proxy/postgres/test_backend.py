@@ -1,4 +1,4 @@
-"""What messages do to a session and how they are answered, without a socket."""
+"""The backend's handling of protocol messages is tested without a socket."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ def test_a_query_is_answered_with_its_rows(client: Client) -> None:
     assert client.say(m.Query("SELECT nowhere FROM t")) == "E(42703) ZI"
 
 
-def test_a_client_is_told_what_it_wants_to_know(client: Client) -> None:
+def test_client_min_messages_filters_notices(client: Client) -> None:
     for least, told in (("notice", "N(00000) N(01000) "), ("warning", "N(01000) "), ("error", "")):
         client.say(m.Query(f"SET client_min_messages = {least}"))
         client.session.context.notices.extend(
@@ -43,7 +43,7 @@ def test_several_statements_in_one_query_are_one_transaction(client: Client) -> 
 
 
 @pytest.mark.internals
-def test_several_statements_with_a_definition_are_all_made_or_none(client: Client) -> None:
+def test_a_multi_statement_query_with_ddl_is_atomic(client: Client) -> None:
     several = "INSERT INTO t VALUES (4, 'd'); CREATE TABLE u (a INTEGER); INSERT INTO u VALUES ({})"
     assert client.say(m.Query(several.format("'x'"))) == "C(INSERT 0 1) C(CREATE TABLE) E(22P02) ZI"
     assert client.say(m.Query(several.format(1))) == "C(INSERT 0 1) C(CREATE TABLE) C(INSERT 0 1) ZI"
@@ -52,7 +52,7 @@ def test_several_statements_with_a_definition_are_all_made_or_none(client: Clien
 
 @pytest.mark.internals
 @pytest.mark.parametrize("level", ["READ COMMITTED", "REPEATABLE READ"])
-def test_cursors_and_settings_outlive_a_definition_and_rollback_undoes_it(client: Client, level: str) -> None:
+def test_cursors_and_settings_survive_ddl_and_rollback_undoes_it(client: Client, level: str) -> None:
     client.say(m.Query(f"BEGIN ISOLATION LEVEL {level}"), m.Query("SET LOCAL work_mem = '7MB'"))
     client.say(m.Query("DECLARE c CURSOR FOR SELECT id FROM t ORDER BY id"), m.Query("FETCH c"))
     assert client.say(m.Query("CREATE TABLE u (a SERIAL)")) == "C(CREATE TABLE) ZT"
@@ -66,13 +66,13 @@ def test_cursors_and_settings_outlive_a_definition_and_rollback_undoes_it(client
 
 
 @pytest.mark.internals
-def test_a_transaction_in_which_a_definition_fails_has_failed(client: Client) -> None:
+def test_failed_ddl_aborts_the_transaction(client: Client) -> None:
     client.say(m.Query("BEGIN"))
     assert client.say(m.Query("CREATE TABLE t (a INTEGER)")) == "E(42P07) ZE"
     assert client.say(m.Query("SELECT 1")) == "E(25P02) ZE"
 
 
-def test_begin_takes_over_what_came_before_it_in_the_same_query(client: Client) -> None:
+def test_begin_includes_earlier_statements_of_the_same_query(client: Client) -> None:
     assert client.say(
         m.Query("INSERT INTO t VALUES (4, 'd'); BEGIN; INSERT INTO t VALUES (5, 'e')")
     ).endswith("ZT")
@@ -80,14 +80,14 @@ def test_begin_takes_over_what_came_before_it_in_the_same_query(client: Client) 
     assert client.say(m.Query("SELECT count(*) FROM t")) == "T D(3) C(SELECT 1) ZI"
 
 
-def test_the_state_of_the_transaction_is_told(client: Client) -> None:
+def test_transaction_status_is_reported(client: Client) -> None:
     assert client.say(m.Query("BEGIN")) == "C(BEGIN) ZT"
     assert client.say(m.Query("SELECT 1 / 'a'")).endswith("ZE")
     assert client.say(m.Query("SELECT 1")) == "E(25P02) ZE"
     assert client.say(m.Query("COMMIT")) == "N(01000) C(ROLLBACK) ZI"
 
 
-def test_begin_and_the_end_at_the_wrong_time_are_warnings(client: Client) -> None:
+def test_misplaced_transaction_control_gives_warnings(client: Client) -> None:
     assert client.say(m.Query("COMMIT")) == "N(25P01) C(COMMIT) ZI"
     assert client.say(m.Query("INSERT INTO t VALUES (4, 'd'); ROLLBACK")) == (
         "C(INSERT 0 1) N(25P01) C(ROLLBACK) ZI"
@@ -96,7 +96,7 @@ def test_begin_and_the_end_at_the_wrong_time_are_warnings(client: Client) -> Non
     assert client.say(m.Query("BEGIN")) == "N(25001) C(BEGIN) ZT"
 
 
-def test_statements_about_transactions_leave_one_alone_that_nobody_has_begun(client: Client) -> None:
+def test_transaction_statements_do_not_make_an_implicit_transaction_explicit(client: Client) -> None:
     for sql in ("SAVEPOINT a", "RELEASE a", "ROLLBACK TO a"):
         assert client.say(m.Query(f"INSERT INTO t VALUES (4, 'd'); {sql}")) == "C(INSERT 0 1) E(25P01) ZI"
     told = client.say(m.Query("SELECT 1; SET SESSION CHARACTERISTICS AS TRANSACTION READ WRITE"))
@@ -136,7 +136,7 @@ def test_a_commit_that_fails_at_sync_is_followed_by_ready(
     assert client.say(m.Sync()).startswith("E(53100) Z")
 
 
-def test_a_prepared_commit_does_what_it_says_whenever_it_runs(client: Client) -> None:
+def test_a_prepared_commit_statement_works_on_every_execution(client: Client) -> None:
     assert client.say(m.Parse("c", "COMMIT", ()), m.Sync()) == "1 ZI"
     client.say(m.Query("BEGIN"))
     client.say(m.Query("INSERT INTO t VALUES (4, 'd')"))
@@ -154,7 +154,7 @@ def test_a_statement_is_prepared_once_and_run_with_values(client: Client) -> Non
         assert told == f"2 T {row} ZI"
 
 
-def test_a_prepared_fetch_gives_the_columns_of_the_cursor_that_is_there(client: Client) -> None:
+def test_a_prepared_fetch_has_the_columns_of_the_current_cursor(client: Client) -> None:
     client.say(m.Query("BEGIN"))
     client.say(m.Parse("f", "FETCH 1 FROM c", ()), m.Sync())
     for query, row in (("SELECT 7", "D(7)"), ("SELECT 'x', 8", "D(x)")):
@@ -164,13 +164,13 @@ def test_a_prepared_fetch_gives_the_columns_of_the_cursor_that_is_there(client: 
         client.say(m.Query("CLOSE c"))
 
 
-def test_values_must_be_as_many_as_parameters_and_of_their_types(client: Client) -> None:
+def test_bound_values_must_match_parameter_count_and_types(client: Client) -> None:
     client.say(m.Parse("p", "SELECT n FROM t WHERE id = $1", ()), m.Sync())
     assert client.say(m.Bind("", "p", (), (), ()), m.Execute("", 0), m.Sync()) == "E(08P01) ZI"
     assert client.say(m.Bind("", "p", (), (b"x",), ()), m.Execute("", 0), m.Sync()) == "E(22P02) ZI"
 
 
-def test_after_an_error_everything_up_to_sync_is_passed_over(client: Client) -> None:
+def test_messages_are_skipped_until_sync_after_an_error(client: Client) -> None:
     told = client.say(
         m.Parse("", "INSERT INTO t VALUES (7, 'g')", ()),
         m.Bind("", "", (), (), ()),
@@ -185,7 +185,7 @@ def test_after_an_error_everything_up_to_sync_is_passed_over(client: Client) -> 
     assert client.say(m.Query("SELECT count(*) FROM t")) == "T D(3) C(SELECT 1) ZI"
 
 
-def test_a_portal_gives_as_many_rows_as_are_asked_for(client: Client) -> None:
+def test_a_portal_honours_the_row_limit(client: Client) -> None:
     client.say(m.Query("BEGIN"))
     told = client.say(
         m.Parse("", "SELECT id FROM t ORDER BY id", ()),
@@ -198,7 +198,7 @@ def test_a_portal_gives_as_many_rows_as_are_asked_for(client: Client) -> None:
     assert client.say(m.Close("P", "c"), m.Execute("c", 2), m.Sync()) == "3 E(34000) ZE"
 
 
-def test_a_portal_that_has_run_gives_no_more_rows_and_changes_nothing_again(client: Client) -> None:
+def test_a_completed_portal_is_not_executed_again(client: Client) -> None:
     for sql, told in (
         ("SELECT id FROM t WHERE id = 1", "D(1) C(SELECT 1) C(SELECT 0)"),
         ("SHOW work_mem", "D(4MB) C(SHOW) C(SHOW)"),
@@ -210,7 +210,7 @@ def test_a_portal_that_has_run_gives_no_more_rows_and_changes_nothing_again(clie
         assert client.say(m.Parse("", sql, ()), *run) == f"1 2 {told} ZI"
 
 
-def test_the_statement_without_a_name_lasts_until_the_next_query_or_parse(client: Client) -> None:
+def test_the_unnamed_statement_lasts_until_the_next_query_or_parse(client: Client) -> None:
     bind = (m.Bind("", "", (), (), ()), m.Sync())
     assert client.say(m.Parse("", "SELECT 1", ()), *bind) == "1 2 ZI"
     assert client.say(m.Query("SELECT 2"), *bind) == "T D(2) C(SELECT 1) ZI E(26000) ZI"
@@ -241,7 +241,7 @@ def test_portals_end_with_their_transaction(client: Client) -> None:
     assert client.say(m.Execute("c", 0), m.Sync()) == "E(34000) ZI"
 
 
-def test_names_are_taken_once(client: Client) -> None:
+def test_duplicate_names_are_rejected(client: Client) -> None:
     parse = m.Parse("p", "SELECT 1", ())
     assert client.say(parse, m.Sync()) == "1 ZI"
     assert client.say(parse, m.Sync()) == "E(42P05) ZI"
@@ -250,13 +250,13 @@ def test_names_are_taken_once(client: Client) -> None:
 
 
 @pytest.mark.internals
-def test_what_only_running_tells_is_described_too(client: Client) -> None:
+def test_explain_can_be_described(client: Client) -> None:
     assert client.say(m.Parse("", "EXPLAIN SELECT 1", ()), m.Describe("S", ""), m.Sync()) == "1 t T ZI"
     told = client.say(m.Bind("", "", (), (), ()), m.Describe("P", ""), m.Execute("", 0), m.Sync())
     assert told.startswith("2 T D(")
 
 
-def test_describing_a_change_does_not_run_it(client: Client) -> None:
+def test_describing_a_write_does_not_run_it(client: Client) -> None:
     told = client.say(
         m.Parse("", "INSERT INTO t VALUES ($1, $2) RETURNING id", ()),
         m.Describe("S", ""),
@@ -268,7 +268,7 @@ def test_describing_a_change_does_not_run_it(client: Client) -> None:
     assert client.say(m.Query("SELECT count(*) FROM t")) == "T D(3) C(SELECT 1) ZI"
 
 
-def test_rows_come_in_and_go_out_by_copy(client: Client) -> None:
+def test_copy_in_and_out(client: Client) -> None:
     told = client.say(
         m.Query("COPY t FROM STDIN"), m.CopyData(b"4\td\n5\t\\N"), m.CopyData(b"\n"), m.CopyDone()
     )
@@ -288,7 +288,7 @@ def test_every_statement_waits_while_the_server_is_paused(client: Client, sql: s
 
 
 @pytest.mark.internals
-def test_literals_are_told_to_repeat_and_nothing_else(client: Client) -> None:
+def test_only_a_single_constant_query_is_cacheable(client: Client) -> None:
     for sql, repeats in (
         ("SELECT 1", True),
         ("SELECT id FROM t", False),
@@ -301,7 +301,7 @@ def test_literals_are_told_to_repeat_and_nothing_else(client: Client) -> None:
 
 
 @pytest.mark.internals
-def test_a_statement_whose_columns_have_changed_since_it_was_prepared_says_so(client: Client) -> None:
+def test_a_prepared_statement_reports_changed_result_columns(client: Client) -> None:
     client.say(m.Parse("p", "SELECT * FROM t WHERE id = $1", ()), m.Describe("S", "p"), m.Sync())
     run = (m.Bind("", "p", (), (b"1",), ()), m.Describe("P", ""), m.Execute("", 0), m.Sync())
     assert client.say(*run) == "2 T D(1) C(SELECT 1) ZI"
@@ -325,7 +325,7 @@ def test_describing_a_statement_never_changes_anything(client: Client) -> None:
     assert client.say(m.Query("EXECUTE change")) == "C(INSERT 0 1) ZI"
 
 
-def test_local_and_global_say_nothing_about_a_temporary_table(client: Client) -> None:
+def test_local_and_global_are_ignored_for_temporary_tables(client: Client) -> None:
     for word, name in (("LOCAL", "a"), ("GLOBAL", "b")):
         sql = f"CREATE {word} TEMPORARY TABLE {name} (id INTEGER) ON COMMIT PRESERVE ROWS"
         assert client.say(m.Query(sql)) == "C(CREATE TABLE) ZI"
@@ -333,7 +333,7 @@ def test_local_and_global_say_nothing_about_a_temporary_table(client: Client) ->
 
 
 @pytest.mark.internals
-def test_names_may_begin_with_that_of_the_database(client: Client) -> None:
+def test_names_can_be_qualified_with_the_database(client: Client) -> None:
     client.say(m.Query("CREATE SCHEMA s"))
     assert (
         client.say(m.Query('CREATE TABLE "duckraft"."s"."u" (a SERIAL, b INTEGER)')) == "C(CREATE TABLE) ZI"
@@ -368,7 +368,7 @@ def test_public_is_known_inside_of_other_statements(client: Client, sql: str, to
 
 
 @pytest.mark.internals
-def test_an_index_is_made_whatever_postgresql_calls_its_kind(client: Client) -> None:
+def test_create_index_accepts_postgresql_access_methods(client: Client) -> None:
     sql = "CREATE INDEX i ON t USING btree (n varchar_pattern_ops DESC, id int8_ops)"
     assert client.say(m.Query(sql)) == "C(CREATE INDEX) ZI"
     assert client.say(m.Query("CREATE INDEX j ON t (n, x_ops)")) == "E(42703) ZI"
@@ -398,7 +398,7 @@ def test_a_dump_of_postgresql_is_loaded(client: Client) -> None:
 
 @pytest.mark.internals
 @pytest.mark.parametrize("function", ["pg_cancel_backend", "pg_catalog.pg_terminate_backend"])
-def test_sessions_are_stopped_by_their_process(client: Client, function: str) -> None:
+def test_sessions_are_stopped_by_process_id(client: Client, function: str) -> None:
     told = client.say(m.Query(f"SELECT {function}(9999)"))
     assert told == "T D(f) N(01000) C(SELECT 1) ZI"
     with client.database.session() as other:
@@ -418,14 +418,14 @@ def test_sessions_are_stopped_by_their_process(client: Client, function: str) ->
 
 @pytest.fixture
 def node() -> Iterator[Node]:
-    """One that is not the primary."""
+    """Provide a replica node."""
     with two_nodes() as node:
         yield node
 
 
 @pytest.fixture
 def replica(node: Node) -> Iterator[Client]:
-    """A client of that node."""
+    """Provide a client of the replica node."""
     with node.database.session() as session:
         yield Client(session)
 
@@ -463,7 +463,7 @@ RUNS = (m.Bind("", "", (), (b"2",), ()), m.Execute("", 0))
         ),
     ],
 )
-def test_on_a_replica_reads_are_no_transaction_at_the_primary_whatever_comes_behind_them(
+def test_replica_reads_open_no_transaction_on_the_primary_whatever_follows(
     node: Node, replica: Client, run: tuple[m.Message, ...]
 ) -> None:
     told = replica.say(m.Parse("", "SELECT n FROM t WHERE id = $1", (20,)), *run)
@@ -474,7 +474,7 @@ def test_on_a_replica_reads_are_no_transaction_at_the_primary_whatever_comes_beh
 
 
 @pytest.mark.slow
-def test_a_read_is_in_one_transaction_with_the_changes_before_it(replica: Client) -> None:
+def test_a_read_shares_a_transaction_with_preceding_writes(replica: Client) -> None:
     run = (m.Bind("", "", (), (), ()), m.Execute("", 0))
     count, insert = (
         m.Parse("", sql, ()) for sql in ("SELECT count(*) FROM t", "INSERT INTO t VALUES (4, 'd')")
@@ -486,7 +486,7 @@ def test_a_read_is_in_one_transaction_with_the_changes_before_it(replica: Client
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("level", "begun"), [("repeatable read", 1), ("read committed", 0)])
-def test_reads_that_must_see_the_same_are_one_transaction(
+def test_reads_that_need_one_snapshot_share_a_transaction(
     node: Node, replica: Client, level: str, begun: int
 ) -> None:
     replica.say(m.Query(f"SET default_transaction_isolation = '{level}'"))
@@ -499,7 +499,7 @@ def test_reads_that_must_see_the_same_are_one_transaction(
 
 
 @pytest.mark.slow
-def test_on_a_replica_definitions_are_part_of_the_transaction(replica: Client) -> None:
+def test_on_a_replica_ddl_is_part_of_the_transaction(replica: Client) -> None:
     assert replica.say(m.Query("BEGIN"), m.Query("SELECT count(*) FROM t")).endswith("ZT")
     assert replica.say(m.Query("CREATE TABLE u (a INTEGER)")) == "C(CREATE TABLE) ZT"
     assert replica.say(m.Query("INSERT INTO u VALUES (1)")) == "C(INSERT 0 1) ZT"

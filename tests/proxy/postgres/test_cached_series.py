@@ -1,4 +1,4 @@
-"""Prepared point statements get from the event loop what a worker would answer."""
+"""The event loop answers prepared point statements exactly as a worker would."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ def server(database: Database) -> Iterator[RunningServer]:
 
 @pytest.fixture
 def asked(monkeypatch: pytest.MonkeyPatch) -> list[Any]:
-    """The values of the series that were answered at once."""
+    """Record the values of each series that was answered immediately."""
     values: list[Any] = []
     usual = Backend.try_cached
 
@@ -64,7 +64,7 @@ def asked(monkeypatch: pytest.MonkeyPatch) -> list[Any]:
 
 
 class Client:
-    """Sends frames, and reads up to the answer to Sync."""
+    """This client sends frames, and reads up to the response to Sync."""
 
     def __init__(self, server: RunningServer) -> None:
         self.socket = socket.create_connection(("127.0.0.1", server.port), timeout=60)
@@ -75,7 +75,7 @@ class Client:
         self.answer()
 
     def answer(self) -> list[tuple[bytes, bytes]]:
-        """Messages up to ReadyForQuery: (kind, body) pairs."""
+        """Return the messages up to ReadyForQuery as (kind, body) pairs."""
         found: list[tuple[bytes, bytes]] = []
         while not found or found[-1][0] != b"Z":
             kind = self._file.read(1)
@@ -84,13 +84,13 @@ class Client:
         return found
 
     def ask(self, data: bytes) -> list[tuple[bytes, bytes]]:
-        """Send a series once the last worker has finished, since that one would handle it as any other."""
+        """Send a series once the last worker has finished, since a running worker would bypass the fast path."""
         until(lambda: not any(one.is_busy for one in list(self._server.connections)) or self.is_hasty)
         self.socket.sendall(data)
         return self.answer()
 
     def prepare(self, sql: str = QUERY, runs: int = 3) -> None:
-        """Prepare it as "s", and run it as often as it takes to get a cached plan."""
+        """Prepare a statement as "s", and run it until it has a cached plan."""
         self.ask(frames.parse(sql, "s") + frames.SYNC)
         for _ in range(runs):
             self.ask(frames.bind([b"1"], "s") + LOOKUP)
@@ -200,7 +200,7 @@ def test_a_row_is_looked_up_by_its_uuid(
     assert len(asked) == 1
 
 
-def test_a_transaction_sees_what_it_has_changed(client: Client) -> None:
+def test_a_transaction_sees_its_own_writes(client: Client) -> None:
     client.prepare()
     usual = client.look_up(1)
     client.ask(frames.query("BEGIN; UPDATE account SET balance = -5 WHERE id = 1"))
@@ -274,14 +274,14 @@ def test_a_change_of_the_table_is_seen_at_once(database: Database, client: Clien
 
 
 @pytest.mark.quick
-def test_a_table_that_is_gone_is_an_error(database: Database, client: Client) -> None:
+def test_a_dropped_table_is_an_error(database: Database, client: Client) -> None:
     client.prepare()
     client.look_up(3)
     database.session().execute("DROP TABLE account")
     assert b"42P01" in client.look_up(3)[-2][1]
 
 
-def test_a_privilege_that_was_taken_away_is_missed_at_once(database: Database, server: RunningServer) -> None:
+def test_a_revoke_takes_effect_immediately(database: Database, server: RunningServer) -> None:
     admin = database.session()
     for sql in ("CREATE USER ada PASSWORD 'secret'", "GRANT SELECT ON account TO ada"):
         admin.execute(sql)
@@ -295,7 +295,7 @@ def test_a_privilege_that_was_taken_away_is_missed_at_once(database: Database, s
             connection.execute(query, [4], prepare=True)
 
 
-def test_a_value_that_cannot_be_a_key_goes_the_usual_way(client: Client, asked: list[Any]) -> None:
+def test_an_invalid_key_value_takes_the_normal_path(client: Client, asked: list[Any]) -> None:
     client.prepare()
     assert b"22P02" in client.ask(frames.bind([b"x"], "s") + LOOKUP)[-2][1]
     kinds = [kind for kind, _ in client.ask(frames.bind([None], "s") + LOOKUP)]

@@ -1,4 +1,4 @@
-"""A client of the PostgreSQL protocol from its first byte: encryption, log-in, cancelling, leaving."""
+"""PostgreSQL connections support TLS, login, cancellation and disconnection."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ def connect(running: RunningServer, **options: Any) -> psycopg.Connection[Any]:
 
 
 def refusal(running: RunningServer, **options: Any) -> str:
-    """What a client is told that is not let in."""
+    """Return the error that a rejected client receives."""
     with pytest.raises(psycopg.OperationalError) as raised:
         connect(running, **options)
     return str(raised.value)
@@ -62,17 +62,17 @@ def refusal(running: RunningServer, **options: Any) -> str:
 
 @pytest.fixture
 def certificate(tmp_path: Path) -> tuple[Path, Path]:
-    """Files with a certificate for localhost and its key."""
+    """Create a certificate file for localhost and its key file."""
     return make_certificate(tmp_path)
 
 
-def test_without_users_everybody_of_this_machine_comes_in(server: RunningServer) -> None:
+def test_local_clients_need_no_login_without_users(server: RunningServer) -> None:
     with connect(server) as client:
         assert client.execute("SELECT 42").fetchall() == [(42,)]
         assert client.info.parameter_status("server_encoding") == "UTF8"
 
 
-def test_the_number_to_cancel_by_is_that_of_the_catalog(database: Database, server: RunningServer) -> None:
+def test_the_cancel_process_id_matches_the_catalog(database: Database, server: RunningServer) -> None:
     with database.session(), connect(server) as first, connect(server) as second:
         for client in (first, second):
             told = client.execute("SELECT pg_backend_pid()").fetchone()
@@ -85,7 +85,7 @@ def test_an_unknown_database_is_refused(server: RunningServer) -> None:
         assert client.execute("SELECT 1").fetchone() == (1,)
 
 
-def test_a_user_comes_in_by_its_password_alone(database: Database) -> None:
+def test_login_requires_the_users_password(database: Database) -> None:
     with database.session() as session:
         session.execute("CREATE USER bob PASSWORD 'secret' SUPERUSER")
     with serving(database, PostgresConnection) as running:
@@ -98,7 +98,7 @@ def test_a_user_comes_in_by_its_password_alone(database: Database) -> None:
 
 
 @pytest.mark.quick
-def test_who_fails_too_often_has_to_wait(database: Database) -> None:
+def test_repeated_login_failures_are_throttled(database: Database) -> None:
     with database.session() as session:
         session.execute("CREATE USER bob PASSWORD 'secret'")
     with serving(database, PostgresConnection) as running:
@@ -111,7 +111,7 @@ def test_who_fails_too_often_has_to_wait(database: Database) -> None:
 
 
 @pytest.mark.quick
-def test_many_guesses_at_once_are_too_many_all_the_same(database: Database) -> None:
+def test_concurrent_login_attempts_are_throttled_too(database: Database) -> None:
     with database.session() as session:
         session.execute("CREATE USER bob PASSWORD 'secret'")
     with serving(database, PostgresConnection) as running, ExitStack() as stack:
@@ -133,7 +133,7 @@ def test_many_guesses_at_once_are_too_many_all_the_same(database: Database) -> N
 
 
 @pytest.mark.quick
-def test_connections_that_ask_nothing_count_as_well(database: Database) -> None:
+def test_idle_connections_count_toward_the_user_limit(database: Database) -> None:
     with database.session() as session:
         session.execute("CREATE USER bob PASSWORD 'secret' CONNECTION LIMIT 1")
     with serving(database, PostgresConnection) as running, connect(running, password="secret"):
@@ -141,9 +141,7 @@ def test_connections_that_ask_nothing_count_as_well(database: Database) -> None:
 
 
 @pytest.mark.quick
-def test_connections_are_encrypted_where_that_is_wanted(
-    database: Database, certificate: tuple[Path, Path]
-) -> None:
+def test_connections_use_tls_on_request(database: Database, certificate: tuple[Path, Path]) -> None:
     with database.session() as session:
         session.execute("CREATE USER bob PASSWORD 'secret' SUPERUSER")
     with serving(
@@ -172,7 +170,7 @@ def test_a_client_may_begin_with_tls(database: Database, certificate: tuple[Path
             assert stranger.recv(1) == b""  # It has not said that it means this protocol.
 
 
-def test_a_client_is_told_who_it_is(database: Database, server: RunningServer) -> None:
+def test_a_client_receives_its_user_identity(database: Database, server: RunningServer) -> None:
     def told(**options: Any) -> list[Any]:
         with connect(server, **options) as client:
             names = ("is_superuser", "session_authorization")
@@ -197,7 +195,7 @@ def test_options_may_have_escaped_blanks(server: RunningServer) -> None:
 
 
 @pytest.mark.quick
-def test_log_ins_are_bound_to_a_certificate_that_was_renewed(
+def test_channel_binding_uses_a_renewed_certificate(
     database: Database, certificate: tuple[Path, Path]
 ) -> None:
     with database.session() as session:
@@ -213,7 +211,7 @@ def test_log_ins_are_bound_to_a_certificate_that_was_renewed(
             assert client.execute("SELECT 1").fetchone() == (1,)
 
 
-def test_a_server_without_certificate_says_so(server: RunningServer) -> None:
+def test_a_server_without_a_certificate_declines_tls(server: RunningServer) -> None:
     assert "does not support SSL" in refusal(server, sslmode="require")
     with connect(server, sslmode="prefer") as client:
         assert client.execute("SELECT 1").fetchone() == (1,)
@@ -241,7 +239,7 @@ def test_a_statement_is_cancelled_over_another_connection(server: RunningServer)
 
 
 @pytest.mark.quick
-def test_where_no_more_clients_are_taken_statements_can_be_cancelled_still(database: Database) -> None:
+def test_cancel_works_at_the_connection_limit(database: Database) -> None:
     limits = Limits(connections=1)
     with serving(database, PostgresConnection, limits=limits) as running, connect(running) as client:
         assert "too many clients already" in refusal(running, sslmode="prefer")
@@ -253,7 +251,7 @@ def test_where_no_more_clients_are_taken_statements_can_be_cancelled_still(datab
             )
 
 
-def test_only_who_knows_the_key_cancels(server: RunningServer) -> None:
+def test_cancel_requires_the_secret_key(server: RunningServer) -> None:
     with connect(server) as client:
         number = client.pgconn.backend_pid
         with socket.create_connection(("127.0.0.1", server.port), timeout=30) as other:
@@ -262,7 +260,7 @@ def test_only_who_knows_the_key_cancels(server: RunningServer) -> None:
         assert client.execute("SELECT 1").fetchone() == (1,)
 
 
-def test_a_statement_of_a_client_that_is_gone_ends_and_is_rolled_back(server: RunningServer) -> None:
+def test_a_disconnect_cancels_and_rolls_back_the_statement(server: RunningServer) -> None:
     with connect(server) as witness, closing(connect(server)) as client:
         witness.execute("CREATE TABLE t (id INTEGER PRIMARY KEY)")
         client.execute("BEGIN")
@@ -276,7 +274,7 @@ def test_a_statement_of_a_client_that_is_gone_ends_and_is_rolled_back(server: Ru
         assert witness.execute("SELECT count(*) FROM t").fetchone() == (1,)
 
 
-def test_a_stop_lets_a_transaction_end_and_tells_the_idle(database: Database) -> None:
+def test_shutdown_waits_for_transactions_and_notifies_idle_clients(database: Database) -> None:
     with database.session() as session:
         session.execute("CREATE TABLE t (id INTEGER PRIMARY KEY)")
     with serving(database, PostgresConnection) as running, connect(running) as busy, connect(running) as idle:
@@ -292,14 +290,14 @@ def test_a_stop_lets_a_transaction_end_and_tells_the_idle(database: Database) ->
         assert session.execute("SELECT * FROM t").fetchall() == [(1,)]
 
 
-def test_an_idle_connection_is_told_when_it_ends(database: Database) -> None:
+def test_an_idle_connection_is_notified_when_it_is_closed(database: Database) -> None:
     with serving(database, PostgresConnection) as running, connect(running) as client:
         running.server.limits = Limits(idle_timeout_s=0.1)  # Not before: a log-in may be held up for as long.
         assert "idle timeout" in end_of(client)
 
 
 def end_of(client: psycopg.Connection[Any]) -> str:
-    """What a client is told by the server when it hangs up."""
+    """Return the message that the server sends before it disconnects."""
     assert select.select([client.pgconn.socket], [], [], 30)[0]
     with pytest.raises(psycopg.OperationalError) as raised:
         client.execute("SELECT 1")
@@ -334,7 +332,7 @@ def test_statements_wait_while_the_server_is_paused(server: RunningServer) -> No
 
 
 @pytest.mark.parametrize("binary", [False, True])
-def test_rows_of_changes_have_months_and_infinity(server: RunningServer, binary: bool) -> None:
+def test_returning_preserves_months_and_infinity(server: RunningServer, binary: bool) -> None:
     with connect(server) as client:
         client.execute("CREATE TABLE t (i INTERVAL, d DATE)")
         sql = b"INSERT INTO t VALUES ('1 month', 'infinity') RETURNING i, d"

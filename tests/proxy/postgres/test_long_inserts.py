@@ -1,4 +1,4 @@
-"""A long list of literals is not looked at word by word, and means the same to a client."""
+"""A long VALUES list skips token-by-token translation, and keeps its meaning."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ def test_a_list_of_literals_is_translated_once_without_its_values(client: Client
 
 
 @pytest.mark.slow
-def test_what_does_not_fit_into_a_column_is_refused_in_every_row(client: Client) -> None:
+def test_a_value_that_does_not_fit_its_column_is_rejected_in_any_row(client: Client) -> None:
     client.say(messages.Query("CREATE TABLE u (id INTEGER, n VARCHAR(8))"))
     assert (
         client.say(messages.Query(f"INSERT INTO u VALUES {_ROWS}, (1, 'too long for it')")) == "E(22001) ZI"
@@ -97,7 +97,7 @@ def test_parameters_get_the_types_of_their_columns_and_follow_the_table(client: 
 
 
 @pytest.mark.parametrize(("last", "count"), [("current_timestamp", 601), ("NULL", 600)])
-def test_a_column_of_now_has_one_time(client: Client, seen, last: str, count: int) -> None:
+def test_now_has_the_same_value_in_all_rows(client: Client, seen, last: str, count: int) -> None:
     client.say(messages.Query("CREATE TABLE u (id INT, made TIMESTAMP)"))
     sql = f"{_INTO}{''.join(f'({number}, NOW()),  ' for number in range(600))}(600, {last})"
     assert client.say(messages.Query(sql)) == "C(INSERT 0 601) ZI"
@@ -143,7 +143,7 @@ def test_bytes_and_arrays_in_a_list_are_read_as_in_postgresql(client: Client, se
     ]
 
 
-def test_a_kept_plan_follows_the_time_zone(client: Client) -> None:
+def test_a_cached_plan_follows_the_time_zone(client: Client) -> None:
     client.say(messages.Query("CREATE TABLE u (id int PRIMARY KEY, t timestamptz) SHARD BY HASH (id)"))
     for at, zone in enumerate(["UTC"] * 4 + ["Asia/Tokyo"] * 4):
         rows = ", ".join(f"({100 * at + number}, '1970-01-02 00:00:00')" for number in range(100))

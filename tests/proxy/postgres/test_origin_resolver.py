@@ -1,4 +1,4 @@
-"""Columns are followed to their tables as PostgreSQL does it."""
+"""Result columns are traced to their source tables as in PostgreSQL."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ _TABLES: dict[str, Columns] = {
 
 
 def _resolved(sql: str) -> list[str]:
-    """The columns as `t.2`, and the types of what is none."""
+    """Return each column's origin in the form `t.2`, or its type if it has no origin."""
     found = Resolver(lambda parts: _TABLES.get(parts[-1])).resolve(sql)
     return [f"{'-tu'[one.table_oid]}.{one.number}" if one.table_oid else one.declared for one in found]
 
@@ -50,7 +50,7 @@ def _resolved(sql: str) -> list[str]:
         ),
     ],
 )
-def test_a_column_is_followed_to_its_table(sql: str, expected: str) -> None:
+def test_a_column_is_traced_to_its_table(sql: str, expected: str) -> None:
     assert " ".join(_resolved(sql)) == expected
 
 
@@ -64,6 +64,6 @@ def test_a_column_is_followed_to_its_table(sql: str, expected: str) -> None:
         "UPDATE t SET a = 'x'",
     ],
 )
-def test_what_is_not_understood_says_so(sql: str) -> None:
+def test_an_unsupported_query_is_reported_as_unresolved(sql: str) -> None:
     with pytest.raises(UnresolvedError):
         _resolved(sql)

@@ -1,4 +1,4 @@
-"""The columns of a result are told by the numbers that the catalog has for them."""
+"""Result columns are identified by their table OIDs and column numbers in the catalog."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ _NUMBER = """
 """
 
 
-def _told(ask: Asking, sql: str) -> list[tuple[int, int]]:
+def _reported_origins(ask: Asking, sql: str) -> list[tuple[int, int]]:
     context = ask.session.context
     return [(one.table_oid, one.number) for one in origins(context, translated(context, sql))]
 
@@ -29,18 +29,18 @@ def _told(ask: Asking, sql: str) -> list[tuple[int, int]]:
         ("SELECT relname FROM pg_catalog.pg_class", "pg_class", "relname"),
     ],
 )
-def test_numbers_are_those_of_the_catalog(ask: Asking, sql: str, relation: str, column: str) -> None:
-    assert _told(ask, sql) == ask(_NUMBER, relation, column)
+def test_origins_match_the_catalog(ask: Asking, sql: str, relation: str, column: str) -> None:
+    assert _reported_origins(ask, sql) == ask(_NUMBER, relation, column)
 
 
 @pytest.mark.slow
-def test_a_table_that_was_altered_is_told_again(empty: Asking) -> None:
+def test_origins_are_refreshed_after_alter_table(empty: Asking) -> None:
     empty("CREATE TABLE t (a INTEGER, b INTEGER)")
-    assert [number for _, number in _told(empty, "SELECT b FROM t")] == [2]
+    assert [number for _, number in _reported_origins(empty, "SELECT b FROM t")] == [2]
     empty("ALTER TABLE t DROP COLUMN a")
-    assert _told(empty, "SELECT b FROM t") == empty(_NUMBER, "t", "b")
+    assert _reported_origins(empty, "SELECT b FROM t") == empty(_NUMBER, "t", "b")
     empty("CREATE TEMP TABLE t (b INTEGER)")
-    assert _told(empty, "SELECT b FROM t") == [(0, 0)]
+    assert _reported_origins(empty, "SELECT b FROM t") == [(0, 0)]
 
 
 def test_names_of_the_catalog_have_their_type(ask: Asking) -> None:

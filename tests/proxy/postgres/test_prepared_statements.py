@@ -1,4 +1,4 @@
-"""No cache outlives DDL: a statement that has run many times does what the new definitions say."""
+"""DDL invalidates every cache, so a repeated statement follows the new schema."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ _WARM_UP_RUNS = 4
 
 
 class Case(NamedTuple):
-    """column: the definition of `w`. sql: takes a new key and perhaps `_VALUE`. before, after: its first answers."""
+    """`column` defines `w`. `sql` takes a new key and perhaps `_VALUE`. `before` and `after` are its first results."""
 
     column: str
     sql: str
@@ -111,7 +111,7 @@ def succeed(client: Client, sql: str) -> None:
 
 
 def by_protocol(client: Client, sql: str) -> Run:
-    """A named statement, which the event loop runs from its cached plan if it can."""
+    """Use a named statement, which the event loop runs from its cached plan if it can."""
     assert client.say(m.Parse("p", sql, ()), m.Sync()) in ("1 ZI", "1 ZT")
 
     def run(values: list[str]) -> str:
@@ -137,7 +137,7 @@ def by_literals(client: Client, sql: str) -> Run:
 
 
 def outcome(answer: str) -> str:
-    """The first row, command tag or error in an answer."""
+    """Return the first row, command tag or error in a response."""
     start = min(at for mark in ("D(", "C(", "E(") if (at := answer.find(mark)) >= 0)
     return answer[start : answer.index(")", start) + 1]
 

@@ -1,4 +1,4 @@
-"""Messages of PostgreSQL's clients are read as they were meant, and what is none is told as such."""
+"""PostgreSQL client messages are decoded, and malformed ones are reported."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ EVERYTHING = b"".join(
 
 
 def started(max_message_bytes: int = 1 << 20) -> Reader:
-    """A reader of a client that has begun and is logged in."""
+    """Return a reader that is past startup and login."""
     reader = Reader(max_message_bytes)
     assert reader.feed(frames.startup()) == [m.StartupMessage(3, 0, {"user": "ada"})]
     reader.authenticated()
@@ -49,21 +49,21 @@ def started(max_message_bytes: int = 1 << 20) -> Reader:
 
 
 def malformed(read: list[m.Message]) -> m.Malformed:
-    """The only message, which is malformed."""
+    """Return the only message, which must be malformed."""
     (message,) = read
     assert isinstance(message, m.Malformed)
     return message
 
 
 def shown(read: list[m.Message]) -> list[object]:
-    """What can be compared: errors are not equal to others of the same kind."""
+    """Convert messages to a comparable form, since exceptions compare by identity."""
     return [
         (one.error.sqlstate, one.error.message, one.of) if isinstance(one, m.Malformed) else one
         for one in read
     ]
 
 
-def test_every_message_is_read_as_it_was_meant() -> None:
+def test_every_message_is_decoded() -> None:
     read = shown(Reader().feed(EVERYTHING))
     assert read == [
         m.StartupMessage(3, 0, {"user": "ada", "application_name": "prüfer"}),
@@ -104,7 +104,7 @@ def test_bytes_that_come_one_by_one_give_the_same_messages() -> None:
     assert shown(read) == shown(Reader().feed(EVERYTHING))
 
 
-def test_data_of_a_copy_that_comes_in_a_row_is_joined() -> None:
+def test_consecutive_copy_data_is_merged() -> None:
     one, two, end = m.CopyData(b"1\t"), m.CopyData(b"2\n"), m.CopyDone()
     assert merge_copy_data([one, two, end, m.Sync(), two]) == [m.CopyData(b"1\t2\n"), end, m.Sync(), two]
 
@@ -163,7 +163,7 @@ def test_a_flipped_bit_raises_nothing(at: int, bit: int) -> None:
         pytest.param(frames.message(b"f", b"why"), m.CopyFail, "08P01", id="a reason without NUL"),
     ],
 )
-def test_a_bad_body_is_told_in_its_place_and_the_next_message_is_read(
+def test_a_bad_body_is_reported_in_order_and_the_next_message_is_read(
     data: bytes, of: type[m.Message], sqlstate: str
 ) -> None:
     first, bad, last = started().feed(frames.FLUSH + data + frames.SYNC)
@@ -228,12 +228,12 @@ def test_a_long_message_in_many_pieces_is_read() -> None:
         pytest.param(struct.pack("!II", 9, 80877103) + b"x", "08P01", id="SSL with a body"),
     ],
 )
-def test_what_begins_in_another_way_is_refused(data: bytes, sqlstate: str) -> None:
+def test_an_invalid_startup_is_rejected(data: bytes, sqlstate: str) -> None:
     bad = malformed(Reader().feed(data))
     assert (bad.of, bad.error.sqlstate) == (None, sqlstate)
 
 
-def test_encryption_may_be_asked_for_once_each_way() -> None:
+def test_each_kind_of_encryption_can_be_requested_once() -> None:
     reader = Reader()
     assert reader.feed(frames.GSS_REQUEST) == [m.GssRequest()]
     assert reader.feed(frames.SSL_REQUEST) == [m.SslRequest()]
@@ -255,7 +255,7 @@ def test_a_negative_count_of_rows_means_all() -> None:
     assert started().feed(frames.execute("p", -1)) == [m.Execute("p", 0)]
 
 
-def test_the_first_message_of_sasl_is_taken_apart() -> None:
+def test_the_initial_sasl_message_is_parsed() -> None:
     assert sasl_initial_response(b"SCRAM-SHA-256\0\0\0\0\x03abc") == ("SCRAM-SHA-256", b"abc")
     assert sasl_initial_response(b"PLAIN\0\xff\xff\xff\xff") == ("PLAIN", b"")
 

@@ -1,4 +1,4 @@
-"""Runs of one INSERT that wait behind each other are made as lists, and the client cannot tell."""
+"""Pipelined executions of one INSERT are batched transparently."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ def runs(rows: Iterable[tuple[object, object]], sql: str = _INSERT) -> list[m.Me
 
 @pytest.mark.slow
 @pytest.mark.parametrize("columns", ["id BIGINT PRIMARY KEY, n TEXT", "id BIGINT, n VARCHAR(9), k SERIAL"])
-def test_each_is_answered_and_few_statements_run(
+def test_each_execution_is_answered_but_few_statements_run(
     client: Client, columns: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     client.say(m.Query(f"CREATE TABLE u ({columns})"))
@@ -48,7 +48,7 @@ def test_each_is_answered_and_few_statements_run(
         (("x", "a"), "E(22P02)"),
     ],
 )
-def test_an_error_is_that_of_its_row(client: Client, wrong: tuple[object, object], answer: str) -> None:
+def test_an_error_is_attributed_to_its_row(client: Client, wrong: tuple[object, object], answer: str) -> None:
     client.say(m.Query("CREATE TABLE u (id BIGINT PRIMARY KEY, n VARCHAR(3) NOT NULL)"))
     rows = [wrong if number == 40 else (number, "a") for number in range(100)]
     assert client.say(*runs(rows)) == f"1 {' '.join([_DONE] * 40)} {answer} ZI"
@@ -61,7 +61,7 @@ def test_a_cast_to_another_type_is_made(client: Client) -> None:
     assert client.session.execute("SELECT n, count(*) FROM u GROUP BY n").fetchall() == [("7", 64)]
 
 
-def test_they_keep_no_other_client_from_the_table(client: Client) -> None:
+def test_a_batch_does_not_block_other_clients(client: Client) -> None:
     client.say(m.Query("CREATE TABLE u (id BIGINT, n TEXT)"), m.Query("BEGIN"))
     client.say(*runs((number, "a") for number in range(64)))
     with client.database.session() as other:

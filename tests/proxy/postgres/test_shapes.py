@@ -1,4 +1,4 @@
-"""What RowDescription says of a statement's rows."""
+"""RowDescription describes a statement's result columns."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from tests.proxy.postgres.wire_client import Client
 
 
 @pytest.mark.slow
-def test_results_tell_where_their_columns_come_from(client: Client) -> None:
+def test_results_report_column_origins(client: Client) -> None:
     client.say(m.Query("BEGIN; DECLARE c CURSOR FOR SELECT n FROM t"))
     told = set()
     parse, describe = m.Parse("p", "SELECT n FROM t WHERE id = $1", ()), m.Describe("S", "p")

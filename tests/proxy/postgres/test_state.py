@@ -1,4 +1,4 @@
-"""What a client has beside its session ends with the transaction that made it."""
+"""A client's protocol state ends with the transaction that created it."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ def test_a_cursor_is_gone_with_the_transaction_that_declared_it(client: Client) 
     assert client.say(m.Query("FETCH c")) == "T D(2) C(FETCH 1) ZI"
 
 
-def test_a_savepoint_takes_back_cursors_and_settings(client: Client) -> None:
+def test_rollback_to_savepoint_undoes_cursors_and_settings(client: Client) -> None:
     declare = "DECLARE {} CURSOR FOR SELECT id FROM t ORDER BY id"
     client.say(m.Query("BEGIN"), m.Query(declare.format("before")), m.Query("SET work_mem = '7MB'"))
     client.say(m.Query("SAVEPOINT a"), m.Query(declare.format("since")), m.Query("SET work_mem = '8MB'"))
@@ -49,7 +49,7 @@ def test_intervals_have_the_clients_style(client: Client) -> None:
     assert "D({PT0S,PT-1M-0.5S})" in client.say(m.Query("SELECT [interval '0', interval '-60.5 seconds']"))
 
 
-def test_a_parameter_beside_a_numeric_takes_a_fraction(client: Client) -> None:
+def test_a_parameter_combined_with_a_numeric_accepts_a_fraction(client: Client) -> None:
     client.say(m.Query("SET dialect = postgresql; CREATE TABLE u AS SELECT 1::numeric(8,2) AS n"))
     parse = m.Parse("", "UPDATE u SET n = n + $1 RETURNING n", ())
     assert "D(2.50)" in client.say(parse, m.Bind("", "", (), (b"1.5",), ()), m.Execute("", 0), m.Sync())

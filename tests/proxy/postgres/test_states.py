@@ -1,4 +1,4 @@
-"""The order of messages: what may come when, what is passed over, what ends the connection."""
+"""The protocol state decides whether a message is accepted, skipped or fatal."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ COPY_DATA = m.CopyData(b"1\n")
 
 
 def logged_in() -> ProtocolStateMachine:
-    """A conversation that waits for statements."""
+    """Return a conversation that is ready for queries."""
     conversation = ProtocolStateMachine()
     (message,) = conversation.receive(frames.startup())
     assert conversation.take(message)
@@ -62,7 +62,7 @@ def taken(conversation: ProtocolStateMachine, *messages: m.Message) -> list[bool
 
 
 def diagram() -> str:
-    """The table of states as a diagram."""
+    """Render the state table as a diagram."""
     lines = ["stateDiagram-v2", f"    [*] --> {State.START.name}"]
     for state, moves in ACCEPTED.items():
         ways: dict[State, list[str]] = {}
@@ -81,7 +81,7 @@ def label(cause: Cause) -> str:
     return f"({cause.value})" if isinstance(cause, Event) else cause.__name__
 
 
-def test_the_page_shows_the_table() -> None:
+def test_the_documented_diagram_matches_the_state_table() -> None:
     page = PAGE.read_text()
     shown = re.sub(r"(?<=```mermaid\n).*?(?=\n```)", lambda _: diagram(), page, count=1, flags=re.DOTALL)
     if os.environ.get(REWRITE):
@@ -89,7 +89,7 @@ def test_the_page_shows_the_table() -> None:
     assert PAGE.read_text() == shown
 
 
-def test_the_rest_of_a_series_is_passed_over_after_an_error() -> None:
+def test_the_rest_of_a_series_is_skipped_after_an_error() -> None:
     conversation = logged_in()
     assert taken(conversation, PARSE, BIND) == [True, True]
     conversation.failed()
@@ -98,7 +98,7 @@ def test_the_rest_of_a_series_is_passed_over_after_an_error() -> None:
     assert taken(conversation, SYNC, PARSE) == [True, True]
 
 
-def test_an_error_in_a_simple_query_or_in_sync_passes_nothing_over() -> None:
+def test_an_error_in_a_simple_query_or_sync_skips_nothing() -> None:
     conversation = logged_in()
     for message in (QUERY, SYNC):
         assert conversation.take(message)
@@ -107,7 +107,7 @@ def test_an_error_in_a_simple_query_or_in_sync_passes_nothing_over() -> None:
     assert conversation.take(PARSE)
 
 
-def test_a_malformed_message_has_the_place_of_the_one_it_was_meant_to_be() -> None:
+def test_a_malformed_message_is_sequenced_by_its_type() -> None:
     conversation = logged_in()
     bad_bind = m.Malformed(DataError("bad"), m.Bind)
     assert taken(conversation, PARSE, bad_bind) == [True, True]
@@ -126,7 +126,7 @@ def test_broken_framing_ends_the_connection_in_any_state() -> None:
     assert conversation.state is State.CLOSED
 
 
-def test_copy_of_a_simple_query_takes_data_and_goes_back() -> None:
+def test_simple_query_copy_accepts_data_and_returns_to_ready() -> None:
     conversation = logged_in()
     conversation.take(QUERY)
     conversation.copy_in()
@@ -135,7 +135,7 @@ def test_copy_of_a_simple_query_takes_data_and_goes_back() -> None:
     assert conversation.state is State.READY
 
 
-def test_data_behind_a_copy_that_has_failed_is_passed_over() -> None:
+def test_data_after_a_failed_copy_is_skipped() -> None:
     conversation = logged_in()
     conversation.take(QUERY)
     conversation.copy_in()
@@ -145,7 +145,7 @@ def test_data_behind_a_copy_that_has_failed_is_passed_over() -> None:
     assert taken(conversation, COPY_DATA, m.CopyDone(), QUERY) == [False, False, True]
 
 
-def test_copy_in_a_series_fails_up_to_the_sync_behind_it() -> None:
+def test_a_failed_extended_query_copy_skips_to_the_next_sync() -> None:
     conversation = logged_in()
     taken(conversation, PARSE, BIND, EXECUTE)
     conversation.copy_in()
@@ -167,7 +167,7 @@ def test_copy_in_a_series_fails_up_to_the_sync_behind_it() -> None:
         (State.CLOSED, SYNC),
     ],
 )
-def test_what_may_not_come_ends_the_connection(state: State, message: m.Message) -> None:
+def test_an_unexpected_message_ends_the_connection(state: State, message: m.Message) -> None:
     conversation = ProtocolStateMachine()
     conversation.state = state
     with pytest.raises(OperationalError, match=state.value) as caught:
@@ -178,7 +178,9 @@ def test_what_may_not_come_ends_the_connection(state: State, message: m.Message)
 
 @pytest.mark.slow
 @given(course=some.lists(some.sampled_from([*ONE_OF_EACH, *Event]), max_size=40))
-def test_any_course_of_messages_and_events_stays_in_the_table(course: list[m.Message | Event]) -> None:
+def test_any_sequence_of_messages_and_events_stays_in_the_state_table(
+    course: list[m.Message | Event],
+) -> None:
     conversation = ProtocolStateMachine()
     for step in course:
         before = conversation.state
@@ -195,7 +197,7 @@ def test_any_course_of_messages_and_events_stays_in_the_table(course: list[m.Mes
         assert acted == (type(step) not in SKIPPED.get(before, ()))
 
 
-def test_no_message_is_both_accepted_and_passed_over() -> None:
+def test_no_message_is_both_accepted_and_skipped() -> None:
     assert all(not SKIPPED[state] & set(ACCEPTED[state]) for state in SKIPPED)
 
 
@@ -213,7 +215,7 @@ def test_every_state_but_the_last_can_be_left() -> None:
         (0, {"_pq_.a": "1"}, b"v\0\0\0\x13\0\x03\0\0\0\0\0\x01_pq_.a\0", 4),
     ],
 )
-def test_a_version_and_options_are_agreed_on(
+def test_version_and_options_are_negotiated(
     minor: int, options: dict[str, str], answer: bytes, key_bytes: int
 ) -> None:
     conversation = ProtocolStateMachine()

@@ -1,4 +1,4 @@
-"""Answers have the bytes that PostgreSQL's documentation gives for them, and sound frames whatever they hold."""
+"""Responses have the bytes that PostgreSQL documents, and valid framing for any content."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from duckraft.proxy.postgres.writer import MAX_COLUMNS, Field
 
 
 def body(data: bytes, kind: bytes) -> bytes:
-    """What is in the only message of these bytes."""
+    """Return the body of the only message in these bytes."""
     assert data[:1] == kind
     assert struct.unpack("!I", data[1:5])[0] == len(data) - 1
     return data[5:]
@@ -34,7 +34,7 @@ def body(data: bytes, kind: bytes) -> bytes:
         (writer.copy_done, b"c"),
     ],
 )
-def test_messages_that_are_always_the_same(write: Callable[[], bytes], kind: bytes) -> None:
+def test_constant_messages(write: Callable[[], bytes], kind: bytes) -> None:
     assert body(write(), kind) == (bytes(4) if kind == b"R" else b"")
 
 
@@ -65,19 +65,19 @@ def test_columns() -> None:
     assert body(writer.row_description(()), b"T") == b"\0\0"
 
 
-def test_more_columns_than_can_be_counted_are_refused() -> None:
+def test_too_many_columns_are_rejected() -> None:
     assert writer.row_description([Field("a", 25)] * MAX_COLUMNS)
     with pytest.raises(ProgrammingError) as caught:
         writer.row_description([Field("a", 25)] * (MAX_COLUMNS + 1))
     assert caught.value.sqlstate == "54011"
 
 
-def test_copy_responses_tell_the_format_of_all_and_of_each_column() -> None:
+def test_copy_responses_have_overall_and_per_column_formats() -> None:
     assert body(writer.copy_in_response(0, 2), b"G") == b"\0\0\x02\0\0\0\0"
     assert body(writer.copy_out_response(1, 2), b"H") == b"\x01\0\x02\0\x01\0\x01"
 
 
-def test_an_error_tells_all_it_knows() -> None:
+def test_an_error_response_has_all_fields() -> None:
     error = DataError("bad", sqlstate="22P02", hint="do", detail="more", position=7)
     assert body(writer.error_response(error), b"E") == b"SERROR\0VERROR\0C22P02\0Mbad\0Dmore\0Hdo\0P7\0\0"
     assert body(writer.error_response(DataError("x"), "FATAL"), b"E") == b"SFATAL\0VFATAL\0C22000\0Mx\0\0"

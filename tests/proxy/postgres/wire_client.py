@@ -1,4 +1,4 @@
-"""This module drives a PostgreSQL protocol backend without a socket."""
+"""A test client drives a PostgreSQL protocol backend without a socket."""
 
 from __future__ import annotations
 

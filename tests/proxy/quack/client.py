@@ -1,4 +1,4 @@
-"""This module implements a small Quack client that mimics DuckDB's, using the server's own codec."""
+"""A small Quack client mimics DuckDB's, using the server's own codec."""
 
 from __future__ import annotations
 

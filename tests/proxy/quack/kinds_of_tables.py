@@ -1,4 +1,4 @@
-"""This module creates every kind of duckraft table whose DDL, as DuckDB prints it, a client could not bind."""
+"""The sample tables cover every kind whose DDL, as DuckDB prints it, a client could not bind."""
 
 from __future__ import annotations
 

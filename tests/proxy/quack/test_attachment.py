@@ -1,4 +1,4 @@
-"""Sessions: who gets one, and how it ends."""
+"""Quack sessions are authenticated, limited and expired."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ LISTED = "SELECT session FROM duckraft.sessions WHERE protocol = 'quack'"
 
 @pytest.fixture(autouse=True)
 def quick_sweeps(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Each counts as a second of a lease."""
+    """Speed up the sweeps, each of which counts as one second of a lease."""
     monkeypatch.setattr("duckraft.proxy.server.SWEEP_S", 0.1)
 
 
@@ -31,7 +31,7 @@ def _ask(session: Session, sql: str) -> list[tuple[object, ...]]:
     return session.execute(sql).fetchall()
 
 
-def test_tokens_are_of_users_with_their_privileges(running: RunningServer, session: Session) -> None:
+def test_a_token_has_its_users_privileges(running: RunningServer, session: Session) -> None:
     session.execute("CREATE USER ada PASSWORD 'a: secret' CONNECTION LIMIT 1")
     session.execute("GRANT SELECT ON t TO ada")
     session.execute("CREATE TABLE hidden AS SELECT 1 AS a")
@@ -63,7 +63,7 @@ def test_tokens_are_of_users_with_their_privileges(running: RunningServer, sessi
         client("SELECT 1")
 
 
-def test_who_came_before_the_first_user_may_do_nothing_behind_it(client: Client, session: Session) -> None:
+def test_an_anonymous_session_loses_access_once_a_user_exists(client: Client, session: Session) -> None:
     session.execute("CREATE USER ada PASSWORD 'secret'")
     for sql in ("FROM t", TABLES_QUERY):
         with pytest.raises(RefusedError, match=r"SQLSTATE: (28000|42501)"):
@@ -71,7 +71,7 @@ def test_who_came_before_the_first_user_may_do_nothing_behind_it(client: Client,
 
 
 @pytest.mark.quick
-def test_who_leaves_while_it_logs_in_takes_no_place(
+def test_a_disconnect_during_login_uses_no_slot(
     running: RunningServer, session: Session, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     session.execute("CREATE USER ada PASSWORD 'secret'")
@@ -87,7 +87,7 @@ def test_who_leaves_while_it_logs_in_takes_no_place(
 
 
 @pytest.mark.quick
-def test_who_fails_often_must_wait(running: RunningServer, session: Session) -> None:
+def test_repeated_login_failures_are_throttled(running: RunningServer, session: Session) -> None:
     session.execute("CREATE USER ada PASSWORD 'secret'")
     running.server.logins._limit._now = lambda: 0.0
     for _ in range(3):
@@ -98,7 +98,7 @@ def test_who_fails_often_must_wait(running: RunningServer, session: Session) -> 
     until(lambda: not running.server.connections)
 
 
-def test_a_token_names_a_further_database(client: Client) -> None:
+def test_a_token_can_select_another_database(client: Client) -> None:
     client("CREATE DATABASE shop")
     other = Client(client.port, "/shop:")
     assert other.own(TABLES_QUERY) == []
@@ -110,14 +110,14 @@ def test_a_token_names_a_further_database(client: Client) -> None:
 
 
 @pytest.mark.quick
-def test_a_version_that_is_not_spoken_is_refused(running: RunningServer) -> None:
+def test_an_unsupported_version_is_rejected(running: RunningServer) -> None:
     first = Client(running.port, version=1)
     assert (first.granted.version, first.granted.lease_s) == (1, 0)
     with pytest.raises(RefusedError, match="Unsupported Quack version"):
         first.send(wire.ConnectionRequest("none", min_version=4, max_version=5))
 
 
-def test_sessions_take_places_and_are_counted(session: Session) -> None:
+def test_sessions_use_connection_slots_and_are_counted(session: Session) -> None:
     with serving(session.database, QuackConnection, limits=Limits(connections=1)) as running:
         client = Client(running.port)
         client("SELECT 1")
@@ -134,7 +134,7 @@ def test_sessions_take_places_and_are_counted(session: Session) -> None:
 
 
 @pytest.mark.quick
-def test_a_silent_client_of_version_1_makes_way(session: Session, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_silent_version_1_client_is_evicted(session: Session, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(attachment, "_EVICTABLE_AFTER_S", 0.0)
     with serving(session.database, QuackConnection, limits=Limits(connections=1)) as running:
         silent = Client(running.port, version=1)
@@ -166,7 +166,7 @@ def test_a_lease_that_is_not_renewed_ends_session_and_transaction(
 
 
 @pytest.mark.timed
-def test_heartbeats_keep_a_lease_but_are_no_use_of_the_session(session: Session) -> None:
+def test_heartbeats_renew_a_lease_but_do_not_reset_the_idle_timeout(session: Session) -> None:
     with serving(session.database, QuackConnection, limits=Limits(idle_timeout_s=2.0)) as running:
         client = Client(running.port, lease_s=15)
         with pytest.raises(RefusedError, match="idle timeout"):

@@ -1,4 +1,4 @@
-"""Batches are made as they are wanted, and kept as long as they may be asked for."""
+"""Batches are produced on demand, and kept while they may still be requested."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ async def _settle() -> None:
         await asyncio.sleep(0)
 
 
-def test_few_are_made_ahead_and_none_while_too_much_is_not_acknowledged(
+def test_prefetch_is_bounded_and_stops_while_too_much_is_unacknowledged(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(module, "UNACKNOWLEDGED_BYTES_MAX", 5 * len(CHUNKS[0].data))

@@ -1,4 +1,4 @@
-"""What a DuckDB 2.0 is told at ATTACH, and what is refused when that is true no more."""
+"""A DuckDB 2.0 client gets the catalog at ATTACH, and requests based on a stale catalog are rejected."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ def test_oids_are_the_same_in_every_process_and_further_conditions_hold(
     assert client.own(TABLES_QUERY) == []
 
 
-def test_a_table_that_has_changed_is_refused_until_the_client_asks_again(
+def test_an_altered_table_is_rejected_until_the_client_refreshes_its_catalog(
     client: Client, session: Session
 ) -> None:
     client.own(TABLES_QUERY)
@@ -73,7 +73,7 @@ def test_a_table_that_has_changed_is_refused_until_the_client_asks_again(
     assert sorted(client("SELECT #2 FROM main.t")) == [(b"a",), (b"b",), (b"c",)]
 
 
-def test_a_client_knows_the_tables_that_it_has_made_without_asking(client: Client, session: Session) -> None:
+def test_a_client_can_use_tables_it_created_without_a_refresh(client: Client, session: Session) -> None:
     client.own(TABLES_QUERY)
     client.own("BEGIN TRANSACTION")
     client.own("CREATE OR REPLACE TABLE main.t(a DOUBLE);")

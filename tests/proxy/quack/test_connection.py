@@ -1,4 +1,4 @@
-"""HTTP, and who may speak without encryption."""
+"""Quack runs over HTTP, with rules for unencrypted connections."""
 
 from __future__ import annotations
 
@@ -47,20 +47,20 @@ def test_one_socket_carries_many_requests_of_any_framing(client: Client) -> None
 
 @pytest.mark.slow
 @pytest.mark.parametrize("body", [b"", b"\x1f\x8b", b"\x01\x00\x05\x03\x00\x00\xff\xff\xff\xff"])
-def test_what_is_no_message_gets_an_error_that_every_client_reads(client: Client, body: bytes) -> None:
+def test_an_invalid_message_gets_an_error_that_every_client_can_decode(client: Client, body: bytes) -> None:
     assert "08P01" in wire.decode_response(post(client.port, body), 1).message
     with pytest.raises(RefusedError, match="08P01"):
         client._decoded(post(client.port, client.encoded(wire.PrepareRequest("SELECT 1"))[:-1]))
     assert client("SELECT 1") == [(1,)]
 
 
-def test_what_is_no_http_is_told_so(client: Client) -> None:
+def test_invalid_http_gets_an_error_response(client: Client) -> None:
     with socket.create_connection(("127.0.0.1", client.port), TIMEOUT_S) as one, one.makefile("rb") as lines:
         one.sendall(b"SELECT 1;\r\n\r\n")
         assert lines.read().startswith(b"HTTP/1.1 400")
 
 
-def test_only_a_session_may_send_much_and_not_beyond_the_limit(session: Session) -> None:
+def test_large_bodies_need_a_session_and_are_limited(session: Session) -> None:
     with serving(session.database, QuackConnection, limits=Limits(message_bytes=1 << 20)) as running:
         with pytest.raises(RefusedError, match="exceeds the limit of 65536"):
             Client(running.port, "x" * (4 << 20))
@@ -68,7 +68,7 @@ def test_only_a_session_may_send_much_and_not_beyond_the_limit(session: Session)
             Client(running.port)(f"SELECT '{'x' * (4 << 20)}'")
 
 
-def test_browsers_come_in_only_where_there_are_users(running: RunningServer, session: Session) -> None:
+def test_browsers_are_accepted_only_when_users_exist(running: RunningServer, session: Session) -> None:
     body, origin = wire.encode(wire.ConnectionRequest("ada:secret", "", "", 3, 3), 3), {"Origin": "null"}
     with _http(running.port) as one:
         assert _asked(one, "POST", "/quack", body, origin)[::2] == (403, None)
@@ -96,7 +96,7 @@ def test_tls_is_on_the_same_port(
 
 
 @pytest.mark.slow
-def test_what_is_sent_right_behind_the_handshake_stays_in_order(session: Session, tmp_path: Path) -> None:
+def test_data_sent_right_after_the_handshake_stays_in_order(session: Session, tmp_path: Path) -> None:
     certificate, key = make_certificate(tmp_path)
     trusting = ssl.create_default_context(cafile=certificate)
     with serving(session.database, QuackConnection, tls=server_context(certificate, key)) as running:
@@ -122,7 +122,7 @@ def test_a_unix_socket_is_private(session: Session, tmp_path_factory: pytest.Tem
     assert not path.exists()
 
 
-def test_silent_sockets_make_way_and_are_not_waited_for(
+def test_silent_sockets_are_evicted_and_not_awaited(
     session: Session, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(Limits, "quack_sockets", 3)

@@ -1,4 +1,4 @@
-"""Errors as clients raise them."""
+"""Errors are mapped to the exceptions that clients raise."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from duckraft.proxy.quack.failures import error_response
 from tests.proxy.quack.client import Client, RefusedError
 
 
-def test_errors_are_of_the_kinds_of_duckdb(client: Client) -> None:
+def test_errors_use_duckdb_exception_types(client: Client) -> None:
     for sql, kind, sqlstate in [
         ("FROM nosuch", "Catalog", "42P01"),
         ("SELECT nosuch FROM t", "Binder", "42703"),
@@ -24,7 +24,7 @@ def test_errors_are_of_the_kinds_of_duckdb(client: Client) -> None:
         assert (raised.value.kind, raised.value.sqlstate) == (kind, sqlstate)
 
 
-def test_the_text_has_all_that_quack_has_no_place_for() -> None:
+def test_the_message_includes_fields_that_quack_lacks() -> None:
     error = OperationalError("lost", sqlstate="57P03", detail="more", hint="Wait.", retryable=True)
     assert error_response(error).message.splitlines() == [
         "lost", "DETAIL: more", "HINT: Wait.", "SQLSTATE: 57P03 (it may succeed if retried)",
@@ -32,7 +32,7 @@ def test_the_text_has_all_that_quack_has_no_place_for() -> None:
     assert "may have taken effect" in error_response(OperationalError("lost", outcome_known=False)).message
 
 
-def test_a_bug_is_logged_and_not_of_a_kind_that_ends_the_client(caplog: pytest.LogCaptureFixture) -> None:
+def test_a_bug_is_logged_and_not_fatal_to_the_client(caplog: pytest.LogCaptureFixture) -> None:
     response = error_response(KeyError("k"))
     assert (response.exception_type, response.extra_info) == ("Invalid Input", (("sqlstate", "XX000"),))
     assert "KeyError" in caplog.text

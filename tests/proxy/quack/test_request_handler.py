@@ -1,4 +1,4 @@
-"""Requests of a session: rows in batches, cancels, and answers that are DuckDB's own."""
+"""A session's requests fetch batches, cancel statements and get the same responses as from DuckDB."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ def _runs(database: Database, sql: str) -> bool:
     return any(one.statement == sql and one.is_running for one in database.gateway.sessions.members())
 
 
-def test_batches_are_asked_for_at_once_in_any_order_and_again(client: Client) -> None:
+def test_batches_can_be_fetched_concurrently_out_of_order_and_repeatedly(client: Client) -> None:
     begun = client.prepare(NUMBERS)
     with ThreadPoolExecutor(12) as pool:
         asked = {index: pool.submit(client.send, wire.FetchRequest(1, index)) for index in range(12, 0, -1)}
@@ -73,7 +73,7 @@ def test_results_stay_while_other_statements_run(client: Client, first: str) -> 
     assert client.rest(begun) == [(number,) for number in range(200000)]
 
 
-def test_the_end_of_a_result_is_told_behind_the_next_statement(client: Client) -> None:
+def test_the_end_of_a_result_is_reported_after_the_next_statement(client: Client) -> None:
     begun = client.prepare("FROM t", 0)
     assert len(rows_in(client.send(wire.FetchRequest(begun.query_uuid, 1)).chunks)) == 3
     assert client.send(wire.FetchRequest(begun.query_uuid, 2)).total_batches == 1
@@ -81,14 +81,14 @@ def test_the_end_of_a_result_is_told_behind_the_next_statement(client: Client) -
     assert client.send(wire.FetchRequest(begun.query_uuid, 3)).total_batches == 1
 
 
-def test_the_oldest_open_result_makes_way(client: Client) -> None:
+def test_the_oldest_open_result_is_evicted(client: Client) -> None:
     begun = [client.prepare("FROM range(10)", 0) for _ in range(MAX_OPEN_QUERIES + 1)]
     with pytest.raises(RefusedError, match="Result has been closed"):
         client.rest(begun[0])
     assert len(client.rest(begun[1])) == 10
 
 
-def test_an_error_behind_the_first_rows_is_told(client: Client) -> None:
+def test_an_error_after_the_first_rows_is_reported(client: Client) -> None:
     with pytest.raises(RefusedError, match="too far"):
         client("SELECT CASE WHEN range < 900000 THEN range ELSE error('too far') END FROM range(1000000)")
     assert client("SELECT 1") == [(1,)]
@@ -107,7 +107,7 @@ def test_a_running_statement_is_cancelled(client: Client, database: Database, uu
     assert client("SELECT 1") == [(1,)]
 
 
-def test_who_has_rows_enough_keeps_its_transaction(client: Client, database: Database) -> None:
+def test_cancelling_a_partly_read_result_keeps_the_transaction(client: Client, database: Database) -> None:
     client("BEGIN")
     client("INSERT INTO t VALUES (4, 'd')")
     sql = "FROM range(1000000000000)"
@@ -120,7 +120,7 @@ def test_who_has_rows_enough_keeps_its_transaction(client: Client, database: Dat
     assert client("SELECT count(*) FROM t") == [(4,)]
 
 
-def test_who_has_rows_enough_of_one_result_keeps_the_others(client: Client) -> None:
+def test_cancelling_one_result_keeps_the_others(client: Client) -> None:
     first, second = client.prepare("FROM range(1000000000000)"), client.prepare(NUMBERS)
     client.send(wire.FetchRequest(first.query_uuid, 1))
     client.send(wire.CancelRequest(first.query_uuid))
@@ -135,9 +135,7 @@ def test_a_statement_ends_when_its_socket_is_gone(client: Client, database: Data
 
 
 @pytest.mark.quick
-def test_the_end_of_a_commit_that_nobody_has_heard_is_recorded(
-    running: RunningServer, session: Session
-) -> None:
+def test_an_undelivered_commit_outcome_is_recorded(running: RunningServer, session: Session) -> None:
     client = Client(running.port)
     client("BEGIN")
     client("INSERT INTO t VALUES (4, 'd')")
@@ -177,9 +175,7 @@ def test_answers_are_the_bytes_of_a_real_duckdb_2(running: RunningServer) -> Non
     assert (ours.exception_type, ours.message.split("\n")[0]) == ("Catalog", theirs.message.split("\n")[0])
 
 
-def test_the_requests_of_version_3_get_the_answers_that_were_written_down(
-    client: Client, session: Session
-) -> None:
+def test_version_3_requests_get_the_recorded_responses(client: Client, session: Session) -> None:
     session.execute("DELETE FROM t")
     session.execute("ALTER TABLE t SHARDS 1")
 

@@ -1,4 +1,4 @@
-"""What statements do, and what they answer."""
+"""Statements sent over Quack have DuckDB's effects and results."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ def test_merged_results_have_the_types_of_one_duckdb(client: Client) -> None:
 
 
 @pytest.mark.quick
-def test_of_several_statements_all_run_and_the_first_rows_are_answered(client: Client) -> None:
+def test_all_statements_run_and_the_first_result_is_returned(client: Client) -> None:
     assert client("DELETE FROM t WHERE i = 1; SELECT count(*) FROM t; DELETE FROM t; SELECT 7") == [(2,)]
     assert client("INSERT INTO t VALUES (1, 'a'); UPDATE t SET s = 'b'") == [(1,)]
     with pytest.raises(RefusedError, match="late"):
@@ -46,7 +46,7 @@ def test_rows_are_counted_and_not_read(client: Client, running: RunningServer) -
     assert attachment.session.statement == 'SELECT count(*) FROM "main"."t"'
 
 
-def test_the_begin_of_a_client_waits_for_the_first_change(
+def test_begin_is_deferred_until_the_first_write(
     client: Client, running: RunningServer, session: Session
 ) -> None:
     (attachment,) = running.server.connections
@@ -62,7 +62,7 @@ def test_the_begin_of_a_client_waits_for_the_first_change(
     assert client("SELECT count(*) FROM t") == [(3,)]
 
 
-def test_it_does_not_wait_where_reads_depend_on_it(client: Client, session: Session) -> None:
+def test_begin_is_not_deferred_under_repeatable_read(client: Client, session: Session) -> None:
     client("SET default_transaction_isolation = 'repeatable read'")
     client.own("BEGIN TRANSACTION")
     assert client("SELECT count(*) FROM t") == [(3,)]
@@ -82,7 +82,7 @@ def test_a_commit_that_has_not_committed_fails(client: Client) -> None:
     assert client("SELECT count(*) FROM t") == [(3,)]
 
 
-def test_a_session_keeps_its_settings_and_speaks_duckdb_whatever_the_server_says(session: Session) -> None:
+def test_a_session_keeps_its_settings_and_always_uses_the_duckdb_dialect(session: Session) -> None:
     with serving(session.database, QuackConnection, settings={"dialect": "postgresql"}) as running:
         client = Client(running.port)
         assert client("SELECT 1 / 2") == [(0.5,)]

@@ -1,4 +1,4 @@
-"""A few rows that a client appends arrive as they are, whichever way they take."""
+"""Small appends arrive unchanged on every path."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ OTHERS = [
 
 
 @pytest.mark.slow
-def test_values_at_the_edges_stay_what_they_are(running: RunningServer, session: Session) -> None:
+def test_boundary_values_are_preserved(running: RunningServer, session: Session) -> None:
     queries = [
         "SELECT " + ", ".join(f"{value} AS {name}" for name, value in {**PLAIN, **other}.items())
         for other in ({}, *OTHERS)

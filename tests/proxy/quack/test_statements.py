@@ -1,4 +1,4 @@
-"""Forms that pass DuckDB's parser, and forms that it prints."""
+"""Statements are accepted in forms that DuckDB can parse, and in those that it prints."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ from tests.proxy.quack.client import Client
         ("SELECT list_reduce(l, (lambda x, y: (x + y)))", "SELECT list_reduce(l, lambda x, y: (x + y) )"),
     ],
 )
-def test_what_passes_the_parser_of_a_client_is_put_into_own_words(sql: str, own: str) -> None:
+def test_duckdb_compatible_syntax_is_translated_to_duckraft_syntax(sql: str, own: str) -> None:
     assert len(duckdb.extract_statements(sql)) == 1
     assert to_duckraft_syntax(sql).split() == own.split()
 
@@ -75,21 +75,21 @@ def test_other_statements_stay_as_they_are(sql: str) -> None:
         ("CREATE TABLE t (k INT) WITH (shards = 2, colocate_with = 'u; DROP TABLE u')", "22023"),
     ],
 )
-def test_what_is_wrong_with_them_is_told(sql: str, sqlstate: str) -> None:
+def test_invalid_forms_are_reported(sql: str, sqlstate: str) -> None:
     with pytest.raises(ProgrammingError) as raised:
         to_duckraft_syntax(sql)
     assert raised.value.sqlstate == sqlstate
     assert raised.value.hint
 
 
-def test_scans_are_told_from_other_queries() -> None:
+def test_scans_are_distinguished_from_other_queries() -> None:
     assert parse_scan('SELECT #3, #1 FROM s."a ""b"') == Scan(("s", 'a "b'), (3, 1))
     assert parse_scan("SELECT NULL::BOOLEAN FROM t") == Scan(("t",), ())
     assert parse_scan("SELECT #1 FROM t WHERE (i > 3)") is None
 
 
 @pytest.mark.slow
-def test_tables_are_sharded_and_resharded_in_these_words(client: Client) -> None:
+def test_duckdb_compatible_syntax_can_shard_and_reshard_tables(client: Client) -> None:
     client("CREATE TABLE u (k INTEGER) PARTITIONED BY (k) WITH (shards = 3)")
     client("ALTER TABLE u SET (shards = 2)")
     assert ("main", "u", "hash", ["k"], 2) in [row[:5] for row in client("CALL duckraft('SHOW TABLES')")]

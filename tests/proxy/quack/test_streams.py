@@ -1,4 +1,4 @@
-"""Rows that a client sends for a statement."""
+"""A client streams input rows to a statement."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ INSERT = f"INSERT INTO main.t SELECT * FROM {stream_call('s', TYPES)}"
 
 
 @pytest.mark.slow
-def test_batches_come_in_any_order_and_twice_and_go_in_by_their_numbers(
+def test_reordered_and_duplicate_batches_are_inserted_by_sequence_number(
     client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(streams, "_IN_MEMORY_BYTES", 1000)
@@ -42,7 +42,7 @@ def test_batches_come_in_any_order_and_twice_and_go_in_by_their_numbers(
 
 
 @pytest.mark.slow
-def test_a_stream_stands_wherever_a_table_may(client: Client) -> None:
+def test_a_stream_can_be_used_wherever_a_table_can(client: Client) -> None:
     rows = [(1, "x"), (9, "y")]
     assert client.feed("SELECT t.s, n.col1 FROM t JOIN {} AS n ON (n.col0 = t.i)", TYPES, rows) == [
         ("a", "x")
@@ -56,7 +56,7 @@ def test_a_stream_stands_wherever_a_table_may(client: Client) -> None:
     assert client("SELECT count(*) FROM duckdb_tables() WHERE temporary") == [(0,)]
 
 
-def test_rows_are_inserted_once_more_if_their_primary_was_lost(
+def test_an_insert_is_retried_after_losing_the_primary(
     client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     client.own(TABLES_QUERY)
@@ -86,7 +86,7 @@ def test_the_rows_belong_to_the_transaction(client: Client) -> None:
 
 
 @pytest.mark.parametrize("fault", ["a batch is missing", "other types", "cancelled"])
-def test_a_stream_that_is_not_whole_inserts_nothing(client: Client, fault: str) -> None:
+def test_an_incomplete_stream_inserts_nothing(client: Client, fault: str) -> None:
     begun = client.prepare(INSERT, 0)
     client.send_rows("s", 2, TYPES, [(4, "d")])
     if fault == "cancelled":
@@ -104,7 +104,7 @@ def test_a_stream_that_is_not_whole_inserts_nothing(client: Client, fault: str) 
     assert client("SELECT count(*) FROM t") == [(3,)]
 
 
-def test_what_cannot_run_is_refused_before_any_row_is_sent(client: Client) -> None:
+def test_an_invalid_statement_is_rejected_before_any_row_is_sent(client: Client) -> None:
     with pytest.raises(RefusedError, match="42P01"):
         client.prepare(INSERT.replace("main.t", "nosuch"), 0)
     with pytest.raises(RefusedError, match="expects a stream id"):

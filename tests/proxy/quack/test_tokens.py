@@ -1,4 +1,4 @@
-"""What tokens say."""
+"""Tokens are parsed into their fields."""
 
 from __future__ import annotations
 
@@ -17,6 +17,6 @@ from duckraft.proxy.quack.tokens import Token, parse_token
         ("only/a password", Token()),
     ],
 )
-def test_a_token_is_taken_apart(text: str, token: Token) -> None:
+def test_a_token_is_parsed(text: str, token: Token) -> None:
     assert parse_token(text) == token
     assert "secret" not in repr(token)

@@ -1,4 +1,4 @@
-"""`duckraft cluster`: real processes, started, harmed and stopped by its commands."""
+"""`duckraft cluster` starts, disrupts and stops real processes."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ Run = Callable[..., str]
 
 @pytest.fixture
 def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
-    """For a cluster, whose processes are ended with the test."""
+    """Provide a cluster directory, and stop its processes after the test."""
     for name, value in environment().items():
         monkeypatch.setenv(name, value)
     monkeypatch.chdir(tmp_path)
@@ -45,7 +45,7 @@ def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
 
 
 def reap(id_: int) -> None:
-    """Forget an ended child of this process."""
+    """Reap an exited child of this process."""
     try:
         os.waitpid(id_, 0)
     except ChildProcessError:
@@ -54,7 +54,7 @@ def reap(id_: int) -> None:
 
 @pytest.fixture
 def run(folder: Path, capsys: Capture) -> Run:
-    """Run a command that must succeed, and have what it prints."""
+    """Run a command that must succeed, and return its output."""
 
     def run(*arguments: str) -> str:
         code = cli.run(["cluster", *arguments])
@@ -66,13 +66,13 @@ def run(folder: Path, capsys: Capture) -> Run:
 
 
 def states(status: str) -> dict[str, str]:
-    """By node."""
+    """Return the state of each node."""
     return {line.split()[0]: line.split()[1] for line in status.splitlines()[1:]}
 
 
 @pytest.mark.slow
-def test_the_life_of_a_cluster(run: Run, folder: Path, capsys: Capture) -> None:
-    """Its nodes are killed, paused, stopped and started, and it keeps its addresses and its data."""
+def test_cluster_lifecycle(run: Run, folder: Path, capsys: Capture) -> None:
+    """A cluster keeps its addresses and data while its nodes are killed, paused, stopped and started."""
     said = run("up")
     addresses = {node.name: node.settings["lines"][0] for node in find_nodes(folder)}
     assert list(addresses) == ["n1", "n2", "n3"]
@@ -105,7 +105,7 @@ def test_the_life_of_a_cluster(run: Run, folder: Path, capsys: Capture) -> None:
 def test_a_node_that_was_removed_joins_again_with_a_new_directory(
     run: Run, folder: Path, capsys: Capture
 ) -> None:
-    """Even the one that has founded the cluster, of which there would be two otherwise."""
+    """This includes the bootstrap node, which would otherwise create a second cluster."""
     run("up", "--nodes", "2")
     first, second = (node.settings["lines"][0] for node in find_nodes(folder))
     ask(second, "DRAIN NODE n1")
@@ -128,7 +128,7 @@ def test_a_node_that_was_removed_joins_again_with_a_new_directory(
 
 
 @pytest.mark.parametrize("command", ["up", "status", "start", "stop", "kill", "pause", "resume", "logs"])
-def test_every_command_says_the_same_way_where_the_cluster_is(command: str, capsys: Capture) -> None:
+def test_every_command_locates_the_cluster_the_same_way(command: str, capsys: Capture) -> None:
     cli.run(["cluster", command, "--help"])
     assert "--dir DIR" in capsys.readouterr().out
 
@@ -151,7 +151,7 @@ def test_up_takes_the_directory_as_an_argument_too(tmp_path: Path, capsys: Captu
 
 @pytest.mark.slow
 def test_nodes_form_groups_where_there_are_more_of_them_than_replicas(run: Run, folder: Path) -> None:
-    """Also where users must log in, and with a file in the current directory that has the name of a module."""
+    """This also works with authentication, and with a file in the current directory that is named like a module."""
     assert cli.run(["source", "-qc", "CREATE USER ada PASSWORD 'sesame' SUPERUSER"]) == exit_codes.SUCCESS
     Path("uvloop.py").write_text("raise SystemExit('imported from the current directory')")
     said = run("up", "--nodes", "2", "--replicas", "1", "--from", "source")

@@ -1,4 +1,4 @@
-"""What a node is started with: file, command line, and what is wrong with them."""
+"""A node's configuration is read from a file and the command line, and validated."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ def file(tmp_path: Path) -> Path:
     return path
 
 
-def test_options_go_before_the_file_and_the_file_before_defaults(file: Path) -> None:
+def test_options_override_the_file_and_the_file_overrides_defaults(file: Path) -> None:
     file.write_text(f'{MINIMAL}zone = "a"\nrequire_tls = true\nlines = ["127.0.0.1:1"]\nthreads = 2\n')
     options = node_options({"zone": "b", "require_tls": False, "threads": None, "lines": ()}, file)
     assert (options.member.name, options.member.zone, options.member.threads) == ("n1", "b", 2)
@@ -30,7 +30,7 @@ def test_options_go_before_the_file_and_the_file_before_defaults(file: Path) -> 
     assert (options.member.listen, options.clients.limits.drain_timeout_s) == ("127.0.0.1:5434", 30.0)
 
 
-def test_paths_in_a_file_are_meant_from_where_it_is(file: Path) -> None:
+def test_paths_are_relative_to_the_configuration_file(file: Path) -> None:
     file.write_text(f'{MINIMAL}secret_file = "/etc/secret"\n')
     options = node_options({"tls_key": Path("key")}, file)
     assert options.member.data == file.parent / "data"
@@ -43,7 +43,7 @@ def test_without_listeners_both_protocols_have_their_usual_ports(file: Path) -> 
     assert node_options({"lines": ("unix:a",)}, file).clients.postgres == ()
 
 
-def test_an_etcd_takes_all_that_is_said_about_it(file: Path) -> None:
+def test_all_etcd_settings_are_applied(file: Path) -> None:
     assert node_options({}, file).member.etcd is None
     file.write_text(
         f'{MINIMAL}etcd = ["http://a:1,http://b:2", "http://c:3"]\netcd_password_file = "password"\n'
@@ -56,7 +56,7 @@ def test_an_etcd_takes_all_that_is_said_about_it(file: Path) -> None:
     )
 
 
-def test_the_environment_goes_before_the_file_and_options_before_it(
+def test_the_environment_overrides_the_file_and_options_override_both(
     file: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     file.write_text(f'{MINIMAL}zone = "file"\nshards = 1\n')
@@ -68,7 +68,7 @@ def test_the_environment_goes_before_the_file_and_options_before_it(
     assert options.clients.lines == ("a:1", "b:2")
 
 
-def test_several_addresses_to_join_may_stand_in_one_text(file: Path) -> None:
+def test_one_string_can_list_several_join_addresses(file: Path) -> None:
     assert node_options({"join": ("a:1,b:2", "c:3")}, file).member.join == ("a:1", "b:2", "c:3")
 
 
@@ -88,7 +88,7 @@ def test_several_addresses_to_join_may_stand_in_one_text(file: Path) -> None:
         ("name = ", "Invalid value", "See https://toml.io"),
     ],
 )
-def test_what_is_wrong_in_a_file_is_told_with_file_and_key(
+def test_an_invalid_setting_is_reported_with_file_and_key(
     file: Path, text: str, told: str, hint: str | None
 ) -> None:
     file.write_text(text)
@@ -99,19 +99,19 @@ def test_what_is_wrong_in_a_file_is_told_with_file_and_key(
     assert (caught.value.hint or "").startswith(hint or "")
 
 
-def test_a_file_that_cannot_be_read_is_told(tmp_path: Path) -> None:
+def test_an_unreadable_file_is_reported(tmp_path: Path) -> None:
     with pytest.raises(Error, match=r"nothing\.toml: No such file") as caught:
         read_file(tmp_path / "nothing.toml")
     assert caught.value.sqlstate == "58P01"
 
 
-def test_a_needed_setting_that_is_missing_is_told() -> None:
+def test_a_missing_required_setting_is_reported() -> None:
     with pytest.raises(Error, match="--data is required") as caught:
         node_options({"name": "n1"}, None)
     assert 'data = "…"' in (caught.value.hint or "")
 
 
-def test_half_of_the_files_for_encryption_is_told(file: Path) -> None:
+def test_an_incomplete_set_of_tls_files_is_reported(file: Path) -> None:
     with pytest.raises(Error, match="--node-tls-ca"):
         node_options({"node_tls_key": Path("key")}, file)
 

@@ -1,4 +1,4 @@
-"""The directory of a cluster on this machine."""
+"""A local cluster is stored in one directory."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ def test_a_new_cluster_has_three_nodes_that_share_a_secret_and_join_the_first(tm
     assert len({first.listen, *chosen[0].clients.lines, *chosen[0].clients.postgres}) == 3
 
 
-def test_it_keeps_its_nodes_and_grows_when_it_is_told_to(tmp_path: Path) -> None:
+def test_a_cluster_keeps_its_nodes_and_grows_on_request(tmp_path: Path) -> None:
     written = make_nodes(tmp_path, 2)[1].configuration_path.read_text()
     assert names(make_nodes(tmp_path, None)) == ["n1", "n2"]
     assert names(make_nodes(tmp_path, 1)) == ["n1", "n2"]
@@ -46,7 +46,7 @@ def test_it_keeps_its_nodes_and_grows_when_it_is_told_to(tmp_path: Path) -> None
 
 
 def test_no_port_is_given_to_two_nodes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Chance gives the same ones each time, and nobody listens there yet."""
+    """The random choice returns the same ports each time, and none is in use yet."""
     monkeypatch.setattr("duckraft.proxy.node.ports.random.sample", lambda ports, _: list(ports))
     first = ports.LOWEST
     make_nodes(tmp_path, 2, f"127.0.0.1:{first}")
@@ -55,7 +55,7 @@ def test_no_port_is_given_to_two_nodes(tmp_path: Path, monkeypatch: pytest.Monke
     assert len(set(found)) == len(found) == 4 * 4
 
 
-def test_pages_are_at_the_ports_behind_the_one_that_is_given(tmp_path: Path) -> None:
+def test_dashboard_ports_count_up_from_the_given_port(tmp_path: Path) -> None:
     nodes = make_nodes(tmp_path, 2, "127.0.0.1:8080")
     assert [node.settings["http"] for node in nodes] == ["127.0.0.1:8080", "127.0.0.1:8081"]
     assert make_nodes(tmp_path, 3)[2].settings["http"].startswith("127.0.0.1:")
@@ -76,14 +76,14 @@ def test_a_directory_with_something_else_is_left_alone(tmp_path: Path) -> None:
     assert [path.name for path in tmp_path.iterdir()] == ["letter"]
 
 
-def test_a_node_that_is_not_there_is_told_with_those_that_are(tmp_path: Path) -> None:
+def test_an_unknown_node_error_lists_the_existing_nodes(tmp_path: Path) -> None:
     make_nodes(tmp_path, 2)
     with pytest.raises(ProgrammingError, match='node "n3" does not exist') as caught:
         find_node(tmp_path, "n3")
     assert caught.value.hint == "Available nodes: n1, n2."
 
 
-def test_a_node_that_stops_before_it_serves_is_told_with_the_end_of_its_log(tmp_path: Path) -> None:
+def test_a_startup_failure_shows_the_tail_of_the_nodes_log(tmp_path: Path) -> None:
     (node,) = make_nodes(tmp_path, 1)
     assert (node.state, node.process) == (ProcessState.STOPPED, None)
     node.log_path.write_text("first\n" * 9 + "last\n")
@@ -92,7 +92,7 @@ def test_a_node_that_stops_before_it_serves_is_told_with_the_end_of_its_log(tmp_
     assert (caught.value.detail or "").endswith("first\nlast")
 
 
-def test_a_log_is_read_from_its_end_and_on_from_there(tmp_path: Path) -> None:
+def test_a_log_can_be_tailed_and_followed(tmp_path: Path) -> None:
     node = LocalNode("n1", tmp_path)
     assert node.read_log(5) == ("", 0)
     node.log_path.write_text("a\nb\nc\n")

@@ -1,4 +1,4 @@
-"""Logs of one line an event."""
+"""Logs have one line per event."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ def record(message: str, *args: object, **extra: object) -> logging.LogRecord:
     )
 
 
-def test_a_line_has_time_level_node_logger_event_and_what_the_call_adds() -> None:
+def test_a_line_has_time_level_node_logger_event_and_extra_fields() -> None:
     one = record("joined %s", "n2", peer=3, zone="rack 7")
     one.created, one.msecs = 1_797_606_133.482, 482.0
     assert KeyValueFormatter("n1").format(one) == (
@@ -28,7 +28,7 @@ def test_a_line_has_time_level_node_logger_event_and_what_the_call_adds() -> Non
 @pytest.mark.parametrize(
     "text", ["", "two\nlines", 'a "quote"', "a=b", "\x1b[31m", "a\x85b\u2028c", "\x9b2J\u202e"]
 )
-def test_whatever_is_told_stays_one_value_of_one_line(text: str) -> None:
+def test_any_message_stays_one_value_on_one_line(text: str) -> None:
     line = KeyValueFormatter("n1").format(record("%s", text))
     assert len(line.splitlines()) == 1
     assert line.isprintable()
@@ -47,13 +47,13 @@ def test_a_traceback_is_a_value_like_others() -> None:
     assert len(line.splitlines()) == 1
 
 
-def test_a_sentence_is_one_line_of_which_the_text_can_be_told() -> None:
+def test_the_plain_format_escapes_control_characters_unambiguously() -> None:
     line = PlainFormatter().format(record("1000 ms: %s", "SELECT '\\n'\r\nFROM t\x1b[2J\x9b\u2028"))
     assert line.endswith(r" INFO duckraft.x: 1000 ms: SELECT '\\n'\r\nFROM t\x1b[2J\x9b\u2028")
     assert line.isprintable()
 
 
-def test_warnings_and_threads_that_fail_are_told_in_lines_too(
+def test_warnings_and_thread_failures_use_the_log_format(
     capfd: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def fail() -> None:

@@ -1,4 +1,4 @@
-"""A question to a node by the line protocol."""
+"""A probe queries a node over the line protocol."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from duckraft.shell.cluster.probe import query_node
 from tests.proxy.server_thread import serving
 
 
-def test_it_has_the_rows_or_the_error() -> None:
+def test_a_probe_returns_rows_or_the_error() -> None:
     with Database.open(shards=1) as database, serving(database, LinesConnection) as running:
         address = f"127.0.0.1:{running.port}"
         assert query_node(address, "SELECT a, 'x' FROM range(2) t(a)", 30) == [[0, "x"], [1, "x"]]
@@ -27,7 +27,7 @@ def test_it_has_the_rows_or_the_error() -> None:
 
 @contextmanager
 def server(answer: bytes | None) -> Iterator[str]:
-    """Says this to its first client; None: nothing, for as long as it is there."""
+    """Run a server that sends this to its first client, or stays silent if given None."""
     done = threading.Event()
 
     def talk() -> None:
@@ -50,12 +50,12 @@ def server(answer: bytes | None) -> Iterator[str]:
 
 
 @pytest.mark.parametrize("answer", [None, b"", b"not json\n", b'{"duckraft":"1"}\n'])
-def test_whoever_does_not_answer_is_not_waited_for(answer: bytes | None) -> None:
+def test_an_unresponsive_server_times_out(answer: bytes | None) -> None:
     with server(answer) as address, pytest.raises(OperationalError, match="no response from") as caught:
         query_node(address, "SELECT 1", 0.05)
     assert caught.value.sqlstate == "08001"
 
 
-def test_where_nobody_listens_there_is_no_answer() -> None:
+def test_a_closed_port_gives_no_answer() -> None:
     with pytest.raises(OperationalError, match="no response from"):
         query_node("127.0.0.1:1", "SELECT 1", 1)

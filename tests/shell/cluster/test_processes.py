@@ -1,4 +1,4 @@
-"""Processes in the background: known again, and never taken for others."""
+"""Background processes are identified reliably, even if a PID is reused."""
 
 from __future__ import annotations
 
@@ -28,14 +28,14 @@ def process(tmp_path: Path) -> Iterator[Process]:
 
 
 def reaches(process: Process, state: ProcessState) -> bool:
-    """Whether it comes to be so; signals need a moment."""
+    """Poll the process, since signals take time, and return whether it reaches the state."""
     deadline = time.monotonic() + 30
     while process.state is not state and time.monotonic() < deadline:
         time.sleep(0.001)
     return process.state is state
 
 
-def test_it_is_paused_resumed_and_ended_by_signals(process: Process) -> None:
+def test_signals_pause_resume_and_stop_a_process(process: Process) -> None:
     assert process.send(signal.SIGSTOP)
     assert reaches(process, ProcessState.PAUSED)
     assert process.send(signal.SIGCONT)
@@ -54,7 +54,7 @@ def test_another_process_with_the_same_id_is_not_signalled(process: Process) -> 
     assert process.state is ProcessState.RUNNING
 
 
-def test_what_it_says_is_written_behind_what_is_there(tmp_path: Path) -> None:
+def test_output_is_appended_to_the_log(tmp_path: Path) -> None:
     log = tmp_path / "log"
     log.write_text("before\n")
     process = start_process([sys.executable, "-c", PROGRAM.replace("60", "0")], log)
@@ -62,5 +62,5 @@ def test_what_it_says_is_written_behind_what_is_there(tmp_path: Path) -> None:
     assert log.read_text() == "before\nout\nerr\n"
 
 
-def test_it_is_a_session_of_its_own_which_ctrl_c_does_not_reach(process: Process) -> None:
+def test_a_process_has_its_own_session_so_ctrl_c_does_not_reach_it(process: Process) -> None:
     assert os.getsid(process.id) == process.id

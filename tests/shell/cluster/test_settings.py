@@ -1,4 +1,4 @@
-"""The settings of a node: options and keys say the same."""
+"""A node's command-line options match its configuration keys."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ import pytest
 from duckraft.shell.cluster.settings import SETTINGS, options
 
 
-def test_every_setting_has_an_option_whose_help_tells_its_default() -> None:
+def test_every_setting_has_an_option_whose_help_shows_its_default() -> None:
     helped = {option.name: option.help or "" for option in options()}
     assert helped.keys() == SETTINGS.keys()
     assert helped["listen"].endswith("[default: 127.0.0.1:5434]")
@@ -36,7 +36,7 @@ def test_a_value_that_does_not_fit_is_refused(name: str, value: str, refused: st
         SETTINGS[name].kind.converter.convert(value, None, None)
 
 
-def test_addresses_are_written_in_one_way() -> None:
+def test_addresses_are_normalized() -> None:
     assert SETTINGS["listen"].kind.converter.convert(":5434", None, None) == "127.0.0.1:5434"
     assert SETTINGS["lines"].kind.converter.convert("unix:/run/x", None, None) == "unix:/run/x"
     assert SETTINGS["join"].kind.converter.convert("a:1, b:2", None, None) == "a:1,b:2"

@@ -1,4 +1,4 @@
-"""`duckraft start` as a process: it says where it listens, logs line by line, stops in order, and comes back."""
+"""`duckraft start` prints its addresses, logs line by line, shuts down gracefully and restarts."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ LISTENERS = ("--listen", "127.0.0.1:0", "--lines", "127.0.0.1:0")
 
 @contextmanager
 def node(*options: str) -> Iterator[subprocess.Popen[str]]:
-    """A node that runs until the block ends."""
+    """Run a node during the block."""
     process = subprocess.Popen(
         command_line("start", *options),
         stdout=subprocess.PIPE,
@@ -37,14 +37,14 @@ def node(*options: str) -> Iterator[subprocess.Popen[str]]:
 
 
 def lines_address(process: subprocess.Popen[str]) -> str:
-    """Where the node says that it takes the line protocol."""
+    """Return the line protocol address that the node prints."""
     assert process.stdout is not None
     protocol, _, address = process.stdout.readline().strip().partition(" ")
     assert protocol == "lines"
     return address
 
 
-def test_a_node_founds_a_cluster_stops_in_order_and_comes_back_with_its_data(tmp_path: Path) -> None:
+def test_a_node_bootstraps_stops_gracefully_and_restarts_with_its_data(tmp_path: Path) -> None:
     options = ("--name", "n1", "--data", str(tmp_path / "n1"), *LISTENERS)
     with node(*options) as process:
         address = lines_address(process)
@@ -59,7 +59,7 @@ def test_a_node_founds_a_cluster_stops_in_order_and_comes_back_with_its_data(tmp
         assert ask(lines_address(process), "SELECT a FROM t") == [[1]]
 
 
-def test_it_can_be_started_by_a_file_alone(tmp_path: Path) -> None:
+def test_a_node_starts_from_a_configuration_file_alone(tmp_path: Path) -> None:
     file = tmp_path / "node.toml"
     file.write_text('name = "n1"\ndata = "n1"\nlisten = "127.0.0.1:0"\nlines = ["127.0.0.1:0"]\n')
     with node("--config", str(file)) as process:
@@ -81,7 +81,7 @@ def test_it_can_be_started_by_a_file_alone(tmp_path: Path) -> None:
         ),
     ],
 )
-def test_what_keeps_it_from_running_is_told(options: list[str], code: int, told: str, tmp_path: Path) -> None:
+def test_startup_errors_are_reported(options: list[str], code: int, told: str, tmp_path: Path) -> None:
     with node(*(option.format(folder=tmp_path) for option in options)) as process:
         errors = process.communicate(timeout=60)[1]
         assert (process.returncode, "Traceback" in errors) == (code, False)

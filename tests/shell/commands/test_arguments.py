@@ -1,4 +1,4 @@
-"""Words of commands."""
+"""Command arguments are split into words."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ def split(
         ("'a\nb'", ["a\nb"]),
     ],
 )
-def test_blanks_part_words_and_quotes_keep_them_together(text: str, words: list[str]) -> None:
+def test_whitespace_splits_words_except_in_quotes(text: str, words: list[str]) -> None:
     assert split(text) == (words, "")
 
 

@@ -1,4 +1,4 @@
-"""\\copy: files of this machine, whether the database is here or on a server."""
+"""\\copy uses local files, whether the database is embedded or remote."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ from tests.shell.support import command_line, environment
 
 @pytest.fixture(params=["here", "on a server"])
 def shell(database: Database, request: pytest.FixtureRequest) -> Iterator[Interpreter]:
-    """An interpreter on a database that has a table `ducks`."""
+    """Provide an interpreter on a database with a table `ducks`."""
     with database.session() as session:
         session.execute(
             "CREATE TABLE ducks (id INTEGER PRIMARY KEY, born DATE, name VARCHAR) SHARD BY HASH (id)"
@@ -50,17 +50,17 @@ def shell(database: Database, request: pytest.FixtureRequest) -> Iterator[Interp
         ('"from" to STDOUT (FORMAT csv)', Copy('"from"', False, "|cat", "(FORMAT csv)")),
     ],
 )
-def test_a_line_has_its_parts(line: str, expected: Copy) -> None:
+def test_a_copy_command_is_parsed(line: str, expected: Copy) -> None:
     assert parse_copy(line) == expected
 
 
 @pytest.mark.parametrize("line", ["t", "t from", "from x.csv", "(select 1 to x"])
-def test_a_line_that_lacks_parts_is_told(line: str) -> None:
+def test_an_incomplete_copy_command_is_reported(line: str) -> None:
     with pytest.raises(CommandError, match="usage"):
         parse_copy(line)
 
 
-def test_rows_go_in_and_out(shell: Interpreter, tmp_path: Path) -> None:
+def test_rows_are_imported_and_exported(shell: Interpreter, tmp_path: Path) -> None:
     (tmp_path / "in.csv").write_text("7;2026-03-01;Ada\n8;;\n")
     run_command(shell, f"\\copy ducks from '{tmp_path / 'in.csv'}' (DELIMITER ';', HEADER false)")
     run_command(shell, "\\copy ducks (id) from program 'echo id; echo 9' (HEADER)")
@@ -97,7 +97,7 @@ def test_duckdbs_import_copies_a_file_into_a_table(shell: Interpreter, tmp_path:
 
 
 @pytest.mark.slow
-def test_import_makes_a_table_that_is_not_there(shell: Interpreter, tmp_path: Path) -> None:
+def test_import_creates_a_missing_table(shell: Interpreter, tmp_path: Path) -> None:
     (tmp_path / "ducks.csv").write_text("id,born\n1,2026-01-31\n")
     shell.run_text(f".import {tmp_path}/ducks.csv hatched\n.import {tmp_path}/ducks.csv hatched")
     assert shell.query("SELECT DISTINCT typeof(id), typeof(born), count(*) OVER () FROM hatched") == [
@@ -144,7 +144,7 @@ def test_a_variant_keeps_its_type(shell: Interpreter, tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-def test_copy_takes_standard_input_and_output_as_files_and_leaves_what_they_have(tmp_path: Path) -> None:
+def test_copy_accepts_stdin_and_stdout_as_files_and_preserves_their_content(tmp_path: Path) -> None:
     script = (
         "CREATE TABLE t (n INT); COPY t FROM STDIN; SELECT 7 AS k; COPY(\nSELECT n + 1 AS m FROM t) TO STDOUT"
     )

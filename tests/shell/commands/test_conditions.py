@@ -1,4 +1,4 @@
-"""Parts of scripts that are run or not."""
+"""Conditional commands select which parts of a script run."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ def test_one_branch_runs(shell: Interpreter, capsys: Capture, first: str, second
     assert capsys.readouterr().out.split() == printed.split()
 
 
-def test_what_is_skipped_may_be_anything(shell: Interpreter, capsys: Capture) -> None:
+def test_a_skipped_branch_may_contain_anything(shell: Interpreter, capsys: Capture) -> None:
     shell.run_text("\\if 0\nselec;\n\\nonsense it's\n\\i 'missing\n\\q\n\\! exit 1\n\\endif\n\\echo end")
     assert capsys.readouterr() == ("end\n", "")
 
@@ -50,7 +50,7 @@ def test_a_default_on_one_line(shell: Interpreter) -> None:
     assert shell.settings.variables["x"] == "1"
 
 
-def test_a_condition_may_stand_in_a_statement(shell: Interpreter, capsys: Capture) -> None:
+def test_a_condition_can_appear_inside_a_statement(shell: Interpreter, capsys: Capture) -> None:
     shell.settings.format, shell.settings.header = "csv", False
     shell.run_text("select 1\n\\if 0\n + 'wrong'\n\\else\n + 10\n\\endif\n + 100;")
     assert capsys.readouterr().out == "111\n"
@@ -67,7 +67,9 @@ def test_a_condition_may_stand_in_a_statement(shell: Interpreter, capsys: Captur
         ("\\if 1\nselect 1;", "\\if without \\endif"),
     ],
 )
-def test_wrong_ladders_are_told(shell: Interpreter, capsys: Capture, script: str, message: str) -> None:
+def test_malformed_conditional_blocks_are_reported(
+    shell: Interpreter, capsys: Capture, script: str, message: str
+) -> None:
     with pytest.raises(StopScript):
         shell.run_text(script, "a.sql")
     assert message in capsys.readouterr().err

@@ -1,4 +1,4 @@
-"""Commands about what the shell is connected to."""
+"""Connection commands show and change the shell's database."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ Capture = pytest.CaptureFixture[str]
 
 @pytest.fixture
 def shell() -> Iterator[Interpreter]:
-    """A shell that closes the database that it ends with, as the program does."""
+    """Provide a shell that closes its last database on exit, as the program does."""
     settings = Settings(format="csv", header=False, quiet=True)
     database, place = open_database(None, 2, settings)
     interpreter = Interpreter(database, settings, Output(settings), place, run_command)
@@ -28,7 +28,7 @@ def shell() -> Iterator[Interpreter]:
     interpreter.database.close()
 
 
-def test_conninfo_tells_what_the_session_may_do(shell: Interpreter, capsys: Capture) -> None:
+def test_conninfo_shows_what_the_session_may_do(shell: Interpreter, capsys: Capture) -> None:
     shell.settings.read_only = True
     shell.run_text("begin;\n\\conninfo")
     assert capsys.readouterr().out == (
@@ -37,7 +37,7 @@ def test_conninfo_tells_what_the_session_may_do(shell: Interpreter, capsys: Capt
 
 
 @pytest.mark.slow
-def test_the_shell_goes_on_with_another_database(shell: Interpreter, capsys: Capture, tmp_path: Path) -> None:
+def test_the_shell_switches_to_another_database(shell: Interpreter, capsys: Capture, tmp_path: Path) -> None:
     shell.run_text(f"create table t (a int);\n\\c {tmp_path}/db\ncreate table u (a int);\n\\dt")
     out, err = capsys.readouterr()
     assert out.startswith("main,u,")
@@ -54,7 +54,9 @@ def test_a_new_session_has_the_same_database_in_memory(shell: Interpreter, capsy
 
 
 @pytest.mark.slow
-def test_where_there_is_none_the_shell_stays(shell: Interpreter, capsys: Capture, tmp_path: Path) -> None:
+def test_a_failed_connect_keeps_the_current_database(
+    shell: Interpreter, capsys: Capture, tmp_path: Path
+) -> None:
     (tmp_path / "file").write_text("no database")
     shell.settings.stop_on_error = False
     shell.run_text(f"create table t (a int);\n\\c {tmp_path}/file\n\\dt")

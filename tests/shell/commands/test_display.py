@@ -1,4 +1,4 @@
-"""Commands that change how results look."""
+"""Display commands change how results are formatted."""
 
 from __future__ import annotations
 
@@ -19,12 +19,12 @@ def test_the_format_can_be_set(shell: Interpreter, line: str) -> None:
     assert shell.settings.effective_format == "csv"
 
 
-def test_a_format_goes_by_the_names_of_others(shell: Interpreter) -> None:
+def test_formats_have_aliases(shell: Interpreter) -> None:
     run_command(shell, "\\pset format aligned")
     assert shell.settings.effective_format == "table"
 
 
-def test_a_switch_without_a_word_turns(shell: Interpreter) -> None:
+def test_a_switch_without_an_argument_toggles(shell: Interpreter) -> None:
     run_command(shell, "\\x")
     assert shell.settings.effective_format == "vertical"
     run_command(shell, "\\x")
@@ -34,7 +34,7 @@ def test_a_switch_without_a_word_turns(shell: Interpreter) -> None:
     assert shell.settings.timing
 
 
-def test_one_value_a_line_where_a_table_is_too_wide_is_a_choice_of_its_own(shell: Interpreter) -> None:
+def test_automatic_expanded_display_is_a_separate_mode(shell: Interpreter) -> None:
     run_command(shell, "\\x auto")
     assert shell.settings.expanded is None
     assert shell.settings.effective_format == "table"
@@ -62,7 +62,7 @@ def test_headers_and_null_can_be_set(shell: Interpreter, capsys: pytest.CaptureF
         ("\\pset colour red", "unknown option colour: available options are format, null"),
     ],
 )
-def test_wrong_values_are_told(shell: Interpreter, line: str, message: str) -> None:
+def test_invalid_values_are_reported(shell: Interpreter, line: str, message: str) -> None:
     with pytest.raises(CommandError, match=re.escape(message)):
         run_command(shell, line)
 

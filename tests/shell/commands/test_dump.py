@@ -1,4 +1,4 @@
-"""The database as a script that makes it again."""
+"""A dump is a script that recreates the database."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ INSERT INTO farm."Odd.one" VALUES ('*/'), (E'one\n\\q\n:x ; --');
 
 
 def dump(database: Database, script: str, capsys: Capture) -> str:
-    """What `.dump` prints after a script."""
+    """Run a script, and return the output of `.dump`."""
     settings = Settings(quiet=True)
     shell = Interpreter(database, settings, Output(settings), None, run_command)
     try:
@@ -54,7 +54,7 @@ def dump(database: Database, script: str, capsys: Capture) -> str:
 
 
 @pytest.mark.slow
-def test_a_dump_makes_the_same_again(database: Database, capsys: Capture) -> None:
+def test_a_dump_recreates_the_database(database: Database, capsys: Capture) -> None:
     script = dump(database, SCRIPT, capsys)
     assert "START 8 " in script
     assert "SHARD BY HASH (id) SHARDS 3;" in script
@@ -65,7 +65,7 @@ def test_a_dump_makes_the_same_again(database: Database, capsys: Capture) -> Non
     assert sorted(again.splitlines()) == sorted(script.splitlines())
 
 
-def test_a_dump_keeps_what_a_text_does_not_tell(database: Database, capsys: Capture) -> None:
+def test_a_dump_preserves_values_whose_text_is_ambiguous(database: Database, capsys: Capture) -> None:
     script = dump(
         database,
         """CREATE TABLE t (id INTEGER, u UNION(n INTEGER, s VARCHAR, i INTERVAL), l UNION(a BIT, b BIT)[], v VARIANT,
@@ -86,7 +86,7 @@ def test_a_dump_keeps_what_a_text_does_not_tell(database: Database, capsys: Capt
         ]
 
 
-def test_line_ends_in_values_outlive_a_file(
+def test_line_endings_in_values_survive_a_dump_file(
     database: Database, shell: Interpreter, capsys: Capture, tmp_path: Path
 ) -> None:
     script = dump(database, "CREATE TABLE t AS SELECT 'it''s' || chr(13) || chr(10) || chr(13) AS v;", capsys)
@@ -97,7 +97,7 @@ def test_line_ends_in_values_outlive_a_file(
     assert shell.query("SELECT v = 'it''s' || chr(13) || chr(10) || chr(13) FROM t") == [(True,)]
 
 
-def test_a_dump_refuses_what_it_cannot_tell(shell: Interpreter) -> None:
+def test_a_dump_rejects_a_list_inside_a_variant(shell: Interpreter) -> None:
     shell.run_text("CREATE TABLE t AS SELECT [1]::VARIANT AS v")
     with pytest.raises(NotSupportedError, match="inside a VARIANT"):
         run_command(shell, ".dump")
@@ -130,14 +130,14 @@ def test_a_dump_is_one_result_for_a_file(shell: Interpreter, capsys: Capture, tm
 
 
 @pytest.mark.slow
-def test_a_view_of_what_is_gone_stays_as_a_comment(shell: Interpreter, capsys: Capture) -> None:
+def test_a_broken_view_is_dumped_as_a_comment(shell: Interpreter, capsys: Capture) -> None:
     shell.run_text("CREATE TABLE t (a INT) REFERENCE; CREATE VIEW v AS FROM t; DROP TABLE t")
     run_command(shell, ".dump")
     assert capsys.readouterr().out.startswith("/* references a missing object: CREATE VIEW v ")
 
 
 @pytest.mark.slow
-def test_a_dump_has_distributed_tables_beside_others(database: Database, capsys: Capture) -> None:
+def test_a_dump_includes_distributed_tables(database: Database, capsys: Capture) -> None:
     with Database.open(None, shards=1) as east, Database.open(None, shards=1) as west:
         database.gateway.groups = InProcess({"east": east, "west": west})
         script = dump(
@@ -150,7 +150,7 @@ def test_a_dump_has_distributed_tables_beside_others(database: Database, capsys:
     assert '"here" ("id") VALUES\n(2);' in script
 
 
-def test_materialized_views_and_ttls_come_back(capsys: Capture) -> None:
+def test_materialized_views_and_ttls_are_restored(capsys: Capture) -> None:
     script = """
         CREATE TABLE t AS SELECT DATE '2999-01-01' AS day;
         ALTER TABLE t SET (ttl = '1 day', ttl_column = 'day');

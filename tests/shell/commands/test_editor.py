@@ -1,4 +1,4 @@
-"""Commands about how statements are typed."""
+"""Editor commands control how statements are entered."""
 
 from __future__ import annotations
 
@@ -13,14 +13,14 @@ from duckraft.shell.interpreter import Interpreter
 
 @pytest.fixture
 def prompt(shell: Interpreter, monkeypatch: pytest.MonkeyPatch) -> Interpreter:
-    """A shell at a prompt, and an editor that writes 2 for 1."""
+    """Provide an interactive shell, and an editor that replaces 1 with 2."""
     monkeypatch.delenv("VISUAL", raising=False)
     monkeypatch.setenv("EDITOR", "sed -i s/1/2/")
     shell.output.interactive = True
     return shell
 
 
-def test_the_statement_before_is_edited_and_comes_to_the_prompt(prompt: Interpreter) -> None:
+def test_the_previous_statement_is_edited_and_returned_to_the_prompt(prompt: Interpreter) -> None:
     prompt.run_text("select 1;")
     run_command(prompt, "\\e")
     assert prompt.next_input == "select 2;"
@@ -51,7 +51,7 @@ def test_no_editor_without_a_prompt_or_if_programs_are_off(prompt: Interpreter) 
         run_command(prompt, "\\e")
 
 
-def test_keys_of_vi(shell: Interpreter) -> None:
+def test_vi_key_bindings(shell: Interpreter) -> None:
     run_command(shell, "\\vi")
     assert shell.settings.vi is True
     run_command(shell, "\\vi off")

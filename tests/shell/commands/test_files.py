@@ -1,4 +1,4 @@
-"""Commands that read and write files."""
+"""File commands read scripts and redirect output."""
 
 from __future__ import annotations
 
@@ -27,13 +27,13 @@ def test_a_statement_is_run_by_g_into_a_file(shell: Interpreter, tmp_path: Path)
     assert (tmp_path / "one.csv").read_text() == (tmp_path / "again.csv").read_text() == "a\n1\n"
 
 
-def test_gx_shows_one_value_a_line_once(shell: Interpreter, capsys: pytest.CaptureFixture[str]) -> None:
+def test_gx_uses_expanded_display_once(shell: Interpreter, capsys: pytest.CaptureFixture[str]) -> None:
     shell.run_text("SELECT 1 AS a \\gx\n\\g")
     assert capsys.readouterr().out == "a = 1\n a\n---\n 1\n"
 
 
 @pytest.mark.parametrize(("end", "shown"), [("\\q", "1\nafter\n"), ("\\q 3", "1\n")])
-def test_q_ends_the_script_that_it_stands_in_and_with_a_code_the_shell(
+def test_q_ends_the_current_script_and_with_a_code_exits_the_shell(
     shell: Interpreter, capsys: pytest.CaptureFixture[str], tmp_path: Path, end: str, shown: str
 ) -> None:
     (tmp_path / "inner.sql").write_text(f"\\echo 1\n{end}\n\\echo 2\n")

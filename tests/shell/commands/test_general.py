@@ -1,4 +1,4 @@
-"""Commands about the shell itself."""
+"""General commands control the shell itself."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ def test_other_exit_codes_are_refused(shell: Interpreter, code: str) -> None:
         run_command(shell, f"\\q {code}")
 
 
-def test_what_was_typed_can_be_seen_again(
+def test_input_history_can_be_shown(
     shell: Interpreter, capsys: Capture, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
@@ -39,7 +39,7 @@ def test_what_was_typed_can_be_seen_again(
     assert (tmp_path / "typed.sql").read_text() == "select 1;\nselect\n  2;\n"
 
 
-def test_the_error_before_is_told_in_full(shell: Interpreter, capsys: Capture) -> None:
+def test_the_previous_error_is_shown_in_full(shell: Interpreter, capsys: Capture) -> None:
     run_command(shell, "\\errverbose")
     assert capsys.readouterr().out == "There is no previous error.\n"
     with pytest.raises(StopScript):

@@ -1,4 +1,4 @@
-"""Help on commands and statements."""
+"""Commands and statements have help."""
 
 from __future__ import annotations
 
@@ -53,6 +53,6 @@ def test_statements_have_help(shell: Interpreter, capsys: Capture) -> None:
 
 
 @pytest.mark.parametrize("line", ["\\? nonsense", "\\h nonsense", "\\h selec"])
-def test_help_on_nothing_says_where_to_look(shell: Interpreter, line: str) -> None:
+def test_help_on_an_unknown_topic_says_where_to_look(shell: Interpreter, line: str) -> None:
     with pytest.raises(CommandError, match=r"lists (all commands|the available topics)"):
         run_command(shell, line)

@@ -1,4 +1,4 @@
-"""Names with wildcards."""
+"""Name patterns may contain wildcards."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The command that draws a result."""
+"""The plot command draws a result."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from duckraft.shell.interpreter import Interpreter
 Capture = pytest.CaptureFixture[str]
 
 
-def test_the_query_before_it_is_drawn(shell: Interpreter, capsys: Capture) -> None:
+def test_the_preceding_query_is_plotted(shell: Interpreter, capsys: Capture) -> None:
     shell.run_text("select 'a' as name, 3 as count \\plot")
     assert capsys.readouterr().out.split()[::2] == ["a", "3"]
 
@@ -25,7 +25,9 @@ def test_the_query_before_it_is_drawn(shell: Interpreter, capsys: Capture) -> No
         ("\\plot", "query buffer is empty"),
     ],
 )
-def test_what_cannot_be_drawn_is_told(shell: Interpreter, capsys: Capture, script: str, told: str) -> None:
+def test_an_unplottable_result_is_reported(
+    shell: Interpreter, capsys: Capture, script: str, told: str
+) -> None:
     with pytest.raises(StopScript):
         shell.run_text(script)
     assert told in capsys.readouterr().err

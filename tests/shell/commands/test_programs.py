@@ -1,4 +1,4 @@
-"""Programs of the operating system."""
+"""The shell runs external programs."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The registry: names, words, several commands on a line, what Tab offers."""
+"""The registry resolves command names, splits command lines and supplies completions."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from duckraft.shell.script import CommandLine, parse
 pytestmark = pytest.mark.shared_database
 
 
-def test_no_name_is_taken_twice() -> None:
+def test_command_names_are_unique() -> None:
     assert len(BY_NAME) == sum(len(command.names) for command in COMMANDS)
     assert not BY_NAME.keys() & SHORT_FORMS.keys()
 
@@ -40,7 +40,7 @@ def test_a_command_has_a_sentence_of_help_and_an_example_of_itself(command: Comm
 
 
 @pytest.mark.parametrize("line", ["\\q", ".quit", ".exit", "\\quit", "\\q;"])
-def test_leaving(shell: Interpreter, line: str) -> None:
+def test_quit_commands(shell: Interpreter, line: str) -> None:
     with pytest.raises(Quit):
         run_command(shell, line)
 
@@ -62,7 +62,7 @@ def test_a_command_is_found_by_each_of_its_names(name: str) -> None:
         ("\\i 'a", "\\i: unterminated quote '"),
     ],
 )
-def test_wrong_use_is_told(shell: Interpreter, line: str, message: str) -> None:
+def test_usage_errors_are_reported(shell: Interpreter, line: str, message: str) -> None:
     with pytest.raises(CommandError, match=re.escape(message)):
         run_command(shell, line)
 
@@ -87,7 +87,7 @@ def offered(shell: Interpreter, line: str) -> list[str]:
     return list(found)
 
 
-def test_what_may_follow_is_told(shell: Interpreter) -> None:
+def test_arguments_are_offered_for_completion(shell: Interpreter) -> None:
     assert "\\timing" in offered(shell, "\\ti")
     assert ".mode" in offered(shell, ".m")
     assert completions(shell, "\\d ") is Names.TABLES

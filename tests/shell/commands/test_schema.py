@@ -1,4 +1,4 @@
-"""Commands that show what is in the database."""
+"""Schema commands list and describe database objects."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ grant select on ducks to ada;
 
 @pytest.fixture(scope="module")
 def farm() -> Iterator[Database]:
-    """A database with one of everything."""
+    """Provide a database with one object of each kind."""
     with Database.open(None, shards=2) as opened:
         settings = Settings(quiet=True)
         shell = Interpreter(opened, settings, Output(settings), None, run_command)
@@ -73,7 +73,7 @@ def shell(farm: Database) -> Iterator[Interpreter]:
         ("\\d duckraft.users", ["user_name,"]),
     ],
 )
-def test_what_is_there_is_listed(shell: Interpreter, capsys: Capture, line: str, printed: list[str]) -> None:
+def test_objects_are_listed(shell: Interpreter, capsys: Capture, line: str, printed: list[str]) -> None:
     run_command(shell, line)
     lines = capsys.readouterr().out.splitlines()
     assert len(lines) == len(printed) or line.endswith("users")
@@ -88,7 +88,7 @@ def test_a_table_is_described_with_its_keys_and_placements(shell: Interpreter, c
     assert "On local: shards 0, 1 with 1,000 rows" in err
 
 
-def test_a_name_in_quotes_is_taken_as_it_is(shell: Interpreter, capsys: Capture) -> None:
+def test_a_quoted_name_is_matched_literally(shell: Interpreter, capsys: Capture) -> None:
     run_command(shell, '\\d farm."Odd.one"')
     assert capsys.readouterr() == (
         "a,INTEGER,YES,,,\n",
@@ -96,7 +96,7 @@ def test_a_name_in_quotes_is_taken_as_it_is(shell: Interpreter, capsys: Capture)
     )
 
 
-def test_what_an_attached_database_has_is_not_listed(shell: Interpreter, capsys: Capture) -> None:
+def test_objects_of_attached_databases_are_not_listed(shell: Interpreter, capsys: Capture) -> None:
     shell.settings.quiet = True
     shell.run_text(
         "ATTACH ':memory:' AS other; CREATE VIEW other.v AS SELECT 1; CREATE SEQUENCE other.numbers"
@@ -116,9 +116,7 @@ def test_what_an_attached_database_has_is_not_listed(shell: Interpreter, capsys:
         ("SHOW SESSIONS", {"session", "user_name", "protocol", "statement"}),
     ],
 )
-def test_a_terminal_of_80_columns_has_room_for_what_matters_most(
-    shell: Interpreter, sql: str, seen: set[str]
-) -> None:
+def test_essential_columns_fit_an_80_column_terminal(shell: Interpreter, sql: str, seen: set[str]) -> None:
     shell.query("SELECT count(*) FROM ducks")
     result = shell.session.execute(sql)
     text = "".join(FORMATS["table"].render(result.columns, batches(result), Style(screen=Screen(80))))

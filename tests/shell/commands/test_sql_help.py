@@ -1,4 +1,4 @@
-"""Help on statements of SQL."""
+"""The examples in the SQL help are valid."""
 
 from __future__ import annotations
 

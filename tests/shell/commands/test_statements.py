@@ -1,4 +1,4 @@
-"""Commands that run the statement before them in another way."""
+"""Some commands change how the preceding statement runs."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ def rows_alone(shell: Interpreter) -> None:
     shell.settings.format, shell.settings.header, shell.settings.quiet = "csv", False, True
 
 
-def test_a_statement_is_run_again_and_again(shell: Interpreter, capsys: Capture) -> None:
+def test_watch_repeats_a_statement(shell: Interpreter, capsys: Capture) -> None:
     shell.run_text("create table t (a int);\ninsert into t values (1) \\watch 0 3\nselect count(*) from t;")
     out, err = capsys.readouterr()
     assert out == "3\n"
@@ -31,7 +31,7 @@ def test_a_statement_is_run_again_and_again(shell: Interpreter, capsys: Capture)
 
 
 @pytest.mark.internals
-def test_ctrl_c_ends_it_and_not_the_prompt(
+def test_ctrl_c_ends_watch_but_not_the_shell(
     shell: Interpreter, capsys: Capture, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     shell.output.interactive = True
@@ -66,7 +66,7 @@ def test_a_statement_that_is_dropped_does_not_run(shell: Interpreter, capsys: Ca
 
 
 @pytest.mark.parametrize("words", ["soon", "-1", "1 often", "nan"])
-def test_wrong_numbers_are_told(shell: Interpreter, capsys: Capture, words: str) -> None:
+def test_invalid_numbers_are_reported(shell: Interpreter, capsys: Capture, words: str) -> None:
     with pytest.raises(StopScript):
         shell.run_text(f"select 1 \\watch {words}")
     assert "expects an interval in seconds and a count" in capsys.readouterr().err

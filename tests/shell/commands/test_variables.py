@@ -1,4 +1,4 @@
-"""Commands for variables."""
+"""Commands set, list and unset variables."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ pytestmark = pytest.mark.shared_database
 Capture = pytest.CaptureFixture[str]
 
 
-def test_variables_are_set_listed_and_forgotten(shell: Interpreter, capsys: Capture) -> None:
+def test_variables_are_set_listed_and_unset(shell: Interpreter, capsys: Capture) -> None:
     shell.run_text("\\set a 'New ' Zealand\n\\set b :a\n\\set\n\\unset a\n\\set")
     assert capsys.readouterr().out == "a = 'New Zealand'\nb = 'New Zealand'\nb = 'New Zealand'\n"
 
@@ -34,7 +34,7 @@ def test_the_row_of_a_query_sets_variables(shell: Interpreter, capsys: Capture) 
     assert capsys.readouterr().out == "42 'x y' FALSE true [1.5, NULL]\n"
 
 
-def test_the_statement_before_may_have_its_semicolon(shell: Interpreter, capsys: Capture) -> None:
+def test_the_preceding_statement_may_end_with_a_semicolon(shell: Interpreter, capsys: Capture) -> None:
     shell.run_text("select 42 as a;\n\\gset\n\\echo :a")
     assert capsys.readouterr().out.endswith("42\n")
 
@@ -57,7 +57,7 @@ def test_the_statement_before_may_have_its_semicolon(shell: Interpreter, capsys:
         ("\\unset QUIET", "QUIET is a shell setting"),
     ],
 )
-def test_wrong_use_is_told(shell: Interpreter, capsys: Capture, script: str, message: str) -> None:
+def test_usage_errors_are_reported(shell: Interpreter, capsys: Capture, script: str, message: str) -> None:
     with pytest.raises(StopScript):
         shell.run_text(script, "a.sql")
     assert message in capsys.readouterr().err

@@ -1,4 +1,4 @@
-"""What the system's shell is told when Tab is pressed."""
+"""The system shell gets tab completions for the command line."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from tests.shell.support import command_line, environment
 
 
 def completions(line: str) -> list[str]:
-    """The answer for a line whose last word is unfinished, as bash asks for it."""
+    """Return the completions for a line's last word, requested as bash does."""
     asked = environment() | {
         VARIABLE: "bash_complete",
         "COMP_WORDS": line,
@@ -35,7 +35,7 @@ def completions(line: str) -> list[str]:
         ("duckraft sho", ["file,sho"]),
     ],
 )
-def test_tab_offers_what_may_stand_there(line: str, expected: list[str]) -> None:
+def test_tab_offers_valid_arguments(line: str, expected: list[str]) -> None:
     assert completions(line) == expected
 
 

@@ -1,4 +1,4 @@
-"""The user's config.toml: what it may say, and what is told about the rest."""
+"""The user's config.toml is loaded and validated."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ def test_options_have_their_long_names(file: Path) -> None:
     assert read_options(shell_command.params) == {"format_": "box", "no_header": True, "null": "-"}
 
 
-def test_all_that_may_be_set_are_options(file: Path) -> None:
+def test_every_configurable_key_is_an_option(file: Path) -> None:
     known = {option for parameter in shell_command.params for option in parameter.opts}
     assert {f"--{name}" for name in OPTIONS} <= known
 
@@ -44,7 +44,7 @@ def test_all_that_may_be_set_are_options(file: Path) -> None:
         ("[shell\n", "Expected"),
     ],
 )
-def test_what_means_nothing_is_told(file: Path, text: str, told: str) -> None:
+def test_invalid_configuration_is_reported(file: Path, text: str, told: str) -> None:
     file.write_text(text)
     with pytest.raises(ProgrammingError) as caught:
         read_options(shell_command.params)

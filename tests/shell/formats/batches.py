@@ -1,4 +1,4 @@
-"""This module builds batches for the output format tests, with the same rows as Python values or as Arrow."""
+"""Batches for the output format tests hold the same rows as Python values or as Arrow."""
 
 from __future__ import annotations
 

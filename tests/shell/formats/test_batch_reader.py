@@ -1,4 +1,4 @@
-"""Every type of DuckDB through the shell's formats: its own text, whichever way the rows come."""
+"""The shell prints every type as DuckDB does, from Python values and from Arrow."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ def test_json_is_the_same_from_values_and_from_arrow(database: Database) -> None
     assert parsed[0][2][0] == '"\\\n\x1b'
 
 
-def test_moments_in_json_are_iso_8601(database: Database) -> None:
+def test_json_timestamps_are_iso_8601(database: Database) -> None:
     with database.session() as session:
         session.execute(_ZONE)
         sql = "SELECT TIMESTAMPTZ '2026-03-01 12:00:00+00' AS t, TIMESTAMP_NS '2026-03-01 12:00:00.000000001' AS n"
@@ -83,7 +83,7 @@ with Database.open(None, shards=1) as database, database.session() as session:
     assert [line for line in done.stdout.splitlines() if line.startswith("[")] == ["[]", "['pyarrow']"]
 
 
-def test_what_python_cannot_hold_comes_as_arrow() -> None:
+def test_values_that_python_cannot_represent_use_arrow() -> None:
     wants = wants_arrow(False, takes_json=False)
     assert wants([Column("a", "INTEGER"), Column("i", "INTERVAL")])
     assert wants([Column("i", "INTERVAL"), Column("h", "UHUGEINT")]) == ["", "VARCHAR"]
@@ -100,7 +100,7 @@ def test_what_python_cannot_hold_comes_as_arrow() -> None:
         ("'01:02:03+05'::TIMETZ", "01:02:03+05"),
     ],
 )
-def test_months_and_infinity_stay_what_they_are(database: Database, beside: str, text: str) -> None:
+def test_months_and_infinity_are_preserved(database: Database, beside: str, text: str) -> None:
     sql = f"SELECT {beside} AS h, INTERVAL 1 MONTH AS i, DATE 'infinity' AS d"
     with database.session() as session:
         for arrow in wants_arrow(False, takes_json=False), None:

@@ -1,4 +1,4 @@
-"""Widths and control characters of texts in a terminal."""
+"""Cells are measured by display width, and their control characters are escaped."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ def test_texts_are_as_wide_as_a_terminal_shows_them(text: str, width: int) -> No
     assert display_width(pad(text, 10)) == display_width(pad(text, 10, right=True)) == 10
 
 
-def test_a_cut_text_has_a_mark_and_no_half_characters() -> None:
+def test_truncated_text_is_marked_and_splits_no_character() -> None:
     assert truncate("duck", 4) == "duck"
     assert truncate("ducks", 4) == "duc…"
     assert truncate("日本語", 4) == "日…"
@@ -23,6 +23,6 @@ def test_a_cut_text_has_a_mark_and_no_half_characters() -> None:
     assert truncate("ducks", 1) == "…"
 
 
-def test_what_a_terminal_would_do_something_for_is_shown() -> None:
+def test_control_characters_are_escaped() -> None:
     assert show_controls("\x1b[2J\n\t\x9b\u202e") == "\\x1b[2J\\n\\t\\x9b\\u202e"
     assert show_controls("👩‍👩‍👧 é") == "👩‍👩‍👧 é"

@@ -1,4 +1,4 @@
-"""Tables that fit a terminal: what is left out, what never is, and that no line is too long."""
+"""Tables omit rows and columns to fit the terminal."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from .batches import KINDS, render
 def fitted(
     columns: list[Column], *batches: list[Row], width: int = 80, max_rows: int = 10, kind: str = "values"
 ) -> str:
-    """The table in a terminal of this size."""
+    """Render the table for a terminal of this size."""
     return render("table", columns, *batches, style=Style(screen=Screen(width, max_rows)), kind=kind)
 
 
@@ -82,7 +82,7 @@ def test_no_line_is_wider_than_the_terminal(width: int) -> None:
     assert widths.pop() <= width
 
 
-def test_the_room_that_is_left_goes_to_long_texts() -> None:
+def test_spare_width_goes_to_long_strings() -> None:
     text = fitted([Column("a", "VARCHAR"), Column("b", "VARCHAR")], [("x", "y" * 100)], width=60)
     assert display_width(text.splitlines()[0]) == 60
     assert "y" * 40 + "…" in text
@@ -97,7 +97,7 @@ def test_one_long_text_is_printed_as_it_is(kind: str) -> None:
     assert fitted([column], [(None,)], kind=kind).startswith("┌")
 
 
-def test_numbers_are_whole_or_not_there() -> None:
+def test_numbers_are_never_truncated() -> None:
     columns = [Column("t", "VARCHAR"), Column("n", "HUGEINT"), Column("u", "VARCHAR")]
     for width in range(1, 100):
         text = fitted(columns, [("word " * 20, 10**30, "word " * 20)], width=width)
@@ -109,7 +109,7 @@ def test_a_terminal_of_one_column_gets_the_first_column_of_the_result() -> None:
     assert "7" in text
 
 
-def test_colours_stand_around_texts_and_take_no_room() -> None:
+def test_colour_codes_do_not_count_toward_width() -> None:
     style = Style(screen=Screen(80), theme=THEMES["dark"])
     columns = [Column("t", "VARCHAR")]
     painted = render("table", columns, [("a",), (None,)], style=style)
@@ -117,7 +117,7 @@ def test_colours_stand_around_texts_and_take_no_room() -> None:
     assert re.sub(r"\x1b\[[\d;]*m", "", painted) == fitted(columns, [("a",), (None,)])
 
 
-def test_what_does_not_fit_has_one_value_a_line_if_that_was_chosen() -> None:
+def test_automatic_expanded_display_applies_to_wide_results() -> None:
     columns = [Column("a", "INTEGER"), Column("b", "INTEGER"), Column("c", "INTEGER")]
     narrow, wide = (
         render("table", columns, [(1, 2, 3)], [(4, 5, 6)], style=Style(screen=Screen(width, 1, expands=True)))

@@ -1,7 +1,7 @@
-"""What each format makes of control characters, markup and quotes, in names and in values.
+"""Each format escapes control characters, markup and quotes in names and values.
 
-A format that programs read gives every text back to a parser of that format. One that people read shows it: the
-characters, or the escapes of `cells.py` for those that cannot be seen.
+A machine-readable format round-trips every string through a parser of that format. A human-readable format shows the
+characters, using the escapes of `cells.py` for invisible ones.
 """
 
 from __future__ import annotations
@@ -59,7 +59,7 @@ ROWS: Rows = [list(TEXTS[at : at + WIDTH]) for at in range(0, len(TEXTS) - WIDTH
 
 @dataclass(frozen=True)
 class Reader:
-    """read: the names and the rows that a parser finds in a file. shows: what it is to find for a text and for NULL."""
+    """`read` parses a file into names and rows. `shows` gives the expected result for a string and for NULL."""
 
     read: Callable[[Path], Rows]
     shows: Callable[[str], str] = lambda text: text
@@ -73,7 +73,7 @@ def of_duckdb(sql: str, *files: Path) -> Rows:
 
 
 def read_csv(file: Path) -> Rows:
-    """By Python and by DuckDB, which tells NULL from an empty text."""
+    """Parse CSV with Python and with DuckDB, which distinguishes NULL from an empty string."""
     found = list(csv.reader(io.StringIO(file.read_bytes().decode(), newline="")))
     options = "delim = ',', quote = '\"', new_line = '\\n', header = true, allow_quoted_nulls = false"
     rows = of_duckdb(f"FROM read_csv(?, all_varchar = true, {options})", file)[1:]
@@ -82,7 +82,7 @@ def read_csv(file: Path) -> Rows:
 
 
 def read_tsv(file: Path) -> Rows:
-    """By PostgreSQL, to which the names are a row."""
+    """Parse TSV with PostgreSQL, which treats the header as a row."""
     names = [f"c{at}" for at in range(WIDTH)]
     with private_server(["fsync=off"]) as address, psycopg.connect(address) as client:
         cursor = client.execute(f"CREATE TABLE t (at serial, {' text, '.join(names)} text)")
@@ -103,7 +103,7 @@ def read_insert(file: Path) -> Rows:
 
 
 def read_html(text: str) -> Rows:
-    """What a browser makes of it."""
+    """Parse HTML as a browser does."""
     (table,) = html5lib.parse(text, namespaceHTMLElements=False).iter("table")
     assert {one.tag for one in table.iter()} <= {"table", "thead", "tbody", "tr", "th", "td", "br", "em", "a"}
     for line_end in table.iter("br"):
@@ -115,7 +115,7 @@ def read_html(text: str) -> Rows:
 
 
 def read_markdown(file: Path) -> Rows:
-    """What GitHub makes of it."""
+    """Parse Markdown as GitHub does."""
     text = file.read_bytes().decode()
     return read_html(cmarkgfm.github_flavored_markdown_to_html(text, Options.CMARK_OPT_UNSAFE))
 
@@ -163,7 +163,7 @@ DRAWN = ("table", "box", "vertical")
 
 @pytest.fixture(scope="module")
 def shell() -> Iterator[Interpreter]:
-    """On a database with the rows as a table."""
+    """Provide a shell on a database that has the rows in a table."""
     settings = Settings()
     with Database.open(shards=2) as database:
         interpreter = Interpreter(database, settings, Output(settings), None, run_command)
@@ -178,7 +178,9 @@ def shell() -> Iterator[Interpreter]:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", [*FORMATS, *BINARY_FORMATS])
-def test_every_text_comes_back_or_is_only_seen(shell: Interpreter, tmp_path: Path, name: str) -> None:
+def test_every_string_round_trips_or_is_displayed_literally(
+    shell: Interpreter, tmp_path: Path, name: str
+) -> None:
     file, by_values = tmp_path / "rows", tmp_path / "by_values"
     shell.settings.format = name
     shell.run_text(f"SELECT * EXCLUDE (number) FROM t ORDER BY number \\g {file}")
@@ -207,7 +209,7 @@ def test_every_text_comes_back_or_is_only_seen(shell: Interpreter, tmp_path: Pat
         ("FORMAT parquet", "parquet"),
     ],
 )
-def test_every_text_that_was_copied_comes_back(
+def test_every_string_round_trips_through_copy(
     shell: Interpreter, tmp_path: Path, options: str, name: str
 ) -> None:
     shell.run_text(
@@ -233,7 +235,9 @@ def test_csv_for_spreadsheets_has_no_formula_and_all_texts(shell: Interpreter, t
 
 
 @pytest.mark.parametrize("name", FORMATS)
-def test_no_text_steers_a_terminal(shell: Interpreter, monkeypatch: pytest.MonkeyPatch, name: str) -> None:
+def test_strings_cannot_inject_terminal_escapes(
+    shell: Interpreter, monkeypatch: pytest.MonkeyPatch, name: str
+) -> None:
     steering = "\x1b[2J\x9b2J\x07\r\x85\u202e"
     ours, theirs = pty.openpty()
     termios.tcsetwinsize(theirs, (50, 200))

@@ -1,4 +1,4 @@
-"""DuckDB's type names taken apart."""
+"""DuckDB's type names are parsed."""
 
 from __future__ import annotations
 
@@ -27,15 +27,15 @@ from duckraft.shell.formats.value_types import ValueType, parse_type
         ('"NULL"', ValueType("NULL")),
     ],
 )
-def test_a_type_name_is_taken_apart(text: str, expected: ValueType) -> None:
+def test_a_type_name_is_parsed(text: str, expected: ValueType) -> None:
     assert parse_type(text) == expected
 
 
 @pytest.mark.parametrize("name", ["HUGEINT", "DECIMAL(38,10)", "FLOAT"])
-def test_numbers_are_known_as_numbers(name: str) -> None:
+def test_numeric_types_are_recognized(name: str) -> None:
     assert parse_type(name).is_number
 
 
 @pytest.mark.parametrize("name", ["VARCHAR", "INTEGER[]", "DATE", "INTERVAL"])
-def test_other_types_are_not(name: str) -> None:
+def test_other_types_are_not_numeric(name: str) -> None:
     assert not parse_type(name).is_number

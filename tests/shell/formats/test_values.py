@@ -1,4 +1,4 @@
-"""One value as text and as JSON. The oracle for text is DuckDB's own cast to VARCHAR."""
+"""Values are formatted as text and JSON. The oracle for text is DuckDB's own cast to VARCHAR."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Reading names beside the prompt."""
+"""Catalog names are read in the background for the prompt."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ def reader(database: Database) -> Iterator[CatalogReader]:
 
 
 def tables(reader: CatalogReader) -> list[str]:
-    """The user's tables, once the thread has looked."""
+    """Return the user's tables after the thread has refreshed them."""
     reader.refresh()
     assert reader.wait(60)
     return [one.name for one in reader.names.relations if one.kind != "system table"]
@@ -79,7 +79,7 @@ def test_another_database_has_other_names(database: Database) -> None:
 
 
 @pytest.mark.slow
-def test_it_ends_with_its_session(database: Database, reader: CatalogReader) -> None:
+def test_the_reader_ends_with_its_session(database: Database, reader: CatalogReader) -> None:
     tables(reader)
     assert len(database.gateway.sessions.members()) == 1
     reader.close()

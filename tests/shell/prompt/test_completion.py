@@ -1,4 +1,4 @@
-"""What Tab offers."""
+"""Tab offers completions that fit the context."""
 
 from __future__ import annotations
 
@@ -39,18 +39,18 @@ def completer(shell: Interpreter) -> Iterator[ShellCompleter]:
 
 
 def offers(completer: ShellCompleter, text: str, event: CompleteEvent = TAB) -> list[str]:
-    """What is offered at the `|` in a text, or at its end."""
+    """Return the completions at the `|` in a text, or at its end."""
     before, _, after = text.partition("|")
     document = Document(before + after, len(before))
     return [completion.text for completion in completer.get_completions(document, event)]
 
 
 def meaning(completer: ShellCompleter, text: str) -> str:
-    """What the menu says about the first offer."""
+    """Return the menu's description of the first completion."""
     return next(iter(completer.get_completions(Document(text), TAB))).display_meta_text
 
 
-def test_tables_stand_after_from(completer: ShellCompleter) -> None:
+def test_tables_are_offered_after_from(completer: ShellCompleter) -> None:
     assert offers(completer, "select * from ")[:3] == ["ducks", "geese", "pond.fish"]
     assert offers(completer, "select * from GE")[0] == "geese"
     assert offers(completer, "select * from ducks, ge")[0] == "geese"
@@ -77,13 +77,13 @@ def test_before_a_table_is_named_the_columns_of_all_are_offered(completer: Shell
 
 
 @pytest.mark.slow
-def test_letters_may_be_left_out(completer: ShellCompleter) -> None:
+def test_matching_is_fuzzy(completer: ShellCompleter) -> None:
     assert offers(completer, "from ducks where wgt")[0] == "weight"
     assert offers(completer, "from ducks select date_tr")[0] == "date_trunc("
 
 
 @pytest.mark.slow
-def test_functions_show_what_they_take(completer: ShellCompleter) -> None:
+def test_functions_show_their_parameters(completer: ShellCompleter) -> None:
     assert meaning(completer, "select date_trunc") == "(part, timestamp) → TIMESTAMP"
 
 
@@ -126,7 +126,7 @@ def test_commands_and_their_words(completer: ShellCompleter, tmp_path: Path) -> 
     assert offers(completer, f"\\i {tmp_path}/lo") == ["load.sql"]
 
 
-def test_files_in_texts_that_name_one(completer: ShellCompleter, tmp_path: Path) -> None:
+def test_paths_are_completed_in_file_name_literals(completer: ShellCompleter, tmp_path: Path) -> None:
     (tmp_path / "ducks.csv").touch()
     (tmp_path / "data").mkdir()
     for text in ("copy ducks from '", "select * from '", "from read_csv('", "copy ducks to '"):

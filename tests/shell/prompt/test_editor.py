@@ -1,4 +1,4 @@
-"""The line editor."""
+"""The line editor suggests from history, and follows readline's editing mode."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ from duckraft.shell.prompt.editor import HistorySuggester, readline_has_vi
         ("from", "  t;"),
     ],
 )
-def test_the_latest_statement_that_begins_so_is_suggested_up_to_its_line_break(
+def test_the_latest_matching_statement_is_suggested_up_to_its_line_break(
     typed: str, rest: str | None
 ) -> None:
     history = InMemoryHistory()
@@ -43,7 +43,7 @@ def test_the_latest_statement_that_begins_so_is_suggested_up_to_its_line_break(
         ("# set editing-mode vi\n", False),
     ],
 )
-def test_readlines_choice_of_keys_counts(
+def test_the_readline_editing_mode_is_honoured(
     text: str, has_vi: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     path = tmp_path / "inputrc"

@@ -1,4 +1,4 @@
-"""Colours for what is typed."""
+"""Input is syntax-highlighted."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ LEXER = SqlLexer(lambda: Names(functions=(Function("sum", "(arg)", "", gives_tab
 
 
 def styled(text: str) -> list[dict[str, str]]:
-    """Each line's coloured pieces, with the last word of their style."""
+    """Return each line's coloured fragments, with the last word of their style."""
     line = LEXER.lex_document(Document(text))
     return [
         {piece: style.rpartition(".")[2] for style, piece, *_ in line(number) if style}
@@ -21,7 +21,7 @@ def styled(text: str) -> list[dict[str, str]]:
     ]
 
 
-def test_each_kind_of_word_has_its_own() -> None:
+def test_each_token_kind_has_its_own_style() -> None:
     assert styled("select sum(x), sum, 'a' + 1 -- b") == [
         {"select": "keyword", "sum": "function", "'a'": "string", "1": "number", "-- b": "comment"}
     ]
@@ -35,7 +35,7 @@ def test_a_quote_reaches_over_lines_and_shows_if_it_is_open() -> None:
     ]
 
 
-def test_a_command_is_no_sql() -> None:
+def test_a_command_is_not_highlighted_as_sql() -> None:
     assert styled("\\d select") == [{"\\d select": "command"}]
 
 
@@ -47,5 +47,5 @@ def test_a_long_text_stays_plain_and_whole() -> None:
 
 
 @pytest.mark.parametrize("theme", THEMES)
-def test_every_theme_of_the_shell_has_colours_for_it(theme: str) -> None:
+def test_every_theme_has_highlighting_colours(theme: str) -> None:
     assert theme in STYLES

@@ -1,4 +1,4 @@
-"""The history that sessions share."""
+"""Sessions share their input history."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from duckraft.shell.prompt.history import SharedHistory
 
 
 def entries(shared: SharedHistory) -> list[str]:
-    """What the next prompt has, the oldest first."""
+    """Return the history that the next prompt loads, oldest first."""
 
     async def load() -> list[str]:
         return [entry async for entry in shared.load()]

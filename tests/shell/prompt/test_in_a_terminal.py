@@ -1,4 +1,4 @@
-"""The interactive shell as a person uses it: the real program, keys, and what is on the screen."""
+"""The real interactive shell is tested through keystrokes and screen contents."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ PLAIN = ("--format=csv", "--no-header")
 
 @pytest.fixture(scope="module")
 def started(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Terminal]:
-    """One shell for most of the tests, since starting it takes the longest."""
+    """Start one shell for most of the tests, since startup is slow."""
     with Terminal(*PLAIN, state=tmp_path_factory.mktemp("state")) as terminal:
         terminal.wait_for_end("duckraft>")
         terminal.send(f"create table if not exists ducks (id int, weight double);{ENTER}")
@@ -40,7 +40,7 @@ def started(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Terminal]:
 
 @pytest.fixture
 def terminal(started: Terminal) -> Terminal:
-    """That shell, with an empty screen and an empty line."""
+    """Provide the shared shell with a clear screen and an empty line."""
     started.resize(100, 30)
     started.send(f"{CTRL_C}\x0c")
     started.wait_until(lambda: started.text == "duckraft>", "an empty screen")
@@ -125,7 +125,7 @@ def test_ten_thousand_pasted_lines_run_as_one_text(terminal: Terminal) -> None:
 
 
 @pytest.mark.slow
-def test_another_server_takes_over_and_what_was_lost_is_told(tmp_path: Path) -> None:
+def test_the_shell_fails_over_and_reports_lost_session_state(tmp_path: Path) -> None:
     with Database.open(shards=1) as database, serving(database, LinesConnection) as second:
         with serving(database, LinesConnection, limits=Limits(drain_timeout_s=0.1)) as first:
             url = f"duckraft://ada@127.0.0.1:{first.port},127.0.0.1:{second.port}"

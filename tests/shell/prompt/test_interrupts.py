@@ -1,4 +1,4 @@
-"""Ctrl-C in the interactive shell."""
+"""Ctrl-C interrupts work in the interactive shell."""
 
 from __future__ import annotations
 
@@ -7,15 +7,15 @@ import signal
 from duckraft.shell.prompt.interrupts import Interrupts
 
 
-def strike() -> None:
+def press_ctrl_c() -> None:
     signal.raise_signal(signal.SIGINT)
 
 
-def test_what_runs_is_stopped_and_nothing_else() -> None:
+def test_ctrl_c_stops_only_running_work() -> None:
     done: list[str] = []
 
     def struck() -> None:
-        strike()
+        press_ctrl_c()
         done.append("too much")
 
     before = signal.getsignal(signal.SIGINT)
@@ -23,19 +23,19 @@ def test_what_runs_is_stopped_and_nothing_else() -> None:
         assert not interrupts.run(struck)
         interrupts.forget()
         assert interrupts.run(lambda: done.append("whole"))
-        strike()  # Between two statements it raises nothing.
+        press_ctrl_c()  # Between two statements it raises nothing.
     assert done == ["whole"]
     assert signal.getsignal(signal.SIGINT) is before
 
 
-def test_a_second_one_does_not_strike_while_the_first_is_distributed_with() -> None:
+def test_a_second_ctrl_c_does_not_interrupt_handling_of_the_first() -> None:
     done: list[str] = []
 
     def struck() -> None:
         try:
-            strike()
+            press_ctrl_c()
         finally:
-            strike()
+            press_ctrl_c()
             done.append("tidied up")
 
     with Interrupts() as interrupts:
@@ -43,9 +43,9 @@ def test_a_second_one_does_not_strike_while_the_first_is_distributed_with() -> N
     assert done == ["tidied up"]
 
 
-def test_one_that_comes_before_the_work_begins_is_not_lost() -> None:
+def test_ctrl_c_before_work_begins_is_not_lost() -> None:
     with Interrupts() as interrupts:
-        strike()
+        press_ctrl_c()
         assert not interrupts.run(lambda: None)
         interrupts.forget()
         assert interrupts.run(lambda: None)

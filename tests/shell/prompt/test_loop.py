@@ -1,4 +1,4 @@
-"""The prompt, with keys from a pipe in place of a keyboard."""
+"""The prompt loop is tested with keystrokes from a pipe."""
 
 from __future__ import annotations
 
@@ -63,7 +63,7 @@ def test_ctrl_c_drops_the_line_and_stays(keys: PipeInput, shell: Interpreter, ca
 
 @pytest.mark.slow
 @pytest.mark.parametrize("word", ["exit", "quit", "QUIT;", "\\q", ".exit"])
-def test_leaving_by_a_word(keys: PipeInput, shell: Interpreter, word: str) -> None:
+def test_an_exit_word_quits_the_shell(keys: PipeInput, shell: Interpreter, word: str) -> None:
     keys.send_text(f"{word}{ENTER}")
     assert loop.run_prompt(shell) == 0
 
@@ -80,7 +80,7 @@ def test_history_is_private_and_leaves_out_what_begins_with_a_blank(
     assert stat.S_IMODE(path.stat().st_mode) == 0o600
 
 
-def test_a_history_that_cannot_be_kept_is_told_and_no_obstacle(
+def test_an_unwritable_history_is_reported_but_not_fatal(
     keys: PipeInput, shell: Interpreter, capsys: Capture, tmp_path: Path
 ) -> None:
     (tmp_path / "duckraft").write_text("in the way")
@@ -101,7 +101,7 @@ def test_a_cancelled_statement_comes_back_to_the_prompt(
     assert capsys.readouterr().err == "Canceled.\n"
 
 
-def test_the_greeting_tells_where_the_data_goes(shell: Interpreter) -> None:
+def test_the_banner_shows_where_data_is_stored(shell: Interpreter) -> None:
     assert "in-memory database" in loop.greeting(shell)
     shell.place = Path("flights")
     assert ", flights, which has no tables yet." in loop.greeting(shell)

@@ -1,4 +1,4 @@
-"""Which names fit what was typed."""
+"""The matcher ranks the names that match the input."""
 
 from __future__ import annotations
 
@@ -20,13 +20,13 @@ NAMES = ("station", "measured_at", "value", "quality", "Measure", "at_sea", "for
         ("", list(NAMES)),
     ],
 )
-def test_beginnings_come_first_then_words_then_other_places_then_letters(
+def test_matches_rank_by_prefix_then_word_then_substring_then_subsequence(
     typed: str, found: list[str]
 ) -> None:
     assert [offer.text for offer in best_matches(typed, [Candidate(name) for name in NAMES])] == found
 
 
-def test_among_equals_the_likelier_comes_first_and_each_text_once() -> None:
+def test_ties_rank_by_likelihood_without_duplicates() -> None:
     offers = [
         Candidate("count(", "a function", 3),
         Candidate("country", "a column", 0),
@@ -39,5 +39,5 @@ def test_no_more_are_offered_than_can_be_drawn_at_once() -> None:
     assert len(best_matches("t", [Candidate(f"t{number}") for number in range(10_000)])) == MAX_CANDIDATES
 
 
-def test_letters_that_repeat_cost_nothing() -> None:
+def test_repeated_letters_do_not_slow_matching() -> None:
     assert best_matches("a" * 40 + "b", [Candidate("a" * 400)]) == []

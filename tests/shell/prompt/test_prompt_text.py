@@ -1,4 +1,4 @@
-"""What stands before the cursor."""
+"""The prompt shows the database and the session state."""
 
 from __future__ import annotations
 
@@ -28,13 +28,13 @@ def test_a_long_name_leaves_room_to_type() -> None:
     assert len(database_name(Path("long" * 30))) == 40
 
 
-def test_the_prompt_tells_the_transaction_and_how_reads_are() -> None:
+def test_the_prompt_shows_transaction_status_and_read_consistency() -> None:
     assert prompt_text("flights", "none") == "flights> "
     assert prompt_text("flights", "open") == "flights*> "
     assert prompt_text("flights", "failed", "weak") == "flights (weak)!> "
 
 
-def test_further_lines_begin_where_the_first_does() -> None:
+def test_continuation_lines_align_with_the_first() -> None:
     assert continuation_text(10, "") == "       -> "
     assert continuation_text(10, "(") == "       (> "
     assert continuation_text(2, "") == "> "

@@ -1,4 +1,4 @@
-"""The tables that can be named at a place of a statement."""
+"""The scope lists the tables that are visible at a position in a statement."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ TABLES = {
 
 
 def names_at(text: str) -> dict[str, list[str]]:
-    """The names and columns of what is in scope at the `|`."""
+    """Return the names and columns of the tables in scope at the `|`."""
     offset = text.index("|")
     sources, _ = sources_at(
         significant(text.replace("|", "")), offset, lambda parts: TABLES.get(parts[-1].lower(), ())
@@ -53,7 +53,7 @@ DUCKS, PONDS = ["id", "weight"], ["pond", "depth"]
         (") ) select ( | from (((", {}),
     ],
 )
-def test_what_is_in_scope(text: str, expected: dict[str, list[str]]) -> None:
+def test_tables_in_scope(text: str, expected: dict[str, list[str]]) -> None:
     assert names_at(text) == expected
 
 

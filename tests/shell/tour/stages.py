@@ -1,4 +1,4 @@
-"""This module fakes the tour's `Stage`: all users share one in-memory database, and no cluster is started."""
+"""In the tour's fake `Stage`, all users share one in-memory database, and no cluster is started."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The statements of the tour, against one plain DuckDB on the same data."""
+"""The tour's statements are compared with plain DuckDB on the same data."""
 
 from __future__ import annotations
 

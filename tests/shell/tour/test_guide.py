@@ -1,4 +1,4 @@
-"""Stops of a chapter: what is run, and what a reader sees of it."""
+"""The guide runs and displays each stop of a chapter."""
 
 from __future__ import annotations
 
@@ -39,13 +39,13 @@ def test_plans_first_rows_and_times_are_shown(stage: Any, capsys: pytest.Capture
     assert "   ...\n  (20 rows, " in out
 
 
-def test_commands_are_shown_with_what_they_say(stage: Any, capsys: pytest.CaptureFixture[str]) -> None:
+def test_commands_are_shown_with_their_output(stage: Any, capsys: pytest.CaptureFixture[str]) -> None:
     show(stage, ClusterCommand("It begins.", ("up", "--allow-files")))
     assert "  $ duckraft cluster up --allow-files\n  3 nodes ready\n" in capsys.readouterr().out
     assert stage.commands == [("up", "--allow-files")]
 
 
-def test_a_statement_that_waits_is_told_of_when_its_session_goes_on(
+def test_a_blocked_statement_is_reported_when_its_session_resumes(
     stage: Any, capsys: pytest.CaptureFixture[str]
 ) -> None:
     show(
@@ -69,7 +69,7 @@ def test_a_statement_that_waits_is_told_of_when_its_session_goes_on(
     assert lines[lines.index("left_over") + 2] == "0"
 
 
-def test_a_statement_is_asked_again_until_it_has_what_is_waited_for(
+def test_a_statement_is_polled_until_it_returns_the_expected_result(
     stage: Any, capsys: pytest.CaptureFixture[str]
 ) -> None:
     stage.session().execute("CREATE SEQUENCE s")
@@ -77,6 +77,6 @@ def test_a_statement_is_asked_again_until_it_has_what_is_waited_for(
     assert "try 3" in capsys.readouterr().out
 
 
-def test_an_error_that_nobody_expects_ends_the_chapter(stage: Any) -> None:
+def test_an_unexpected_error_ends_the_chapter(stage: Any) -> None:
     with pytest.raises(Error, match="missing"):
         show(stage, TourStep("Wrong.", "SELECT * FROM missing", fails="40P01"))

@@ -1,4 +1,4 @@
-"""What the tour writes on."""
+"""The tour writes to a plain or a terminal page."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ def fill(page: Page) -> None:
 
 
 class Terminal(io.StringIO):
-    """A stream that says that it is a terminal."""
+    """This stream claims to be a terminal."""
 
     def isatty(self) -> bool:
         return True

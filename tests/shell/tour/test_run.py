@@ -1,4 +1,4 @@
-"""The tour as a program."""
+"""The tour runs as a program."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ def small_tour(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.mark.slow
-def test_on_a_real_cluster_it_is_plain_text_and_leaves_nothing_behind(
+def test_the_tour_on_a_real_cluster_prints_plain_text_and_cleans_up(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("TMPDIR", str(tmp_path))
@@ -52,7 +52,7 @@ def test_on_a_real_cluster_it_is_plain_text_and_leaves_nothing_behind(
         ((2, 3), (2, 3), ("starting",)),
     ],
 )
-def test_a_chapter_gets_what_it_needs_of_those_that_are_left_out(
+def test_a_chapter_gets_its_prerequisites_from_skipped_chapters(
     capsys: pytest.CaptureFixture[str],
     chosen: tuple[int, ...],
     shown: tuple[int, ...],
@@ -74,7 +74,7 @@ def test_a_directory_with_something_in_it_is_left_alone(
     assert [path.name for path in tmp_path.iterdir()] == ["mine"]
 
 
-def test_without_the_flights_it_tells_how_to_get_them(
+def test_missing_flight_data_gives_install_instructions(
     capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def missing(scratch: Path) -> None:
@@ -86,7 +86,7 @@ def test_without_the_flights_it_tells_how_to_get_them(
 
 
 @pytest.mark.usefixtures("small_tour")
-def test_a_statement_that_fails_is_told_like_any_other(
+def test_a_failed_statement_is_reported_normally(
     capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     bad = (Chapter("Bad", "It fails.", (TourStep("Wrong.", "SELECT * FROM missing"),)),)

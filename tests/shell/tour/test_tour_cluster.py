@@ -1,4 +1,4 @@
-"""The cluster of the tour, and its end."""
+"""The tour's cluster is shut down when the tour ends."""
 
 from __future__ import annotations
 
@@ -12,9 +12,7 @@ from duckraft.shell.cluster.processes import ProcessState, start_process
 from duckraft.shell.tour.tour_cluster import TourCluster
 
 
-def test_an_impatient_ctrl_c_leaves_no_process_behind(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_a_repeated_ctrl_c_leaves_no_process_behind(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     sleep = shutil.which("sleep")
     assert sleep is not None
     processes = [start_process([sleep, "60"], tmp_path / "log") for _ in range(2)]

@@ -1,4 +1,4 @@
-"""This module runs SeaweedFS, a real S3-compatible store, on the loopback interface with fake credentials."""
+"""SeaweedFS, a real S3-compatible store, runs on the loopback interface with fake credentials."""
 
 from __future__ import annotations
 

@@ -24,7 +24,7 @@ def timeline(tmp_path: Path) -> Timeline:
 
 
 def put(timeline: Timeline, after: int, said: str, until_us: int | None = None) -> None:
-    """A segment with a record for each word: `Oa` are operations of the transaction `a`, `Ca` commits it, and so on."""
+    """Store a segment with one record per word: `Oa` has operations of transaction `a`, `Ca` commits it, etc."""
     kinds, encoder, position = (
         {"O": Kind.OPERATIONS, "C": Kind.COMMIT, "A": Kind.ABORT, "R": Kind.RESTART},
         Encoder(),
@@ -41,7 +41,7 @@ def read(changes: Changes) -> list[tuple[str, list[int], int]]:
 
 
 @pytest.mark.parametrize("memory_bytes", [0, 1, 100])
-def test_transactions_come_whole_where_they_commit(
+def test_transactions_are_returned_whole_at_their_commit_position(
     timeline: Timeline, memory_bytes: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(module, "_MEMORY_BYTES", memory_bytes)
@@ -50,7 +50,7 @@ def test_transactions_come_whole_where_they_commit(
     assert read(Changes(timeline, 0)) == [("a", [1], 1), ("d", [4], 1), ("b", [2, 6, 7], 7), ("f", [10], 10)]
 
 
-def test_segments_that_overlap_give_each_commit_once_and_later_ones_come_when_asked_again(
+def test_overlapping_segments_yield_each_commit_once_and_later_reads_find_new_ones(
     timeline: Timeline,
 ) -> None:
     put(timeline, 0, "Ca Cb")

@@ -1,4 +1,4 @@
-"""Which positions segments have together."""
+"""Coverage is the set of log positions that a list of segments contains."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ _RANGES = st.tuples(st.integers(0, 20), st.integers(1, 4)).map(lambda one: (one[
 
 @pytest.mark.slow
 @given(st.lists(_RANGES), _RANGES)
-def test_it_has_the_positions_of_its_segments_and_no_others(ranges: list, asked: tuple[int, int]) -> None:
+def test_coverage_has_exactly_the_positions_of_its_segments(ranges: list, asked: tuple[int, int]) -> None:
     coverage = Coverage()
     for after, last in ranges:
         coverage = coverage.with_segments([Segment(after, last, 0)])

@@ -1,4 +1,4 @@
-"""What only a directory has: permissions, disks that go away or fill, leftovers of crashes."""
+"""A directory store handles permissions, unmounted or full disks, and files left by crashes."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def test_only_the_owner_may_read(root: Path) -> None:
     assert {path.stat().st_mode & 0o777 for path in (root, *root.rglob("*"))} == {0o600, 0o700}
 
 
-def test_folders_go_with_their_last_file(objects: Objects) -> None:
+def test_a_folder_is_removed_with_its_last_file(objects: Objects) -> None:
     objects.put("1/c", b"")
     objects.put("2/d/e", b"")
     objects.delete(["1/a/b", "2/d/e"])
@@ -44,7 +44,7 @@ def test_a_relative_path_is_made_absolute(tmp_path: Path, monkeypatch: pytest.Mo
 
 
 @pytest.mark.parametrize("is_mount_point", [False, True])
-def test_a_disk_that_is_not_mounted_is_no_empty_archive(
+def test_an_unmounted_disk_is_not_treated_as_an_empty_archive(
     root: Path, objects: Objects, is_mount_point: bool
 ) -> None:
     shutil.rmtree(root)
@@ -58,7 +58,7 @@ def test_a_disk_that_is_not_mounted_is_no_empty_archive(
     assert list(root.parent.rglob("*")) == [root] * is_mount_point
 
 
-def test_a_directory_that_goes_during_a_write_is_not_made_again(
+def test_a_directory_removed_during_a_write_is_not_recreated(
     root: Path, objects: Objects, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(os, "fsync", lambda descriptor: shutil.rmtree(root, ignore_errors=True))
@@ -67,7 +67,7 @@ def test_a_directory_that_goes_during_a_write_is_not_made_again(
     assert not root.exists()
 
 
-def test_a_full_disk_leaves_what_was_there_and_nothing_else(
+def test_a_full_disk_leaves_the_store_unchanged(
     root: Path, objects: Objects, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def full(descriptor: int) -> None:
@@ -82,7 +82,7 @@ def test_a_full_disk_leaves_what_was_there_and_nothing_else(
 
 
 @pytest.mark.usefixtures("objects")
-def test_what_a_crash_has_left_goes_but_not_what_another_node_is_writing(root: Path) -> None:
+def test_crash_leftovers_are_removed_but_writes_in_progress_are_kept(root: Path) -> None:
     old, new = root / ".incoming" / "old", root / ".incoming" / "new"
     old.touch()
     new.touch()
@@ -91,7 +91,7 @@ def test_what_a_crash_has_left_goes_but_not_what_another_node_is_writing(root: P
     assert list(old.parent.iterdir()) == [new]
 
 
-def test_a_file_is_no_directory_for_an_archive(root: Path) -> None:
+def test_a_file_is_rejected_as_an_archive_directory(root: Path) -> None:
     root.touch()
     with pytest.raises(OperationalError, match=f'cannot create the archive.*"{root}"'):
         Objects.open(str(root)).create()

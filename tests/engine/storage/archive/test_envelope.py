@@ -1,4 +1,4 @@
-"""No change of an object goes unseen, and key files are taken with care."""
+"""Any modification of an object is detected, and key files are validated."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ def secret_of(path: Path, content: bytes = b"k" * 32) -> Secret:
 
 
 @pytest.mark.parametrize("is_encrypted", [False, True])
-def test_every_flipped_bit_and_every_other_length_is_damage(tmp_path: Path, is_encrypted: bool) -> None:
+def test_any_bit_flip_or_length_change_is_detected_as_corruption(tmp_path: Path, is_encrypted: bool) -> None:
     secret = secret_of(tmp_path / "key") if is_encrypted else None
     stored = seal("1/a", pack(b"some bytes"), secret)
     assert unpack(unseal("1/a", stored, secret, "it")) == b"some bytes"
@@ -40,13 +40,15 @@ def test_an_encrypted_object_cannot_be_given_the_header_of_another(tmp_path: Pat
         unseal("1/b", header + struct.pack("<I", crc32(header)) + stored[end + 4 :], secret, "it")
 
 
-def test_the_same_bytes_are_never_encrypted_alike(tmp_path: Path) -> None:
+def test_equal_plaintexts_give_different_ciphertexts(tmp_path: Path) -> None:
     secret = secret_of(tmp_path / "key")
     assert seal("1/a", b"packed", secret)[-22:] != seal("1/a", b"packed", secret)[-22:]
 
 
 @pytest.mark.parametrize("module", [envelope, compression])
-def test_a_later_format_is_not_called_damage(module: object, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_newer_format_is_not_reported_as_corruption(
+    module: object, monkeypatch: pytest.MonkeyPatch
+) -> None:
     with monkeypatch.context() as patch:
         patch.setattr(module, "FORMAT", 2)
         stored = seal("1/a", pack(b""), None)
@@ -54,7 +56,7 @@ def test_a_later_format_is_not_called_damage(module: object, monkeypatch: pytest
         unpack(unseal("1/a", stored, None, "it"), "it")
 
 
-def test_the_line_end_of_a_key_file_does_not_count_and_the_key_is_not_shown(tmp_path: Path) -> None:
+def test_a_key_files_trailing_newline_is_ignored_and_the_key_is_hidden(tmp_path: Path) -> None:
     secret = secret_of(tmp_path / "key")
     assert secret_of(tmp_path / "key", b"k" * 32 + b"\r\n") == secret
     assert repr(secret.aes_key) not in repr(secret)
@@ -73,7 +75,7 @@ def test_a_key_file_that_cannot_be_read_is_named(tmp_path: Path, name: str) -> N
     assert caught.value.sqlstate == "F0000"
 
 
-def test_without_the_library_the_extra_is_named(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_missing_library_error_names_the_extra(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(envelope, "find_spec", lambda name: None)
     with pytest.raises(NotSupportedError) as caught:
         secret_of(tmp_path / "key")

@@ -1,4 +1,4 @@
-"""What holds for every store: in a directory, and in a real one that speaks S3."""
+"""A directory store and a real S3-compatible store give the same guarantees."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ def objects(store: Store) -> Objects:
 
 
 def refusal(objects: Objects, key: str) -> tuple[str, str]:
-    """The SQLSTATE, and what the message says behind naming the object."""
+    """Return the SQLSTATE, and the part of the message after the object's name."""
     with pytest.raises(OperationalError) as caught:
         objects.get(key)
     named = f'"{key}" in the archive "{objects.location}" '
@@ -38,7 +38,7 @@ def refusal(objects: Objects, key: str) -> tuple[str, str]:
     return caught.value.sqlstate, caught.value.message.removeprefix(named)
 
 
-def test_what_is_put_comes_back_and_the_last_one_counts(objects: Objects) -> None:
+def test_get_returns_the_last_value_put(objects: Objects) -> None:
     contents = {"empty": b"", "1/a b+ü%2F": b"odd", "1/blocks/2/3": os.urandom(3 << 20)}
     for key, data in contents.items():
         objects.put(key, b"before")
@@ -51,7 +51,7 @@ def test_what_is_put_comes_back_and_the_last_one_counts(objects: Objects) -> Non
     assert again.names("1") == ["a b+ü%2F", "blocks", "packed"]
 
 
-def test_names_are_those_directly_in_a_folder_in_order(objects: Objects) -> None:
+def test_listing_returns_direct_children_in_order(objects: Objects) -> None:
     assert objects.names("") == []
     for key in ("1/log/10/b", "1/log/10/a", "1/log/10-1", "1/log/09/z", "1/log/11/c", "1/logs/x", "2/y"):
         objects.put(key, b"")
@@ -63,7 +63,7 @@ def test_names_are_those_directly_in_a_folder_in_order(objects: Objects) -> None
     assert objects.names("1/log/10", after="b") == objects.names("1/lo") == objects.names("2/y") == []
 
 
-def test_what_is_deleted_is_missing(objects: Objects) -> None:
+def test_a_deleted_object_is_missing(objects: Objects) -> None:
     for key in ("1/a/b/c", "1/a/d", "1/e", "2/f/g"):
         objects.put(key, b"x")
     objects.delete(iter(["1/a/b/c", "1/a/d", "2/f/g", "3/never/there"]))
@@ -94,13 +94,13 @@ def test_a_damaged_or_swapped_object_is_named(store: Store, objects: Objects) ->
     assert refusal(objects, "1/a") == ("XX001", "is damaged: its checksum is wrong")
 
 
-def test_what_was_damaged_before_it_is_put_is_not_stored(objects: Objects) -> None:
+def test_data_corrupted_before_a_put_is_not_stored(objects: Objects) -> None:
     with pytest.raises(OperationalError, match='to archive as "1/a" is damaged'):
         objects.put_packed("1/a", pack(b"some bytes")[:-1])
     assert objects.names("1") == []
 
 
-def test_with_a_key_file_the_store_sees_nothing_and_only_that_key_reads(
+def test_objects_are_encrypted_and_readable_only_with_the_same_key(
     store: Store, objects: Objects, tmp_path: Path
 ) -> None:
     right, wrong, data = tmp_path / "right", tmp_path / "wrong", os.urandom(32)
@@ -124,7 +124,7 @@ def test_with_a_key_file_the_store_sees_nothing_and_only_that_key_reads(
 
 
 @pytest.mark.parametrize("key", ["", "/a", "a/", "a//b", "../a", "a/../../b", ".incoming/a", "a\0"])
-def test_no_key_leads_out_of_the_archive(tmp_path: Path, key: str) -> None:
+def test_an_object_key_cannot_escape_the_archive(tmp_path: Path, key: str) -> None:
     objects = Objects.open(str(tmp_path))
     for use in (objects.get, lambda key: objects.put(key, b""), lambda key: objects.delete([key])):
         with pytest.raises(InternalError, match="no key of an archive"):
@@ -134,6 +134,6 @@ def test_no_key_leads_out_of_the_archive(tmp_path: Path, key: str) -> None:
 @pytest.mark.parametrize(
     "location", ["", "a\0", "s3:/bucket", "gs://bucket", "https://me:hidden@127.0.0.1/a"]
 )
-def test_other_locations_are_refused_and_not_repeated(location: str) -> None:
+def test_unsupported_locations_are_rejected_without_being_echoed(location: str) -> None:
     with pytest.raises(DataError, match=r"^archive location must be a directory or s3://bucket/prefix$"):
         Objects.open(location)

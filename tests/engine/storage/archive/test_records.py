@@ -1,4 +1,4 @@
-"""The bytes of a segment."""
+"""Records are encoded into segments and decoded unchanged."""
 
 from __future__ import annotations
 
@@ -23,11 +23,11 @@ def encoded(records: list) -> bytes:
 
 @pytest.mark.slow
 @given(st.lists(_RECORD, max_size=4))
-def test_records_come_back(records: list) -> None:
+def test_records_round_trip(records: list) -> None:
     assert list(decode(encoded(records), "it")) == records
 
 
-def test_a_record_that_is_cut_short_or_of_another_format_is_refused() -> None:
+def test_a_truncated_record_or_unknown_format_is_rejected() -> None:
     data = encoded([(1, 2, Kind.COMMIT, "a", ((0, b"xyz"),))])
     for damaged in (b"", b"\2" + data[1:], *(data[:length] for length in range(2, len(data)))):
         with pytest.raises(LogDamagedError):

@@ -1,4 +1,4 @@
-"""What goes from an archive and what stays, with made-up backups: one each day, and a segment every six hours."""
+"""Retention is tested on a synthetic archive with one backup per day and one segment every six hours."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ DAY_S = 86400
 
 
 class InMemory:
-    """A store that fails when it has deleted so many objects."""
+    """This store fails after a given number of deletions."""
 
     location = "memory"
 
@@ -54,7 +54,7 @@ def at(day: float) -> int:
 
 
 def history(objects: Objects, days: range, database: str = "shop", is_idle: bool = False) -> Timeline:
-    """Each backup has a piece of its own, and shares one with the first."""
+    """Create backups that each have one piece of their own and share one with the first backup."""
 
     def position(day: float) -> int:
         return 5 if is_idle else int(100 + day * 8)
@@ -75,7 +75,7 @@ def history(objects: Objects, days: range, database: str = "shop", is_idle: bool
 
 
 def days_of(timeline: Timeline) -> list[float]:
-    """Of its base backups, each of which must have its pieces and the log to the very end."""
+    """Return the days of the base backups, and assert that each has its pieces and all later log records."""
     for base in timeline.bases():
         assert [timeline.objects.get(piece.key) for piece in base.files[0].pieces] == [b"x", b"x"]
         assert timeline.reach(base) == timeline.segments()[-1]
@@ -102,7 +102,7 @@ def objects(store: InMemory) -> Objects:
         (99, 0, [4]),
     ],
 )
-def test_the_backup_before_the_retention_stays_with_all_after_it(
+def test_the_last_backup_before_the_retention_window_and_all_later_ones_are_kept(
     store: InMemory, objects: Objects, now: int, retention_days: float, kept: list[int]
 ) -> None:
     timeline = history(objects, range(5))
@@ -112,14 +112,14 @@ def test_the_backup_before_the_retention_stays_with_all_after_it(
     assert min(segment.until_us for segment in timeline.segments()) == at(max(kept[0] - 0.25, 0))
 
 
-def test_the_empty_segments_of_an_idle_database_go(objects: Objects) -> None:
+def test_empty_segments_of_an_idle_database_are_deleted(objects: Objects) -> None:
     timeline = history(objects, range(5), is_idle=True)
     expire(timeline, DAY_S, at(5))
     assert (days_of(timeline), len(timeline.segments())) == ([4], 5)
 
 
 @pytest.mark.parametrize("lost", ["piece", "log", "manifest"])
-def test_a_backup_that_is_not_whole_does_not_replace_the_one_before(
+def test_an_incomplete_backup_does_not_replace_the_previous_one(
     store: InMemory, objects: Objects, lost: str
 ) -> None:
     timeline = history(objects, range(3))
@@ -135,7 +135,7 @@ def test_a_backup_that_is_not_whole_does_not_replace_the_one_before(
     assert needed <= store.contents.keys()
 
 
-def test_pieces_of_a_failed_backup_go_an_hour_after_the_next_has_begun(
+def test_pieces_of_a_failed_backup_expire_an_hour_after_the_next_starts(
     store: InMemory, objects: Objects
 ) -> None:
     timeline = history(objects, range(1))
@@ -149,9 +149,7 @@ def test_pieces_of_a_failed_backup_go_an_hour_after_the_next_has_begun(
     assert days_of(timeline) == [0]
 
 
-def test_only_earlier_timelines_of_the_same_database_go_once_they_are_too_old(
-    store: InMemory, objects: Objects
-) -> None:
+def test_only_old_earlier_timelines_of_the_same_database_expire(store: InMemory, objects: Objects) -> None:
     old, recent = history(objects, range(2)), history(objects, range(2, 4))
     others = [history(objects, range(1), database="other"), history(objects, range(6, 7))]
     others.append(history(Objects(store, Secret("key", b"12345678", bytes(32))), range(1)))
@@ -171,7 +169,7 @@ def test_only_earlier_timelines_of_the_same_database_go_once_they_are_too_old(
     assert len(timelines(objects)) == len(others) + 1
 
 
-def test_cut_short_anywhere_every_backup_that_is_listed_restores_and_the_next_time_ends_it(
+def test_interrupted_expiry_leaves_listed_backups_restorable_and_the_next_run_finishes_it(
     store: InMemory, objects: Objects
 ) -> None:
     history(objects, range(2))

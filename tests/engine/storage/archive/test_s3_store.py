@@ -1,4 +1,4 @@
-"""What only S3 has: locations, credentials, a network, pages of names."""
+"""The S3 store handles locations, credentials, network failures and paginated listings."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ pytestmark = pytest.mark.timed
 
 
 def failure(objects: Objects) -> tuple[str, str]:
-    """The SQLSTATE and the reason, which must be the same whatever is asked."""
+    """Return the SQLSTATE and the reason, which must be the same for every operation."""
     uses: list[Callable[[], object]] = [
         objects.create,
         lambda: objects.get("1/a"),
@@ -55,7 +55,7 @@ def failure(objects: Objects) -> tuple[str, str]:
         ),
     ],
 )
-def test_a_location_is_read_and_written(location: str, address: Address) -> None:
+def test_a_location_is_parsed_and_formatted(location: str, address: Address) -> None:
     assert Address.parse(location) == Address.parse(str(address)) == address
 
 
@@ -78,14 +78,14 @@ def test_a_location_is_read_and_written(location: str, address: Address) -> None
         "bucket?endpoint=http://127.0.0.1/?token=hidden",
     ],
 )
-def test_a_wrong_location_is_refused_and_not_repeated(rest: str) -> None:
+def test_an_invalid_location_is_rejected_without_being_echoed(rest: str) -> None:
     with pytest.raises(DataError) as caught:
         Address.parse(f"s3://{rest}")
     assert caught.value.sqlstate == "22023"
     assert "hid" not in repr(vars(caught.value))
 
 
-def test_without_the_library_the_extra_is_named(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_missing_library_error_names_the_extra(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(s3_store, "find_spec", lambda name: None)
     with pytest.raises(NotSupportedError) as caught:
         Objects.open(location_at(9, "a"))
@@ -93,7 +93,7 @@ def test_without_the_library_the_extra_is_named(monkeypatch: pytest.MonkeyPatch)
 
 
 @pytest.mark.slow
-def test_a_missing_bucket_is_no_empty_archive(s3: Seaweed) -> None:
+def test_a_missing_bucket_is_not_treated_as_an_empty_archive(s3: Seaweed) -> None:
     objects = Objects.open(location_at(s3.port, "a", bucket="no-such"))
     for use in (objects.get, objects.names):
         with pytest.raises(OperationalError, match="404 NoSuchBucket") as caught:
@@ -129,7 +129,7 @@ def test_a_token_that_cannot_be_sent_is_not_quoted(s3: Seaweed, monkeypatch: pyt
     ("listens", "reason"),
     [(False, "the store cannot be reached"), (True, "the request timed out")],
 )
-def test_a_store_that_is_gone_or_silent_fails_in_time(
+def test_an_unreachable_or_unresponsive_store_fails_promptly(
     listens: bool, reason: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(s3_store, "ATTEMPTS", 1)
@@ -143,7 +143,7 @@ def test_a_store_that_is_gone_or_silent_fails_in_time(
 
 @pytest.mark.slow
 @pytest.mark.parametrize("deletes_together", [True, False])
-def test_names_and_deletions_go_in_pages(
+def test_listings_and_deletions_are_paginated(
     s3: Seaweed, deletes_together: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def refuse(**_: object) -> None:
@@ -168,7 +168,7 @@ def test_names_and_deletions_go_in_pages(
 
 @pytest.fixture
 def hooks(monkeypatch: pytest.MonkeyPatch) -> dict[str, Callable[..., Any]]:
-    """Handlers by botocore's events, for all clients. botocore does not retry, so that no test waits for it."""
+    """Provide botocore event handlers for all clients. botocore's retries are disabled to keep tests fast."""
     handlers: dict[str, Callable[..., Any]] = {}
     connect = s3_store._connect
 
@@ -188,7 +188,7 @@ def hooks(monkeypatch: pytest.MonkeyPatch) -> dict[str, Callable[..., Any]]:
 
 
 def answer(status: int, code: str = "") -> Any:
-    """What a store might respond."""
+    """Build a fake S3 response."""
     body = f"<Error><Code>{code}</Code></Error>".encode() if code else b""
     raw = SimpleNamespace(stream=lambda: [body])
     return package("botocore.awsrequest").AWSResponse("", status, {}, raw)
@@ -208,7 +208,7 @@ def test_the_bucket_is_in_the_path_or_in_the_host_name(hooks: dict[str, Any], op
 
 
 @pytest.mark.slow
-def test_an_object_above_the_limit_of_a_put_goes_in_parts(
+def test_a_large_object_uses_multipart_upload(
     s3: Seaweed, hooks: dict[str, Any], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(s3_store, "PART_BYTES", 5 << 20, raising=False)
@@ -233,7 +233,7 @@ def archived(s3: Seaweed, hooks: dict[str, Any], tmp_path: Path) -> Iterator[Dat
 
 
 @pytest.mark.slow
-def test_a_backup_and_a_restore_outlast_failed_requests(
+def test_backup_and_restore_survive_failed_requests(
     archived: Database, hooks: dict[str, Any], tmp_path: Path
 ) -> None:
     refusals, breaks = [answer(503, "SlowDown")] * 3, [True] * 3
@@ -269,7 +269,7 @@ def test_nothing_builds_on_objects_in_cold_storage(archived: Database, hooks: di
     assert caught.value.sqlstate == "55000"
 
 
-def test_patience_ends_with_a_cancel_and_is_not_for_a_wrong_address(hooks: dict[str, Any]) -> None:
+def test_retries_stop_on_cancel_and_are_skipped_for_a_wrong_address(hooks: dict[str, Any]) -> None:
     def cancelled() -> None:
         raise QueryCanceledError("cancelled")
 

@@ -1,4 +1,4 @@
-"""Which lines of a CSV file are blank."""
+"""Only CSV lines without a value count as blank."""
 
 from __future__ import annotations
 

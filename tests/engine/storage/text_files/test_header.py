@@ -1,4 +1,4 @@
-"""Which row of a CSV file is its header."""
+"""The header row of a CSV file is detected."""
 
 from __future__ import annotations
 

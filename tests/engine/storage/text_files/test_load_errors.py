@@ -18,7 +18,7 @@ LOADED = [(1, "Ada", 10.5), (2, "Alan", None)]
 
 @pytest.fixture
 def session(database: Database) -> Session:
-    """A session with an empty table `t`."""
+    """Provide a session with an empty table `t`."""
     session = database.session()
     session.execute("CREATE TABLE t (id INTEGER PRIMARY KEY, name TEXT, amount DOUBLE)")
     return session

@@ -1,4 +1,4 @@
-"""Files of settings, scripts and passwords as editors of other systems save them."""
+"""Settings, script and password files are read as editors on other platforms save them."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from duckraft.engine.storage.text_files.small_files import as_text, read_script
         "zone = 'Köln'\n\x1a".encode(),
     ],
 )
-def test_marks_and_line_ends_make_no_difference(data: bytes) -> None:
+def test_byte_order_marks_and_line_endings_are_ignored(data: bytes) -> None:
     assert as_text(data, "n.toml") == "zone = 'Köln'\n"
 
 

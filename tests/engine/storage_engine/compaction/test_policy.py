@@ -1,4 +1,4 @@
-"""Which rows compaction chooses to move."""
+"""The compaction policy chooses which rows to move."""
 
 from __future__ import annotations
 

@@ -22,7 +22,7 @@ def on_disk(tmp_path):
 
 
 def stored(database):
-    """Returns how many rows t stores, deleted or not, and in how many row groups."""
+    """Return how many rows t stores, deleted or not, and in how many row groups."""
     with database.gateway.internal_connection() as connection:
         return connection.execute(
             "SELECT sum(count), count(DISTINCT row_group_id) FROM pragma_storage_info('duckraft_s0.t')"
@@ -91,7 +91,7 @@ def test_a_prepared_transaction_commits_after_its_rows_have_moved(on_disk):
     assert rows(session, "SELECT sum(v), min(rowid) FROM t") == [(50, 100)]
 
 
-def test_neither_the_wal_nor_a_trigger_sees_it(on_disk):
+def test_compaction_is_invisible_to_the_wal_and_triggers(on_disk):
     session, log = thin_out(on_disk.session()), on_disk.gateway.transactions.stores[0].log
     session.execute("CREATE TABLE seen (n INT)")
     session.execute("CREATE TRIGGER noting AFTER DELETE ON t FOR EACH STATEMENT INSERT INTO seen VALUES (1)")
@@ -139,7 +139,7 @@ def test_no_row_moves_during_resharding_or_a_backup(on_disk):
         transactions.watches.end()
 
 
-def test_rows_stay_that_pass_their_check_only_in_the_writers_time_zone(on_disk):
+def test_rows_whose_check_depends_on_the_writers_time_zone_are_kept(on_disk):
     session = on_disk.session()
     session.execute("SET TimeZone = 'Asia/Tokyo'")
     thin_out(session, "id INT, seen TIMESTAMPTZ DEFAULT '2020-01-01 00:00Z' CHECK (hour(seen) = 9)")
@@ -148,7 +148,7 @@ def test_rows_stay_that_pass_their_check_only_in_the_writers_time_zone(on_disk):
     assert rows(session, "SELECT count(*) FROM t") == [(50,)]
 
 
-def test_space_returns_under_steady_readers(on_disk, monkeypatch):
+def test_space_is_reclaimed_under_continuous_reads(on_disk, monkeypatch):
     monkeypatch.setattr(service, "PERIOD_S", 0.1)
     session, is_over = thin_out(on_disk.session(), count=100_000), threading.Event()
 
@@ -172,7 +172,7 @@ def test_space_returns_under_steady_readers(on_disk, monkeypatch):
     until(lambda: on_disk.gateway.compactor._thread is None)
 
 
-def test_an_unforeseen_fault_is_logged_and_compaction_goes_on(on_disk, monkeypatch, caplog):
+def test_an_unexpected_error_is_logged_and_compaction_continues(on_disk, monkeypatch, caplog):
     begin_move = steps._begin_move
 
     def failing(*arguments):

@@ -1,4 +1,4 @@
-"""Who waits for whom, and each client once."""
+"""The activity view shows lock waits, and lists each client once."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ def transaction(number: int, *blocked_by: int) -> TransactionInfo:
     )
 
 
-def test_everybody_who_waits_is_shown_once_however_many_they_wait_for() -> None:
+def test_a_waiter_with_several_blockers_is_shown_once() -> None:
     queue = [transaction(number, *range(number)) for number in range(40)]
     shown = locks(snapshot(transactions={"n1": queue}))
     assert shown.count("<pre>") == 40
@@ -35,7 +35,7 @@ def test_everybody_who_waits_is_shown_once_however_many_they_wait_for() -> None:
     )
 
 
-def test_a_client_that_writes_by_way_of_a_replica_is_shown_where_the_locks_are() -> None:
+def test_a_forwarded_write_is_shown_on_the_node_that_has_its_locks() -> None:
     def session(name: str, address: str, state: str = "active") -> SessionInfo:
         return SessionInfo(
             name, "ada", "postgres", address, None, state, None, BEGUN, BEGUN, f"SELECT '{name}'"
@@ -50,7 +50,7 @@ def test_a_client_that_writes_by_way_of_a_replica_is_shown_where_the_locks_are()
     assert 'aria-label="End session s2"' in shown
 
 
-def test_the_looks_at_rules_of_alerts_are_nobodys_statements() -> None:
+def test_alert_rule_queries_are_hidden() -> None:
     def session(address: str | None) -> SessionInfo:
         return SessionInfo(
             "s1", None, "embedded", address, "alerts", "active", None, BEGUN, BEGUN, "SELECT 1 > 5"

@@ -1,4 +1,4 @@
-"""Lines and scales of charts."""
+"""Charts draw lines on linear or logarithmic scales."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Times and amounts as people read them."""
+"""Durations and quantities are formatted for readability."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ def test_a_duration_has_its_two_largest_units(seconds: float, told: str) -> None
     assert duration(seconds) == told
 
 
-def test_statistics_have_their_first_digits() -> None:
+def test_statistics_show_their_significant_digits() -> None:
     assert [compact_number(value) for value in (0, 0.01234, 1.234, 99.96, 12345.6)] == [
         "0",
         "0.012",

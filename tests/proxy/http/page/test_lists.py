@@ -1,4 +1,4 @@
-"""The tables and the configuration as the page shows them."""
+"""The dashboard lists tables and settings."""
 
 from __future__ import annotations
 

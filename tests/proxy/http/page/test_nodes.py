@@ -1,4 +1,4 @@
-"""The nodes as the page shows them."""
+"""The dashboard shows the state of each node."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ def test_a_node_that_joins_has_no_shards_and_no_health_yet(
     assert ("100 of 100" in shown, "a replica of 3 shards" in shown) == (is_there, is_there)
 
 
-def test_groups_of_nodes_tell_who_is_missing() -> None:
+def test_groups_show_missing_nodes() -> None:
     groups: list[dict[str, Any]] = [
         {"group_name": "east", "nodes": ["n1", "n2"], "primary_node": "n1", "present_nodes": ["n1"]}
     ]
@@ -30,7 +30,7 @@ def test_groups_of_nodes_tell_who_is_missing() -> None:
     assert "Replication group" not in str(nodes(Snapshot(0.0, "n1", 3, {}, nodes=[], replicas=[])))
 
 
-def test_groups_of_nodes_tell_who_is_behind_or_not_well() -> None:
+def test_groups_show_lagging_or_unhealthy_nodes() -> None:
     names = ["n1", "n2", "n3"]
     groups = [{"group_name": "east", "nodes": names, "primary_node": "n1", "present_nodes": names}]
     replicas: list[dict[str, Any]] = [

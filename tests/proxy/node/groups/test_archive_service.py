@@ -1,4 +1,4 @@
-"""What a group's primary does about the wishes of its cluster. An embedded database plays it."""
+"""A group's primary, faked by an embedded database, follows its cluster's archive settings."""
 
 from __future__ import annotations
 
@@ -28,8 +28,8 @@ from tests.engine.consensus.coordination.wait import until
 
 
 @dataclass
-class Played:
-    """It is also the links of the group's node, and the guest by which that is asked."""
+class FakeGroup:
+    """This fake also acts as the links of the group's node, and as the client that calls it."""
 
     database: Database
     home: ArchiveSettings
@@ -51,42 +51,45 @@ class Played:
 
 
 @pytest.fixture
-def played(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Played]:
+def fake_group(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[FakeGroup]:
     monkeypatch.setattr(archive_service, "cluster_of", lambda _: SimpleNamespace(is_primary=True))
     monkeypatch.setattr(archive_service, "CLOCK", LogClock())
     monkeypatch.setattr(archiver, "POLL_S", 0.02)
     with Database.open(tmp_path / "group", shards=1, threads=1) as database:
-        one = Played(database, ArchiveSettings(str(tmp_path / "archive"), "first"))
+        one = FakeGroup(database, ArchiveSettings(str(tmp_path / "archive"), "first"))
         ArchiveService(one).know(database.gateway)
         yield one
 
 
-def test_it_follows_the_settings_of_its_cluster_and_keeps_its_timeline(played: Played) -> None:
-    played.begin_home()
-    first = played.tell()
-    assert (first.location, first.backup_us > 0) == (f"{played.home.location}/first/groups/e", True)
-    played.home = replace(played.home, retention_s=5.0)
-    assert (played.tell().timeline, played.database.catalog.archive.retention_s) == (first.timeline, 5.0)
-    turn_off(played)
-    assert played.database.catalog.archive.location == ""
+def test_a_group_follows_the_cluster_settings_and_keeps_its_timeline(fake_group: FakeGroup) -> None:
+    fake_group.begin_home()
+    first = fake_group.tell()
+    assert (first.location, first.backup_us > 0) == (f"{fake_group.home.location}/first/groups/e", True)
+    fake_group.home = replace(fake_group.home, retention_s=5.0)
+    assert (fake_group.tell().timeline, fake_group.database.catalog.archive.retention_s) == (
+        first.timeline,
+        5.0,
+    )
+    turn_off(fake_group)
+    assert fake_group.database.catalog.archive.location == ""
 
 
-def test_it_makes_no_directory_on_a_machine_that_lacks_the_cluster_s(played: Played) -> None:
+def test_no_directory_is_created_where_the_cluster_archive_is_missing(fake_group: FakeGroup) -> None:
     with pytest.raises(Error, match="there is no archive"):
-        played.tell()
-    assert not Path(played.home.location).exists()
-    Objects.open(played.home.location).create()
+        fake_group.tell()
+    assert not Path(fake_group.home.location).exists()
+    Objects.open(fake_group.home.location).create()
     with pytest.raises(Error, match="cannot find timeline"):
-        played.tell()
+        fake_group.tell()
 
 
-def test_it_keeps_the_last_moment_that_all_have_reached(
-    played: Played, monkeypatch: pytest.MonkeyPatch
+def test_retention_keeps_the_last_point_that_all_groups_reached(
+    fake_group: FakeGroup, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     horizons_us: list[float] = []
     monkeypatch.setattr(archiver, "expire", lambda _, kept_s, at_us: horizons_us.append(at_us - kept_s * 1e6))
-    played.begin_home()
-    played.home, reached_us = replace(played.home, retention_s=60.0), now_us() - 3600 * 10**6
-    played.tell(reached_us=reached_us)
+    fake_group.begin_home()
+    fake_group.home, reached_us = replace(fake_group.home, retention_s=60.0), now_us() - 3600 * 10**6
+    fake_group.tell(reached_us=reached_us)
     until(lambda: bool(horizons_us))
     assert horizons_us[-1] < reached_us

@@ -1,4 +1,4 @@
-"""The process of a group's node, and its pipe."""
+"""A group's child process is controlled through a pipe."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ while True:
 
 
 class Started:
-    """A child that writes what it was told last."""
+    """This child writes out the last message that it received."""
 
     def __init__(self, file: Path) -> None:
         self.file = file
@@ -36,7 +36,7 @@ class Started:
         return eventually(lambda: self.file.exists() and self.file.read_text() == text)
 
 
-def test_it_hears_what_it_is_and_where_the_others_are(tmp_path: Path) -> None:
+def test_a_child_receives_its_identity_and_peer_addresses(tmp_path: Path) -> None:
     started = Started(tmp_path / "told")
     assert started.has_heard("g/n1 n1.1 a:1 2")
     started.child.send_update(("a:1", "b:2"), 3)
@@ -48,7 +48,7 @@ def test_it_hears_what_it_is_and_where_the_others_are(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-def test_it_ends_with_its_parent(tmp_path: Path) -> None:
+def test_a_child_exits_with_its_parent(tmp_path: Path) -> None:
     started = Started(tmp_path / "told")
     assert started.has_heard("g/n1 n1.1 a:1 2")
     started.child._pipe.close()  # As the system does when this process is killed.

@@ -1,4 +1,4 @@
-"""Processes that are forked for groups, by a program of its own: this one has threads."""
+"""Group processes are forked in a separate program, because the test process has threads."""
 
 from __future__ import annotations
 

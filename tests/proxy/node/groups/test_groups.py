@@ -1,4 +1,4 @@
-"""A group as a node of its home cluster has it: its process, its database, and that it comes back."""
+"""A node runs a group's process and database, and restarts them."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ ADA = Client("ada", "postgres", "127.0.0.1:9", "psql", identity="ada 2")
 
 
 class Home:
-    """A node of a home cluster in this process, which has no roles."""
+    """This class runs a node of the metadata group in this process, without roles."""
 
     def __init__(self, path: Path) -> None:
         self.path = path
@@ -50,7 +50,7 @@ class Home:
         )
 
     def processes(self) -> list[int]:
-        """Those that groups have here."""
+        """Return this node's group processes."""
         children = Path(f"/proc/self/task/{os.getpid()}/children")
         found = (
             int(one) for task in children.parents[1].glob("*/children") for one in task.read_text().split()
@@ -67,7 +67,7 @@ def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Home]:
 
 
 def ask(groups: NodeGroups, sql: str) -> list[Row]:
-    """What a statement gives in g1, as soon as a primary takes it."""
+    """Run a statement in g1 once it has a primary, and return the result."""
     ends_at = time.monotonic() + TIMEOUT_S
     while True:
         with groups.open_session("g1", ADA, TIMEOUT_S) as session:
@@ -136,7 +136,7 @@ def test_a_group_without_a_primary_is_named_and_not_waited_for_again(
 
 
 @pytest.mark.slow
-def test_a_node_that_has_stopped_is_nobody_s_guest(home: Home) -> None:
+def test_a_stopped_node_opens_no_group_sessions(home: Home) -> None:
     groups = home.groups()
     groups.close()
     home.records.create("g1", ["n2"])
@@ -144,7 +144,7 @@ def test_a_node_that_has_stopped_is_nobody_s_guest(home: Home) -> None:
         groups.open_session("g1", ADA, 0.1)
 
 
-def test_a_guest_has_the_addresses_that_were_recorded_while_it_was_asked_for(home: Home) -> None:
+def test_a_group_client_has_addresses_recorded_during_its_creation(home: Home) -> None:
     groups = home.groups()
     try:
         old = home.records.create("g1", ["n2"])

@@ -1,4 +1,4 @@
-"""What the primary of the home cluster sees to in groups, which are values here."""
+"""The metadata group's primary maintains the other groups, which are faked here."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ def standing(name: str, *, is_present: bool = True, is_primary: bool = False) ->
 
 
 class FakeGroupClient:
-    """ran, released: what it was told. refuses: the beginning of what it does not run."""
+    """This fake records calls in `ran` and `released`, and rejects statements that start with `refuses`."""
 
     def __init__(self) -> None:
         self.group = Group("g1", "id", ("n1", "n2"), is_founded=True)
@@ -65,7 +65,7 @@ def home() -> Fixture:
     return Fixture()
 
 
-def test_settings_of_the_home_cluster_are_told_when_they_change(home: Fixture) -> None:
+def test_changed_cluster_settings_are_propagated_to_groups(home: Fixture) -> None:
     home.guest.refuses = "SET CLUSTER failure"
     home.upkeep.tick()
     home.guest.refuses = "nothing"
@@ -134,7 +134,7 @@ def test_groups_are_formed_over_zones(home: Fixture) -> None:
     assert [group.nodes for group in home.records.read().groups] == [("n1", "n3"), ("n2", "n4")]
 
 
-def test_a_drained_node_is_so_in_its_groups_unless_all_are(home: Fixture) -> None:
+def test_a_drained_node_is_drained_in_its_groups_unless_all_members_are(home: Fixture) -> None:
     def told(*drained: str) -> list[str]:
         states = {True: MemberState.DRAINING, False: MemberState.ACTIVE}
         home.members = [replace(one, state=states[one.name in drained]) for one in home.members]

@@ -1,4 +1,4 @@
-"""A node ends what a coordinator has left prepared in its own database."""
+"""A node resolves the prepared transactions that a coordinator left in its database."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from tests.engine.executor.support import until
 from tests.engine.gateway.support import rows
 
 
-def test_what_is_decided_is_committed_without_anybody_asking(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_decided_transaction_is_committed_automatically(monkeypatch: pytest.MonkeyPatch) -> None:
     def is_away(*_: object, **__: object) -> None:
         raise OperationalError("there is no primary", sqlstate="57P03")
 

@@ -1,4 +1,4 @@
-"""Restored groups go to the nodes that join."""
+"""Restored groups are placed on the nodes that join."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from duckraft.proxy.node.groups.restore_placement import RestorePlacement, begin
 
 
 class Restored:
-    """A cluster of the node `a`, with two groups that had two replicas. Nodes are letters."""
+    """This cluster has node `a`, and two groups that had two replicas. Node names are letters."""
 
     def __init__(self, store: LocalStore) -> None:
         self.nodes, self.now_s = "a", 0.0
@@ -33,7 +33,7 @@ class Restored:
         self.records.place(name, nodes)
 
     def with_nodes(self, nodes: str, after_s: float = 0.0) -> list[str]:
-        """Where the groups are, a while after these have been there."""
+        """Return the groups' placement after these nodes have been present for a while."""
         self.now_s += after_s
         self.spreading.tick()
         self.nodes = nodes
@@ -50,7 +50,7 @@ def restored() -> Iterator[Restored]:
     store.close()
 
 
-def test_for_an_hour_they_share_all_nodes_and_then_stay(restored: Restored) -> None:
+def test_restored_groups_are_rebalanced_only_for_an_hour(restored: Restored) -> None:
     assert restored.with_nodes("ab") == ["ab", "ab"]
     restored.nodes = "abcd"
     assert restored.spreading.is_due()  # So that no new groups are formed of c and d.
@@ -59,7 +59,7 @@ def test_for_an_hour_they_share_all_nodes_and_then_stay(restored: Restored) -> N
     assert restored.with_nodes("abcde", restore_placement.PLACEMENT_WINDOW_S) == ["ab", "ab"]
 
 
-def test_they_get_their_replicas_however_late_the_nodes_come(restored: Restored) -> None:
+def test_restored_groups_get_their_replicas_however_late_nodes_join(restored: Restored) -> None:
     restored.records.drop("g2")
     assert restored.with_nodes("a") == ["a"]
     assert restored.with_nodes("ab", 2 * restore_placement.PLACEMENT_WINDOW_S) == ["ab"]

@@ -1,4 +1,4 @@
-"""What a node does with its part of groups by what it has heard, which may be old."""
+"""A node supervises its group replicas from metadata that may be stale."""
 
 from __future__ import annotations
 
@@ -21,8 +21,8 @@ def records() -> Iterator[GroupRecords]:
         yield GroupRecords(store)
 
 
-def look(path: Path, records: GroupRecords, known: KnownGroups) -> None:
-    """Have node n1 do what follows from what it knows. The processes of groups leave a file, and end."""
+def reconcile(path: Path, records: GroupRecords, known: KnownGroups) -> None:
+    """Make node n1 act on its metadata. Each group process writes a file and exits."""
     program = (sys.executable, "-c", f"open({str(path / 'started')!r}, 'w')")
     options = NodeOptions(MemberOptions("n1", path), group_program=program)
     supervisor = Supervisor(NodeIdentity("c", 1, "n1", "id"), options, records, KnownGroups())
@@ -35,23 +35,23 @@ def test_files_of_a_group_that_came_back_are_kept(tmp_path: Path, records: Group
     group = records.create("g1", ["n1", "n2"])
     folder = tmp_path / "groups" / group.id
     folder.mkdir(parents=True)
-    look(tmp_path, records, KnownGroups((), {group.id: ("n1",)}))
+    reconcile(tmp_path, records, KnownGroups((), {group.id: ("n1",)}))
     assert folder.exists()
     records.place("g1", ["n2"])
-    look(tmp_path, records, records.read())
+    reconcile(tmp_path, records, records.read())
     assert not folder.exists()
     assert records.read().left == {}
 
 
-def test_a_group_is_founded_once(tmp_path: Path, records: GroupRecords) -> None:
+def test_a_group_is_bootstrapped_once(tmp_path: Path, records: GroupRecords) -> None:
     group = records.create("g1", ["n1"])
     old = records.read()
     records.record_founded(group)
-    look(tmp_path, records, old)
+    reconcile(tmp_path, records, old)
     assert records.read().groups[0].addresses == {}
     records.drop("g1")
     records.create("g1", ["n1"])
-    look(tmp_path, records, records.read())
+    reconcile(tmp_path, records, records.read())
     assert records.read().groups[0].addresses.keys() == {"n1"}
 
 
@@ -60,7 +60,7 @@ def test_a_new_node_takes_part_only_in_the_groups_that_name_it(tmp_path: Path, r
         group = records.create(name, nodes)
         records.record_founded(group)
         records.record_address(group, "n2", "127.0.0.1:7")
-    look(tmp_path, records, records.read())
+    reconcile(tmp_path, records, records.read())
     assert {group.name: "n1" in group.addresses for group in records.read().groups} == {
         "mine": True,
         "theirs": False,

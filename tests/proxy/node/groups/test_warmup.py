@@ -1,4 +1,4 @@
-"""The rehearsal of a group's process shows nowhere in the group."""
+"""Warming up a group's process has no visible effect on the group."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from duckraft.proxy.node.groups.warmup import warm_up
 
 @pytest.mark.slow
 @pytest.mark.parametrize("allows_files", [True, False])
-def test_the_database_of_the_group_stays_as_it_is(*, allows_files: bool) -> None:
+def test_warmup_leaves_the_group_database_unchanged(*, allows_files: bool) -> None:
     with Database.open(None, shards=2) as database, database.session() as session:
         session.execute("CREATE TABLE t AS SELECT 7 AS id")
         version = database.catalog.version

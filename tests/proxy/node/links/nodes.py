@@ -1,4 +1,4 @@
-"""This module links test nodes on free loopback ports, and waits for their background threads."""
+"""Test nodes are linked on free loopback ports, and tests can wait for their background threads."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Compression: only for slow networks and for what gets smaller, and safe to undo."""
+"""Only compressible data on slow networks is compressed, and decompression is safe."""
 
 from __future__ import annotations
 
@@ -14,14 +14,14 @@ NOISE = Random(1).randbytes(20_000)
 
 
 def packer_of(speed_bytes_s: float) -> Compressor:
-    """A packer that has seen a network of this speed."""
+    """Return a packer that has measured this network speed."""
     packer = Compressor()
     for moment in range(20):
         packer.sent(1 << 20, moment * (1 << 20) / speed_bytes_s, blocked=True)
     return packer
 
 
-def test_it_compresses_for_a_slow_network_only() -> None:
+def test_compression_is_used_only_on_a_slow_network() -> None:
     packed = packer_of(100e6).pack(TEXT)
     assert packed is not None
     assert len(packed) < len(TEXT) / 10
@@ -30,7 +30,7 @@ def test_it_compresses_for_a_slow_network_only() -> None:
     assert Compressor().pack(TEXT) is None
 
 
-def test_a_network_that_takes_everything_counts_as_fast_again() -> None:
+def test_a_network_without_backpressure_counts_as_fast_again() -> None:
     packer = packer_of(100e6)
     packer.sent(8 << 20, 100.0, blocked=False)
     assert packer.pack(TEXT) is None
@@ -44,7 +44,7 @@ def test_a_pause_does_not_make_the_network_slow() -> None:
     assert packer.pack(TEXT) is None
 
 
-def test_it_seldom_tries_what_does_not_get_smaller() -> None:
+def test_incompressible_data_is_rarely_retried() -> None:
     packer = packer_of(100e6)
     assert packer.pack(NOISE) is None
     assert packer.pack(TEXT) is None
@@ -52,6 +52,6 @@ def test_it_seldom_tries_what_does_not_get_smaller() -> None:
 
 
 @pytest.mark.parametrize("packed", [b"", b"\1", b"\xff\xff\xff\xffabc", b"\x10\0\0\0" + NOISE[:100]])
-def test_what_nobody_packed_is_refused(packed: bytes) -> None:
+def test_invalid_compressed_data_is_rejected(packed: bytes) -> None:
     with pytest.raises(OperationalError, match="could not decompress"):
         decompress(packed, 1 << 18)

@@ -1,4 +1,4 @@
-"""Connections below TLS end, whatever happens while they are made."""
+"""Underlying connections are closed whatever happens during the TLS handshake."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from tests.proxy.certificates import make_certificate
 from .nodes import TIMEOUT_S
 
 
-def test_who_is_cancelled_while_it_encrypts_leaves_nothing_open(
+def test_a_cancelled_tls_handshake_leaks_no_connection(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     certificate, key = make_certificate(tmp_path)
@@ -47,7 +47,7 @@ def test_who_is_cancelled_while_it_encrypts_leaves_nothing_open(
 
 
 @pytest.mark.slow
-def test_a_connection_whose_end_nobody_tells_keeps_no_node_from_stopping(tmp_path: Path) -> None:
+def test_a_missing_close_notification_does_not_block_shutdown(tmp_path: Path) -> None:
     certificate, key = make_certificate(tmp_path)
     encryption = Encryption(NodeTls(certificate, key, authority=certificate))
     BridgeEnd(encryption._open).connection_made(Mock())

@@ -1,4 +1,4 @@
-"""Frames: whole messages arrive however the bytes are cut, and nothing else does."""
+"""Framing delivers only complete messages, however the stream is split."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from duckraft.proxy.node.links.frames import (
 
 
 def read(data: bytes, cuts: list[int], limit: int = 1 << 20) -> list[tuple[int, bytes]]:
-    """The messages in a stream that arrives in these pieces, with their channels."""
+    """Return the messages and their channels from a stream that arrives in these chunks."""
     reader, assembler, messages = FrameReader(), Assembler(limit), []
     edges = [0, *sorted(min(cut, len(data)) for cut in cuts), len(data)]
     for begin, end in pairwise(edges):

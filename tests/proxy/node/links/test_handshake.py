@@ -1,4 +1,4 @@
-"""The handshake without a network: who gets through, and who does not."""
+"""The handshake accepts or rejects peers, and is tested without a network."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ SECRET = b"the secret of the cluster"
 
 
 def greet(dialer: Handshake, acceptor: Handshake) -> tuple[Hello, Hello]:
-    """Let them talk; what the acceptor and the dialer heard."""
+    """Run the handshake, and return what the acceptor and the dialer received."""
     heard = acceptor.receive_hello(dialer.hello())
     told = dialer.receive_hello(acceptor.hello())
     acceptor.check(dialer.proof())
@@ -32,7 +32,7 @@ def acceptor(secret: bytes = SECRET, binding: bytes = b"") -> Handshake:
     return Handshake(identity(2), secret, binding=binding)
 
 
-def test_both_learn_who_the_other_is_and_what_for() -> None:
+def test_both_sides_learn_the_peer_identity_and_purpose() -> None:
     heard, told = greet(dialer(), acceptor())
     assert (heard.identity, heard.purpose, heard.service) == (identity(1), Purpose.REQUEST, "join")
     assert (told.identity, told.purpose, told.service) == (identity(2), Purpose.REQUEST, "join")
@@ -55,7 +55,7 @@ def test_the_dialer_notices_an_acceptor_without_the_secret() -> None:
         one.check(other.proof())
 
 
-def test_nothing_that_was_overheard_helps() -> None:
+def test_a_replayed_handshake_fails() -> None:
     one, other = dialer(), acceptor()
     hello = one.hello()
     other.receive_hello(hello)
@@ -72,7 +72,7 @@ def test_nothing_that_was_overheard_helps() -> None:
         one.check(proof)  # One's own proof, sent back.
 
 
-def test_a_greeting_that_was_changed_on_the_way_fails() -> None:
+def test_a_tampered_greeting_fails() -> None:
     one, other = dialer(), acceptor()
     changed = json.loads(one.hello()) | {"service": "remove"}
     other.receive_hello(json.dumps(changed).encode())
@@ -85,7 +85,7 @@ def greeting(**changes: Any) -> bytes:
     return json.dumps(json.loads(dialer().hello()) | changes).encode()
 
 
-def test_versions_must_meet_and_what_is_new_does_not_harm() -> None:
+def test_versions_must_overlap_and_unknown_additions_are_ignored() -> None:
     assert acceptor().receive_hello(greeting(newest=7, colour="green")).newest == 7
     with pytest.raises(OperationalError, match="supports node protocol versions 2 to 3") as raised:
         acceptor().receive_hello(greeting(oldest=2, newest=3))

@@ -1,4 +1,4 @@
-"""Secrets that are too short, names and numbers that are taken."""
+"""Short secrets and duplicate node names or numbers are rejected."""
 
 from __future__ import annotations
 

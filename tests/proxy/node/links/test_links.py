@@ -1,4 +1,4 @@
-"""What nodes can do with each other, over real sockets, with and without TLS."""
+"""Nodes communicate over real sockets, with and without TLS."""
 
 from __future__ import annotations
 
@@ -42,14 +42,14 @@ def credentials(request: pytest.FixtureRequest, tmp_path: Path) -> Credentials:
 
 
 def inbox_of(node: Links, channel: int) -> Inbox:
-    """Where the messages of a channel go."""
+    """Return a queue that receives a channel's messages."""
     inbox: Inbox = queue.SimpleQueue()
     node.on_message(channel, lambda sender, payload: inbox.put((sender, payload)))
     return inbox
 
 
 def echo(peer: Peer, argument: bytes, sock: socket.socket) -> None:
-    """Send everything back, the argument first."""
+    """Echo the argument, and then all input."""
     with sock:
         sock.sendall(argument)
         while data := sock.recv(1000):
@@ -57,7 +57,7 @@ def echo(peer: Peer, argument: bytes, sock: socket.socket) -> None:
 
 
 def error_of(node: Links, number: int) -> str:
-    """Why there is no connection to a node, once that is known."""
+    """Wait for a node's connection error, and return it."""
     until(lambda: any(state.number == number and state.failure for state in node.states()), "a failure")
     return next(state.failure or "" for state in node.states() if state.number == number)
 
@@ -116,7 +116,7 @@ def test_many_threads_can_send_at_once() -> None:
             thread.join()
 
 
-def test_a_message_that_cannot_go_is_dropped() -> None:
+def test_an_undeliverable_message_is_dropped() -> None:
     with Links(identity(1), CREDENTIALS) as node:
         node.send(2, 1, b"to nobody")
         node.learn(2, "127.0.0.1:1")
@@ -155,7 +155,7 @@ def test_a_handler_that_fails_loses_its_message_only(caplog: pytest.LogCaptureFi
 # Coming and going.
 
 
-def test_a_node_that_comes_back_is_connected_again() -> None:
+def test_a_restarted_node_is_reconnected() -> None:
     with connected_nodes() as nodes:
         address = nodes[0].states()[0].address
         nodes[1].close()
@@ -186,7 +186,7 @@ def test_a_node_that_was_forgotten_gets_nothing_and_its_name_is_free() -> None:
 
 
 @pytest.mark.slow
-def test_pings_tell_that_a_node_is_there(credentials: Credentials) -> None:
+def test_pings_show_that_a_node_is_alive(credentials: Credentials) -> None:
     with connected_nodes(2, credentials) as nodes:
         until(lambda: nodes[0].last_heard_s(2) is not None, "a sign of life")
         first = nodes[0].last_heard_s(2)
@@ -195,7 +195,7 @@ def test_pings_tell_that_a_node_is_there(credentials: Credentials) -> None:
 
 
 @pytest.mark.slow
-def test_a_node_that_speaks_is_not_pinged(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_active_node_is_not_pinged(monkeypatch: pytest.MonkeyPatch) -> None:
     pinged: list[int] = []
     monkeypatch.setattr(Link, "ping", lambda link: pinged.append(link.number))
 
@@ -208,7 +208,7 @@ def test_a_node_that_speaks_is_not_pinged(monkeypatch: pytest.MonkeyPatch) -> No
     assert pinged.count(2) < pinged.count(1)
 
 
-def test_whoever_waits_for_a_node_that_falls_silent_is_told(credentials: Credentials) -> None:
+def test_waiters_are_notified_when_a_node_goes_silent(credentials: Credentials) -> None:
     silent, release = threading.Event(), threading.Event()
 
     def fall_silent(*_: object) -> None:
@@ -232,7 +232,7 @@ def test_whoever_waits_for_a_node_that_falls_silent_is_told(credentials: Credent
 # Requests.
 
 
-def test_the_answer_to_a_request_comes_in_the_pieces_that_were_made(credentials: Credentials) -> None:
+def test_a_response_keeps_its_chunk_boundaries(credentials: Credentials) -> None:
     def count(peer: Peer, request: bytes) -> Iterator[bytes]:
         assert peer.node == identity(1)
         for number in range(int(request)):
@@ -247,7 +247,7 @@ def test_the_answer_to_a_request_comes_in_the_pieces_that_were_made(credentials:
         assert list(nodes[0].ask(2, "length", bytes(3 << 20), TIMEOUT_S)) == [b"3145728"]
 
 
-def test_what_the_asked_node_raises_is_raised_here() -> None:
+def test_a_remote_error_is_raised_in_the_caller() -> None:
     def refuse(peer: Peer, request: bytes) -> Iterator[bytes]:
         yield b"first"
         raise SerializationError("too late", hint="Again.", outcome_known=False)
@@ -268,7 +268,7 @@ def test_what_the_asked_node_raises_is_raised_here() -> None:
         assert list(answer) == []
 
 
-def test_a_bug_of_the_asked_node_is_told_and_logged(caplog: pytest.LogCaptureFixture) -> None:
+def test_a_remote_bug_is_reported_and_logged(caplog: pytest.LogCaptureFixture) -> None:
     with connected_nodes() as nodes:
         nodes[1].serve("divide", lambda *_: [bytes(1 // 0)])
         with pytest.raises(InternalError, match="ZeroDivisionError"):
@@ -276,7 +276,7 @@ def test_a_bug_of_the_asked_node_is_told_and_logged(caplog: pytest.LogCaptureFix
     assert "Traceback" in caplog.text
 
 
-def test_an_answer_that_nobody_reads_on_ends_where_it_is_made() -> None:
+def test_an_abandoned_response_stops_its_producer() -> None:
     ended = threading.Event()
 
     def endless(peer: Peer, request: bytes) -> Iterator[bytes]:
@@ -294,7 +294,7 @@ def test_an_answer_that_nobody_reads_on_ends_where_it_is_made() -> None:
         assert ended.wait(TIMEOUT_S)
 
 
-def test_an_answer_that_takes_too_long_is_an_error() -> None:
+def test_a_slow_response_times_out() -> None:
     release = threading.Event()
     with connected_nodes() as nodes:
         nodes[1].serve("wait", lambda *_: [b""] if release.wait(TIMEOUT_S) else [])
@@ -311,7 +311,7 @@ def test_an_answer_that_takes_too_long_is_an_error() -> None:
         assert "timed out" in error.message
 
 
-def test_a_request_that_nobody_knows_is_refused() -> None:
+def test_an_unknown_request_is_rejected() -> None:
     with (
         connected_nodes() as nodes,
         pytest.raises(ProgrammingError, match='does not support the request "dance"'),
@@ -319,15 +319,15 @@ def test_a_request_that_nobody_knows_is_refused() -> None:
         nodes[0].ask(2, "dance", b"", TIMEOUT_S)
 
 
-def test_a_node_that_is_not_there_is_told_as_retryable() -> None:
+def test_an_unreachable_node_gives_a_retryable_error() -> None:
     with Links(identity(1), CREDENTIALS) as node, pytest.raises(OperationalError) as raised:
         node.ask("127.0.0.1:1", "anything", b"", TIMEOUT_S)
     assert (raised.value.sqlstate, raised.value.retryable) == ("08001", True)
 
 
 @pytest.mark.slow
-def test_who_is_busy_but_there_is_waited_for(monkeypatch: pytest.MonkeyPatch) -> None:
-    """A node encrypts slowly while it has much to do. To ask it again and again would only add to that."""
+def test_a_busy_but_live_node_is_awaited(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A busy node is slow to set up TLS, and retries would add to its load."""
     greet = Connector.accept
 
     async def greet_late(*arguments: object) -> Connected:
@@ -343,7 +343,7 @@ def test_who_is_busy_but_there_is_waited_for(monkeypatch: pytest.MonkeyPatch) ->
 # Sockets.
 
 
-def test_who_asks_for_much_does_not_wait_as_long_for_a_machine_that_is_gone(
+def test_a_long_request_timeout_does_not_extend_the_connect_timeout(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr("duckraft.proxy.node.links.links.CONNECT_S", 0.05)
@@ -420,7 +420,7 @@ def test_a_node_that_joins_reaches_only_what_is_meant_for_it() -> None:
         until(lambda: member.states()[0].is_connected, "connecting")
 
 
-def test_a_node_that_joins_and_does_not_read_its_answer_keeps_nobody_from_stopping() -> None:
+def test_a_joining_node_that_does_not_read_does_not_block_shutdown() -> None:
     with Links(identity(1), CREDENTIALS) as member, Links(identity(0), CREDENTIALS) as newcomer:
         much = bytes(8 << 20)
         member.serve("join", lambda *_: [much] * 10, joining=True)
@@ -442,7 +442,7 @@ def test_a_node_that_joins_and_does_not_read_its_answer_keeps_nobody_from_stoppi
         (NodeIdentity("c", 1, "n2", "d2"), CREDENTIALS.secret, "the number 1 belongs to another node"),
     ],
 )
-def test_who_does_not_belong_is_refused_on_both_sides(
+def test_a_non_member_is_rejected_on_both_sides(
     stranger: NodeIdentity, secret: bytes, message: str, caplog: pytest.LogCaptureFixture
 ) -> None:
     with Links(identity(1), CREDENTIALS) as node, Links(stranger, Credentials(secret)) as other:
@@ -457,7 +457,7 @@ def test_who_does_not_belong_is_refused_on_both_sides(
         assert message in error_of(node, 2)
 
 
-def test_an_address_that_has_become_another_nodes_is_told() -> None:
+def test_an_address_reused_by_another_node_is_reported() -> None:
     with connected_nodes() as nodes:
         nodes[0].learn(3, nodes[0].states()[0].address)
         assert 'is the address of node "n2" (2), not of node 3' in error_of(nodes[0], 3)
@@ -487,7 +487,7 @@ def test_certificates_of_another_authority_and_none_at_all_are_refused(tmp_path:
 # The end.
 
 
-def test_closing_ends_what_others_wait_for(credentials: Credentials) -> None:
+def test_closing_ends_remote_waits(credentials: Credentials) -> None:
     with connected_nodes(2, credentials) as nodes:
         nodes[1].serve_sockets("echo", echo)
         sock = nodes[0].open_socket(2, "echo", b"", TIMEOUT_S)
@@ -500,7 +500,7 @@ def test_closing_ends_what_others_wait_for(credentials: Credentials) -> None:
             nodes[0].ask(2, "anything", b"", TIMEOUT_S)
 
 
-def test_closing_ends_what_waits_here() -> None:
+def test_closing_ends_local_waits() -> None:
     with socket.create_server(("127.0.0.1", 0)) as mute, Links(identity(1), CREDENTIALS) as node:
         ended: queue.SimpleQueue[str] = queue.SimpleQueue()
 
@@ -518,7 +518,7 @@ def test_closing_ends_what_waits_here() -> None:
         asking.join()
 
 
-def test_an_address_that_is_taken_is_told() -> None:
+def test_an_address_in_use_is_reported() -> None:
     with connected_nodes() as nodes:
         taken = Address.parse(nodes[0].states()[0].address)
         with pytest.raises(OperationalError, match="cannot listen for other nodes"):

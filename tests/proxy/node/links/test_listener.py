@@ -1,4 +1,4 @@
-"""Strangers at the door: they harm nobody, and do not stay."""
+"""Unauthenticated connections are dropped without affecting cluster nodes."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ def call(address: Address) -> socket.socket:
 
 
 @pytest.mark.slow
-def test_those_who_say_nothing_keep_no_node_out() -> None:
+def test_silent_connections_do_not_block_nodes() -> None:
     with (
         ExitStack() as strangers,
         links.Links(identity(1), CREDENTIALS) as node,
@@ -35,7 +35,7 @@ def test_those_who_say_nothing_keep_no_node_out() -> None:
 
 
 @pytest.mark.parametrize("begin", [b"", frame(Kind.HELLO, b"{}")[:10]])
-def test_whoever_takes_too_long_has_to_go(begin: bytes, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_slow_handshake_is_disconnected(begin: bytes, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(links, "_HANDSHAKE_TIMEOUT_S", 0.05)
     with links.Links(identity(1), CREDENTIALS) as node, call(node.listen(ANY_PORT)) as stranger:
         stranger.sendall(begin)
@@ -53,7 +53,7 @@ def test_whoever_takes_too_long_has_to_go(begin: bytes, monkeypatch: pytest.Monk
         (frame(Kind.HELLO, b"{}"), "malformed greeting"),
     ],
 )
-def test_a_stranger_is_refused_and_logged_once(
+def test_an_unknown_peer_is_rejected_and_logged_once(
     sent: bytes, message: str, caplog: pytest.LogCaptureFixture
 ) -> None:
     with links.Links(identity(1), CREDENTIALS) as node:

@@ -1,4 +1,4 @@
-"""A connection for messages whose other side may send anything."""
+"""A message connection tolerates arbitrary input from its peer."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ def runner() -> Iterator[asyncio.Runner]:
 
 
 async def outcome(data: bytes, *, hangs_up: bool = True) -> tuple[list[tuple[int, bytes]], str]:
-    """What arrives of these bytes, and why the connection ended."""
+    """Return the messages decoded from these bytes, and why the connection ended."""
     arrived: list[tuple[int, bytes]] = []
     lost: asyncio.Future[str] = asyncio.get_running_loop().create_future()
     ours, theirs = socket.socketpair()
@@ -45,7 +45,7 @@ async def outcome(data: bytes, *, hangs_up: bool = True) -> tuple[list[tuple[int
 
 
 @pytest.mark.slow
-def test_whatever_comes_is_a_message_or_the_end(runner: asyncio.Runner) -> None:
+def test_any_input_yields_a_message_or_closes_the_connection(runner: asyncio.Runner) -> None:
     proved = replace(NODES, conversation=messages)
     reasons = set()
     for number in range(300):
@@ -54,14 +54,14 @@ def test_whatever_comes_is_a_message_or_the_end(runner: asyncio.Runner) -> None:
     assert reasons == {"connection closed by peer", "protocol violation by the peer"}
 
 
-def test_a_length_that_cannot_be_ends_the_connection_at_once(runner: asyncio.Runner) -> None:
+def test_an_invalid_length_closes_the_connection_immediately(runner: asyncio.Runner) -> None:
     good, bad = b"".join(message_frames(b"good", 5)), b"\xff" * 4 + frame(Kind.DATA)[4:]
     arrived, reason = runner.run(outcome(good + bad, hangs_up=False))
     assert arrived == [(5, b"good")]
     assert "frame of 4294967295 bytes" in reason
 
 
-def test_what_waits_is_bounded_but_a_single_message_always_goes(runner: asyncio.Runner) -> None:
+def test_the_send_queue_is_bounded_but_always_accepts_one_message(runner: asyncio.Runner) -> None:
     async def fill() -> tuple[list[bool], list[int]]:
         ours, theirs = socket.socketpair()
         ours.setblocking(False)
@@ -93,7 +93,7 @@ def test_what_waits_is_bounded_but_a_single_message_always_goes(runner: asyncio.
     assert arrived == [4 << 20, 10]
 
 
-def test_a_slow_network_gets_less_to_carry(runner: asyncio.Runner) -> None:
+def test_traffic_is_compressed_on_a_slow_network(runner: asyncio.Runner) -> None:
     async def carry() -> tuple[int, int]:
         ours, theirs = socket.socketpair()
         ours.setblocking(False)

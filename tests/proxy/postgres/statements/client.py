@@ -1,4 +1,4 @@
-"""This module runs and finishes a PostgreSQL client's statements as the server does, without wire messages."""
+"""A test client runs and finishes PostgreSQL statements as the server does, without wire messages."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-r"""Binary data of a real PostgreSQL comes in, and goes out as it came."""
+r"""Binary COPY data from a real PostgreSQL round-trips unchanged."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ _VALUES = {
 
 @pytest.fixture(scope="module")
 def postgresql() -> Iterator[Any]:
-    """A connection to a server of its own."""
+    """Connect to a private PostgreSQL server."""
     with (
         private_server(["fsync=off"]) as address,
         package("psycopg").connect(address, autocommit=True) as connection,
@@ -57,7 +57,7 @@ def postgresql() -> Iterator[Any]:
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("kind", "values"), _VALUES.items(), ids=list(_VALUES))
-def test_every_type_comes_and_goes_as_postgresql_has_it(
+def test_every_type_round_trips_in_postgresql_format(
     client: Client, postgresql: Any, kind: str, values: list[str]
 ) -> None:
     definition = f"CREATE TABLE t (id INTEGER, v {kind})"

@@ -1,4 +1,4 @@
-"""COPY … FROM STDIN: formats, options, errors, what is inserted where."""
+"""COPY … FROM STDIN supports PostgreSQL's formats and options, and reports invalid input."""
 
 from __future__ import annotations
 
@@ -82,7 +82,7 @@ def test_csv_has_quotes_and_an_empty_field_without_them_is_null(
         ("WHERE a > 1", b"1\tx\n2\ty\n", [(2, "y")]),
     ],
 )
-def test_options_of_today_and_of_before(
+def test_current_and_legacy_option_syntax(
     client: Client, options: str, data: bytes, rows: list[tuple[Any, ...]] | None
 ) -> None:
     sql = f"COPY t (a, b) FROM STDIN {options}"
@@ -95,7 +95,7 @@ def test_options_of_today_and_of_before(
 
 @pytest.mark.slow
 @pytest.mark.parametrize("piece", [1, 1 << 16])
-def test_what_is_no_text_makes_no_difference(client: Client, piece: int) -> None:
+def test_bom_crlf_and_eof_marker_are_ignored(client: Client, piece: int) -> None:
     data = b"\xef\xbb\xbf1,x\r\n2,y\r\n\x1a"
     assert client.copy_in("COPY t (a, b) FROM STDIN CSV", data, piece) == 2
     assert client.rows("SELECT a, b FROM t ORDER BY a") == [(1, "x"), (2, "y")]
@@ -132,7 +132,7 @@ def test_blank_lines_of_csv_are_skipped(
     ("data", "advice"),
     [(b"Report,\na,b\n1,x\n", "specify SKIP 1, HEADER"), (b"b,a\nx,1\n", "after the table as (b, a)")],
 )
-def test_an_error_that_the_header_causes_says_so(client: Client, data: bytes, advice: str) -> None:
+def test_an_error_caused_by_the_header_mentions_it(client: Client, data: bytes, advice: str) -> None:
     with pytest.raises(Error) as raised:
         client.copy_in("COPY t (a, b) FROM STDIN CSV HEADER", data)
     assert advice in raised.value.message
@@ -144,7 +144,7 @@ def test_a_row_of_separators_that_is_refused_is_named(client: Client) -> None:
         client.copy_in("COPY keyed FROM STDIN CSV", b"1,a\n,\n2,b\n")
 
 
-def test_a_header_in_another_order_is_told(client: Client) -> None:
+def test_a_reordered_header_is_reported(client: Client) -> None:
     client.copy_in("COPY t (a, b) FROM STDIN CSV HEADER", b"b,a\n1,2\n")
     [notice] = client.state.take_notices()
     assert "order in the header (b, a) differs from the target columns (a, b)" in notice.message
@@ -184,7 +184,7 @@ def test_a_header_in_another_order_is_told(client: Client) -> None:
         ("BINARY", SIGNATURE + struct.pack("!h", 2), "22P04", "row field count is 2, expected 3"),
     ],
 )
-def test_what_is_wrong_is_named_with_its_line_and_nothing_is_inserted(
+def test_bad_input_is_reported_with_its_line_and_nothing_is_inserted(
     client: Client, options: str, data: bytes, sqlstate: str, place: str
 ) -> None:
     error = client.copy_error(f"COPY t FROM STDIN {options}", data)
@@ -209,7 +209,7 @@ def test_what_is_wrong_is_named_with_its_line_and_nothing_is_inserted(
         ("(SPEED 'high')", "42601"),
     ],
 )
-def test_options_that_cannot_be_are_refused(client: Client, options: str, sqlstate: str) -> None:
+def test_invalid_options_are_rejected(client: Client, options: str, sqlstate: str) -> None:
     try:
         error = client.copy_error(f"COPY t FROM STDIN {options}", b"")
     except Exception as raised:
@@ -276,7 +276,7 @@ def test_values_of_every_kind(client: Client) -> None:
         ("STRUCT(a INTEGER)", "{"),
     ],
 )
-def test_a_text_that_is_no_value_of_its_type_is_named(client: Client, kind: str, text: str) -> None:
+def test_an_invalid_value_is_named(client: Client, kind: str, text: str) -> None:
     client.run(f"CREATE TABLE k (n INTEGER, v {kind})")
     error = client.copy_error("COPY k FROM STDIN", f"1\t\\N\n2\t{text}\n".encode())
     sqlstate = "22007" if kind == "DATE" else "22P02"
@@ -299,7 +299,7 @@ def test_a_copy_in_a_transaction_is_part_of_it(client: Client) -> None:
 
 @pytest.mark.internals
 @pytest.mark.slow
-def test_who_had_a_temporary_table_copies_in_a_transaction(database: Database) -> None:
+def test_copy_works_in_a_transaction_after_using_a_temporary_table(database: Database) -> None:
     with database.session(Sender("somebody", "postgres")) as session:
         client = Client(ClientState(database, lambda: session))
         for sql in (
@@ -313,7 +313,7 @@ def test_who_had_a_temporary_table_copies_in_a_transaction(database: Database) -
 
 
 @pytest.mark.internals
-def test_reference_temporary_and_evenly_spread_tables_are_filled(client: Client) -> None:
+def test_copy_loads_reference_temporary_and_round_robin_tables(client: Client) -> None:
     client.run("CREATE TABLE r (a INTEGER PRIMARY KEY, b VARCHAR) REFERENCE")
     client.run("CREATE TEMP TABLE m (a INTEGER, b VARCHAR)")
     client.run("CREATE TABLE s (a INTEGER, b VARCHAR) SHARD BY EVENLY")
@@ -332,7 +332,7 @@ def test_reference_temporary_and_evenly_spread_tables_are_filled(client: Client)
 
 
 @pytest.mark.internals
-def test_more_rows_than_stay_in_memory(client: Client) -> None:
+def test_copy_larger_than_the_memory_buffer(client: Client) -> None:
     data = b"".join(b"%d\tname of %d\t%d.5\n" % (number, number, number) for number in range(300_000))
     assert client.copy_in("COPY t FROM STDIN", data) == 300_000
     assert client.rows("SELECT count(DISTINCT a), sum(c), min(b) FROM t") == [
@@ -356,14 +356,14 @@ def test_arrays_of_bytes_keep_every_byte(client: Client) -> None:
     assert client.rows("SELECT DISTINCT l, f FROM bins") == [([*values, None], ((b"\xfe", b""),))]
 
 
-def test_a_line_that_never_ends_is_not_kept(client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_endless_line_is_not_buffered(client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(copy_lines, "_MAX_RECORD_BYTES", 1 << 20)
     for options in ("", "CSV"):
         error = client.copy_error(f"COPY t FROM STDIN {options}", b"x" * (3 << 20))
         assert (error.sqlstate, "the record is too long" in error.message) == ("54000", True)
 
 
-def test_names_that_are_not_there(client: Client) -> None:
+def test_unknown_names_are_rejected(client: Client) -> None:
     assert client.copy_error("COPY nosuch FROM STDIN", b"").sqlstate == "42P01"
     assert client.copy_error("COPY t (nosuch) FROM STDIN", b"").sqlstate == "42703"
     assert client.copy_error("COPY t (a, A) FROM STDIN", b"").sqlstate == "42701"
@@ -382,7 +382,7 @@ def test_a_copy_that_is_aborted_inserts_nothing(client: Client) -> None:
     assert client.rows("FROM t") == []
 
 
-def test_a_copy_with_a_file_is_the_engines(client: Client) -> None:
+def test_copy_with_a_file_is_passed_to_the_engine(client: Client) -> None:
     from duckraft.proxy.postgres.statements import find
 
     assert find(client.state, "COPY t FROM 'file.csv'") is None
@@ -396,9 +396,7 @@ def test_a_copy_with_a_file_is_the_engines(client: Client) -> None:
         (b"2\t0.5\ttoolong\n", "22001", "COPY t, line 2, column v: value too long"),
     ],
 )
-def test_a_value_that_would_lose_something_is_refused(
-    client: Client, row: bytes, sqlstate: str, told: str
-) -> None:
+def test_a_lossy_conversion_is_rejected(client: Client, row: bytes, sqlstate: str, told: str) -> None:
     client.run("CREATE OR REPLACE TABLE t (id INTEGER, n NUMERIC, v VARCHAR(5))")
     assert client.copy_in("COPY t FROM STDIN", b"1\t0.0000123400000\tfive \n") == 1
     error = client.copy_error("COPY t FROM STDIN", b"1\t1\ta\n" + row)
@@ -407,7 +405,7 @@ def test_a_value_that_would_lose_something_is_refused(
 
 
 @pytest.mark.internals
-def test_a_distributed_table_takes_rows_as_any_other(client: Client, database: Database) -> None:
+def test_copy_loads_a_distributed_table(client: Client, database: Database) -> None:
     groups = {name: Database.open(None, shards=2) for name in ("a", "b")}
     database.gateway.groups = InProcess(groups)
     client.run("CREATE TABLE u (k INTEGER PRIMARY KEY, g INTEGER AS (k + 1), v VARCHAR(5)) ON GROUPS (a, b)")

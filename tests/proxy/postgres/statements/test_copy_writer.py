@@ -1,4 +1,4 @@
-"""COPY … TO STDOUT: formats and options."""
+"""COPY … TO STDOUT supports PostgreSQL's formats and options."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ _ROWS = "(SELECT * FROM t ORDER BY a)"
         ("COPY public.t (a) TO STDOUT", None),
     ],
 )
-def test_what_is_written(client: Client, sql: str, data: bytes | None) -> None:
+def test_output_for_each_format_and_option(client: Client, sql: str, data: bytes | None) -> None:
     written = client.copy_out(sql)
     if data is None:  # The order of a table's rows is not known.
         lines = sorted([b"1", b"2"] if b"1\n" in written else [b'"a\tb\\', b'"', b"nil"])
@@ -51,7 +51,7 @@ def test_what_is_written(client: Client, sql: str, data: bytes | None) -> None:
 
 @pytest.mark.shared_database
 @pytest.mark.parametrize("options", ["", "CSV", "(FORMAT csv, HEADER)", "BINARY", "(FORMAT binary)"])
-def test_what_was_written_is_read_again(client: Client, options: str) -> None:
+def test_output_can_be_loaded_again(client: Client, options: str) -> None:
     client.run("CREATE TABLE k AS FROM t WHERE false")
     client.copy_in(f"COPY k FROM STDIN {options}", client.copy_out(f"COPY t TO STDOUT {options}"))
     assert client.rows("FROM k ORDER BY a") == client.rows("FROM t ORDER BY a")
@@ -84,7 +84,7 @@ _VALUES = (
 
 
 @pytest.mark.parametrize("options", ["", "CSV", "BINARY"])
-def test_values_of_every_type_come_back(client: Client, options: str) -> None:
+def test_values_of_every_type_round_trip(client: Client, options: str) -> None:
     columns = ", ".join(f"{value} AS v{number}" for number, value in enumerate(_VALUES))
     client.run(f"CREATE TABLE v AS SELECT 1 AS n, {columns}")
     client.run("INSERT INTO v (n) VALUES (2)")
@@ -122,7 +122,7 @@ def test_the_signature_of_the_binary_format_is_in_the_first_message(client: Clie
         ("COPY t TO STDOUT (FORMAT csv, FORCE_QUOTE (nosuch))", "42703"),
     ],
 )
-def test_what_cannot_be_is_refused(client: Client, sql: str, sqlstate: str) -> None:
+def test_an_invalid_copy_is_rejected(client: Client, sql: str, sqlstate: str) -> None:
     from duckraft.engine.errors import Error
 
     with pytest.raises(Error) as caught:

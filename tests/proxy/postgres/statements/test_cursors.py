@@ -1,4 +1,4 @@
-"""DECLARE, FETCH, MOVE, CLOSE."""
+"""Cursors support DECLARE, FETCH, MOVE and CLOSE."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from .client import Client
 pytestmark = pytest.mark.shared_database
 
 
-def test_a_cursor_gives_its_rows_bit_by_bit(client: Client) -> None:
+def test_a_cursor_returns_rows_incrementally(client: Client) -> None:
     client.run("BEGIN")
     assert client.tag("DECLARE c CURSOR FOR SELECT i FROM range(10) t(i)") == "DECLARE CURSOR"
     assert client.rows("FETCH c") == [(0,)]
@@ -56,7 +56,7 @@ def test_without_hold_a_cursor_ends_with_its_transaction(client: Client) -> None
     assert client.rows("FETCH held") == [(5000,)]
 
 
-def test_what_python_has_no_values_for_comes_as_arrow(client: Client) -> None:
+def test_values_that_python_cannot_represent_use_arrow(client: Client) -> None:
     client.run("CREATE TABLE t (a INTEGER, i INTERVAL)")
     client.run("INSERT INTO t SELECT r, INTERVAL (r) MONTH FROM range(10_000) x(r)")
     client.run("BEGIN")
@@ -113,7 +113,7 @@ def test_names_are_folded_unless_quoted(client: Client) -> None:
         ("FETCH SIDEWAYS FROM known", "42601"),
     ],
 )
-def test_what_cannot_be_is_refused(client: Client, statement: str, sqlstate: str) -> None:
+def test_invalid_cursor_statements_are_rejected(client: Client, statement: str, sqlstate: str) -> None:
     client.run("DECLARE known CURSOR WITH HOLD FOR SELECT 1")
     assert client.error(statement).sqlstate == sqlstate
 
@@ -125,7 +125,7 @@ def test_an_error_of_a_cursor_fails_its_transaction(client: Client) -> None:
     client.run("ROLLBACK")
 
 
-def test_the_time_of_a_statement_is_not_that_of_its_cursor(client: Client) -> None:
+def test_the_statement_timeout_does_not_limit_a_cursors_lifetime(client: Client) -> None:
     client.run("SET statement_timeout = '30s'")
     client.run("BEGIN")
     client.run("DECLARE c CURSOR FOR SELECT i FROM range(100_000) t(i)")

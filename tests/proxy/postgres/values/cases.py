@@ -1,4 +1,4 @@
-"""This module lists values of every type, each as a DuckDB expression and its PostgreSQL text format."""
+"""Each case is a DuckDB expression and its PostgreSQL text format. Every type is covered."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What our server says of a value, a real PostgreSQL says of it too."""
+"""Values are encoded exactly as a real PostgreSQL encodes them."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ pytestmark = pytest.mark.slow
 
 @pytest.fixture(scope="module")
 def real() -> Iterator[psycopg.pq.abc.PGconn]:
-    """A connection to PostgreSQL."""
+    """Connect to PostgreSQL."""
     with (
         postgresql.private_server(["fsync=off"]) as address,
         psycopg.connect(address, autocommit=True) as connection,
@@ -30,7 +30,7 @@ def real() -> Iterator[psycopg.pq.abc.PGconn]:
 
 
 def ours(sql: str, code: int) -> tuple[PgType, bytes]:
-    """A value's type and bytes, as our server sends them."""
+    """Return a value's type and bytes as duckraft sends them."""
     with duck.open_instance(threads=1) as connection:
         connection.execute("SET TimeZone = 'Europe/Berlin'")
         duck.execute(connection, f"SELECT {sql}")
@@ -47,7 +47,7 @@ def ours(sql: str, code: int) -> tuple[PgType, bytes]:
 
 
 def asked(real: psycopg.pq.abc.PGconn, name: str, value: bytes, sent: int, wanted: int) -> bytes | None:
-    """What PostgreSQL makes of a value in one format, in the other."""
+    """Have PostgreSQL convert a value from one format to the other."""
     result = real.exec_params(
         f"SELECT $1::{name}".encode(), [value], param_formats=[sent], result_format=wanted
     )

@@ -1,4 +1,4 @@
-"""Parameters in both formats, good and bad."""
+"""Text and binary parameters are decoded, and invalid ones are rejected."""
 
 from __future__ import annotations
 
@@ -130,7 +130,7 @@ def test_intervals_keep_their_months_and_days(text: str, shown: str) -> None:
         (types.TEXT, 2, b"", "22023"),
     ],
 )
-def test_what_cannot_be_read_has_the_sqlstate_of_postgresql(
+def test_invalid_input_has_the_sqlstate_of_postgresql(
     oid: int, code: int, data: bytes, sqlstate: str
 ) -> None:
     with pytest.raises(Error) as raised:
@@ -151,7 +151,7 @@ def test_what_cannot_be_read_has_the_sqlstate_of_postgresql(
         (types.INTERVAL, "P\u0661D"),
     ],
 )
-def test_digits_of_other_scripts_are_no_digits(oid: int, text: str) -> None:
+def test_non_ascii_digits_are_rejected(oid: int, text: str) -> None:
     with pytest.raises(Error) as raised:
         decode(text.encode(), oid, 0)
     assert raised.value.sqlstate in ("22P02", "22007")
@@ -159,7 +159,7 @@ def test_digits_of_other_scripts_are_no_digits(oid: int, text: str) -> None:
 
 @given(some.binary(max_size=64), some.sampled_from(ALL_OIDS), some.sampled_from([0, 1]))
 @example(b"", types.BIT, 0)
-def test_no_bytes_do_more_than_fail(data: bytes, oid: int, code: int) -> None:
+def test_arbitrary_bytes_decode_or_fail_cleanly(data: bytes, oid: int, code: int) -> None:
     sqlstate = None
     try:
         decode(data, oid, code)

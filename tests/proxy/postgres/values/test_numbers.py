@@ -1,4 +1,4 @@
-"""Numbers as PostgreSQL writes them."""
+"""Numbers are formatted as in PostgreSQL."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What is written is read as the same, for any value."""
+"""Any value round-trips through encoding and decoding."""
 
 from __future__ import annotations
 
@@ -88,7 +88,7 @@ def test_floats(value: float) -> None:
 
 
 @given(some.lists(some.floats(allow_nan=True) | some.floats(-1e10, 1e10) | some.none(), max_size=5))
-def test_arrow_writes_numbers_as_they_are_written_one_by_one(values: list[float | None]) -> None:
+def test_arrow_and_scalar_number_formatting_agree(values: list[float | None]) -> None:
     columns = [Column("a", "DOUBLE"), Column("b", "FLOAT")]
     narrow = [None if one is None else float(np.float32(np.clip(one, -3e38, 3e38))) for one in values]
     batch = pa.RecordBatch.from_arrays(

@@ -1,4 +1,4 @@
-"""Rows of every type as messages: from Python's values and from Arrow, in text and in binary."""
+"""Rows of every type are encoded from Python values and from Arrow, in text and binary format."""
 
 from __future__ import annotations
 
@@ -22,14 +22,14 @@ _ZONE = "Europe/Berlin"
 
 @pytest.fixture(scope="module")
 def connection() -> Iterator[duck.Connection]:
-    """DuckDB as the gateway has it."""
+    """Provide a DuckDB connection that is configured like the gateway's."""
     with duck.open_instance(threads=1) as opened:
         opened.execute(f"SET TimeZone = '{_ZONE}'")
         yield opened
 
 
 def rows_of(messages: bytes) -> list[list[bytes | None]]:
-    """The values in DataRow messages."""
+    """Return the values in DataRow messages."""
     rows: list[list[bytes | None]] = []
     at = 0
     while at < len(messages):
@@ -50,7 +50,7 @@ def rows_of(messages: bytes) -> list[list[bytes | None]]:
 def encoded(
     connection: duck.Connection, sql: str, formats: Sequence[int] = (), parameters: Any = None
 ) -> tuple[tuple[Column, ...], list[list[bytes | None]]]:
-    """The columns and rows of a query, as the server sends them: as Arrow where that is wanted."""
+    """Return a query's columns and rows as the server sends them, using Arrow where required."""
     duck.execute(connection, sql, parameters)
     columns = columns_of(connection)
     encoder = RowEncoder(columns, formats)
@@ -63,7 +63,7 @@ def encoded(
 def by_arrow(
     connection: duck.Connection, sql: str, encoder: RowEncoder, parameters: Any = None
 ) -> list[list[bytes | None]]:
-    """The rows of a query that leave DuckDB as Arrow."""
+    """Return a query's rows, encoded from Arrow."""
     relation = duck.relation(connection, sql, parameters)
     relation = duck.cast_columns(relation, arrow_types(columns_of(relation)) or (), sql)
     with duck.open_export(connection, relation, 4) as reader:
@@ -97,7 +97,7 @@ def test_arrow_gives_the_same_text_among_nulls_and_in_slices(
 
 @pytest.mark.parametrize("sql", [case[0] for case in CASES])
 @pytest.mark.parametrize("code", [0, 1])
-def test_what_is_sent_comes_back_as_the_same_value(connection: duck.Connection, sql: str, code: int) -> None:
+def test_values_round_trip(connection: duck.Connection, sql: str, code: int) -> None:
     columns, rows = encoded(connection, f"SELECT {sql}", (code,))
     data, kind = rows[0][0], columns[0].type
     assert data is not None
@@ -127,7 +127,7 @@ def test_each_column_may_have_a_format_of_its_own(connection: duck.Connection) -
     assert [field.format for field in fields(columns, (0, 1))] == [0, 1]
 
 
-def test_formats_that_are_none_are_refused() -> None:
+def test_invalid_format_codes_are_rejected() -> None:
     columns = [Column("a", "INTEGER"), Column("b", "INTEGER")]
     for formats in [(2,), (0, 1, 0)]:
         with pytest.raises(OperationalError) as raised:
@@ -135,7 +135,7 @@ def test_formats_that_are_none_are_refused() -> None:
         assert raised.value.sqlstate == "08P01"
 
 
-def test_fields_tell_types_lengths_and_the_digits_of_decimals() -> None:
+def test_fields_report_types_lengths_and_decimal_precision() -> None:
     columns = [
         Column("a", "INTEGER"),
         Column("b", "DECIMAL(9,3)"),
@@ -151,7 +151,7 @@ def test_fields_tell_types_lengths_and_the_digits_of_decimals() -> None:
     ]
 
 
-def test_clocks_change_within_one_batch(connection: duck.Connection) -> None:
+def test_a_dst_transition_within_one_batch(connection: duck.Connection) -> None:
     query = "SELECT TIMESTAMPTZ '2024-03-31 00:30:00+00' + i * INTERVAL 30 MINUTE FROM range(3) AS t(i)"
     assert encoded(connection, query)[1] == [
         [b"2024-03-31 01:30:00+01"],
@@ -166,7 +166,7 @@ def test_an_array_with_a_null_row_is_refused(connection: duck.Connection) -> Non
     assert raised.value.sqlstate == "2202E"
 
 
-def test_a_moment_that_the_binary_format_has_not_is_refused(connection: duck.Connection) -> None:
+def test_a_timestamp_outside_the_binary_range_is_rejected(connection: duck.Connection) -> None:
     with pytest.raises(DataError) as raised:
         encoded(connection, "SELECT DATE '5877642-06-25 (BC)'", (1,))
     assert raised.value.sqlstate == "22008"
@@ -183,7 +183,7 @@ def test_rows_without_columns_and_no_rows(connection: duck.Connection) -> None:
     assert RowEncoder([Column("a", "INTEGER")]).rows([]) == b""
 
 
-def test_types_that_lose_something_come_as_arrow() -> None:
+def test_types_with_lossy_python_values_use_arrow() -> None:
     def wants(*kinds: str) -> bool:
         return bool(wants_arrow([Column("a", kind) for kind in kinds]))
 
@@ -201,7 +201,9 @@ def test_types_that_lose_something_come_as_arrow() -> None:
 
 @pytest.mark.parametrize("sql", [case[0] for case in CASES + DUCKDB_ONLY])
 @pytest.mark.parametrize("code", [0, 1])
-def test_an_interval_beside_it_changes_no_value(connection: duck.Connection, sql: str, code: int) -> None:
+def test_an_interval_column_does_not_affect_other_values(
+    connection: duck.Connection, sql: str, code: int
+) -> None:
     (alone,) = encoded(connection, f"SELECT {sql}", (code,))[1]
     _, (row,) = encoded(connection, f"SELECT {sql}, INTERVAL '1 month' AS i", (code, 0))
     assert row[:1] == alone

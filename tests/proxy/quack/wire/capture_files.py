@@ -1,4 +1,4 @@
-"""This module loads the Quack messages in the folder `captures`, whose README gives their origin."""
+"""Captured Quack messages are loaded from the folder `captures`, whose README gives their origin."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module makes DuckDB read and write Quack chunks through its WAL, which stores rows in the same format."""
+"""DuckDB reads and writes Quack chunks through its WAL, which stores rows in the same format."""
 
 from __future__ import annotations
 

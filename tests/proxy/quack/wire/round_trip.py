@@ -1,4 +1,4 @@
-"""This module encodes query results as Quack chunks and reads them back, on a DuckDB set up like the engine's."""
+"""Query results are encoded as Quack chunks and read back, on a DuckDB set up like the engine's."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Properties of chunks: values of any type come back as they were; any bytes give values or one of our errors."""
+"""Values of any type round-trip through chunks, and arbitrary bytes give values or a duckraft error."""
 
 from __future__ import annotations
 
@@ -70,7 +70,7 @@ KINDS = st.recursive(
     st.integers(1, 5),
 )
 @settings(max_examples=100)
-def test_values_of_any_type_come_back(values: list[str], version: int, batch_rows: int) -> None:
+def test_values_of_any_type_round_trip(values: list[str], version: int, batch_rows: int) -> None:
     query = f"SELECT unnest([{', '.join(values)}])"
     assert arrived(query_chunks(query, version, batch_rows)) == expected(query)
 
@@ -82,6 +82,6 @@ def test_any_body_gives_a_message_or_our_error(body: bytes, version: int, kind: 
 
 
 @pytest.mark.slow
-def test_spoiled_messages_give_valid_arrow_or_our_error() -> None:
+def test_corrupt_messages_give_valid_arrow_or_a_duckraft_error() -> None:
     outcomes = [check_message(*mutated_message(Random(number))) for number in range(5000)]
     assert 200 < sum(outcome is not None for outcome in outcomes) < 4500

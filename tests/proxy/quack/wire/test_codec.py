@@ -1,4 +1,4 @@
-"""Whole messages: the captures in both directions, and what a strict reader refuses."""
+"""The codec decodes and encodes captured messages, and rejects invalid ones."""
 
 from __future__ import annotations
 
@@ -33,23 +33,23 @@ def by_name(name: str) -> Captured:
     return next(one for one in MESSAGES if one.name == name)
 
 
-def as_told(value: object) -> object:
+def in_capture_format(value: object) -> object:
     if isinstance(value, dict):
         return value["upper"] << 64 | value["lower"]
     return tuple(value) if isinstance(value, list) else value
 
 
-def test_every_captured_message_means_what_its_capture_says() -> None:
+def test_every_captured_message_decodes_as_recorded() -> None:
     assert len(MESSAGES) > 180
     for captured in MESSAGES:
         header, message, told = wire.read_header(captured.body), captured.decoded(), captured.told
         assert header.connection_id == told.get("connection_id", "")
         assert header.client_query_id == told.get("client_query_id")
         for name in CALLED.keys() & told.keys():
-            assert getattr(message, CALLED[name]) == as_told(told[name]), (captured.name, name)
+            assert getattr(message, CALLED[name]) == in_capture_format(told[name]), (captured.name, name)
 
 
-def test_every_captured_request_is_written_again_byte_for_byte() -> None:
+def test_every_captured_request_is_reencoded_byte_for_byte() -> None:
     for captured in filter(lambda one: one.is_request, MESSAGES):
         header = wire.read_header(captured.body)
         again = wire.encode(
@@ -58,7 +58,7 @@ def test_every_captured_request_is_written_again_byte_for_byte() -> None:
         assert again == captured.body, captured.name
 
 
-def test_every_captured_answer_is_made_again_from_its_values_byte_for_byte() -> None:
+def test_every_captured_response_is_rebuilt_from_its_values_byte_for_byte() -> None:
     chunks = 0
     for captured in filter(lambda one: not one.is_request, MESSAGES):
         message, version = captured.decoded(), captured.version
@@ -70,7 +70,7 @@ def test_every_captured_answer_is_made_again_from_its_values_byte_for_byte() -> 
     assert chunks > 50
 
 
-def test_vectors_of_every_form_have_the_values_that_their_capture_says() -> None:
+def test_vectors_of_every_encoding_decode_as_recorded() -> None:
     sent = by_name("send_data_compressed")
     (chunk,) = sent.decoded().chunks
     assert [column.to_pylist() for column in chunk.batch.columns] == sent.told["chunks"][0]["columns"]
@@ -106,7 +106,7 @@ def test_version_1_is_sent_no_field_that_it_does_not_know() -> None:
         wire.CancelRequest(0),
     ],
 )
-def test_zeros_and_extremes_come_back(message: wire.Request) -> None:
+def test_zeros_and_extremes_round_trip(message: wire.Request) -> None:
     assert wire.decode_request(wire.encode(message, 3), 3) == message
 
 
@@ -114,7 +114,7 @@ def test_a_request_for_a_session_is_read_before_its_version_is_known() -> None:
     assert wire.decode_request(by_name("connection_request").body, 1).lease_s == 60
 
 
-def test_a_text_that_is_no_unicode_is_still_sent() -> None:
+def test_invalid_unicode_is_still_sent() -> None:
     assert wire.decode_response(wire.encode(wire.ErrorResponse("a\udcffb"), 1), 1).message == "a?b"
 
 
@@ -140,7 +140,7 @@ def test_a_text_that_is_no_unicode_is_still_sent() -> None:
         (3, HEADER.format(9) + "0200 ffffffff0f ffff", "expected 4294967295 chunks, but 0 bytes are left"),
     ],
 )
-def test_a_reader_says_what_it_met(version: int, written: str, said: str) -> None:
+def test_a_decode_error_names_the_unexpected_input(version: int, written: str, said: str) -> None:
     with pytest.raises(OperationalError, match=said) as raised:
         wire.decode_request(bytes.fromhex(written), version)
     assert raised.value.sqlstate == "08P01"

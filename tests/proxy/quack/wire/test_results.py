@@ -1,4 +1,4 @@
-"""The engine's results as chunks, whichever way their rows come; and chunks as the rows of an INSERT."""
+"""Engine results of every kind are encoded as chunks, and chunks are inserted as rows."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ def answer(session: Session, sql: str) -> list[tuple]:
 
 
 def make_table(session: Session, query: str) -> wire.ReadChunk:
-    """An empty table `t` for the rows of a query; these as a client sends them."""
+    """Create an empty table `t` for a query's rows, and return them as a client sends them."""
     (chunk,) = map(read, query_chunks(query, 3))
     columns = ", ".join(f"v{at} {kind.sql}" for at, kind in enumerate(chunk.types))
     session.execute(f"CREATE TABLE t ({columns}) SHARD BY HASH (v0) SHARDS 2")
@@ -38,7 +38,7 @@ def make_table(session: Session, query: str) -> wire.ReadChunk:
 
 
 @pytest.mark.slow
-def test_rows_of_every_type_go_into_shards_and_come_back(session: Session) -> None:
+def test_rows_of_every_type_round_trip_through_shards(session: Session) -> None:
     chunk = make_table(session, EVERYTHING)
     values = wire.select_list(chunk.types, chunk.batch.schema.names)
     rows = pa.RecordBatchReader.from_batches(wire.arrow_schema(chunk.types), [chunk.batch])
@@ -49,14 +49,14 @@ def test_rows_of_every_type_go_into_shards_and_come_back(session: Session) -> No
 
 
 @pytest.mark.slow
-def test_what_a_change_returns_is_exact(session: Session) -> None:
+def test_returning_values_are_exact(session: Session) -> None:
     make_table(session, EVERYTHING)
     assert answer(session, f"INSERT INTO t {EVERYTHING} RETURNING *") == expected(EVERYTHING)
     assert answer(session, "DELETE FROM t WHERE v0 = 1 RETURNING *") == expected(EVERYTHING)[:1]
 
 
 @pytest.mark.slow
-def test_what_groups_give_and_return_is_exact() -> None:
+def test_results_from_distributed_tables_are_exact() -> None:
     span, tagged = "INTERVAL '1 month'", "union_value(b := NULL::DATE)::UNION(a INTEGER, b DATE)"
     rows = f"SELECT range AS k, {span} AS span, {tagged} AS u FROM range(6)"
     with opened("east", "west") as both:

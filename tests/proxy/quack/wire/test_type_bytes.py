@@ -1,4 +1,4 @@
-"""The bytes of types."""
+"""Types are serialized as in DuckDB."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ def test_char_is_varchar() -> None:
     assert read("640018 ffff") == logical_type("VARCHAR")
 
 
-def test_a_type_of_the_future_is_not_supported() -> None:
+def test_an_unknown_type_is_not_supported() -> None:
     with pytest.raises(NotSupportedError, match="type number 127"):
         read("64007f ffff")
 
@@ -61,6 +61,6 @@ def test_a_type_of_the_future_is_not_supported() -> None:
         pytest.param("640065 650001 640004 c800" * 5000, "nested more than", id="without an end"),
     ],
 )
-def test_what_duckdb_could_not_have_made_is_refused(written: str, said: str) -> None:
+def test_a_malformed_type_is_rejected(written: str, said: str) -> None:
     with pytest.raises(OperationalError, match=said):
         read(written)

@@ -1,4 +1,4 @@
-"""Types from their names and back, and what a client of DuckDB 1.5 is told."""
+"""Types are converted to and from their names, and downgraded for DuckDB 1.5 clients."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from duckraft.proxy.quack.wire import logical_type, type_for_version
 from tests.proxy.quack.wire.round_trip import ODD_VALUES
 
 
-def test_the_sql_of_every_type_means_that_type() -> None:
+def test_every_type_round_trips_through_sql() -> None:
     with duckdb.connect() as connection:
         query = f"SELECT *, {', '.join(ODD_VALUES)}, NULL, [], row() FROM test_all_types()"
         names = [str(kind) for kind in connection.sql(query).types]
@@ -18,7 +18,7 @@ def test_the_sql_of_every_type_means_that_type() -> None:
         assert [str(kind) for kind in connection.sql(f"SELECT {nulls}").types] == names
 
 
-def test_a_collation_makes_no_other_type() -> None:
+def test_a_collation_does_not_change_the_type() -> None:
     kind = logical_type("VARCHAR COLLATE NOCASE")
     assert (kind, kind.collation) == (logical_type("VARCHAR"), "nocase")
     assert kind != logical_type("JSON")

@@ -1,4 +1,4 @@
-"""Values of VARIANT: DuckDB 2.0 reads ours and we read its, and members that lead nowhere are refused."""
+"""VARIANT values are exchanged with DuckDB 2.0, and dangling members are rejected."""
 
 from __future__ import annotations
 
@@ -75,7 +75,7 @@ def test_values_that_parquet_lacks_are_refused(value: str, tmp_path: Path) -> No
 
 
 def variant(children: list[int], nodes: list[tuple[int, int]], data: bytes) -> bytes:
-    """A chunk of one value without keys. children: the node of each. nodes: type and offset."""
+    """Build a chunk of one value without keys. `children` has node indexes, and `nodes` has types and offsets."""
     count, (kinds, offsets) = len(children), zip(*nodes, strict=True)
     parts = (
         lists(0, [(0, 0)], strings()),
@@ -103,6 +103,6 @@ def variant(children: list[int], nodes: list[tuple[int, int]], data: bytes) -> b
     ],
     ids=lambda value: value if isinstance(value, str) else "",
 )
-def test_members_that_no_duckdb_makes_are_refused(data: bytes, said: str) -> None:
+def test_malformed_members_are_rejected(data: bytes, said: str) -> None:
     with pytest.raises(Error, match=said):
         read(data)

@@ -1,4 +1,4 @@
-"""Vectors that a client sends: DuckDB's own, those of every form, and such as no DuckDB sends."""
+"""The reader decodes DuckDB's vectors in every encoding, and rejects malformed ones."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def test_each_captured_column_of_all_types_has_its_values() -> None:
         assert arrived([column_chunk(item)]) == expected(query), (version, item["column"])
 
 
-def test_what_duckdb_has_written_is_read(tmp_path: Path) -> None:
+def test_vectors_written_by_duckdb_are_decoded(tmp_path: Path) -> None:
     odd = ", ".join(f"{value} AS v{at}" for at, value in enumerate(ODD_VALUES))
     query = f"SELECT *, {odd}, 'a' COLLATE nocase AS collated FROM test_all_types()"
     assert arrived(Log(tmp_path, query).chunks) == expected(query)
@@ -71,7 +71,7 @@ def test_many_rows_that_duckdb_has_written_are_read(tmp_path: Path) -> None:
         ),
     ],
 )
-def test_forms_are_read_wherever_they_stand(kind: str, vector: str, values: list[str | None]) -> None:
+def test_encodings_are_decoded_at_any_nesting_level(kind: str, vector: str, values: list[str | None]) -> None:
     assert arrived([chunk(kind, len(values), vector)], "v0::VARCHAR") == [(value,) for value in values]
 
 
@@ -136,7 +136,7 @@ def test_forms_are_read_wherever_they_stand(kind: str, vector: str, values: list
     ],
     ids=lambda value: str(value)[:24],
 )
-def test_what_no_duckdb_sends_is_refused(kind: str, rows: int, vector: str, said: str) -> None:
+def test_malformed_vectors_are_rejected(kind: str, rows: int, vector: str, said: str) -> None:
     with pytest.raises(OperationalError, match=said) as raised:
         read(chunk(kind, rows, vector))
     assert raised.value.sqlstate == "08P01"

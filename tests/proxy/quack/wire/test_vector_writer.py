@@ -1,4 +1,4 @@
-"""Vectors that we write: equal to DuckDB's, and read by DuckDB 2.0 itself."""
+"""Encoded vectors equal DuckDB's, and DuckDB 2.0 can read them."""
 
 from __future__ import annotations
 
@@ -73,7 +73,7 @@ def test_version_1_has_microseconds_for_nanoseconds() -> None:
 
 
 @pytest.mark.parametrize("version", wire.VERSIONS)
-def test_what_lies_behind_a_null_is_not_sent(version: int) -> None:
+def test_data_masked_by_a_null_is_not_sent(version: int) -> None:
     secret = pa.py_buffer(b"a secret")
     nothing, offsets = pa.py_buffer(b"\0"), pa.py_buffer(np.array([0, 8], np.int32))
     arrays = [

@@ -1,4 +1,4 @@
-"""This module builds valid and invalid serialized vectors of every kind in hex, and wraps them in chunks."""
+"""Valid and invalid serialized vectors of every kind are built in hex, and wrapped in chunks."""
 
 from __future__ import annotations
 
