@@ -1,4 +1,4 @@
-"""What the audit log has of remote users: told by what their statements use, not by how they begin."""
+"""The audit log records a remote user's statements by the objects that they use, not by their first keyword."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from .conftest import SessionFactory, refused
 
 @pytest.fixture
 def file(tmp_path: Path) -> str:
-    """A file with a few rows, as a name in SQL."""
+    """Create a file with a few rows, and return its name for use in SQL."""
     path = tmp_path / "f.csv"
     path.write_text("id,word\n7,x\n8,y\n")
     return f"'{path}'"
@@ -51,7 +51,7 @@ def recorded(database: Database) -> list[str]:
         "CALL checkpoint()",
     ],
 )
-def test_what_reaches_out_is_recorded(
+def test_external_access_is_audited(
     database: Database, as_user: SessionFactory, file: str, statement: str
 ) -> None:
     sql = statement.format(file=file)
@@ -70,7 +70,7 @@ def test_what_reaches_out_is_recorded(
         ("CREATE TEMP TABLE orders AS SELECT 1 AS id", "SELECT * FROM orders, {file}"),
     ],
 )
-def test_what_leads_out_is_recorded_each_time(
+def test_indirect_external_access_is_audited_each_time(
     database: Database, as_user: SessionFactory, file: str, made: str, sql: str
 ) -> None:
     session = as_user("ada")
@@ -93,7 +93,7 @@ def test_a_prepared_statement_is_recorded_when_it_runs(
 
 
 @pytest.mark.slow
-def test_usual_reads_and_writes_leave_no_lines(database: Database, as_user: SessionFactory) -> None:
+def test_ordinary_reads_and_writes_are_not_audited(database: Database, as_user: SessionFactory) -> None:
     session = as_user("ada")
     before = len(recorded(database))
     for sql in (

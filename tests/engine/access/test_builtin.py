@@ -1,4 +1,4 @@
-"""Remote users reach nothing outside of the database: each way that DuckDB has to a file, tried."""
+"""Remote users cannot access anything outside the database, through any of DuckDB's ways to open a file."""
 
 from __future__ import annotations
 
@@ -214,7 +214,7 @@ Paths = dict[str, str]
 
 @pytest.fixture(scope="module")
 def paths(tmp_path_factory: pytest.TempPathFactory) -> Paths:
-    """A file, the folder that it is in, and a path at which nothing must come to be."""
+    """Provide a file, its directory, and a path at which nothing may be created."""
     folder = tmp_path_factory.mktemp("files")
     (folder / "notes.csv").write_text("a,b\n1,2\n")
     return {"folder": str(folder), "file": str(folder / "notes.csv"), "new": str(folder / "new")}
@@ -222,7 +222,7 @@ def paths(tmp_path_factory: pytest.TempPathFactory) -> Paths:
 
 @pytest.fixture(scope="module")
 def database(paths: Paths) -> Iterator[Database]:
-    """A database without users, with views and macros of the program that embeds it."""
+    """Provide a database without users, with views and macros created by the embedding program."""
     with Database.open(shards=2, threads=2) as database:
         with database.session() as session:
             session.execute("CREATE TABLE t (a INTEGER)")
@@ -235,7 +235,7 @@ def database(paths: Paths) -> Iterator[Database]:
 
 @pytest.fixture
 def remote(database: Database) -> Iterator[Session]:
-    """A session from elsewhere."""
+    """Provide a remote client's session."""
     with database.session(Client("", "postgres", "203.0.113.9:1")) as session:
         yield session
 
@@ -258,17 +258,17 @@ def test_no_statement_reaches_a_file(database: Database, remote: Session, paths:
 
 
 @pytest.mark.parametrize("attack", [attack for attack in ATTACKS if "$1" not in attack])
-def test_the_embedding_program_is_not_held(database: Database, attack: str) -> None:
+def test_the_embedding_program_is_not_restricted(database: Database, attack: str) -> None:
     from duckraft.engine.executor.privileges import permission
 
     permission.check(database.session().context, Statement(attack))
 
 
-def test_a_view_of_the_program_shows_what_it_reads(remote: Session) -> None:
+def test_a_view_of_the_embedding_program_can_read_files(remote: Session) -> None:
     assert remote.execute("SELECT * FROM offered").fetchall() == [(1, 2)]
 
 
-def test_a_macro_opens_no_file_for_who_calls_it(remote: Session, paths: Paths) -> None:
+def test_a_macro_gives_its_caller_no_file_access(remote: Session, paths: Paths) -> None:
     assert refused(remote, f"SELECT * FROM reading('{paths['file']}')") == "42501"
     assert refused(remote, f"FROM main.reading('{paths['file']}')") == "42501"
 
@@ -291,7 +291,7 @@ def test_a_remote_user_cannot_hide_a_file_in_a_macro(remote: Session, paths: Pat
         assert refused(remote, f"{verb} {macro.format(**paths)}") == "42501"
 
 
-def test_a_view_of_a_table_does_not_become_one_of_a_file(remote: Session, paths: Paths) -> None:
+def test_a_view_of_a_table_cannot_be_redirected_to_a_file(remote: Session, paths: Paths) -> None:
     for kind in ("TABLE", "TEMP TABLE"):
         remote.execute(f'CREATE {kind} "{paths["file"]}" (a INTEGER)')
         assert refused(remote, f"CREATE VIEW later AS FROM '{paths['file']}'") == "42501"
@@ -318,7 +318,7 @@ def test_without_users_all_else_is_allowed(remote: Session) -> None:
         assert refused(remote, sql) == "", sql
 
 
-def test_a_server_without_users_tells_where_the_first_one_is_made(remote: Session) -> None:
+def test_a_server_without_users_explains_how_to_create_the_first(remote: Session) -> None:
     with pytest.raises(ProgrammingError, match="permission denied") as caught:
         remote.execute("CREATE USER ada PASSWORD 'secret' SUPERUSER")
     assert "--allow-files" in str(caught.value.hint)
@@ -334,7 +334,7 @@ def test_a_server_may_allow_files_to_all(database: Database, remote: Session, pa
     assert refused(remote, sql) == "42501"
 
 
-def test_known_shapes_tell_files_apart(remote: Session, paths: Paths) -> None:
+def test_cached_statement_shapes_distinguish_files(remote: Session, paths: Paths) -> None:
     for literal in ("1", "'x'"):
         assert refused(remote, f"SELECT * FROM t WHERE a::VARCHAR = {literal}") == ""
     assert (
@@ -360,7 +360,7 @@ def test_privileges_on_files_can_be_granted(paths: Paths) -> None:
 
 
 @pytest.mark.parametrize("sql", ["EXPORT DATABASE 'backup'", "COPY t TO 'rows.csv'", "FROM 'rows.csv'"])
-def test_who_may_not_use_files_is_told_how_that_is_changed(remote: Session, sql: str) -> None:
+def test_a_file_access_error_explains_how_to_allow_access(remote: Session, sql: str) -> None:
     with pytest.raises(ProgrammingError) as raised:
         remote.execute(sql)
     assert raised.value.hint is not None

@@ -1,4 +1,4 @@
-"""Ways around the checks that once worked."""
+"""These regression tests cover former bypasses of the privilege checks."""
 
 from __future__ import annotations
 
@@ -41,14 +41,16 @@ def test_no_statement_hides_in_another(bob: Session, sql: str, tmp_path: Path) -
 
 @pytest.fixture
 def keys(database: Database) -> Database:
-    """With a table whose name begins with a letter that is folded in two ways."""
+    """Add a table whose name begins with a letter that can be case-folded in two ways."""
     with database.session() as session:
         session.execute("CREATE TABLE keys (word VARCHAR)")
         session.execute("INSERT INTO keys VALUES ('sesame')")
     return database
 
 
-def test_another_letter_is_no_name_of_a_table(keys: Database, as_user: SessionFactory) -> None:
+def test_unicode_case_folding_does_not_bypass_table_privileges(
+    keys: Database, as_user: SessionFactory
+) -> None:
     session = as_user("bob")
     assert refused(session, f'WITH "{KELVIN}eys" AS (SELECT 1) SELECT * FROM keys') == "42501"
     assert (
@@ -83,7 +85,7 @@ def with_definer() -> Iterator[Database]:
         "CREATE TYPE enum AS ENUM (TABLE told)",
     ],
 )
-def test_the_values_of_an_enum_are_no_way_to_a_table(with_definer: Database, sql: str) -> None:
+def test_enum_values_do_not_bypass_table_privileges(with_definer: Database, sql: str) -> None:
     with with_definer.session(Client("bob", "postgres", "203.0.113.9:1", "test")) as session:
         assert refused(session, sql) == "42501"
 
@@ -91,7 +93,7 @@ def test_the_values_of_an_enum_are_no_way_to_a_table(with_definer: Database, sql
 @pytest.mark.parametrize(
     "sql", ["ENUM ('a', 'b')", "ENUM ()", "ENUM (SELECT 'a')", "STRUCT(a INTEGER)", "INTEGER"]
 )
-def test_types_can_be_made(database: Database, as_user: SessionFactory, sql: str) -> None:
+def test_types_can_be_created(database: Database, as_user: SessionFactory, sql: str) -> None:
     database.session().execute("GRANT DEFINE ON SYSTEM TO bob")
     assert refused(as_user("bob"), f"CREATE TYPE t AS {sql}") == ""
 
@@ -107,7 +109,7 @@ def test_types_can_be_made(database: Database, as_user: SessionFactory, sql: str
         "CREATE TABLE t (a INTEGER REFERENCES secret (id))",
     ],
 )
-def test_a_temporary_table_lends_its_name_to_no_other_statement(
+def test_a_temporary_tables_name_does_not_authorize_other_statements(
     database: Database, as_user: SessionFactory, sql: str
 ) -> None:
     database.session().execute("GRANT DEFINE ON SYSTEM TO bob")
@@ -141,7 +143,7 @@ def test_a_table_may_be_named_like_a_kind_of_object(
     assert refused(as_user("bob"), sql) == "42501"
 
 
-def test_a_superusers_view_lends_its_privileges_to_no_view_of_others(
+def test_a_superusers_view_does_not_pass_privileges_to_another_users_view(
     database: Database, as_user: SessionFactory
 ) -> None:
     admin, session = as_user("ada"), as_user("bob")
@@ -156,7 +158,7 @@ def test_a_superusers_view_lends_its_privileges_to_no_view_of_others(
 
 
 @pytest.mark.quick
-def test_a_view_lends_its_privileges_to_no_macro_of_others(
+def test_a_view_does_not_pass_privileges_to_another_users_macro(
     database: Database, as_user: SessionFactory
 ) -> None:
     admin, eve, session = as_user("ada"), as_user("eve"), as_user("bob")
@@ -177,7 +179,7 @@ def test_a_view_lends_its_privileges_to_no_macro_of_others(
     assert refused(session, "SELECT * FROM of_eve") == "42501"
 
 
-def test_a_macro_that_a_view_may_call_is_not_permitted_beside_it(
+def test_a_macro_permitted_inside_a_view_is_denied_outside_it(
     database: Database, as_user: SessionFactory
 ) -> None:
     admin, eve = database.session(), as_user("eve")
@@ -202,7 +204,7 @@ def test_a_macro_that_a_view_may_call_is_not_permitted_beside_it(
         "INSERT INTO pk AS excluded VALUES (1, 'x') ON CONFLICT (id) DO UPDATE SET word = error(excluded.word)",
     ],
 )
-def test_an_error_of_a_change_does_not_tell_what_may_not_be_read(
+def test_a_write_error_does_not_leak_unreadable_values(
     database: Database, as_user: SessionFactory, sql: str
 ) -> None:
     admin = database.session()
@@ -226,13 +228,13 @@ def test_an_error_of_a_change_does_not_tell_what_may_not_be_read(
         "SELECT __internal_barrier(1)",
     ],
 )
-def test_what_tells_of_the_machine_or_can_end_it_needs_a_privilege(bob: Session, sql: str) -> None:
+def test_inspecting_or_crashing_the_host_needs_a_privilege(bob: Session, sql: str) -> None:
     assert refused(bob, sql) == "42501"
 
 
 @pytest.mark.quick
 @pytest.mark.parametrize("prefix", ["", "main.", "memory.main."])
-def test_who_may_read_files_reads_no_rows_under_their_inner_name(
+def test_read_files_does_not_expose_a_table_by_its_internal_name(
     database: Database, as_user: SessionFactory, prefix: str
 ) -> None:
     database.session().execute("GRANT READ FILES ON SYSTEM TO bob")
@@ -248,7 +250,7 @@ def test_an_attached_database_is_not_open_to_all(
     assert refused(as_user("bob"), "SELECT * FROM system.pg_catalog.pg_class") == ""
 
 
-def test_what_a_rollback_took_away_lends_its_name_no_more(as_user: SessionFactory) -> None:
+def test_a_rolled_back_object_no_longer_authorizes_its_name(as_user: SessionFactory) -> None:
     session = as_user("bob")
     session.execute("BEGIN ISOLATION LEVEL REPEATABLE READ")
     assert session.execute("SELECT count(*) FROM orders").fetchall() == [(2,)]
@@ -259,7 +261,7 @@ def test_what_a_rollback_took_away_lends_its_name_no_more(as_user: SessionFactor
 
 
 @pytest.mark.parametrize("name", ["source_sessions", "source_locks"])
-def test_what_others_do_is_not_told_by_the_source_of_a_list_either(
+def test_the_source_of_a_catalog_view_does_not_leak_other_users_activity(
     database: Database, as_user: SessionFactory, name: str
 ) -> None:
     refresh(database.gateway, "pg_stat_activity")
@@ -270,7 +272,7 @@ def test_what_others_do_is_not_told_by_the_source_of_a_list_either(
 
 @pytest.mark.quick
 @pytest.mark.parametrize("name", ["v", "\N{LATIN CAPITAL LETTER A WITH DIAERESIS}", KELVIN])
-def test_a_temporary_view_is_looked_into_whatever_letters_its_name_has(
+def test_a_temporary_view_with_a_unicode_name_is_checked(
     database: Database, as_user: SessionFactory, name: str
 ) -> None:
     session = as_user("bob")
@@ -285,7 +287,7 @@ def test_a_temporary_view_is_looked_into_whatever_letters_its_name_has(
 
 @pytest.mark.quick
 @pytest.mark.parametrize("name", ["m", "\N{LATIN CAPITAL LETTER I WITH DOT ABOVE}", KELVIN])
-def test_a_macro_is_looked_into_whatever_letters_its_name_has(
+def test_a_macro_with_a_unicode_name_is_checked(
     database: Database, as_user: SessionFactory, name: str
 ) -> None:
     database.session().execute(f'CREATE MACRO "{name}"() AS TABLE SELECT * FROM secret')
@@ -293,7 +295,7 @@ def test_a_macro_is_looked_into_whatever_letters_its_name_has(
 
 
 @pytest.mark.parametrize("name", ["lower", "LOWER", "main.lower", '"+"', "sum", "range"])
-def test_nobody_puts_a_macro_in_the_place_of_a_function(
+def test_a_user_cannot_shadow_a_function_with_a_macro(
     database: Database, as_user: SessionFactory, name: str
 ) -> None:
     database.session().execute("GRANT DEFINE ON SYSTEM TO bob")
@@ -303,7 +305,9 @@ def test_nobody_puts_a_macro_in_the_place_of_a_function(
     assert refused(session, "CREATE MACRO own.lower(a) AS NULL") == ""
 
 
-def test_a_macro_of_a_superuser_blinds_nobody(database: Database, as_user: SessionFactory) -> None:
+def test_a_superusers_macro_does_not_disable_privilege_checks(
+    database: Database, as_user: SessionFactory
+) -> None:
     database.session().execute("CREATE MACRO lower(x) AS NULL")
     assert refused(as_user("bob"), "FROM words()") == "42501"
 
@@ -319,7 +323,7 @@ def test_a_macro_of_a_superuser_blinds_nobody(database: Database, as_user: Sessi
         "ALTER TABLE mine ALTER a SET DEFAULT made()",
     ],
 )
-def test_a_table_calls_no_macro_that_becomes_another(
+def test_a_table_definition_cannot_call_a_replaceable_macro(
     database: Database, as_user: SessionFactory, sql: str
 ) -> None:
     database.session().execute("GRANT DEFINE ON SYSTEM TO bob")
@@ -329,7 +333,7 @@ def test_a_table_calls_no_macro_that_becomes_another(
     assert refused(session, sql) == "42501"
 
 
-def test_prices_with_blanks_that_do_not_break_are_plain_texts(as_user: SessionFactory) -> None:
+def test_dollar_signs_with_non_breaking_spaces_are_plain_strings(as_user: SessionFactory) -> None:
     session = as_user("bob")
     session.execute("CREATE TEMP TABLE prices (item VARCHAR, price VARCHAR)")
     session.execute("INSERT INTO prices VALUES ($1, '$\xa05'), ('it''s', '\u202f$a$')", ["tea"])
@@ -337,7 +341,7 @@ def test_prices_with_blanks_that_do_not_break_are_plain_texts(as_user: SessionFa
     assert refused(session, "SELECT $a$ ' $a$, 1 AS b\xa0, '") == "42501"
 
 
-def test_no_temporary_twin_opens_a_table(database: Database, as_user: SessionFactory) -> None:
+def test_a_temporary_namesake_gives_no_access_to_a_table(database: Database, as_user: SessionFactory) -> None:
     with database.session() as owner:
         owner.execute("CREATE VIEW shown AS SELECT id, total FROM orders")
         owner.execute("CREATE TABLE salaries (id INTEGER, total INTEGER)")

@@ -1,4 +1,4 @@
-"""Closed connections: what DuckDB refuses on them, and what full names are refused before it sees them."""
+"""DuckDB opens no files on a restricted connection, and qualified names of file functions are rejected earlier."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from duckraft.engine.storage import duck
 
 @pytest.fixture
 def connection() -> Iterator[duck.Connection]:
-    """A closed one."""
+    """Provide a connection with file access disabled."""
     instance = duck.open_instance(1, None)
     file_guard.create_blocking_macros(instance)
     file_guard.create_blocking_macros(instance)  # A second time does no harm.
@@ -25,8 +25,8 @@ def connection() -> Iterator[duck.Connection]:
     instance.close()
 
 
-def test_a_closed_connection_opens_no_file(connection: duck.Connection, tmp_path: Path) -> None:
-    """Neither by a name nor by a call; its own tables it reads, and functions that read no files."""
+def test_a_restricted_connection_opens_no_file(connection: duck.Connection, tmp_path: Path) -> None:
+    """File names and file functions both fail, while tables and other functions still work."""
     file = tmp_path / "notes.csv"
     file.write_text("word\nplanted\n")
     for query in (f"FROM '{file}'", f"DESCRIBE '{file}'", f"FROM read_csv('{file}')", f"FROM glob('{file}')"):
@@ -44,8 +44,8 @@ def test_a_closed_connection_opens_no_file(connection: duck.Connection, tmp_path
         'FROM "system" /* . */ . -- x\n "read_text" (\'a\')',
     ],
 )
-def test_full_names_of_functions_that_read_files_are_refused(sql: str) -> None:
-    """However they are written."""
+def test_qualified_names_of_file_functions_are_rejected(sql: str) -> None:
+    """Every spelling is rejected."""
     with pytest.raises(ProgrammingError, match="permission denied for function"):
         file_guard.check(sql)
 
@@ -54,6 +54,6 @@ def test_full_names_of_functions_that_read_files_are_refused(sql: str) -> None:
     "sql",
     ["SELECT 'main.read_csv(1)'", "SELECT a.glob, read_csv FROM main.a", "SELECT global FROM main.globals"],
 )
-def test_other_names_and_texts_are_not(sql: str) -> None:
-    """What only looks like one is none."""
+def test_other_names_and_strings_are_accepted(sql: str) -> None:
+    """Text that only resembles a file function's name is accepted."""
     file_guard.check(sql)

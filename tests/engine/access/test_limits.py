@@ -1,4 +1,4 @@
-"""What a user with few privileges cannot do to others: block writers, end their leases, run for ever."""
+"""A user with few privileges cannot block writers, release other users' leases, or run a statement forever."""
 
 from __future__ import annotations
 

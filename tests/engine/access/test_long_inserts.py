@@ -1,4 +1,4 @@
-"""Long lists of literals need the same rights as short ones."""
+"""Long lists of literals need the same privileges as short ones."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from .conftest import SessionFactory
 
 @pytest.mark.slow
 @pytest.mark.parametrize("count", [5, 900, 9_990])
-def test_a_list_is_inserted_by_who_may_insert(
+def test_a_long_values_list_needs_the_insert_privilege(
     database: Database, as_user: SessionFactory, count: int
 ) -> None:
     rows = ", ".join(f"({number}, {number})" for number in range(10, 10 + count))

@@ -1,4 +1,4 @@
-"""What others see of statements with secrets."""
+"""Secrets in statements are masked before other users see them."""
 
 import pytest
 
@@ -126,7 +126,7 @@ def test_a_statement_is_noticed_after_any_number_of_comment_openers(opener: str)
     assert not is_secret_free(f"{comment}call f('sesame') */")
 
 
-def test_a_long_text_with_a_secret_is_cut_before_it_costs_much() -> None:
+def test_a_long_text_with_a_secret_is_truncated_to_bound_the_cost() -> None:
     shown = masked("INSERT INTO t VALUES ('postgres://a:x@h')" + ", ('b')" * 100_000)
     assert shown.startswith("INSERT INTO t VALUES ('***'), ('b')")
     assert shown.endswith(" …")
@@ -134,7 +134,7 @@ def test_a_long_text_with_a_secret_is_cut_before_it_costs_much() -> None:
 
 
 @pytest.mark.parametrize("source", ["duckdb_logs", "duckdb_logs()", "duckdb_logs_parsed('QueryLog')"])
-def test_the_log_of_duckdb_which_masks_nothing_is_for_superusers(
+def test_duckdbs_unmasked_log_is_for_superusers_only(
     database: Database, as_user: SessionFactory, source: str
 ) -> None:
     assert refused(as_user("ada"), "GRANT MONITOR ON SYSTEM TO bob") == ""

@@ -1,4 +1,4 @@
-"""Passwords that do not travel."""
+"""Passwords are replaced by verifiers before a statement is sent."""
 
 from __future__ import annotations
 
@@ -26,5 +26,5 @@ def test_a_password_becomes_its_verifier() -> None:
         "GRANT SELECT ON t TO password",
     ],
 )
-def test_what_tells_no_password_stays_as_it_is(sql: str) -> None:
+def test_a_statement_without_a_plaintext_password_is_unchanged(sql: str) -> None:
     assert with_verifiers(sql) == sql

@@ -1,4 +1,4 @@
-"""A session belongs to the user who has logged in, not to whoever has that name later."""
+"""A session belongs to the user who logged in, not to a later user of the same name."""
 
 from __future__ import annotations
 
@@ -17,9 +17,7 @@ from tests.engine.access.conftest import SessionFactory, refused
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", ["bob", "ada"])
-def test_a_new_user_of_the_same_name_is_somebody_else(
-    database: Database, as_user: SessionFactory, name: str
-) -> None:
+def test_a_recreated_user_has_a_new_identity(database: Database, as_user: SessionFactory, name: str) -> None:
     session, admin = as_user(name), database.session()
     assert refused(session, "SELECT * FROM orders") == ""
     admin.execute(f"DROP USER {name}")
@@ -29,7 +27,7 @@ def test_a_new_user_of_the_same_name_is_somebody_else(
     assert refused(as_user(name), "SELECT * FROM orders") == ""
 
 
-def test_what_was_prepared_and_permitted_is_not_the_new_ones(
+def test_prepared_statements_and_cached_permissions_do_not_cross_to_a_recreated_user(
     database: Database, as_user: SessionFactory
 ) -> None:
     session, admin = as_user("bob"), database.session()
@@ -41,14 +39,16 @@ def test_what_was_prepared_and_permitted_is_not_the_new_ones(
     assert refused(as_user("bob"), "SELECT total FROM orders WHERE id = 1") == "42501"
 
 
-def test_names_that_change_hands_take_no_session_along(database: Database, as_user: SessionFactory) -> None:
+def test_a_session_keeps_its_user_when_names_are_reassigned(
+    database: Database, as_user: SessionFactory
+) -> None:
     session, admin = as_user("bob"), database.session()
     admin.execute("ALTER USER bob RENAME TO robert")
     admin.execute("ALTER USER ada RENAME TO bob")
     assert refused(session, "SELECT * FROM secret") == "28000"
 
 
-def test_a_role_of_an_earlier_version_has_an_identity_that_stays() -> None:
+def test_a_role_from_an_earlier_version_has_a_stable_identity() -> None:
     access = Access({"bob": Role("bob", login=True)})
     told = access_to_json(access)
     assert "identity" not in told["roles"][0]
@@ -57,7 +57,7 @@ def test_a_role_of_an_earlier_version_has_an_identity_that_stays() -> None:
     assert access_from_json(access_to_json(renamed)).role("rob").identity == "bob"
 
 
-def test_identities_outlast_the_database(tmp_path: object) -> None:
+def test_identities_survive_reopening(tmp_path: object) -> None:
     with Database.open(f"{tmp_path}/db", shards=1) as database:
         database.session().execute("CREATE USER bob")
         identity = database.catalog.access.role("bob").identity
@@ -68,7 +68,7 @@ def test_identities_outlast_the_database(tmp_path: object) -> None:
         assert refused(database.session(Client("bob", "postgres", identity="bob")), "SELECT 1") == "28000"
 
 
-def test_alerts_are_not_the_new_ones(database: Database, as_user: SessionFactory) -> None:
+def test_a_recreated_user_does_not_inherit_alerts(database: Database, as_user: SessionFactory) -> None:
     admin = database.session()
     as_user("ada").execute("CREATE ALERT many WHEN (SELECT count(*) FROM orders) > 0")
     admin.execute("ALTER USER ada RENAME TO rob")
@@ -81,7 +81,7 @@ def test_alerts_are_not_the_new_ones(database: Database, as_user: SessionFactory
 
 
 @pytest.mark.slow
-def test_a_condition_is_looked_at_as_its_present_owner(database: Database) -> None:
+def test_a_condition_is_evaluated_as_its_current_owner(database: Database) -> None:
     admin, rule = database.session(), AlertRule("many", "(SELECT count(*) FROM orders) > 0", owner="bob")
     looking = Conditions(lambda owner: database.session(Client(owner, "alerts")))
     assert looking.evaluate(rule).is_true

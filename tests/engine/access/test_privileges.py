@@ -1,4 +1,4 @@
-"""What a role may do with tables, and what it may not."""
+"""Privileges determine what a role may do with tables."""
 
 from __future__ import annotations
 
@@ -19,18 +19,18 @@ from tests.engine.access.denied_statements import CHANGES, READS_SECRET
 
 
 @pytest.mark.parametrize("sql", READS_SECRET)
-def test_what_was_not_granted_cannot_be_read(bob: Session, sql: str) -> None:
+def test_reads_without_a_grant_are_denied(bob: Session, sql: str) -> None:
     assert refused(bob, sql) in ("42501", "42P01")
 
 
 @pytest.mark.parametrize("sql", READS_SECRET)
-def test_a_transaction_does_not_help(bob: Session, sql: str) -> None:
+def test_a_transaction_does_not_bypass_privileges(bob: Session, sql: str) -> None:
     bob.execute("BEGIN")
     assert refused(bob, sql) in ("42501", "42P01")
 
 
 @pytest.mark.parametrize("sql", CHANGES)
-def test_what_was_not_granted_cannot_be_done(unchanged: Database, bob: Session, sql: str) -> None:
+def test_operations_without_a_grant_are_denied(unchanged: Database, bob: Session, sql: str) -> None:
     before = unchanged.catalog
     assert refused(bob, sql) == "42501"
     assert unchanged.catalog == before
@@ -76,11 +76,11 @@ def test_what_was_not_granted_cannot_be_done(unchanged: Database, bob: Session, 
         "FROM orders SELECT strftime(DATE '2020-01-01', '%Y'), list_sum([1, 2]), {'a': 1}.a, CAST(1 AS DECIMAL(9, 2))",
     ],
 )  # fmt: skip
-def test_what_needs_no_privilege_or_was_granted_can_be_done(bob: Session, sql: str) -> None:
+def test_unrestricted_and_granted_operations_are_allowed(bob: Session, sql: str) -> None:
     assert refused(bob, sql) == ""
 
 
-def test_superusers_and_the_embedding_program_may_everything(
+def test_superusers_and_the_embedding_program_have_all_privileges(
     database: Database, as_user: SessionFactory
 ) -> None:
     for session in (as_user("ada"), database.session()):
@@ -88,13 +88,13 @@ def test_superusers_and_the_embedding_program_may_everything(
         assert refused(session, "SELECT * FROM range(2), words()") == ""
 
 
-def test_a_user_that_was_never_there_may_nothing(as_user: SessionFactory) -> None:
+def test_an_unknown_user_has_no_privileges(as_user: SessionFactory) -> None:
     assert refused(as_user("nobody"), "SELECT 1") == "28000"
     assert refused(as_user(""), "SELECT 1") == "28000"
     assert refused(as_user("staff"), "SELECT 1") == "28000"
 
 
-def test_privileges_come_and_go_at_once(database: Database, as_user: SessionFactory) -> None:
+def test_grant_and_revoke_take_effect_immediately(database: Database, as_user: SessionFactory) -> None:
     admin, session = database.session(), as_user("bob")
     for _ in range(2):
         assert refused(session, "SELECT * FROM secret WHERE id = 1") == "42501"
@@ -104,7 +104,7 @@ def test_privileges_come_and_go_at_once(database: Database, as_user: SessionFact
         admin.execute("REVOKE SELECT ON secret FROM bob")
 
 
-def test_a_revoke_reaches_into_an_open_transaction_and_prepared_statements(
+def test_a_revoke_applies_to_open_transactions_and_prepared_statements(
     database: Database, as_user: SessionFactory
 ) -> None:
     admin, session = database.session(), as_user("bob")
@@ -115,14 +115,18 @@ def test_a_revoke_reaches_into_an_open_transaction_and_prepared_statements(
     assert refused(session, "EXECUTE p(1)") == "42501"
 
 
-def test_the_fast_path_of_known_queries_is_watched(database: Database, as_user: SessionFactory) -> None:
+def test_the_fast_path_for_cached_queries_checks_privileges(
+    database: Database, as_user: SessionFactory
+) -> None:
     admin, session = database.session(), as_user("bob")
     for number in (1, 2, 3):
         admin.execute("SELECT word FROM secret WHERE id = ?", [number]).fetchall()
         assert refused(session, "SELECT word FROM secret WHERE id = ?", [number]) == "42501"
 
 
-def test_the_fast_path_of_small_writes_is_watched(database: Database, as_user: SessionFactory) -> None:
+def test_the_fast_path_for_small_writes_checks_privileges(
+    database: Database, as_user: SessionFactory
+) -> None:
     admin, session = database.session(), as_user("bob")
     for number in (11, 12, 13):
         admin.execute("INSERT INTO orders VALUES (?, ?)", [number, 0])
@@ -137,7 +141,7 @@ def test_the_fast_path_of_small_writes_is_watched(database: Database, as_user: S
         ("INSERT INTO orders VALUS (1)", 'syntax error at or near "VALUS"', 20),
     ],
 )
-def test_a_wrong_statement_is_judged_as_without_users(
+def test_syntax_errors_are_the_same_as_without_users(
     bob: Session, sql: str, message: str, position: int
 ) -> None:
     with pytest.raises(ProgrammingError) as raised:
@@ -157,12 +161,14 @@ def test_a_wrong_statement_is_judged_as_without_users(
         "INSERT INTO orders VALUES (?, ?)",
     ],
 )
-def test_inserts_of_all_forms_are_read(unchanged: Database, bob: Session, sql: str) -> None:
+def test_every_form_of_insert_is_checked(unchanged: Database, bob: Session, sql: str) -> None:
     with pytest.raises(ProgrammingError, match="permission denied for table orders"):
         permission.check(bob.context, Statement(sql))
 
 
-def test_each_privilege_gives_its_own_change_only(database: Database, as_user: SessionFactory) -> None:
+def test_each_privilege_allows_only_its_own_kind_of_write(
+    database: Database, as_user: SessionFactory
+) -> None:
     statements = {
         "INSERT": "INSERT INTO orders VALUES (7, 7)",
         "UPDATE": "UPDATE orders SET total = 1",
@@ -177,7 +183,7 @@ def test_each_privilege_gives_its_own_change_only(database: Database, as_user: S
         admin.execute(f"REVOKE {right} ON orders FROM eve")
 
 
-def test_who_restarts_identities_owns_the_table(database: Database, as_user: SessionFactory) -> None:
+def test_restart_identity_requires_table_ownership(database: Database, as_user: SessionFactory) -> None:
     admin, session = database.session(), as_user("eve")
     admin.execute("CREATE TABLE numbered (id INTEGER DEFAULT nextval('numbers'))")
     admin.execute("GRANT TRUNCATE ON numbered TO eve")
@@ -217,12 +223,12 @@ def with_writer() -> Iterator[Database]:
         "EXPLAIN DELETE FROM orders WHERE id = 1",
     ],
 )
-def test_what_a_change_reads_needs_the_privilege_to_read(with_writer: Database, sql: str) -> None:
+def test_reads_inside_a_write_need_the_select_privilege(with_writer: Database, sql: str) -> None:
     with with_writer.session(Client("eve", "postgres", "203.0.113.9:1", "test")) as session:
         assert refused(session, sql) == "42501"
 
 
-def test_roles_and_public_pass_their_privileges_on(database: Database, as_user: SessionFactory) -> None:
+def test_privileges_are_inherited_from_roles_and_public(database: Database, as_user: SessionFactory) -> None:
     admin, session = database.session(), as_user("eve")
     admin.execute("GRANT SELECT ON secret TO staff")
     admin.execute("GRANT SELECT ON hr.pay TO PUBLIC")
@@ -244,7 +250,7 @@ def test_all_tables_in_a_schema(database: Database, as_user: SessionFactory) -> 
     assert refused(as_user("eve"), "SELECT * FROM orders") == "42501"
 
 
-def test_who_makes_a_table_owns_it(database: Database, as_user: SessionFactory) -> None:
+def test_the_creator_of_a_table_owns_it(database: Database, as_user: SessionFactory) -> None:
     database.session().execute("GRANT DEFINE ON SYSTEM TO bob")
     session, other = as_user("bob"), as_user("eve")
     for sql in (
@@ -302,7 +308,9 @@ def test_a_crash_leaves_nothing_without_its_owner(
         assert set(catalog.access.grants) <= catalog.objects()
 
 
-def test_make_if_not_exists_makes_nobody_an_owner(database: Database, as_user: SessionFactory) -> None:
+def test_create_if_not_exists_does_not_transfer_ownership(
+    database: Database, as_user: SessionFactory
+) -> None:
     database.session().execute("GRANT DEFINE ON SYSTEM TO bob")
     session = as_user("bob")
     for sql in (
@@ -322,7 +330,7 @@ def test_make_if_not_exists_makes_nobody_an_owner(database: Database, as_user: S
     assert refused(session, "ALTER TABLE tree ADD FOREIGN KEY (up) REFERENCES orders (id)") == "42501"
 
 
-def test_what_is_not_there_is_told_to_who_may_not_use_files(
+def test_a_missing_relation_is_reported_to_a_user_without_file_access(
     database: Database, as_user: SessionFactory
 ) -> None:
     database.session().execute("GRANT DEFINE ON SYSTEM TO bob")
@@ -350,7 +358,9 @@ def test_a_view_reads_with_its_owners_privileges(database: Database, as_user: Se
     assert refused(bob, "SELECT * FROM shown") == "42501"
 
 
-def test_a_view_needs_privileges_on_what_its_schema_has(database: Database, as_user: SessionFactory) -> None:
+def test_a_views_privileges_are_checked_against_the_tables_of_its_own_schema(
+    database: Database, as_user: SessionFactory
+) -> None:
     admin, bob = database.session(), as_user("bob")
     admin.execute("GRANT DEFINE ON SYSTEM TO bob")
     bob.execute("CREATE VIEW hr.before AS FROM orders")
@@ -364,9 +374,7 @@ def test_a_view_needs_privileges_on_what_its_schema_has(database: Database, as_u
     assert refused(bob, "FROM hr.v") == "42501"
 
 
-def test_a_macro_reads_with_the_privileges_of_who_calls_it(
-    database: Database, as_user: SessionFactory
-) -> None:
+def test_a_macro_reads_with_its_callers_privileges(database: Database, as_user: SessionFactory) -> None:
     database.session().execute("GRANT SELECT ON secret TO eve")
     assert as_user("eve").execute("SELECT first_word() FROM words()").fetchall() == [("sesame",)]
     assert refused(as_user("bob"), "SELECT first_word()") == "42501"
@@ -382,7 +390,7 @@ def test_a_temporary_view_does_not_outlive_a_revoke(database: Database, as_user:
     assert refused(session, "SELECT * FROM temp.main.v") == "42501"
 
 
-def test_a_temporary_table_is_its_sessions_own(as_user: SessionFactory) -> None:
+def test_a_temporary_table_is_private_to_its_session(as_user: SessionFactory) -> None:
     session = as_user("bob")
     for sql in (
         "CREATE TEMP TABLE secret AS SELECT * FROM orders",
@@ -394,7 +402,7 @@ def test_a_temporary_table_is_its_sessions_own(as_user: SessionFactory) -> None:
     assert refused(session, "SELECT * FROM secret") == "42501"
 
 
-def test_privileges_on_the_system_give_what_they_say(database: Database, as_user: SessionFactory) -> None:
+def test_system_privileges_allow_their_operations(database: Database, as_user: SessionFactory) -> None:
     admin, session = database.session(), as_user("eve")
     for right, sql in {
         "MONITOR": "SHOW TRANSACTIONS",
@@ -408,7 +416,7 @@ def test_privileges_on_the_system_give_what_they_say(database: Database, as_user
         admin.execute(f"REVOKE {right} ON SYSTEM FROM eve")
 
 
-def test_who_manages_users_does_not_become_more(database: Database, as_user: SessionFactory) -> None:
+def test_a_user_manager_cannot_escalate_privileges(database: Database, as_user: SessionFactory) -> None:
     database.session().execute("GRANT MANAGE USERS ON SYSTEM TO eve")
     database.session().execute("GRANT OPERATE ON SYSTEM TO staff")
     session = as_user("eve")
@@ -431,19 +439,21 @@ def test_who_manages_users_does_not_become_more(database: Database, as_user: Ses
     assert refused(session, "GRANT MANAGE USERS ON SYSTEM TO bob") == ""
 
 
-def test_an_index_is_its_tables_owners(database: Database, as_user: SessionFactory) -> None:
+def test_an_index_belongs_to_its_tables_owner(database: Database, as_user: SessionFactory) -> None:
     database.session().execute("CREATE INDEX i ON orders (total)")
     assert refused(as_user("bob"), "DROP INDEX i") == "42501"
 
 
 @pytest.mark.parametrize("sql", READS_SECRET)
-def test_what_cannot_be_read_is_not_described_either(bob: Session, sql: str) -> None:
+def test_describe_needs_the_same_privileges_as_reading(bob: Session, sql: str) -> None:
     with pytest.raises(Error) as raised:
         bob.describe(sql)
     assert raised.value.sqlstate in ("42501", "42P01")
 
 
-def test_several_are_not_dropped_under_the_name_of_one(database: Database, as_user: SessionFactory) -> None:
+def test_owning_one_object_does_not_allow_dropping_several(
+    database: Database, as_user: SessionFactory
+) -> None:
     database.session().execute("GRANT DEFINE ON SYSTEM TO bob")
     session = as_user("bob")
     for kind, body in {"VIEW": "AS SELECT 1", "SEQUENCE": "", "TABLE": "(a INTEGER)"}.items():
@@ -456,7 +466,9 @@ def test_several_are_not_dropped_under_the_name_of_one(database: Database, as_us
         session.execute(f"DROP {kind} mine")
 
 
-def test_explain_of_a_prepared_statement_asks_again(database: Database, as_user: SessionFactory) -> None:
+def test_explain_of_a_prepared_statement_rechecks_privileges(
+    database: Database, as_user: SessionFactory
+) -> None:
     session = as_user("bob")
     session.execute("PREPARE p AS SELECT * FROM orders")
     assert refused(session, "EXPLAIN ANALYZE EXECUTE p") == ""
@@ -464,7 +476,7 @@ def test_explain_of_a_prepared_statement_asks_again(database: Database, as_user:
     assert refused(session, "EXPLAIN ANALYZE EXECUTE p") == "42501"
 
 
-def test_a_temporary_table_lends_its_name_to_no_macro_or_view(
+def test_a_temporary_tables_name_does_not_authorize_a_macro_or_view(
     database: Database, as_user: SessionFactory
 ) -> None:
     admin, session = database.session(), as_user("bob")
@@ -476,7 +488,7 @@ def test_a_temporary_table_lends_its_name_to_no_macro_or_view(
     assert refused(session, "CREATE OR REPLACE TABLE secret (a INTEGER)") == "42501"
 
 
-def test_a_default_draws_from_no_sequence_of_others(database: Database, as_user: SessionFactory) -> None:
+def test_a_default_cannot_use_another_users_sequence(database: Database, as_user: SessionFactory) -> None:
     admin, session = database.session(), as_user("bob")
     admin.execute("GRANT DEFINE ON SYSTEM TO bob")
     sql = "CREATE TABLE t (a INTEGER DEFAULT nextval('numbers'))"

@@ -1,6 +1,6 @@
-"""A name means a file to DuckDB where there is no such relation, whatever schema it begins with.
+"""DuckDB treats a name as a file if no such relation exists, even if the name is schema-qualified.
 
-Who may read no files is refused by the check of the statement, and where that should fail by DuckDB itself.
+The privilege check rejects a user without file access. If that check misses a name, DuckDB itself rejects it.
 """
 
 from __future__ import annotations
@@ -119,7 +119,7 @@ JUDGED_BY = ("check", "check_stored", "check_relation", "check_word", "owner", "
 
 @pytest.fixture
 def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """The working directory, with a file for every name."""
+    """Fill the working directory with a file for every name."""
     for kind, text in ROWS.items():
         for name in (*QUALIFIERS, "outside", "book"):
             (tmp_path / f"{name}.{kind}").write_text(text)
@@ -131,7 +131,7 @@ def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 @pytest.fixture
 def as_bob(database: Database, as_user: SessionFactory) -> Callable[[], Session]:
-    """Gives sessions of somebody who may make tables and see what others do, but read no files."""
+    """Provide sessions of a user who may create tables and monitor other sessions, but not read files."""
     with database.session() as admin:
         admin.execute("GRANT DEFINE ON SYSTEM TO bob")
         admin.execute("GRANT MONITOR ON SYSTEM TO bob")
@@ -142,8 +142,8 @@ def as_bob(database: Database, as_user: SessionFactory) -> Callable[[], Session]
 
 
 @pytest.mark.usefixtures("folder")
-def test_no_schema_makes_a_file_a_relation(as_bob: Callable[[], Session]) -> None:
-    """The name of a schema before a file's ending opens no file."""
+def test_a_schema_prefix_does_not_make_a_file_a_relation(as_bob: Callable[[], Session]) -> None:
+    """A schema name followed by a file extension opens no file."""
     with as_bob() as session:
         for qualifier in QUALIFIERS:
             for kind in (*ROWS, '"csv?"'):
@@ -154,7 +154,7 @@ def test_no_schema_makes_a_file_a_relation(as_bob: Callable[[], Session]) -> Non
 
 @pytest.mark.usefixtures("folder")
 def test_a_name_without_a_relation_needs_the_privilege_to_read_files(as_bob: Callable[[], Session]) -> None:
-    """Wherever it stands, and whatever else has the name or had it."""
+    """This holds anywhere in a statement, even if another object has or had the name."""
     for script in REFUSED:
         *before, last = script.split("; ")
         with as_bob() as session:
@@ -165,7 +165,7 @@ def test_a_name_without_a_relation_needs_the_privilege_to_read_files(as_bob: Cal
 
 @pytest.mark.usefixtures("folder")
 def test_relations_with_names_like_files_can_be_used(as_bob: Callable[[], Session]) -> None:
-    """By whoever may use them."""
+    """Privileges on the relation are enough."""
     for script in PERMITTED:
         with as_bob() as session:
             for statement in script.split("; "):
@@ -177,21 +177,21 @@ def test_relations_with_names_like_files_can_be_used(as_bob: Callable[[], Sessio
 def test_duckdb_reads_no_file_where_the_check_fails(
     as_bob: Callable[[], Session], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Without the check of statements no row of a file is seen, nor the name of a column."""
+    """Even without the privilege check, a file's rows and column names stay hidden."""
     for name in JUDGED_BY:
         monkeypatch.setattr(ObjectChecker, name, lambda *_, **__: None)
     for script in REFUSED + FUNCTIONS:
         with as_bob() as session:
             for statement in script.split("; "):
-                seen = told(session, statement)
+                seen = client_output(session, statement)
                 assert not {"planted", "hidden"} & set(re.findall(r"\w+", seen)), script
     for table in ("own", "copied"):
         with as_bob() as session:
-            assert "planted" not in told(session, f"FROM {table}")
+            assert "planted" not in client_output(session, f"FROM {table}")
 
 
-def told(session: Session, sql: str) -> str:
-    """All that a client gets to see of a statement: its columns and rows, or an error."""
+def client_output(session: Session, sql: str) -> str:
+    """Return all that a client sees of a statement: its columns and rows, or an error."""
     seen = ""
     for ask in (lambda: session.describe(sql).columns, lambda: session.execute(sql).fetchall()):
         try:
@@ -202,10 +202,10 @@ def told(session: Session, sql: str) -> str:
 
 
 @pytest.mark.usefixtures("folder")
-def test_who_may_read_files_reads_them_by_the_same_names(
+def test_a_user_with_read_files_can_read_files_by_name(
     database: Database, as_bob: Callable[[], Session], as_user: SessionFactory
 ) -> None:
-    """The right holds from the next statement on, and so does its loss."""
+    """GRANT and REVOKE both take effect with the next statement."""
     names = ("temp.csv", "information_schema.json", 'temp."d/../outside.csv"', "'outside.csv'")
     with database.session() as admin, as_bob() as session, as_user("ada") as superuser:
         for verb, sqlstate in (("GRANT", ""), ("REVOKE", "42501")):
@@ -217,8 +217,10 @@ def test_who_may_read_files_reads_them_by_the_same_names(
 
 
 @pytest.mark.usefixtures("folder")
-def test_a_view_lends_the_right_of_its_owner(as_bob: Callable[[], Session], as_user: SessionFactory) -> None:
-    """A file that the owner of a view may read is read through it, and no other beside it."""
+def test_a_view_reads_files_with_its_owners_privilege(
+    as_bob: Callable[[], Session], as_user: SessionFactory
+) -> None:
+    """A view exposes the file that its owner may read, and no other file in the same query."""
     with as_user("ada") as owner:
         for statement in (
             "CREATE VIEW lake AS FROM 'outside.csv'",
@@ -246,6 +248,6 @@ def test_a_view_lends_the_right_of_its_owner(as_bob: Callable[[], Session], as_u
 
 @pytest.mark.quick
 def test_a_statement_can_be_described_before_any_has_run(as_user: SessionFactory) -> None:
-    """As drivers do that prepare whatever they run."""
+    """Drivers that prepare every statement rely on this."""
     with as_user("bob") as session:
         assert [column.name for column in session.describe("SELECT id FROM orders").columns or ()] == ["id"]

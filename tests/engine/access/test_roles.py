@@ -1,4 +1,4 @@
-"""Statements about roles, log-ins, and what is kept of them."""
+"""These tests cover role statements, logins, and their persistence and auditing."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ from duckraft.engine.storage.json_lines import JsonLines
 from tests.engine.access.conftest import SessionFactory, refused
 
 
-def test_roles_are_there_when_the_database_opens_again(tmp_path: Path) -> None:
+def test_roles_survive_reopening(tmp_path: Path) -> None:
     with Database.open(tmp_path / "db") as database, database.session() as session:
         session.execute("CREATE TABLE t (a INTEGER)")
         session.execute(
@@ -106,7 +106,9 @@ def test_a_verifier_may_be_given_for_a_password(database: Database) -> None:
         ("CREATE USER", "42601"),
     ],
 )
-def test_what_cannot_be_is_told_and_changes_nothing(unchanged: Database, sql: str, sqlstate: str) -> None:
+def test_invalid_role_statements_fail_and_change_nothing(
+    unchanged: Database, sql: str, sqlstate: str
+) -> None:
     before = unchanged.catalog
     assert refused(unchanged.session(), sql) == sqlstate
     assert unchanged.catalog == before
@@ -122,7 +124,7 @@ def test_if_exists_and_if_not_exists(database: Database) -> None:
     assert database.catalog.access.find("eve") is None
 
 
-def test_a_role_that_owns_something_stays(database: Database) -> None:
+def test_a_role_that_owns_objects_cannot_be_dropped(database: Database) -> None:
     session = database.session()
     session.execute("ALTER TABLE orders OWNER TO eve")
     with pytest.raises(ProgrammingError) as raised:
@@ -149,7 +151,7 @@ def test_roles_are_not_changed_inside_a_transaction(database: Database) -> None:
 
 
 @pytest.mark.parametrize("change", ["NOLOGIN", "VALID UNTIL '2020-01-01'", "PASSWORD NULL"])
-def test_who_cannot_log_in_looks_as_if_not_there(database: Database, change: str) -> None:
+def test_a_role_that_cannot_log_in_looks_like_an_unknown_user(database: Database, change: str) -> None:
     access = database.gateway.access
     assert access.authenticate_lookup("bob") is not None
     database.session().execute(f"ALTER USER bob {change}")
@@ -157,7 +159,7 @@ def test_who_cannot_log_in_looks_as_if_not_there(database: Database, change: str
     assert access.authenticate_lookup("nobody") is None
 
 
-def test_a_password_ends_when_its_time_has_come(database: Database) -> None:
+def test_a_password_expires(database: Database) -> None:
     database.session().execute("ALTER USER bob VALID UNTIL '2030-01-01'")
     end = datetime(2030, 1, 1, tzinfo=UTC).timestamp()
     assert AccessControl(database.gateway, lambda: end - 1).authenticate_lookup("bob") is not None
@@ -177,13 +179,13 @@ def test_sessions_are_limited_by_user(database: Database, as_user: SessionFactor
     access.admit("bob", lambda: opened.append(as_user("bob")))
 
 
-def test_nobody_drops_itself(as_user: SessionFactory) -> None:
+def test_a_user_cannot_drop_itself(as_user: SessionFactory) -> None:
     assert refused(as_user("ada"), "DROP USER ada") == "55006"
 
 
 @dataclass
-class Server:
-    """As much of a server as a statement about roles asks for. address: where it listens."""
+class FakeServer:
+    """This fake has the parts of a server that role statements use. `address` is its listen address."""
 
     address: str
 
@@ -195,22 +197,22 @@ class Server:
     ("address", "outcome"),
     [("0.0.0.0:5432", "28000"), ("[2001:db8::1]:5432", "28000"), ("127.0.0.1:5432", ""), ("[::1]:5432", "")],
 )
-def test_the_last_user_stays_where_others_could_come_in(address: str, outcome: str) -> None:
+def test_the_last_user_cannot_be_dropped_on_a_remotely_reachable_server(address: str, outcome: str) -> None:
     with Database.open(shards=1) as database, database.session() as session:
         session.execute("CREATE USER ada PASSWORD 'x' SUPERUSER")
-        database.gateway.server = cast("ServerControl", Server(address))
+        database.gateway.server = cast("ServerControl", FakeServer(address))
         assert refused(session, "ALTER USER ada NOLOGIN") == outcome
         session.execute("ALTER USER ada LOGIN")
         assert refused(session, "DROP USER ada") == outcome
 
 
-def test_who_may_log_in_no_more_may_nothing_more(database: Database, as_user: SessionFactory) -> None:
+def test_a_user_who_loses_login_loses_all_access(database: Database, as_user: SessionFactory) -> None:
     session = as_user("ada")
     database.session().execute("ALTER USER ada NOLOGIN")
     assert refused(session, "SELECT 1") == "28000"
 
 
-def test_an_unknown_database_is_told(database: Database) -> None:
+def test_an_unknown_database_is_reported(database: Database) -> None:
     database.gateway.access.check_database("Admin", ["admin", "duckraft"])
     with pytest.raises(ProgrammingError) as raised:
         database.gateway.access.check_database("other", ["admin", "duckraft"])
@@ -220,21 +222,21 @@ def test_an_unknown_database_is_told(database: Database) -> None:
 @pytest.mark.parametrize(
     "host", ["127.0.0.1", "127.1.2.3", "::1", "[::1]", "localhost", "/run/duckraft.sock"]
 )
-def test_this_machine_alone_needs_no_users(host: str) -> None:
+def test_local_connections_need_no_users(host: str) -> None:
     check_exposure([host], has_users=False, is_intended=False)
 
 
 @pytest.mark.parametrize(
     "host", ["0.0.0.0", "::", "", "192.168.1.1", "db.example.com", "localhost.example.com"]
 )
-def test_other_machines_come_in_only_where_there_are_users_or_it_is_told(host: str) -> None:
+def test_remote_connections_need_users_or_an_explicit_opt_in(host: str) -> None:
     with pytest.raises(ProgrammingError, match="no users are defined"):
         check_exposure(["127.0.0.1", host], has_users=False, is_intended=False)
     check_exposure([host], has_users=True, is_intended=False)
     check_exposure([host], has_users=False, is_intended=True)
 
 
-def test_the_audit_log_has_who_did_what_and_how_it_went(tmp_path: Path) -> None:
+def test_the_audit_log_records_user_statement_and_outcome(tmp_path: Path) -> None:
     with Database.open(tmp_path / "db") as database:
         admin = database.session()
         admin.execute("CREATE USER bob PASSWORD 'sesame'")
@@ -258,7 +260,7 @@ def test_the_audit_log_has_who_did_what_and_how_it_went(tmp_path: Path) -> None:
         assert database.gateway.access.audit.entries() == entries
 
 
-def test_the_audit_log_puts_full_files_aside_and_keeps_a_few(tmp_path: Path) -> None:
+def test_the_audit_log_rotates_and_retains_a_few_files(tmp_path: Path) -> None:
     log = AuditLog(tmp_path, lambda: 0.0, max_bytes=200)
     for number in range(30):
         log.write("statement", {"user": str(number)}, "", "00000")
@@ -277,9 +279,7 @@ def test_a_torn_line_of_the_audit_log_is_left_out(tmp_path: Path) -> None:
     assert [entry["user"] for entry in AuditLog(tmp_path, lambda: 0.0).entries()] == ["a", "b"]
 
 
-def test_a_line_for_which_there_is_no_room_leaves_nothing(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_a_full_disk_leaves_no_partial_audit_line(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     log = AuditLog(tmp_path, lambda: 0.0)
     log.write("log-in", {"user": "a"}, "", "00000")
     before = (tmp_path / FILE).read_bytes()
@@ -309,7 +309,7 @@ def test_a_line_for_which_there_is_no_room_leaves_nothing(
         ("SELECT 1", False),
     ],
 )
-def test_what_reaches_beyond_a_session_is_recorded(
+def test_statements_with_effects_outside_the_session_are_audited(
     database: Database, as_user: SessionFactory, sql: str, is_recorded: bool
 ) -> None:
     refused(as_user("ada"), sql)
@@ -317,15 +317,17 @@ def test_what_reaches_beyond_a_session_is_recorded(
     assert (sql in statements) == is_recorded
 
 
-def test_an_audit_log_that_cannot_be_written_is_told(tmp_path: Path) -> None:
+def test_an_unwritable_audit_log_is_reported(tmp_path: Path) -> None:
     (tmp_path / FILE).mkdir()
     with pytest.raises(OperationalError) as raised:
         AuditLog(tmp_path, lambda: 0.0).write("log-in", {}, "", "00000")
     assert raised.value.sqlstate == "58030"
 
 
-def test_a_full_disk_is_told_from_a_broken_one(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Clients of a cluster go to another node then."""
+def test_a_full_disk_is_distinguished_from_a_broken_one(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The distinction lets a cluster's clients switch to another node."""
 
     def append(*_: object, **__: object) -> None:
         raise OSError(errno.ENOSPC, "no space left on device")
@@ -336,7 +338,7 @@ def test_a_full_disk_is_told_from_a_broken_one(tmp_path: Path, monkeypatch: pyte
     assert raised.value.sqlstate == "53100"
 
 
-def test_a_line_is_not_torn_by_what_is_in_it(tmp_path: Path) -> None:
+def test_special_characters_do_not_split_an_audit_line(tmp_path: Path) -> None:
     log = AuditLog(tmp_path, lambda: 0.0)
     log.write("statement", {"user": "a\nb\ud800"}, "SELECT\n'\u2028x'", "00000")
     log.write("statement", {"user": "c"}, "", "00000")
@@ -350,7 +352,7 @@ def granted(session: Session) -> list[tuple[object, ...]]:
     ).fetchall()
 
 
-def test_default_privileges_are_granted_on_what_a_role_makes_from_then_on(tmp_path: Path) -> None:
+def test_default_privileges_apply_to_objects_created_later(tmp_path: Path) -> None:
     with Database.open(tmp_path) as database, database.session() as session:
         for sql in ("CREATE USER ada", "CREATE USER bob", "GRANT DEFINE ON SYSTEM TO ada", "CREATE SCHEMA s"):
             session.execute(sql)
@@ -386,7 +388,7 @@ def test_default_privileges_are_granted_on_what_a_role_makes_from_then_on(tmp_pa
         assert [row[2] for row in granted(session)] == ["NEW SEQUENCES", "RELATION", "RELATION"]
 
 
-def test_what_a_rollback_brings_back_is_not_new() -> None:
+def test_an_object_restored_by_rollback_does_not_count_as_new() -> None:
     with Database.open() as database, database.session() as session:
         for sql in (
             *("CREATE USER bob", "CREATE TABLE old (n INTEGER)"),
@@ -397,7 +399,7 @@ def test_what_a_rollback_brings_back_is_not_new() -> None:
         assert [row[3] for row in granted(session)] == ["duckraft", "new"]
 
 
-def test_what_all_roles_have_can_be_granted_and_not_revoked() -> None:
+def test_implicit_privileges_can_be_granted_but_not_revoked() -> None:
     with Database.open() as database, database.session() as session:
         for sql in ("CREATE USER bob", "CREATE TABLE schema (n INTEGER)", "CREATE SEQUENCE q"):
             session.execute(sql)

@@ -1,4 +1,4 @@
-"""Verifiers of passwords: against the examples of the RFCs, and against PostgreSQL's text form."""
+"""Password verifiers match the examples in the RFCs and PostgreSQL's text format."""
 
 from base64 import b64decode
 
@@ -9,7 +9,7 @@ from duckraft.engine.access.verifiers import Verifier, saslprep
 _SALT = b64decode("W22ZaJ0SNY7soEsUEjb6gQ==")
 
 
-def test_the_keys_are_those_that_verify_the_exchange_of_rfc_7677() -> None:
+def test_the_keys_verify_the_example_exchange_of_rfc_7677() -> None:
     import hashlib
     import hmac
 
@@ -26,13 +26,13 @@ def test_the_keys_are_those_that_verify_the_exchange_of_rfc_7677() -> None:
     assert hmac.digest(verifier.server_key, message, "sha256") == expected
 
 
-def test_the_text_form_comes_back() -> None:
+def test_the_text_format_round_trips() -> None:
     verifier = Verifier.of("pencil")
     assert str(verifier).startswith("SCRAM-SHA-256$4096:")
     assert Verifier.parse(str(verifier)) == verifier
 
 
-def test_a_verifier_accepts_its_password_alone() -> None:
+def test_a_verifier_accepts_only_its_password() -> None:
     verifier = Verifier.of("pencil")
     assert verifier.accepts("pencil")
     assert not verifier.accepts("Pencil")
@@ -63,7 +63,7 @@ def test_repr_shows_no_key() -> None:
         "SCRAM-SHA-1" + str(Verifier.of("x")).removeprefix("SCRAM-SHA-256"),
     ],
 )
-def test_what_is_no_verifier_is_a_password(text: str) -> None:
+def test_text_that_is_not_a_verifier_is_treated_as_a_password(text: str) -> None:
     assert Verifier.parse(text) is None
 
 
@@ -83,7 +83,5 @@ def test_what_is_no_verifier_is_a_password(text: str) -> None:
         ("", ""),
     ],
 )
-def test_passwords_are_prepared_as_rfc_4013_says_and_taken_raw_where_it_forbids(
-    text: str, prepared: str
-) -> None:
+def test_passwords_use_saslprep_and_fall_back_to_the_raw_text(text: str, prepared: str) -> None:
     assert saslprep(text) == prepared

@@ -1,4 +1,4 @@
-"""This module fakes a three-node cluster in memory, for tests of the commands that inspect or change a cluster."""
+"""A fake in-memory cluster of three nodes supports tests of the commands that inspect or change a cluster."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module has the helpers that the tests of the admin package share."""
+"""These helpers are shared by the tests of the admin package."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""`db.access` says and does what the statements about users say and do."""
+"""`db.access` is equivalent to the SQL statements that manage users."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from duckraft.engine.types import Parameters
 from tests.engine.admin.support import sqlstate_of
 
 
-def test_a_user_is_made_changed_and_dropped(database: Database) -> None:
+def test_a_user_is_created_altered_and_dropped(database: Database) -> None:
     database.access.create_role("readers")
     made = database.access.create_user(
         "Ada", "it's", connection_limit=3, valid_until=datetime(2030, 1, 31, tzinfo=UTC), in_roles=["readers"]
@@ -58,7 +58,7 @@ def test_the_password_is_in_no_statement(database: Database) -> None:
     assert "secret" not in "".join(sent)
 
 
-def test_privileges_are_given_and_taken(database: Database, session: Session) -> None:
+def test_privileges_are_granted_and_revoked(database: Database, session: Session) -> None:
     session.execute('CREATE TABLE "Old Orders" (k INTEGER)')
     database.access.create_user("ada")
     database.access.create_role("staff")
@@ -96,7 +96,7 @@ def test_values_have_the_fields_of_the_system_tables(session: Session) -> None:
         ]
 
 
-def test_what_was_recorded_is_told(database: Database, session: Session) -> None:
+def test_audit_entries_are_returned(database: Database, session: Session) -> None:
     database.gateway.access.record(session.client, "statement", "CREATE USER ada PASSWORD 'x'", session="s1")
     (entry,) = database.access.audit()
     assert (entry.event, entry.session, entry.outcome) == ("statement", "s1", "00000")
@@ -104,7 +104,7 @@ def test_what_was_recorded_is_told(database: Database, session: Session) -> None
     assert session.execute("SHOW AUDIT").rowcount == 1
 
 
-def test_an_empty_password_is_none(database: Database) -> None:
+def test_an_empty_password_means_no_password(database: Database) -> None:
     assert not database.access.create_user("ada", "").has_password
     database.access.set_password("ada", "secret")
     database.access.set_password("ada", "")

@@ -1,4 +1,4 @@
-"""What goes on, as values, is what the system tables show; and stopping it."""
+"""The activity API matches the system tables, and can cancel statements and terminate sessions."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from tests.engine.executor.support import BackgroundSession, until
 SLOW = "SELECT count(*) FROM range(100_000_000_000) WHERE range % 7 = 3"
 
 
-def test_a_statement_can_be_cancelled_and_its_session_goes_on(database: Database, session: Session) -> None:
+def test_a_session_survives_the_cancellation_of_its_statement(database: Database, session: Session) -> None:
     with BackgroundSession(database, SLOW) as other:
         until(lambda: other.session.is_running)
         session.execute(f"CANCEL SESSION '{other.session.name}'")
@@ -26,7 +26,7 @@ def test_a_statement_can_be_cancelled_and_its_session_goes_on(database: Database
         assert other.session.execute("SELECT 1").fetchall() == [(1,)]
 
 
-def test_a_session_that_runs_a_statement_can_be_ended(database: Database, session: Session) -> None:
+def test_a_busy_session_can_be_terminated(database: Database, session: Session) -> None:
     with BackgroundSession(database, SLOW) as other:
         until(lambda: other.session.is_running)
         session.execute(f"KILL SESSION '{other.session.name}'")
@@ -35,7 +35,7 @@ def test_a_session_that_runs_a_statement_can_be_ended(database: Database, sessio
         assert other.session.closed
 
 
-def test_sessions_that_end_each_other_do_not_wait_for_each_other(database: Database) -> None:
+def test_sessions_that_terminate_each_other_do_not_deadlock(database: Database) -> None:
     for _ in range(20):
         pair = [database.session(), database.session()]
         threads = [
@@ -51,12 +51,12 @@ def test_sessions_that_end_each_other_do_not_wait_for_each_other(database: Datab
 
 
 def kill(one: Session, name: str) -> None:
-    """End a session, or be ended by it."""
+    """Terminate another session, unless it terminates this one first."""
     with suppress(Error):
         one.execute(f"KILL SESSION '{name}'")
 
 
-def test_a_session_that_ends_gives_up_what_it_holds(database: Database, session: Session) -> None:
+def test_a_terminated_session_releases_its_resources(database: Database, session: Session) -> None:
     with database.session() as other:
         other.execute("LOCK RESOURCE 'a'")
         other.execute("BEGIN")
@@ -67,7 +67,7 @@ def test_a_session_that_ends_gives_up_what_it_holds(database: Database, session:
         assert sqlstate_of(lambda: other.execute("SELECT 1")) == "08000"
 
 
-def test_what_goes_on_is_what_the_system_tables_show(database: Database, session: Session) -> None:
+def test_activity_matches_the_system_tables(database: Database, session: Session) -> None:
     session.execute("BEGIN")
     session.execute("LOCK RESOURCE 'a'")
 

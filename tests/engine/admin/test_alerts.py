@@ -1,4 +1,4 @@
-"""The statements and methods about alerts."""
+"""Alerts are managed through SQL statements and Python methods."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ def rule(session: Session, name: str) -> tuple[object, ...]:
     return found
 
 
-def test_rules_survive_and_are_altered_in_parts(tmp_path: Path) -> None:
+def test_rules_persist_and_can_be_partially_altered(tmp_path: Path) -> None:
     with Database.open(tmp_path) as database, database.session() as session:
         session.execute(f"CREATE ALERT lag WHEN {LAG} FOR '30s' LEVEL CRITICAL MESSAGE 'it''s old'")
         session.execute("ALTER ALERT lag FOR '1min'")
@@ -40,7 +40,7 @@ def test_rules_survive_and_are_altered_in_parts(tmp_path: Path) -> None:
         assert session.execute(silenced).fetchall() == [(None,)]
 
 
-def test_one_rule_takes_the_place_of_another_only_if_that_is_said(session: Session) -> None:
+def test_a_rule_is_replaced_only_on_request(session: Session) -> None:
     session.execute(f"CREATE ALERT lag WHEN {LAG}")
     with pytest.raises(Error) as caught:
         session.execute("CREATE ALERT LAG WHEN true")
@@ -49,7 +49,7 @@ def test_one_rule_takes_the_place_of_another_only_if_that_is_said(session: Sessi
     assert rule(session, "lag") == ("1 > 2", 0.0, "warning", None)
 
 
-def test_a_built_in_rule_is_altered_and_had_back(session: Session) -> None:
+def test_a_built_in_rule_is_altered_and_reset(session: Session) -> None:
     before = rule(session, "lock_wait")
     session.execute("ALTER ALERT lock_wait LEVEL ERROR")
     assert rule(session, "lock_wait")[2] == "error"
@@ -76,7 +76,7 @@ def test_a_built_in_rule_is_altered_and_had_back(session: Session) -> None:
         ("RESET ALERT nosuch", "42704", None),
     ],
 )
-def test_what_cannot_be_is_refused_at_its_place(
+def test_invalid_statements_fail_with_an_error_position(
     session: Session, statement: str, sqlstate: str, position: int | None
 ) -> None:
     with pytest.raises(Error) as caught:
@@ -85,12 +85,12 @@ def test_what_cannot_be_is_refused_at_its_place(
     assert session.execute("FROM duckraft.alerts WHERE name = 'lag'").fetchall() == []
 
 
-def test_dropping_what_is_not_there_may_be_fine(session: Session) -> None:
+def test_drop_if_exists_ignores_a_missing_rule(session: Session) -> None:
     assert session.execute("DROP ALERT IF EXISTS nosuch").tag == "DROP ALERT"
 
 
 @pytest.mark.slow
-def test_who_makes_a_rule_must_be_allowed_to_see_what_it_sees(database: Database, session: Session) -> None:
+def test_creating_a_rule_needs_privileges_on_the_data_it_reads(database: Database, session: Session) -> None:
     for statement in ("CREATE TABLE t (k INTEGER)", "CREATE USER bob", "GRANT OPERATE ON SYSTEM TO bob"):
         session.execute(statement)
     with database.session(Client("bob", "postgres")) as remote:
@@ -114,14 +114,14 @@ def test_a_rule_of_a_client_without_a_user_reads_no_files(database: Database) ->
     looking.close()
 
 
-def test_a_test_is_told_and_stands_in_the_history(database: Database, session: Session) -> None:
+def test_a_test_alert_appears_in_the_history(database: Database, session: Session) -> None:
     session.execute("TEST ALERT lock_wait")
     history = session.execute("SELECT name, level, event FROM duckraft.alert_history").fetchall()
     assert history == [("lock_wait", "warning", "test")]
     assert [event.name for event in database.monitoring.alert_history()] == ["lock_wait"]
 
 
-def test_the_whole_address_of_the_webhook_is_told(database: Database, session: Session) -> None:
+def test_the_full_webhook_url_is_reported(database: Database, session: Session) -> None:
     assert session.execute("SHOW alert_webhook").fetchall() == [(None,)]
     session.execute("SET GLOBAL alert_webhook = 'https://pond.example/secret'")
     assert session.execute("SHOW alert_webhook").fetchall() == [("https://pond.example/secret",)]

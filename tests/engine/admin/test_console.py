@@ -1,4 +1,4 @@
-"""The virtual database `admin`: admin statements only."""
+"""The virtual database `admin` accepts only admin statements."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ def test_admin_statements_run_as_they_are_written(session: Session, statement: s
 
 
 @pytest.mark.parametrize("statement", ["SHOW DATABASES", "show databases where name = 'duckraft';"])
-def test_its_databases_are_ours(session: Session, statement: str) -> None:
+def test_the_console_lists_duckrafts_databases(session: Session, statement: str) -> None:
     rows = session.execute(translated(statement)).fetchall()
     assert [row[0] for row in rows] == ["duckraft"]
     assert len(rows[0]) == 7
@@ -69,14 +69,14 @@ def test_its_databases_are_ours(session: Session, statement: str) -> None:
         "SHOW",
     ],
 )
-def test_it_takes_nothing_else(statement: str) -> None:
+def test_other_statements_are_rejected(statement: str) -> None:
     with pytest.raises(ProgrammingError) as caught:
         translated(statement)
     assert caught.value.sqlstate == "42601"
     assert "HELP" in (caught.value.hint or "")
 
 
-def test_it_says_what_was_meant() -> None:
+def test_errors_suggest_the_intended_command() -> None:
     with pytest.raises(ProgrammingError) as caught:
         translated("SHOW CLEINTS")
     assert caught.value.hint == "Did you mean SHOW CLIENTS? HELP lists all commands."

@@ -1,4 +1,4 @@
-"""`db.coordination`: advisory locks are those of the statements; settings of the database."""
+"""`db.coordination` shares advisory locks with SQL, and manages settings."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from tests.engine.admin.fake_cluster import FakeCluster
 from tests.engine.admin.support import sqlstate_of
 
 
-def test_advisory_locks_are_those_of_the_statements(database: Database, session: Session) -> None:
+def test_advisory_locks_are_shared_with_sql(database: Database, session: Session) -> None:
     locks = database.coordination
     with locks.acquire("import") as held:
         assert session.execute("SELECT owner, key FROM duckraft.locks").fetchall() == [(held.owner, "import")]
@@ -33,7 +33,7 @@ def test_advisory_locks_are_those_of_the_statements(database: Database, session:
     assert sqlstate_of(lambda: session.execute("UNLOCK RESOURCE 'import'")) == "55000"
 
 
-def test_shared_locks_go_together_and_an_owner_may_take_one_twice(database: Database) -> None:
+def test_shared_locks_are_compatible_and_reentrant(database: Database) -> None:
     locks = database.coordination
     shared = [locks.acquire("a", mode=LockMode.SHARED), locks.acquire("a", mode="shared", timeout_s=0)]
     assert locks.try_acquire("a") is None
@@ -66,9 +66,7 @@ def test_a_lock_with_a_time_to_live_outlives_its_session(database: Database, ses
 
 
 @pytest.mark.slow
-def test_who_waits_for_a_lock_with_a_time_to_live_gets_it_when_that_is_over(
-    database: Database, session: Session
-) -> None:
+def test_a_waiter_acquires_a_lock_when_its_ttl_expires(database: Database, session: Session) -> None:
     lock = database.coordination.acquire("import", ttl_s=1)
     waiter = Thread(target=session.execute, args=("LOCK RESOURCE 'import'",))
     waiter.start()
@@ -84,7 +82,7 @@ def test_who_waits_for_a_lock_with_a_time_to_live_gets_it_when_that_is_over(
 
 
 @pytest.mark.parametrize("ttl_s", [0, 0.03, 1e9])
-def test_a_time_to_live_has_its_bounds(database: Database, ttl_s: float) -> None:
+def test_a_ttl_must_be_within_bounds(database: Database, ttl_s: float) -> None:
     assert sqlstate_of(lambda: database.coordination.acquire("import", ttl_s=ttl_s)) == "22023"
     assert database.transactions.locks() == []
 
@@ -116,6 +114,6 @@ def test_settings_of_the_cluster_are_read_set_and_watched(database: Database, cl
     assert coordination.leader() == "n2"
 
 
-def test_a_database_without_a_cluster_has_no_settings_of_one(database: Database) -> None:
+def test_a_standalone_database_has_no_cluster_settings(database: Database) -> None:
     for call in (database.coordination.cluster_settings, database.coordination.watch_cluster_settings):
         assert sqlstate_of(call) == "55000"

@@ -1,4 +1,4 @@
-"""`db.failover`."""
+"""`db.failover` changes node roles, and drains and removes nodes."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from tests.engine.admin.fake_cluster import FakeCluster, FakeGroups
 from tests.engine.admin.support import sqlstate_of
 
 
-def test_the_offices_of_nodes_are_seen_and_changed(database: Database, cluster: FakeCluster) -> None:
+def test_node_roles_are_listed_and_changed(database: Database, cluster: FakeCluster) -> None:
     failover = database.failover
     assert failover.primary() == "n1"
     assert failover.fail_over("n2") == "n2" == failover.primary()
@@ -31,7 +31,7 @@ def test_there_are_three_recovery_strategies(database: Database, cluster: FakeCl
     assert sqlstate_of(lambda: database.failover.set_recovery("n3", strategy)) == "22023"
 
 
-def test_without_a_cluster_it_says_how_to_make_one(database: Database) -> None:
+def test_without_a_cluster_the_error_explains_how_to_create_one(database: Database) -> None:
     with pytest.raises(OperationalError) as caught:
         database.failover.drain("n1")
     assert caught.value.sqlstate == "55000"
@@ -56,13 +56,15 @@ def test_draining_waits_until_another_node_leads_the_groups(
     assert database.replication.groups()[1].primary == "n2"
 
 
-def test_a_drained_node_leads_a_group_that_nobody_else_could(database: Database, groups: FakeGroups) -> None:
+def test_a_drained_node_keeps_leading_a_group_without_another_candidate(
+    database: Database, groups: FakeGroups
+) -> None:
     database.failover.drain("n2")
     database.failover.drain("n3", timeout_s=0)
     assert database.replication.groups()[1].primary == "n3"
 
 
-def test_a_removed_node_leaves_its_groups_but_not_as_their_last(
+def test_a_removed_node_leaves_its_groups_unless_it_is_their_last_member(
     database: Database, groups: FakeGroups
 ) -> None:
     assert sqlstate_of(lambda: database.failover.remove("n2")) == "55006"
@@ -76,7 +78,7 @@ def test_a_removed_node_leaves_its_groups_but_not_as_their_last(
         database.failover.remove("n3")
 
 
-def test_a_node_that_is_up_stays_while_a_group_of_its_has_no_primary(
+def test_a_live_node_is_not_removed_while_one_of_its_groups_has_no_primary(
     database: Database, groups: FakeGroups
 ) -> None:
     groups.lost.add("west")

@@ -1,4 +1,4 @@
-"""Grammars: the notation, what they take from a statement, what may come next."""
+"""Command grammars extract a statement's arguments and predict its next tokens."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ def test_the_arguments_are_found() -> None:
     assert found.words == ["DO", "AT", "SLOWLY", "FOR", "LATER"]
 
 
-def test_what_may_be_left_out_can_be() -> None:
+def test_optional_parts_can_be_omitted() -> None:
     found = WAYS.parse("DO 'x' FAST NOW")
     assert found.words == ["DO", "FAST", "NOW"]
     assert found.names == {}
@@ -36,7 +36,7 @@ def test_what_may_be_left_out_can_be() -> None:
         ("DO 'x' SLOWLY FOR NOW", 19),
     ],
 )
-def test_what_does_not_fit_is_refused_at_its_place(text: str, position: int) -> None:
+def test_a_mismatch_fails_with_an_error_position(text: str, position: int) -> None:
     with pytest.raises(ProgrammingError) as caught:
         WAYS.parse(text)
     assert (caught.value.sqlstate, caught.value.position) == ("42601", position)
@@ -51,12 +51,12 @@ def test_what_does_not_fit_is_refused_at_its_place(text: str, position: int) -> 
         ("OF ( date '2026-01-01' )", ("date '2026-01-01'",)),
     ],
 )
-def test_expressions_are_taken_as_they_stand(text: str, values: tuple[str, ...]) -> None:
+def test_expressions_are_captured_verbatim(text: str, values: tuple[str, ...]) -> None:
     assert Grammar("OF (value [, …])").parse(text).values == {"value": values}
 
 
 @pytest.mark.parametrize("text", ["OF ()", "OF (1", "OF (1,)", "OF (,)", "OF ((1)", "OF 1"])
-def test_lists_of_expressions_that_are_none_are_refused(text: str) -> None:
+def test_invalid_expression_lists_are_rejected(text: str) -> None:
     with pytest.raises(ProgrammingError):
         Grammar("OF (value [, …])").parse(text)
 
@@ -65,7 +65,7 @@ def test_lists_of_expressions_that_are_none_are_refused(text: str) -> None:
     ("text", "value"),
     [("SET x = 'a ''b'''", "a 'b'"), ("SET x = 1.5", "1.5"), ("SET x = Word", "Word"), ("SET x = ''", "")],
 )
-def test_behind_an_equals_sign_is_a_string_a_number_or_a_word(text: str, value: str) -> None:
+def test_a_value_is_a_string_a_number_or_a_word(text: str, value: str) -> None:
     assert Grammar("SET name = value").parse(text).strings == {"value": value}
 
 
@@ -75,7 +75,7 @@ def test_nothing_else_is_a_value(text: str) -> None:
         Grammar("SET name = value").parse(text)
 
 
-def test_all_words_that_follow_can_be_taken() -> None:
+def test_all_remaining_words_can_be_captured() -> None:
     assert Grammar("HELP [command …]").parse("help show locks").words == ["HELP", "SHOW", "LOCKS"]
     assert Grammar("HELP [command …]").parse("help").words == ["HELP"]
 
@@ -94,10 +94,10 @@ def test_all_words_that_follow_can_be_taken() -> None:
         ("UNDO", set()),
     ],
 )
-def test_what_may_come_next_is_known(text: str, words: set[str]) -> None:
+def test_possible_next_tokens_are_known(text: str, words: set[str]) -> None:
     assert WAYS.next_words(significant(text)) == words
 
 
-def test_the_name_is_what_it_begins_with() -> None:
+def test_a_grammar_is_named_by_its_leading_keywords() -> None:
     assert WAYS.name == "DO"
     assert Grammar("SHOW SHARD OF table FOR VALUES (value [, …])").name == "SHOW SHARD OF"

@@ -1,4 +1,4 @@
-"""`db.monitoring`, and a server that is told what the commands say."""
+"""`db.monitoring` reports statistics, and admin commands are passed on to the server."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from duckraft.engine.session import Session
 
 
 class StandInServer:
-    """A server that remembers what it was told."""
+    """This fake server records the calls that it receives."""
 
     def __init__(self) -> None:
         self.told: list[str] = []
@@ -40,7 +40,7 @@ class StandInServer:
         return True
 
 
-def test_a_server_is_told_what_the_commands_say(database: Database, session: Session) -> None:
+def test_commands_are_passed_to_the_server(database: Database, session: Session) -> None:
     server = StandInServer()
     database.gateway.server = server
     with database.session() as other:
@@ -54,7 +54,7 @@ def test_a_server_is_told_what_the_commands_say(database: Database, session: Ses
     ]
 
 
-def test_a_server_tells_of_itself(database: Database, session: Session) -> None:
+def test_a_server_reports_its_status(database: Database, session: Session) -> None:
     assert session.execute("SHOW STATS").fetchall() == session.execute("SHOW POOLS").fetchall() == []
     assert database.monitoring.state().mode == "embedded"
     database.gateway.server = StandInServer()
@@ -70,7 +70,7 @@ def test_a_server_tells_of_itself(database: Database, session: Session) -> None:
 
 
 @pytest.mark.slow
-def test_statements_are_told_by_what_they_cost(database: Database, session: Session) -> None:
+def test_statements_are_listed_by_cost(database: Database, session: Session) -> None:
     session.execute("CREATE TABLE t (a INTEGER, b INTEGER) SHARD BY HASH (a)")
     for number in range(8):
         session.execute(f"INSERT INTO t VALUES ({number}, 1)")
@@ -92,14 +92,14 @@ def test_statements_are_told_by_what_they_cost(database: Database, session: Sess
     assert [one.statement for one in database.monitoring.statements()] == ["RESET STATEMENTS"]
 
 
-def test_slow_queries_and_metrics_are_told(database: Database, session: Session) -> None:
+def test_slow_queries_and_metrics_are_reported(database: Database, session: Session) -> None:
     session.execute("SET slow_query_threshold = 0")
     session.execute("SELECT 42").fetchall()
     assert database.monitoring.slow_queries()[-1].statement == "SELECT 42"
     assert "\nduckraft_slow_queries_total 2.0\n" in database.monitoring.metrics()
 
 
-def test_what_shards_have_sent_is_counted(database: Database, session: Session) -> None:
+def test_data_sent_by_shards_is_counted(database: Database, session: Session) -> None:
     session.execute("CREATE TABLE t (a INTEGER) SHARD BY HASH (a)")
     session.execute("INSERT INTO t SELECT * FROM range(1000)")
     session.execute("SET duckraft_binding = 'streamed'")

@@ -1,4 +1,4 @@
-"""`db.queries`."""
+"""`db.queries` routes, explains and runs queries."""
 
 from __future__ import annotations
 

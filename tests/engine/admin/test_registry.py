@@ -1,4 +1,4 @@
-"""The registry of admin commands: statements, HELP and the classes of statements agree on it."""
+"""Execution, HELP and statement classification all agree with the registry of admin commands."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ def test_the_example_of_a_command_works(prepared: Session, command: Command) -> 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("command", [one for one in registry.COMMANDS if one.right is not None], ids=words_of)
-def test_a_command_needs_the_right_that_it_names(
+def test_a_command_needs_its_declared_privilege(
     database: Database, prepared: Session, command: Command
 ) -> None:
     for statement in ("CREATE USER bob", "GRANT SELECT ON orders TO bob", *command.prepares):
@@ -69,12 +69,12 @@ def test_an_example_is_recognised_and_fits_the_grammar(command: Command) -> None
     command.grammar.parse(command.example)
 
 
-def test_what_show_lists_is_what_statements_are_classified_by() -> None:
+def test_show_targets_match_the_statement_classifier() -> None:
     listed = {" ".join(one.words[1:]) for one in registry.COMMANDS if one.lists}
     assert listed == CATALOG_LISTS | {"SLOW QUERIES"}
 
 
-def test_first_words_are_what_statements_are_classified_by() -> None:
+def test_leading_keywords_match_the_statement_classifier() -> None:
     first = {one.words[0] for one in registry.COMMANDS if one.run is not None}
     assert first - {"SHOW", "SET", "RESET", "CREATE", "ALTER", "DROP"} == ADMIN_WORDS
 
@@ -84,7 +84,7 @@ def test_names_are_unique() -> None:
 
 
 @pytest.mark.shared_database
-def test_help_lists_every_command_with_grammar_example_and_right(session: Session) -> None:
+def test_help_lists_every_command_with_grammar_example_and_privilege(session: Session) -> None:
     result = session.execute("HELP")
     assert [column.name for column in result.columns] == [
         "command",
@@ -102,7 +102,7 @@ def test_help_lists_every_command_with_grammar_example_and_right(session: Sessio
 @pytest.mark.parametrize(
     "command", [one for one in registry.COMMANDS if one.run is not None and not one.refused], ids=words_of
 )
-def test_the_columns_of_a_command_are_told_before_it_runs(prepared: Session, command: Command) -> None:
+def test_a_commands_columns_are_described_before_it_runs(prepared: Session, command: Command) -> None:
     assert describe(prepared.context, command.example).columns == prepared.execute(command.example).columns
 
 
@@ -116,9 +116,7 @@ def test_the_columns_of_a_command_are_told_before_it_runs(prepared: Session, com
         ("HELP RESOURCE", {"LOCK RESOURCE", "UNLOCK RESOURCE"}),
     ],
 )
-def test_help_of_words_lists_the_commands_that_begin_so_or_have_them(
-    session: Session, asked: str, found: set[str]
-) -> None:
+def test_help_finds_commands_by_prefix_or_keyword(session: Session, asked: str, found: set[str]) -> None:
     assert {row[0] for row in session.execute(asked).fetchall()} == found
 
 
@@ -137,7 +135,7 @@ def test_help_of_words_lists_the_commands_that_begin_so_or_have_them(
         ("PAUSE", "0A000", "duckraft serve"),
     ],
 )
-def test_what_is_nearly_a_command_is_refused_with_what_was_meant(
+def test_a_misspelled_command_gets_a_suggestion(
     session: Session, statement: str, sqlstate: str, hint: str
 ) -> None:
     with pytest.raises(Error) as caught:
@@ -157,7 +155,7 @@ def test_other_errors_stay_duckdbs_own(session: Session, statement: str) -> None
 @pytest.mark.shared_database
 @pytest.mark.quick_cases(13)
 @pytest.mark.parametrize("table", (SHARD_TABLES | LISTS).values(), ids=lambda table: table.name)
-def test_a_system_table_has_the_columns_that_it_says(prepared: Session, table: SystemTable) -> None:
+def test_a_system_table_has_its_declared_columns(prepared: Session, table: SystemTable) -> None:
     result = prepared.execute(f"FROM duckraft.{table.name}")
     assert [
         (column.name, column.type.upper().replace("TIMESTAMP WITH TIME ZONE", "TIMESTAMPTZ"))
@@ -165,7 +163,7 @@ def test_a_system_table_has_the_columns_that_it_says(prepared: Session, table: S
     ] == [(column.name, column.type.upper()) for column in table.columns]
 
 
-def test_every_system_table_has_its_right() -> None:
+def test_every_system_table_declares_a_privilege() -> None:
     assert set(show.REQUIRED_PRIVILEGES) >= set(LISTS)
 
 

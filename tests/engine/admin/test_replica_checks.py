@@ -1,4 +1,4 @@
-"""CHECK REPLICAS and REPAIR REPLICA where there are groups of nodes."""
+"""CHECK REPLICAS and REPAIR REPLICA cover replication groups."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ def groups(database: Database, session: Session, cluster: FakeCluster) -> FakeGr
     return groups
 
 
-def test_a_difference_in_a_group_is_told_with_group_node_and_table(
+def test_a_difference_is_reported_with_its_group_node_and_table(
     database: Database, session: Session, groups: FakeGroups
 ) -> None:
     groups.answers["east"] = {
@@ -45,7 +45,7 @@ def test_a_difference_in_a_group_is_told_with_group_node_and_table(
     assert database.replication.check()[2].differences == [DAMAGE]
 
 
-def test_a_group_without_a_primary_keeps_no_other_from_being_checked(
+def test_a_group_without_a_primary_does_not_block_checking_the_others(
     database: Database, groups: FakeGroups
 ) -> None:
     groups.answers["east"] = {"CHECK": [("n2.2", "same", 7, 1, 9, [], None)]}
@@ -92,5 +92,5 @@ def test_a_replica_of_a_group_is_repaired(session: Session, cluster: FakeCluster
         Difference(TablePart('"', '"', 0), Checksum(1, (1 << 64) - 1), None),
     ],
 )
-def test_a_difference_is_read_as_it_was_told(difference: Difference) -> None:
+def test_a_reported_difference_round_trips(difference: Difference) -> None:
     assert Difference.read(str(difference)) == difference

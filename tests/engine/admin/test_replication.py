@@ -1,4 +1,4 @@
-"""`db.replication`."""
+"""`db.replication` sets replication modes, compares replicas and changes group membership."""
 
 from __future__ import annotations
 
@@ -79,7 +79,7 @@ def test_nodes_join_and_leave_a_group(database: Database, cluster: FakeCluster) 
     assert replication.join_group("east", "n1").nodes == ("n2", "n1")  # In place of the one that was removed.
 
 
-def test_no_node_leaves_a_group_before_those_that_stay_can_keep_it() -> None:
+def test_a_node_leaves_a_group_only_when_the_remaining_nodes_can_serve_it() -> None:
     with Database.open(None) as database:
         cluster = database.gateway.cluster = FakeCluster()
         groups = database.gateway.groups = FakeGroups(cluster)

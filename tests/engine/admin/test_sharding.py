@@ -1,4 +1,4 @@
-"""`db.sharding`: tables of every strategy, and where their rows live."""
+"""`db.sharding` creates tables with every strategy, and locates their rows."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ from tests.engine.admin.support import COLUMNS, sqlstate_of
     ],
     ids=repr,
 )
-def test_a_table_is_made_with_each_strategy(
+def test_a_table_is_created_with_each_strategy(
     database: Database, session: Session, strategy: Strategy | None, kind: str, shards: int
 ) -> None:
     made = database.sharding.create_table("t", COLUMNS, strategy)
@@ -79,7 +79,7 @@ def test_names_keys_and_colocation_are_as_given(database: Database, session: Ses
 
 
 @pytest.mark.slow
-def test_tables_and_shards_are_what_the_system_tables_show(database: Database, session: Session) -> None:
+def test_tables_and_shards_match_the_system_tables(database: Database, session: Session) -> None:
     database.sharding.create_table("t", COLUMNS, Hash("k"))
     database.sharding.create_table("r", COLUMNS, Reference())
     session.execute("INSERT INTO t SELECT range, '2026-01-01', 'de' FROM range(100)")
@@ -106,7 +106,7 @@ def test_the_shard_of_a_key_is_where_its_row_goes(database: Database, session: S
     assert shown[4:] == (where.database_shard, where.file, where.node)
 
 
-def test_the_shard_of_a_key_is_told_for_every_strategy_that_has_one(database: Database) -> None:
+def test_the_shard_of_a_key_is_reported_for_every_keyed_strategy(database: Database) -> None:
     shards = database.sharding
     shards.create_table("r", COLUMNS, Range("day", [date(2026, 1, 1)], maxvalue=False))
     shards.create_table("d", COLUMNS, Directory("country", {0: ["de"], 1: ["at"]}))
@@ -127,7 +127,7 @@ def test_the_shard_of_a_key_is_told_for_every_strategy_that_has_one(database: Da
     assert sqlstate_of(lambda: shards.shard_for("not a name", 1)) == "42601"
 
 
-def test_the_parts_are_reached_from_a_connection() -> None:
+def test_the_admin_apis_are_available_on_a_connection() -> None:
     with duckraft.connect(shards=2) as connection:
         made = connection.database.sharding.create_table("t", {"k": "INTEGER"}, duckraft.Hash("k"))
         assert made.shards == 2

@@ -1,4 +1,4 @@
-"""An admin command says the same whoever gives it, and however its rows are asked for."""
+"""An admin command returns the same result for every client and result format."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from duckraft.engine.gateway.services.sessions import Client
 
 @pytest.mark.slow
 @pytest.mark.parametrize("sql", ["SHOW SHARD OF t FOR VALUES (1)", "HELP KILL", "SHOW TABLES"])
-def test_rows_come_to_a_client_that_would_take_them_as_arrow(database: Database, sql: str) -> None:
+def test_a_client_that_prefers_arrow_gets_the_rows(database: Database, sql: str) -> None:
     with database.session(Client(protocol="postgres")) as session:
         session.execute("CREATE TABLE t (k INTEGER PRIMARY KEY)")
         expected = session.execute(sql).fetchall()
@@ -33,7 +33,7 @@ def test_rows_come_to_a_client_that_would_take_them_as_arrow(database: Database,
     ],
 )
 @pytest.mark.parametrize("protocol", ["embedded", "lines"])
-def test_a_mistake_is_found_at_its_place(
+def test_a_syntax_error_has_a_position(
     database: Database, sql: str, position: int | None, protocol: str
 ) -> None:
     with database.session(Client(protocol=protocol)) as session:
@@ -43,7 +43,7 @@ def test_a_mistake_is_found_at_its_place(
         assert caught.value.position == position
 
 
-def test_names_are_near_without_the_word_that_all_have(database: Database) -> None:
+def test_suggestions_ignore_the_shared_show_keyword(database: Database) -> None:
     with database.session() as session:
         for sql, hint in (
             ("SHOW SESIONS", "SHOW SESSIONS"),

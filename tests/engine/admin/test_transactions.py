@@ -1,4 +1,4 @@
-"""`db.transactions`: blocks that commit or roll back, and ending the transactions of others."""
+"""`db.transactions` has context managers that commit or roll back, and can kill other sessions' transactions."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ def test_a_transaction_whose_block_raises_is_rolled_back(database: Database) -> 
     assert database.monitoring.sessions() == []
 
 
-def test_a_read_only_transaction_and_a_wrong_level_are_refused_writes_and_a_beginning(
+def test_read_only_writes_and_invalid_isolation_levels_are_rejected(
     database: Database,
 ) -> None:
     database.sharding.create_table("t", COLUMNS, Hash("k"))
@@ -60,7 +60,7 @@ def test_a_read_only_transaction_and_a_wrong_level_are_refused_writes_and_a_begi
 
 
 @pytest.mark.slow
-def test_a_commit_that_cannot_be_raises_and_changes_nothing(database: Database) -> None:
+def test_a_failed_commit_raises_and_changes_nothing(database: Database) -> None:
     database.sharding.create_table("t", {"k": "BIGINT"}, Hash("k"), primary_key=["k"])
 
     def insert_twice() -> None:

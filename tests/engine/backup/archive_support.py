@@ -1,4 +1,4 @@
-"""This module creates databases with an archive, and restores and compares them."""
+"""These helpers create databases with an archive, and restore and compare them."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module provides a database with an archive, for tests of the SQL commands that use the archive."""
+"""These helpers provide a database with an archive, for tests of the SQL commands that use the archive."""
 
 from __future__ import annotations
 

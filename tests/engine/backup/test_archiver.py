@@ -1,4 +1,4 @@
-"""Which timeline a database writes to, and when it takes a base backup."""
+"""The archiver chooses the timeline to write to, and schedules base backups."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ TABLE = "CREATE TABLE t (k BIGINT) SHARD BY HASH (k)"
 
 
 @pytest.fixture(autouse=True)
-def _quick(monkeypatch: pytest.MonkeyPatch) -> None:
+def _short_intervals(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(archiver, "POLL_S", 0.02)
 
 
@@ -42,7 +42,7 @@ def keys(path: Path, target: Target | None = None) -> list[int]:
         return [key for (key,) in rows(session, "FROM t ORDER BY k")]
 
 
-def test_closing_sends_what_is_left_and_ends_the_threads(tmp_path: Path) -> None:
+def test_closing_flushes_the_remaining_wal_and_stops_the_threads(tmp_path: Path) -> None:
     before = set(threading.enumerate())
     with open_archived(tmp_path, TABLE) as database:
         database.session().execute("INSERT INTO t VALUES (1)")
@@ -57,7 +57,7 @@ def test_a_database_in_memory_has_no_archive(tmp_path: Path) -> None:
     assert list(tmp_path.iterdir()) == []
 
 
-def test_without_its_archive_a_database_is_as_before_and_a_new_one_is_a_new_timeline(tmp_path: Path) -> None:
+def test_archiving_can_be_disabled_and_a_new_archive_starts_a_new_timeline(tmp_path: Path) -> None:
     with open_archived(tmp_path, TABLE) as database:
         session, it = database.session(), archiver_of(database)
         session.execute("INSERT INTO t VALUES (1)")
@@ -75,7 +75,7 @@ def test_without_its_archive_a_database_is_as_before_and_a_new_one_is_a_new_time
         keys(tmp_path, Target(between_us))
 
 
-def test_a_copy_of_the_directory_does_not_write_into_the_archive_until_it_is_told(tmp_path: Path) -> None:
+def test_a_copied_directory_does_not_archive_until_configured_to(tmp_path: Path) -> None:
     open_archived(tmp_path, TABLE).close()
     shutil.copytree(tmp_path / "database", tmp_path / "copy")
     with Database.open(tmp_path / "copy", threads=1) as copy:
@@ -88,7 +88,7 @@ def test_a_copy_of_the_directory_does_not_write_into_the_archive_until_it_is_tol
     assert keys(tmp_path) == [1]
 
 
-def test_a_database_that_has_gone_back_in_time_begins_a_timeline(tmp_path: Path) -> None:
+def test_a_rewound_database_starts_a_new_timeline(tmp_path: Path) -> None:
     open_archived(tmp_path, TABLE).close()
     path = tmp_path / "database"
     snapshot = files_in(path)
@@ -124,7 +124,7 @@ def test_a_spool_that_would_fill_the_disk_leaves_a_gap_and_a_base_backup_follows
     assert (raised.value.detail or "").count("covers") == 2
 
 
-def test_base_backups_come_by_the_interval_and_go_by_the_retention(tmp_path: Path) -> None:
+def test_base_backups_follow_the_interval_and_retention(tmp_path: Path) -> None:
     with open_archived(tmp_path, TABLE) as database:
         it = archiver_of(database)
         (first,) = it.timeline().base_ids()
@@ -151,7 +151,7 @@ def test_the_first_base_backup_waits_for_a_load_that_began_before_the_archive(
 
 
 @pytest.mark.quick
-def test_a_load_that_goes_on_while_the_archive_is_set_again_comes_back_whole(
+def test_a_load_during_archive_reconfiguration_is_restored_completely(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(base_backups, "BUSY_TIMEOUT_S", 0.1)
@@ -176,7 +176,7 @@ def test_an_archive_that_was_emptied_is_filled_again(tmp_path: Path, monkeypatch
 
 
 @pytest.mark.quick
-def test_a_clock_that_was_ahead_is_told_of_and_no_time_is_taken_for_another(tmp_path: Path) -> None:
+def test_a_clock_that_was_ahead_is_reported_and_causes_no_wrong_restore(tmp_path: Path) -> None:
     with open_archived(tmp_path, TABLE) as database:
         database.gateway.merged_logs.advance_to(now_us() + 3_600_000_000)
         database.session().execute("INSERT INTO t VALUES (1)")

@@ -1,4 +1,4 @@
-"""What a base backup sends."""
+"""Base backups upload only changed data, and run concurrently with other work."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ def test_a_later_backup_sends_only_what_has_changed(tmp_path: Path, monkeypatch:
         assert rows(session, "SELECT count(*) FROM large, small") == [(600_000,)]
 
 
-def test_a_piece_that_is_whole_and_another_one_is_refused(tmp_path: Path) -> None:
+def test_an_intact_chunk_with_the_wrong_content_is_rejected(tmp_path: Path) -> None:
     with open_archived(tmp_path, "CREATE TABLE t (k INTEGER)") as database:
         timeline = archiver_of(database).timeline()
     piece = timeline.bases()[0].files[0].pieces[1]
@@ -38,13 +38,13 @@ def test_a_piece_that_is_whole_and_another_one_is_refused(tmp_path: Path) -> Non
 
 
 @pytest.mark.slow
-def test_one_is_taken_of_a_shard_on_which_some_transaction_is_always_open(tmp_path: Path) -> None:
+def test_a_shard_that_always_has_an_open_transaction_is_backed_up(tmp_path: Path) -> None:
     table = "CREATE TABLE t (k INTEGER PRIMARY KEY, v INTEGER) SHARD BY HASH (k)"
     with open_archived(tmp_path, table, "INSERT INTO t VALUES (0, 0), (1, 0)", shards=1) as database:
         turns, done = [threading.Event(), threading.Event()], threading.Event()
 
         def write(key: int) -> None:
-            """It commits when the other has written, unless that is kept from beginning."""
+            """Commit once the other session has written, unless that session is blocked from beginning."""
             session = database.session()
             while not done.is_set():
                 session.execute("BEGIN")
@@ -71,7 +71,7 @@ def test_one_is_taken_of_a_shard_on_which_some_transaction_is_always_open(tmp_pa
 
 
 @pytest.mark.slow
-def test_a_slow_store_keeps_no_definition_waiting(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_slow_store_does_not_block_ddl(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     with open_archived(tmp_path, "CREATE TABLE t (k INTEGER)", "CREATE MACRO m() AS 1", shards=1) as database:
         session, put, once = database.session(), Objects.put, threading.Lock()
 

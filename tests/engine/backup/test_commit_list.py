@@ -1,4 +1,4 @@
-"""SHOW COMMITS tells what was done to which table, and no value."""
+"""SHOW COMMITS lists operations and tables, but no values."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from pathlib import Path
 from tests.engine.backup.command_support import archived_in, now
 
 
-def test_commits_are_told_by_verbs_and_tables(tmp_path: Path) -> None:
+def test_commits_are_listed_by_operation_and_table(tmp_path: Path) -> None:
     with archived_in(tmp_path) as db:
         db.run(
             "CREATE SCHEMA s",

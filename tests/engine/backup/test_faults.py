@@ -1,4 +1,4 @@
-"""A store that is away, hangs, is full or has been damaged: nobody is stopped, it is told, and no restore is wrong."""
+"""An unavailable, hung, full or corrupt store is reported, blocks no session, and causes no incorrect restore."""
 
 from __future__ import annotations
 
@@ -38,14 +38,14 @@ ROWS = "SELECT * FROM t ORDER BY id"
 
 
 @pytest.fixture(autouse=True)
-def _hurry(monkeypatch: pytest.MonkeyPatch) -> None:
+def _short_intervals(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(shipper, "INTERVAL_S", 0.05)
     monkeypatch.setattr(archiver, "POLL_S", 0.1)
     monkeypatch.setattr(archiver, "CLOSE_S", 0.2)
 
 
 class Shop:
-    """A database with an archive, and what it has had at some moments."""
+    """A `Shop` is a database with an archive, and a record of its contents at several points in time."""
 
     def __init__(self, folder: Path, location: str) -> None:
         self.folder, self.location = folder, location
@@ -64,7 +64,7 @@ class Shop:
             return session.execute(sql).fetchall()
 
     def work(self) -> None:
-        """Change rows and the table, and let the logs be cut."""
+        """Run writes and DDL, and let the WAL be truncated."""
         turn = next(self._turns)
         self.ask(f"INSERT INTO t (id, n) SELECT range + {10 * turn}, 0 FROM range(10)")
         self.ask(f"ALTER TABLE t ADD COLUMN c{turn} INTEGER DEFAULT {turn}")
@@ -89,7 +89,7 @@ class Shop:
         return rows
 
     def check(self) -> None:
-        """The archive catches up by itself, and has every moment."""
+        """Assert that the archive catches up by itself, and can restore every recorded point in time."""
         last_us = now_us()
         self.work()
         until(lambda: (status := self.archiver.status()).until_us > last_us and not status.error)
@@ -103,7 +103,7 @@ class Shop:
 
 @dataclass(frozen=True)
 class Fault:
-    """told: what the status says meanwhile; empty if only the lag grows."""
+    """`told` is the status message during the fault. It is empty if only the lag grows."""
 
     location: str
     lasting: Callable[[], AbstractContextManager[object]]
@@ -121,7 +121,7 @@ def between(begin: Callable[[], object], end: Callable[[], object]) -> Iterator[
 
 @contextmanager
 def hanging(part: str) -> Iterator[threading.Event]:
-    """As a directory on a network does: writes of keys with this part wait. Gives whether one has come."""
+    """Block writes of keys with this part, as a hung network mount would. Yield a signal that one has arrived."""
     reached, over, write = threading.Event(), threading.Event(), DirectoryStore.write
 
     def wait_and_write(store: DirectoryStore, key: str, content: bytes) -> None:
@@ -164,7 +164,7 @@ def shop(tmp_path: Path) -> Iterator[Shop]:
 
 
 @pytest.mark.slow
-def test_work_and_a_restart_go_on_without_the_store_and_it_gets_every_moment(
+def test_writes_and_a_restart_succeed_during_an_outage_and_the_archive_catches_up(
     tmp_path: Path, fault: Fault
 ) -> None:
     def is_told() -> bool:
@@ -184,7 +184,7 @@ def test_work_and_a_restart_go_on_without_the_store_and_it_gets_every_moment(
 
 
 @pytest.mark.slow
-def test_a_kill_while_the_store_is_away_loses_nothing(shop: Shop) -> None:
+def test_a_kill_during_a_store_outage_loses_nothing(shop: Shop) -> None:
     script = """if True:
         import os, signal, sys
         from duckraft.engine.database import Database
@@ -209,7 +209,7 @@ def test_a_kill_while_the_store_is_away_loses_nothing(shop: Shop) -> None:
 
 
 @pytest.mark.slow
-def test_a_base_backup_that_hangs_gives_way_to_checkpoints_and_ends_right(shop: Shop) -> None:
+def test_a_hung_base_backup_yields_to_checkpoints_and_completes_correctly(shop: Shop) -> None:
     shop.work()
     with ThreadPoolExecutor(1) as pool, hanging("/blocks/") as reached:
         backup = pool.submit(shop.archiver.back_up)
@@ -221,7 +221,7 @@ def test_a_base_backup_that_hangs_gives_way_to_checkpoints_and_ends_right(shop: 
 
 
 @pytest.mark.slow
-def test_a_base_backup_that_hangs_stops_no_closing(shop: Shop) -> None:
+def test_a_hung_base_backup_does_not_block_closing(shop: Shop) -> None:
     shop.work()
     with hanging("/blocks/") as reached:
         shop.archiver.configure(backup_interval_s=0.01)
@@ -234,7 +234,7 @@ def test_a_base_backup_that_hangs_stops_no_closing(shop: Shop) -> None:
 
 
 @pytest.mark.slow
-def test_a_disk_that_others_fill_does_not_cost_the_little_that_waits(
+def test_a_small_spool_is_kept_when_other_files_fill_the_disk(
     shop: Shop, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     usage = shutil.disk_usage(shop.folder)._replace(free=0)
@@ -250,10 +250,10 @@ def test_a_disk_that_others_fill_does_not_cost_the_little_that_waits(
 
 @pytest.mark.slow
 @pytest.mark.parametrize("how", ["damaged", "missing"])
-def test_a_harmed_segment_of_the_spool_is_a_gap_and_keeps_nothing_else_back(shop: Shop, how: str) -> None:
+def test_a_corrupt_spool_segment_leaves_a_gap_and_blocks_no_other(shop: Shop, how: str) -> None:
     def harm_the_largest() -> None:
         path = max(shop.folder.glob("data/archive/[0-9]*/[0-9]*"), key=lambda each: each.stat().st_size)
-        harm(how, path, path)
+        corrupt(how, path, path)
 
     with unmounted(Path(shop.location)):
         shop.work()
@@ -269,7 +269,7 @@ def files_of(shop: Shop, part: str) -> list[Path]:
     return sorted(path for path in Path(shop.location).glob(f"*/{part}/**/*") if path.is_file())
 
 
-def harm(how: str, path: Path, other: Path) -> None:
+def corrupt(how: str, path: Path, other: Path) -> None:
     if how == "missing":
         path.unlink()
     else:
@@ -278,7 +278,7 @@ def harm(how: str, path: Path, other: Path) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("part", ["bases", "blocks", "log"])
-def test_what_is_damaged_missing_or_swapped_is_named_and_nothing_is_restored(shop: Shop, part: str) -> None:
+def test_a_corrupt_missing_or_swapped_object_is_named_and_fails_the_restore(shop: Shop, part: str) -> None:
     shop.work()
     needed = shop.archiver.flush().name
     shop.work()
@@ -288,7 +288,7 @@ def test_what_is_damaged_missing_or_swapped_is_named_and_nothing_is_restored(sho
     path = next(each for each in files if part != "log" or each.name == needed)
     content = path.read_bytes()
     for how in ("damaged", "swapped", "missing"):
-        harm(how, path, files_of(shop, "log")[0])
+        corrupt(how, path, files_of(shop, "log")[0])
         with pytest.raises(Error) as caught:
             shop.restored()
         named = {"bases": "has no base backup", "log": "has a gap"} if how == "missing" else {}
@@ -304,13 +304,13 @@ def test_a_damaged_manifest_costs_only_its_own_backup(shop: Shop, damaged: int) 
     shop.archiver.back_up()
     shop.work()
     path = files_of(shop, "bases")[damaged]
-    shop.restart(partial(harm, "damaged", path, path))
+    shop.restart(partial(corrupt, "damaged", path, path))
     shop.archiver.back_up()
     shop.check()
 
 
 @pytest.mark.slow
-def test_a_backup_does_not_build_on_a_piece_that_has_gone(shop: Shop) -> None:
+def test_a_backup_does_not_reuse_a_missing_chunk(shop: Shop) -> None:
     for path in files_of(shop, "blocks"):
         path.unlink()
     shop.archiver.back_up()
@@ -318,7 +318,7 @@ def test_a_backup_does_not_build_on_a_piece_that_has_gone(shop: Shop) -> None:
 
 
 @pytest.mark.slow
-def test_a_backup_that_fails_leaves_the_room_to_the_log(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_failed_backup_frees_its_space_for_the_wal(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
     write = DirectoryStore.write
 
     def fail_late(store: DirectoryStore, key: str, content: bytes) -> None:

@@ -1,4 +1,4 @@
-"""Every moment of a database comes back, and no moment that the archive does not have."""
+"""Point-in-time recovery restores any time that the archive covers, and rejects any other."""
 
 from __future__ import annotations
 
@@ -60,7 +60,7 @@ STORY = [
 
 
 @pytest.mark.slow
-def test_each_moment_of_a_story_comes_back_as_it_was(tmp_path: Path) -> None:
+def test_each_point_in_a_history_is_restored_exactly(tmp_path: Path) -> None:
     database = open_archived(tmp_path, TABLE)
     session, moments = database.session(), []
     for chapter in STORY:
@@ -81,7 +81,7 @@ def test_each_moment_of_a_story_comes_back_as_it_was(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-def test_a_moment_under_load_has_all_that_was_acknowledged_and_nothing_that_began_later(
+def test_a_restore_under_load_has_all_acknowledged_commits_and_no_later_ones(
     tmp_path: Path,
 ) -> None:
     database = open_archived(
@@ -121,8 +121,8 @@ def test_a_moment_under_load_has_all_that_was_acknowledged_and_nothing_that_bega
 
 
 @dataclass(frozen=True)
-class Three:
-    """An archive with three commits, of one row each."""
+class ThreeCommits:
+    """This archive has three commits of one row each."""
 
     path: Path
     objects: Objects
@@ -131,7 +131,7 @@ class Three:
 
 
 @pytest.fixture(scope="module")
-def three(tmp_path_factory: pytest.TempPathFactory) -> Three:
+def three(tmp_path_factory: pytest.TempPathFactory) -> ThreeCommits:
     path, before_us = tmp_path_factory.mktemp("three"), now_us()
     with open_archived(path, TABLE) as database:
         for key in range(3):
@@ -139,11 +139,11 @@ def three(tmp_path_factory: pytest.TempPathFactory) -> Three:
         timeline = archiver_of(database).timeline()
     with Changes(timeline, timeline.bases()[0].start) as changes:
         commits = [one for one in changes.read() if isinstance(one, Commit)]
-    return Three(path, timeline.objects, commits, before_us)
+    return ThreeCommits(path, timeline.objects, commits, before_us)
 
 
 @pytest.mark.slow
-def test_a_transaction_is_found_and_restored_with_or_without_it(three: Three) -> None:
+def test_a_transaction_is_found_and_restored_with_or_without_it(three: ThreeCommits) -> None:
     _, position = position_of(three.objects, three.commits[1].transaction)
     for last, expected in ((position, [(0,), (1,)]), (position - 1, [(0,)])):
         with restored(three.path, Target(position=last)) as session:
@@ -152,7 +152,7 @@ def test_a_transaction_is_found_and_restored_with_or_without_it(three: Three) ->
         position_of(three.objects, "nonsense")
 
 
-def test_a_moment_before_or_behind_the_archive_is_refused_with_those_that_it_has(three: Three) -> None:
+def test_a_target_outside_the_archive_is_rejected_with_the_available_range(three: ThreeCommits) -> None:
     for target in (Target(three.before_us), Target(now_us()), Target(position=now_us())):
         with pytest.raises(Error, match="does not cover") as raised:
             choose_base_backup(three.objects, target)
@@ -160,7 +160,7 @@ def test_a_moment_before_or_behind_the_archive_is_refused_with_those_that_it_has
 
 
 @pytest.mark.slow
-def test_a_restored_database_takes_changes_and_does_not_write_into_the_archive(three: Three) -> None:
+def test_a_restored_database_accepts_writes_and_does_not_archive_them(three: ThreeCommits) -> None:
     before = sorted((three.path / "archive").rglob("*"))
     with restored(three.path) as session:
         session.execute("INSERT INTO t VALUES (9, 'y')")
@@ -168,7 +168,7 @@ def test_a_restored_database_takes_changes_and_does_not_write_into_the_archive(t
     assert sorted((three.path / "archive").rglob("*")) == before
 
 
-def test_nothing_is_restored_over_anything(three: Three, tmp_path: Path) -> None:
+def test_a_restore_never_overwrites_existing_data(three: ThreeCommits, tmp_path: Path) -> None:
     (tmp_path / "mine").write_text("kept")
     with pytest.raises(Error, match="not an empty directory"):
         restore(*choose_base_backup(three.objects, LATEST), tmp_path)
@@ -176,14 +176,14 @@ def test_nothing_is_restored_over_anything(three: Three, tmp_path: Path) -> None
 
 
 @pytest.mark.parametrize("is_there", [True, False])
-def test_a_restore_that_fails_leaves_nothing(three: Three, tmp_path: Path, *, is_there: bool) -> None:
+def test_a_restore_that_fails_leaves_nothing(three: ThreeCommits, tmp_path: Path, *, is_there: bool) -> None:
     path = tmp_path if is_there else tmp_path / "new"
     with pytest.raises(Error, match="ends at position"):
         restore(*choose_base_backup(three.objects, LATEST), path, Target(now_us()))
     assert list(tmp_path.iterdir()) == []
 
 
-def test_of_two_databases_in_one_archive_one_has_to_be_named(tmp_path: Path) -> None:
+def test_a_shared_archive_requires_naming_the_database(tmp_path: Path) -> None:
     with open_archived(tmp_path, TABLE) as first, Database.open(tmp_path / "other", threads=1) as second:
         archiver_of(second).configure(location=str(tmp_path / "archive"))
         name = archiver_of(first).timeline().name

@@ -1,4 +1,4 @@
-"""The archive of a cluster goes on without a gap, whoever is the primary and however long the store is away."""
+"""A cluster's archive has no gaps, despite failovers and store outages of any length."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ _LOAD = "INSERT INTO t SELECT hash(range) // 2 FROM range(200000)"
 
 @pytest.fixture
 def members(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Members]:
-    """Three nodes with an archive, which compact their logs as soon as they may."""
+    """Provide three nodes with an archive, which compact their Raft logs as early as possible."""
     monkeypatch.setattr(journal, "SETTINGS", Settings(trailing_entries=4))
     monkeypatch.setattr(replica, "COMPACT_ENTRIES", 0)  # Also if no entry follows a partial compaction.
     monkeypatch.setattr(replica, "_COMPACT_S", 0.1)
@@ -48,7 +48,7 @@ def count(path: Path, target: Target) -> int:
         return rows(session, "SELECT count(*) FROM t")[0][0]
 
 
-def test_what_a_lost_primary_could_not_send_comes_from_the_next(members: Members, tmp_path: Path) -> None:
+def test_a_new_primary_archives_the_wal_that_the_old_one_could_not(members: Members, tmp_path: Path) -> None:
     old = members.primary()
     with archive_unavailable(tmp_path):
         old.run(_LOAD)
@@ -68,7 +68,7 @@ def test_what_a_lost_primary_could_not_send_comes_from_the_next(members: Members
 
 
 @pytest.mark.quick
-def test_only_the_primary_keeps_the_archive_and_all_know_how_it_is(members: Members) -> None:
+def test_only_the_primary_archives_and_all_nodes_know_the_status(members: Members) -> None:
     primary = members.primary()
     primary.run("INSERT INTO t VALUES (1)")
     last = archiver_of(primary.database).flush().last
@@ -93,7 +93,7 @@ def test_a_copy_of_a_cluster_does_not_write_into_the_archive(tmp_path: Path) -> 
         assert "was copied" in archiver_of(members.primary().database).status().error
 
 
-def test_a_cluster_that_has_gone_back_in_time_begins_a_timeline(tmp_path: Path) -> None:
+def test_a_rewound_cluster_starts_a_new_timeline(tmp_path: Path) -> None:
     with Members(tmp_path, count=1) as members:
         members.primary().run("CREATE TABLE t (k BIGINT)")
         archiver_of(members.primary().database).configure(location=str(tmp_path / "archive"))

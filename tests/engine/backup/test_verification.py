@@ -1,4 +1,4 @@
-"""VERIFY BACKUP finds nothing wrong with an archive that is well, and finds damage and differences."""
+"""VERIFY BACKUP passes a healthy archive, and detects corruption and differences."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ def db(tmp_path: Path) -> Iterator[Archived]:
 
 
 @pytest.mark.slow
-def test_rows_are_compared_as_of_one_commit_while_others_go_on(db: Archived) -> None:
+def test_rows_are_compared_at_one_commit_under_concurrent_writes(db: Archived) -> None:
     ends = threading.Event()
 
     def write(sql: str, first: int) -> int:
@@ -51,14 +51,14 @@ def test_rows_are_compared_as_of_one_commit_while_others_go_on(db: Archived) -> 
 
 
 @pytest.mark.slow
-def test_what_an_open_transaction_has_defined_is_no_difference(db: Archived) -> None:
+def test_uncommitted_ddl_is_not_a_difference(db: Archived) -> None:
     with db.database.session() as other:
         for sql in ("BEGIN", "CREATE TABLE u AS SELECT 1 AS k", "ALTER TABLE t DROP COLUMN v"):
             other.execute(sql)
         assert db.database.backups.verify().result == "same"
 
 
-def test_a_row_that_the_log_does_not_know_is_a_difference(db: Archived) -> None:
+def test_a_row_missing_from_the_wal_is_a_difference(db: Archived) -> None:
     table = db.database.catalog.table("main", "t")
     with db.database.gateway.internal_connection() as connection:
         duck.execute(connection, f"UPDATE {shard_table(table, 1)} SET v = 1")

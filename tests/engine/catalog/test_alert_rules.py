@@ -1,4 +1,4 @@
-"""Rules as values: which are in force, what a change leaves as it was."""
+"""Alert rules are values, and changing one preserves the rest."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ FIRST = AlertRule("disk", "false", 10)
 BUILT_IN = [FIRST, AlertRule("skew", "false")]
 
 
-def test_a_built_in_rule_can_be_altered_dropped_and_had_back() -> None:
+def test_a_built_in_rule_can_be_altered_dropped_and_reset() -> None:
     altered = AlertRules().with_rule(AlertRule("Disk", "true"))
     assert altered.active_rules(BUILT_IN)["disk"].condition == "true"
     dropped = altered.without_rule("disk", is_built_in=True)
@@ -17,7 +17,7 @@ def test_a_built_in_rule_can_be_altered_dropped_and_had_back() -> None:
     assert dropped.with_rule(AlertRule("DISK", "1 = 1")).active_rules(BUILT_IN)["disk"].condition == "1 = 1"
 
 
-def test_a_rule_that_takes_the_place_of_another_stays_where_that_was() -> None:
+def test_a_replaced_rule_keeps_its_position() -> None:
     rules = AlertRules().with_rule(AlertRule("a", "true")).with_rule(AlertRule("b", "true"))
     assert list(rules.with_rule(AlertRule("A", "false")).active_rules(BUILT_IN)) == ["disk", "skew", "a", "b"]
 

@@ -1,4 +1,4 @@
-"""What is in force and what is saved while definitions change, also if saving fails."""
+"""The active and the saved catalog stay consistent during DDL, even if a save fails."""
 
 from __future__ import annotations
 
@@ -15,8 +15,8 @@ OLD = Catalog("0" * 32, 1, 4)
 NEW = replace(OLD, version=2)
 
 
-class Store(MemoryCatalogStore):
-    """One that can fail."""
+class FailingStore(MemoryCatalogStore):
+    """This catalog store can be made to fail."""
 
     fails = False
 
@@ -27,14 +27,14 @@ class Store(MemoryCatalogStore):
 
 
 @pytest.fixture
-def store() -> Store:
-    store = Store()
+def store() -> FailingStore:
+    store = FailingStore()
     store.create(OLD)
     return store
 
 
 @pytest.fixture
-def catalogs(store: Store) -> Catalogs:
+def catalogs(store: FailingStore) -> Catalogs:
     return Catalogs(store, OLD)
 
 
@@ -42,19 +42,21 @@ def with_six_shards(catalog: Catalog) -> Catalog:
     return replace(catalog, default_shards=6)
 
 
-def test_what_is_published_is_saved_and_in_force(catalogs: Catalogs, store: Store) -> None:
+def test_a_published_catalog_is_saved_and_active(catalogs: Catalogs, store: FailingStore) -> None:
     catalogs.publish(NEW)
     assert (catalogs.active_rules, store.load()) == (NEW, NEW)
 
 
-def test_what_is_recorded_is_in_force_once_it_is_concluded(catalogs: Catalogs, store: Store) -> None:
+def test_a_recorded_change_becomes_active_once_concluded(catalogs: Catalogs, store: FailingStore) -> None:
     catalogs.note(NEW)
     assert (catalogs.active_rules, store.load()) == (OLD, NEW)
     catalogs.conclude(NEW)
     assert (catalogs.active_rules, store.load()) == (NEW, NEW)
 
 
-def test_an_amendment_lasts_whatever_becomes_of_what_is_recorded(catalogs: Catalogs, store: Store) -> None:
+def test_an_amendment_survives_either_outcome_of_a_recorded_change(
+    catalogs: Catalogs, store: FailingStore
+) -> None:
     catalogs.note(NEW)
     catalogs.amend(with_six_shards)
     assert (catalogs.active_rules, store.load()) == (with_six_shards(OLD), with_six_shards(NEW))
@@ -63,7 +65,9 @@ def test_an_amendment_lasts_whatever_becomes_of_what_is_recorded(catalogs: Catal
     assert store.load() == with_six_shards(OLD)
 
 
-def test_what_cannot_be_saved_does_not_come_into_force(catalogs: Catalogs, store: Store) -> None:
+def test_a_catalog_that_cannot_be_saved_does_not_become_active(
+    catalogs: Catalogs, store: FailingStore
+) -> None:
     store.fails = True
     for change in (catalogs.publish, catalogs.note):
         with pytest.raises(Error, match="disk full"):

@@ -1,4 +1,4 @@
-"""The catalog as JSON: nothing is lost on the way, and nothing is believed on the way back."""
+"""The catalog is encoded as JSON without loss, and validated when decoded."""
 
 from __future__ import annotations
 
@@ -70,7 +70,7 @@ def table_of(strategy: Strategy, name: str = "T", state: TableState = TableState
 
 
 def access() -> Access:
-    """Roles with something in every field."""
+    """Return roles with every field set."""
     until = datetime(2030, 1, 2, 3, 4, 5, tzinfo=UTC)
     ada = Role("ada", Verifier.of("x", 1, b"salt"), True, True, 3, until, frozenset({"staff"}))
     staff = Role("staff", system=frozenset({Privilege.OPERATE, Privilege.MANAGE_USERS}))
@@ -80,14 +80,14 @@ def access() -> Access:
 
 
 def alerts() -> AlertRules:
-    """Rules with something in every field."""
+    """Return alert rules with every field set."""
     rule = AlertRule("Lag", "lag > 5", 30_000, Level.ERROR, "{value} s behind", "ada")
     rules = AlertRules(dropped=frozenset({"disk_full"}), webhook="https://alerts.example/")
     return rules.with_rule(rule).with_silence("lag", 1_800_000_000)
 
 
 def full() -> Catalog:
-    """A catalog with something in every field."""
+    """Return a catalog with every field set."""
     catalog = Catalog(
         "4f1c", 3, 4, (Shard(REFERENCE_SHARD, None), Shard(0, "shards/0000.duckdb", "elsewhere"))
     )
@@ -108,13 +108,13 @@ def full() -> Catalog:
     )
 
 
-def test_a_catalog_survives_the_way_to_text_and_back() -> None:
+def test_a_catalog_round_trips() -> None:
     text = json.dumps(catalog_to_json(full()), allow_nan=False)
     assert catalog_from_json(json.loads(text)) == full()
 
 
 @pytest.mark.parametrize("number", range(len(STRATEGIES)))
-def test_a_strategy_that_came_back_is_the_same_in_every_word(number: int) -> None:
+def test_a_strategy_round_trips_exactly(number: int) -> None:
     table = table_of(STRATEGIES[number])
     back = catalog_from_json(catalog_to_json(Catalog("4f1c", 1, 4).with_table(table)))
     found = back.tables["main", "t"].strategy
@@ -122,7 +122,7 @@ def test_a_strategy_that_came_back_is_the_same_in_every_word(number: int) -> Non
     assert found.to_json() == table.strategy.to_json()
 
 
-def test_an_empty_catalog_survives_too() -> None:
+def test_an_empty_catalog_round_trips() -> None:
     assert catalog_from_json(catalog_to_json(Catalog("4f1c", 0, 1))) == Catalog("4f1c", 0, 1)
 
 
@@ -133,13 +133,15 @@ def test_definitions_keep_their_order() -> None:
     assert [each.name for each in catalog_from_json(catalog_to_json(catalog)).definitions] == ["b", "c", "a"]
 
 
-def places(value: Any, path: tuple[Any, ...] = ()) -> list[tuple[Any, ...]]:
-    """The path to every value inside a JSON value, but not inside a strategy, which has tests of its own."""
+def value_paths(value: Any, path: tuple[Any, ...] = ()) -> list[tuple[Any, ...]]:
+    """Return the path of every nested JSON value, except inside strategies, which have their own tests."""
     found = [path] if path else []
     if isinstance(value, dict) and path[-1:] != ("strategy",):
-        return found + [place for name, inner in value.items() for place in places(inner, (*path, name))]
+        return found + [place for name, inner in value.items() for place in value_paths(inner, (*path, name))]
     if isinstance(value, list):
-        return found + [place for index, inner in enumerate(value) for place in places(inner, (*path, index))]
+        return found + [
+            place for index, inner in enumerate(value) for place in value_paths(inner, (*path, index))
+        ]
     return found
 
 
@@ -150,7 +152,7 @@ SINCE_FORMAT_2 = {"sequences", "comments", "pending", "access", "alerts", "group
 @pytest.mark.parametrize("wrong", [None, True, -1.5, {}, [None]], ids=str)
 def test_a_value_of_the_wrong_type_anywhere_is_refused(wrong: Any) -> None:
     believed = []
-    for path in places(WHOLE):
+    for path in value_paths(WHOLE):
         value = json.loads(json.dumps(WHOLE))
         inner = value
         for step in path[:-1]:
@@ -183,7 +185,7 @@ def test_a_field_that_is_missing_is_named(name: str) -> None:
         catalog_from_json({key: value for key, value in WHOLE.items() if key != name})
 
 
-def test_a_catalog_of_format_1_has_none_of_what_came_later() -> None:
+def test_a_format_1_catalog_has_no_later_features() -> None:
     of_format_1 = {name: value for name, value in WHOLE.items() if name not in SINCE_FORMAT_2}
     catalog = catalog_from_json(of_format_1)
     without = replace(full(), sequences=(), comments=(), pending=None, access=Access(), alerts=AlertRules())
@@ -201,14 +203,14 @@ def moving() -> Catalog:
     return Catalog("4f1c", 1, 4).with_table(table).with_resharding(Resharding((task,), (shadow,), 3, 4, 1, 2))
 
 
-def test_tasks_and_shadows_survive_too() -> None:
+def test_tasks_and_shadow_tables_round_trip() -> None:
     back = catalog_from_json(json.loads(json.dumps(catalog_to_json(moving()))))
     assert (back, back.resharding.closed) == (moving(), {("main", "t")})
 
 
 @pytest.mark.parametrize("wrong", [None, {}, [None]], ids=str)
 def test_a_task_with_a_value_of_the_wrong_type_is_refused(wrong: Any) -> None:
-    for path in places(catalog_to_json(moving())["resharding"], ("resharding",)):
+    for path in value_paths(catalog_to_json(moving())["resharding"], ("resharding",)):
         inner = value = catalog_to_json(moving())
         for step in path[:-1]:
             inner = inner[step]
@@ -226,7 +228,7 @@ def test_an_owner_is_a_schema_and_a_name(owner: list[str]) -> None:
 
 
 @pytest.mark.parametrize("value", [None, [], 1, "catalog"])
-def test_a_value_that_is_no_object_is_refused(value: Any) -> None:
+def test_a_non_object_value_is_rejected(value: Any) -> None:
     with pytest.raises(MalformedCatalogError, match="expected an object"):
         catalog_from_json(value)
 

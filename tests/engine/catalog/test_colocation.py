@@ -1,4 +1,4 @@
-"""Which tables are co-located."""
+"""Sharding strategies determine which tables are co-located."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""From clauses to strategies."""
+"""Sharding clauses are resolved to strategies."""
 
 from __future__ import annotations
 
@@ -22,8 +22,8 @@ def evaluate(expression: str, kind: str) -> Any:
     return int(expression) if kind == "INTEGER" else expression.strip("'")
 
 
-def made(clauses: str, shape: Shape = SHAPE, other: Table | None = None) -> str:
-    """The clause of the strategy that comes of these clauses."""
+def resolved_clause(clauses: str, shape: Shape = SHAPE, other: Table | None = None) -> str:
+    """Resolve these clauses to a strategy, and return that strategy's clause."""
     create = parse_create_table(f"CREATE TABLE t (a INT, b VARCHAR) {clauses}")
     return strategy_for(create.clause, shape, 4, other, evaluate).clause()
 
@@ -46,14 +46,16 @@ def table(clauses: str) -> Table:
     ],
 )
 def test_strategies(clauses: str, shape: Shape, expected: str) -> None:
-    assert made(clauses, shape) == expected
+    assert resolved_clause(clauses, shape) == expected
 
 
 def test_ranges_and_directories_keep_their_values() -> None:
-    ranges = made("SHARD BY RANGE (a) (VALUES LESS THAN (5), (10), MAXVALUE)")
-    assert ranges == made(f"{ranges}")
-    directory = made("SHARD BY DIRECTORY (b) (SHARD 0 VALUES ('x'), SHARD 2 VALUES ('y'), DEFAULT SHARD 1)")
-    assert directory == made(directory)
+    ranges = resolved_clause("SHARD BY RANGE (a) (VALUES LESS THAN (5), (10), MAXVALUE)")
+    assert ranges == resolved_clause(f"{ranges}")
+    directory = resolved_clause(
+        "SHARD BY DIRECTORY (b) (SHARD 0 VALUES ('x'), SHARD 2 VALUES ('y'), DEFAULT SHARD 1)"
+    )
+    assert directory == resolved_clause(directory)
 
 
 @pytest.mark.parametrize(
@@ -68,9 +70,9 @@ def test_ranges_and_directories_keep_their_values() -> None:
 def test_colocation_takes_the_strategy_of_the_other_table(clauses: str) -> None:
     other = table(clauses)
     kind = clauses.split(" (")[0].removeprefix("SHARD BY ")
-    assert made("COLOCATE WITH o", other=other) == other.strategy.clause()
+    assert resolved_clause("COLOCATE WITH o", other=other) == other.strategy.clause()
     if kind in ("HASH", "CONSISTENT HASH"):
-        assert made(f"SHARD BY {kind} (a) COLOCATE WITH o", other=other) == other.strategy.clause()
+        assert resolved_clause(f"SHARD BY {kind} (a) COLOCATE WITH o", other=other) == other.strategy.clause()
 
 
 @pytest.mark.parametrize(
@@ -89,15 +91,13 @@ def test_colocation_takes_the_strategy_of_the_other_table(clauses: str) -> None:
         ("SHARD BY HASH (a) SHARDS 9 COLOCATE WITH o", SHAPE, "SHARD BY HASH (a)", "42P17"),
     ],
 )
-def test_clauses_that_cannot_be_are_refused(
-    clauses: str, shape: Shape, other: str | None, sqlstate: str
-) -> None:
+def test_invalid_clauses_are_rejected(clauses: str, shape: Shape, other: str | None, sqlstate: str) -> None:
     with pytest.raises(Error) as caught:
-        made(clauses, shape, None if other is None else table(other))
+        resolved_clause(clauses, shape, None if other is None else table(other))
     assert (caught.value.sqlstate, caught.value.message) == (sqlstate, caught.value.message)
 
 
-def test_a_unique_key_must_decide_on_the_shard() -> None:
+def test_a_unique_key_must_determine_the_shard() -> None:
     strategy = table("SHARD BY HASH (a)").strategy
     check_keys(Shape(SHAPE.columns, (), (("A", "b"),)), strategy, None)
     with pytest.raises(Error, match="does not contain the shard key"):
@@ -107,7 +107,7 @@ def test_a_unique_key_must_decide_on_the_shard() -> None:
 @pytest.mark.parametrize(
     ("avoided", "placements"), [((), (7, 2)), ((0, 1), (7, 2)), ((2,), (0, 1)), ((0, 2, 3), (1, 4))]
 )
-def test_a_table_is_placed_beside_its_like_unless_that_is_to_be_avoided(avoided, placements) -> None:
+def test_tables_of_one_strategy_share_placements_unless_those_are_avoided(avoided, placements) -> None:
     other = replace(table("SHARD BY HASH (a) SHARDS 2"), placements=(7, 2))
     catalog = Catalog("id", 1, 4).with_table(other)
     assert placements_for(other.strategy, catalog, avoided=avoided) == placements

@@ -1,4 +1,4 @@
-"""The catalog as values: names, versions, and what a change leaves alone."""
+"""The catalog is an immutable, versioned value with lookup by name."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ RATES = Table("main", "rates", COLUMNS, (), ReferenceStrategy(), (-1,), TableSta
 VIEW = Definition("view", "main", "Best", "CREATE VIEW Best AS SELECT 1")
 
 
-def test_names_are_found_whatever_their_case() -> None:
+def test_name_lookup_is_case_insensitive() -> None:
     catalog = EMPTY.with_table(SALES)
     found = catalog.table("MAIN", "sALES")
     assert found is not None
@@ -37,7 +37,7 @@ def test_names_are_found_whatever_their_case() -> None:
     assert catalog.table("other", "sales") is None
 
 
-def test_a_table_of_the_same_name_takes_the_place_of_the_one_before() -> None:
+def test_a_table_replaces_one_of_the_same_name() -> None:
     catalog = EMPTY.with_table(SALES).with_table(replace(RATES, name="SALES"))
     assert [(table.name, table.is_reference) for table in catalog.ready_tables()] == [("SALES", True)]
 
@@ -50,17 +50,17 @@ def test_a_table_that_is_not_ready_is_not_seen(state: TableState) -> None:
     assert ("main", "sales") in catalog.tables
 
 
-def test_tables_come_in_the_order_of_their_names() -> None:
+def test_tables_are_sorted_by_name() -> None:
     catalog = EMPTY.with_table(SALES).with_table(RATES)
     assert [table.name for table in catalog.ready_tables()] == ["rates", "Sales"]
 
 
-def test_a_table_says_what_places_its_rows() -> None:
+def test_a_table_reports_how_it_is_sharded() -> None:
     assert (SALES.shard_key, SALES.is_reference) == (("id",), False)
     assert (RATES.shard_key, RATES.is_reference) == ((), True)
 
 
-def test_each_change_makes_a_new_catalog_one_version_up() -> None:
+def test_each_change_returns_a_new_catalog_with_the_next_version() -> None:
     with_table = EMPTY.with_table(SALES)
     changed = [
         with_table,
@@ -81,7 +81,7 @@ def test_a_table_remembers_the_version_that_changed_it_last() -> None:
     assert catalog.tables["main", "rates"].version == 3
 
 
-def test_a_definition_that_is_renewed_keeps_its_place_in_the_order() -> None:
+def test_a_replaced_definition_keeps_its_position() -> None:
     other = Definition("view", "main", "other", "CREATE VIEW other AS SELECT * FROM best")
     renewed = replace(VIEW, name="BEST", sql="CREATE VIEW BEST AS SELECT 2")
     catalog = EMPTY.with_definition(VIEW).with_definition(other).with_definition(renewed)

@@ -1,4 +1,4 @@
-"""The catalog file: what survives a crash, what is found to be damaged, and what its errors say."""
+"""The catalog file survives crashes, and corruption is detected and reported."""
 
 from __future__ import annotations
 
@@ -49,12 +49,12 @@ while True:
 
 
 class CrashError(BaseException):
-    """The process ends here: nothing in the code under test may catch it and carry on."""
+    """This simulates a crash, so the code under test must not catch it and continue."""
 
 
 @pytest.fixture
 def store(tmp_path: Path) -> CatalogStore:
-    """A store that holds OLD."""
+    """Return a store that contains `OLD`."""
     made = CatalogStore(tmp_path)
     made.create(OLD)
     return made
@@ -73,7 +73,7 @@ def fail_at(monkeypatch: pytest.MonkeyPatch, call: str, nth: int, failure: BaseE
 
 
 def write_sealed(path: Path, number: Any, body: Any) -> None:
-    """A catalog file whose checksum is right, whatever it says."""
+    """Write a catalog file with arbitrary content and a valid checksum."""
     text = json.dumps([number, body], sort_keys=True, separators=(",", ":"))
     checksum = "sha256:" + hashlib.sha256(text.encode()).hexdigest()
     path.write_text(json.dumps({"checksum": checksum, "format": number, "catalog": body}) + "\n")
@@ -87,18 +87,18 @@ def damage_of(store: CatalogStore) -> CatalogFileError:
     return caught.value
 
 
-def test_what_was_saved_last_is_loaded(store: CatalogStore) -> None:
+def test_the_last_saved_catalog_is_loaded(store: CatalogStore) -> None:
     assert store.load() == OLD
     store.save(NEW)
     assert CatalogStore(store.path.parent).load() == NEW
 
 
-def test_saving_leaves_nothing_beside_the_catalog(store: CatalogStore, tmp_path: Path) -> None:
+def test_saving_leaves_no_extra_files(store: CatalogStore, tmp_path: Path) -> None:
     store.save(NEW)
     assert [path.name for path in tmp_path.iterdir()] == ["catalog.json"]
 
 
-def test_what_a_crash_left_of_an_earlier_save_is_no_hindrance(store: CatalogStore, tmp_path: Path) -> None:
+def test_leftovers_of_a_crashed_save_are_harmless(store: CatalogStore, tmp_path: Path) -> None:
     (tmp_path / "catalog.json.new").write_bytes(b"x" * 100_000)
     store.save(NEW)
     assert store.load() == NEW
@@ -146,7 +146,7 @@ def test_a_crash_at_any_step_of_a_save_leaves_the_old_or_the_new_catalog(
 @pytest.mark.parametrize(
     ("number", "sqlstate"), [(errno.ENOSPC, "53100"), (errno.EACCES, "42501"), (errno.EIO, "58030")]
 )
-def test_a_failing_save_says_which_catalog_is_in_force(
+def test_a_failed_save_reports_which_catalog_is_active(
     store: CatalogStore, monkeypatch: pytest.MonkeyPatch, call: str, nth: int, number: int, sqlstate: str
 ) -> None:
     with monkeypatch.context() as patch:
@@ -166,9 +166,7 @@ def test_a_failing_save_says_which_catalog_is_in_force(
         assert store.load() == NEW
 
 
-def test_a_disk_that_takes_a_few_bytes_at_a_time_gets_them_all(
-    store: CatalogStore, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_short_writes_are_completed(store: CatalogStore, monkeypatch: pytest.MonkeyPatch) -> None:
     real = os.write
     monkeypatch.setattr(os, "write", lambda descriptor, content: real(descriptor, content[:7]))
     store.save(NEW)
@@ -204,7 +202,7 @@ def test_a_catalog_that_a_killed_process_may_have_left_is_durable_before_it_is_u
     assert synced == [store.path.parent]
 
 
-def test_a_process_killed_while_it_saves_leaves_a_whole_catalog_not_older_than_it_said(
+def test_a_kill_during_a_save_leaves_a_complete_catalog_with_all_acknowledged_changes(
     tmp_path: Path,
 ) -> None:
     store = CatalogStore(tmp_path)
@@ -232,7 +230,7 @@ def test_every_changed_byte_is_found() -> None:
                 decode(changed)
 
 
-def test_every_cut_and_every_addition_is_found() -> None:
+def test_every_truncation_and_appended_byte_is_detected() -> None:
     raw = encode(NEW)
     for length in range(len(raw)):
         with pytest.raises(ValueError, match=r"JSON|not as duckraft writes it"):
@@ -258,14 +256,14 @@ def test_every_cut_and_every_addition_is_found() -> None:
     ],
     ids=lambda content: repr(content[:13]),
 )
-def test_a_file_that_is_no_catalog_is_damaged(store: CatalogStore, content: bytes) -> None:
+def test_a_non_catalog_file_is_reported_as_corrupt(store: CatalogStore, content: bytes) -> None:
     store.path.write_bytes(content)
     assert "is damaged" in damage_of(store).message
     assert store.path.read_bytes() == content
 
 
 @pytest.mark.parametrize("number", [0, -1, True, 1.5, "1", None, [1]])
-def test_a_format_that_never_was_is_damaged(store: CatalogStore, number: Any) -> None:
+def test_an_invalid_format_number_is_reported_as_corrupt(store: CatalogStore, number: Any) -> None:
     write_sealed(store.path, number, {})
     assert "its format is" in damage_of(store).message
 
@@ -283,7 +281,7 @@ def test_a_new_field_comes_with_a_new_format() -> None:
     )
 
 
-def test_the_format_before_is_read_and_replaced_by_this_one(store: CatalogStore) -> None:
+def test_the_previous_format_is_read_and_upgraded(store: CatalogStore) -> None:
     write_sealed(store.path, FORMAT - 1, json.loads(store.path.read_text())["catalog"])
     assert store.load() == OLD
     store.save(OLD)
@@ -299,18 +297,18 @@ def test_a_newer_format_asks_for_an_upgrade(store: CatalogStore) -> None:
     assert "Upgrade duckraft" in error.hint
 
 
-def test_a_body_with_a_privilege_checksum_that_is_no_catalog_is_damaged(store: CatalogStore) -> None:
+def test_an_invalid_body_with_a_valid_checksum_is_reported_as_corrupt(store: CatalogStore) -> None:
     write_sealed(store.path, FORMAT, {"database_id": "4f1c"})
     assert '"tables"' in damage_of(store).message
 
 
-def test_a_catalog_that_is_missing_is_not_made_again(tmp_path: Path) -> None:
+def test_a_missing_catalog_is_not_recreated(tmp_path: Path) -> None:
     assert "is missing" in damage_of(CatalogStore(tmp_path)).message
     assert list(tmp_path.iterdir()) == []
 
 
 @pytest.mark.parametrize(("number", "sqlstate"), [(errno.EACCES, "42501"), (errno.EIO, "58030")])
-def test_a_catalog_that_cannot_be_read_is_not_called_damaged(
+def test_an_unreadable_catalog_is_not_reported_as_corrupt(
     store: CatalogStore, monkeypatch: pytest.MonkeyPatch, number: int, sqlstate: str
 ) -> None:
     def fail(path: Path) -> bytes:
@@ -324,7 +322,7 @@ def test_a_catalog_that_cannot_be_read_is_not_called_damaged(
     assert caught.value.sqlstate == sqlstate
 
 
-def test_a_directory_in_the_place_of_the_catalog_is_told(tmp_path: Path) -> None:
+def test_a_directory_at_the_catalog_path_is_reported(tmp_path: Path) -> None:
     (tmp_path / "catalog.json").mkdir()
     with pytest.raises(OperationalError, match="Is a directory"):
         CatalogStore(tmp_path).load()
@@ -337,7 +335,7 @@ def test_a_database_in_memory_keeps_its_catalog_in_the_object() -> None:
     assert memory.load() == NEW
 
 
-def test_the_store_in_memory_is_made_once_and_before_it_is_read() -> None:
+def test_the_in_memory_store_must_be_created_once_before_it_is_read() -> None:
     memory = MemoryCatalogStore()
     with pytest.raises(InternalError, match="read before"):
         memory.load()

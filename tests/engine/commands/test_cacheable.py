@@ -1,4 +1,4 @@
-"""Which queries the result cache takes."""
+"""The result cache accepts only deterministic queries."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ def reads(database: Database, sql: str) -> Reads:
         ("SELECT [x + 1 FOR x IN list(v)], median(v), s.random(), 'now()' FROM t", "t"),
     ],
 )
-def test_its_tables_are_found(defined: Database, sql: str, tables: str) -> None:
+def test_a_cacheable_querys_tables_are_found(defined: Database, sql: str, tables: str) -> None:
     found = reads(defined, sql)
     assert (found.why_not, sorted(table.name for table in found.tables)) == ("", tables.split())
 
@@ -87,11 +87,13 @@ def test_its_tables_are_found(defined: Database, sql: str, tables: str) -> None:
         ("FROM t; FROM t", "not a plain query"),
     ],
 )
-def test_what_is_not_known_to_be_steady_does_not_pass(defined: Database, sql: str, why_not: str) -> None:
+def test_a_query_not_known_to_be_deterministic_is_not_cacheable(
+    defined: Database, sql: str, why_not: str
+) -> None:
     assert why_not in reads(defined, sql).why_not
 
 
-def test_duckdb_takes_the_listed_functions_for_steady_too() -> None:
+def test_duckdb_agrees_that_the_listed_functions_are_deterministic() -> None:
     with duckdb.connect() as plain:
         listed = f"SELECT function_name, {CONSISTENT}, macro_definition FROM duckdb_functions()"
         for name, is_consistent, body in plain.execute(listed).fetchall():

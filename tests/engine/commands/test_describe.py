@@ -1,4 +1,4 @@
-"""What a statement takes and gives is told before it runs."""
+"""A statement's parameters and result columns are described before it runs."""
 
 from __future__ import annotations
 
@@ -48,13 +48,11 @@ def database(database_with: Callable[..., Database]) -> Database:
         ("SELECT $1::STRUCT(a INTEGER)[], $2::STRUCT(a INTEGER)[][], $3::JSON[]", ["JSON", "JSON", "JSON[]"]),
     ],
 )  # fmt: skip
-def test_a_parameter_has_the_type_that_its_place_asks_for(
-    session: Session, sql: str, types: list[str]
-) -> None:
+def test_a_parameters_type_is_inferred_from_its_context(session: Session, sql: str, types: list[str]) -> None:
     assert list(session.describe(sql).parameters) == types
 
 
-def test_what_was_declared_counts_where_the_place_leaves_it_open(session: Session) -> None:
+def test_the_declared_type_applies_when_none_is_inferred(session: Session) -> None:
     described = session.describe("SELECT $1, $2 FROM t WHERE id = $3", ["INTEGER", None, None])
     assert described.parameters == ("INTEGER", "VARCHAR", "BIGINT")
     assert described.columns is not None
@@ -82,7 +80,9 @@ def test_what_was_declared_counts_where_the_place_leaves_it_open(session: Sessio
         ("PREPARE p AS SELECT 1", []),
     ],
 )
-def test_columns_are_told_without_running(session: Session, sql: str, columns: list[tuple[str, str]]) -> None:
+def test_columns_are_described_without_execution(
+    session: Session, sql: str, columns: list[tuple[str, str]]
+) -> None:
     described = session.describe(sql)
     assert described.columns is not None
     assert [(column.name, column.type) for column in described.columns] == columns
@@ -92,11 +92,11 @@ def test_columns_are_told_without_running(session: Session, sql: str, columns: l
 @pytest.mark.parametrize(
     "sql", ["SHOW TABLES", "EXPLAIN ROUTE SELECT id FROM t", "PRAGMA version", "CALL pragma_version()"]
 )
-def test_of_some_only_running_them_tells(session: Session, sql: str) -> None:
+def test_some_statements_have_unknown_columns_until_executed(session: Session, sql: str) -> None:
     assert session.describe(sql).columns is None
 
 
-def test_columns_of_what_is_prepared_are_told_without_running_it(session: Session) -> None:
+def test_a_prepared_statement_is_described_without_execution(session: Session) -> None:
     session.execute("PREPARE a AS INSERT INTO t (id, n) VALUES ($1, $2) RETURNING n, id")
     session.execute("PREPARE b AS SELECT n FROM t WHERE id = $key")
     for sql, columns in (
@@ -115,7 +115,7 @@ def test_columns_of_what_is_prepared_are_told_without_running_it(session: Sessio
         assert other.describe("EXECUTE b(key := 1)").columns == ()
 
 
-def test_an_error_is_told_and_the_transaction_goes_on(session: Session) -> None:
+def test_a_describe_error_does_not_abort_the_transaction(session: Session) -> None:
     session.execute("BEGIN")
     session.execute("INSERT INTO t (id) VALUES (1)")
     with pytest.raises(ProgrammingError, match="nowhere"):
@@ -136,7 +136,7 @@ def test_a_named_parameter_is_refused(session: Session) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("sql", ["SELECT * FROM t WHERE id = $²", "SELECT * FROM t WHERE id = $\x11"])
-def test_strange_characters_behind_a_dollar_are_no_numbers(session: Session, sql: str) -> None:
+def test_unusual_characters_after_a_dollar_are_not_parameter_numbers(session: Session, sql: str) -> None:
     with pytest.raises(ProgrammingError):
         session.describe(sql, ["BIGINT", "INTEGER"])
     with pytest.raises(ProgrammingError):
@@ -144,19 +144,19 @@ def test_strange_characters_behind_a_dollar_are_no_numbers(session: Session, sql
 
 
 @pytest.mark.parametrize("number", ["0", "65536", "9" * 5000])
-def test_there_are_as_many_parameters_as_a_client_can_send(session: Session, number: str) -> None:
+def test_the_parameter_limit_matches_the_protocols(session: Session, number: str) -> None:
     with pytest.raises(ProgrammingError, match="there is no parameter") as raised:
         session.describe(f"SELECT ${number}")
     assert raised.value.sqlstate == "42P02"
 
 
-def test_parameters_that_a_text_leaves_out_cost_nothing(session: Session) -> None:
+def test_skipped_parameter_numbers_cost_nothing(session: Session) -> None:
     assert len(session.describe("SELECT $1, $65535").parameters) == 65535
 
 
 @pytest.mark.slow
 @pytest.mark.internals
-def test_parameters_that_may_be_anything_cost_one_question(
+def test_unconstrained_parameters_need_only_one_probe(
     session: Session, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     explained: list[str] = []
@@ -173,7 +173,7 @@ def test_parameters_that_may_be_anything_cost_one_question(
     assert len(explained) == 1
 
 
-def test_descriptions_of_long_texts_are_not_kept(session: Session) -> None:
+def test_descriptions_of_long_statements_are_not_cached(session: Session) -> None:
     short = "SELECT 1 AS a"
     assert session.describe(short) is session.describe(short)
     long = f"SELECT '{'x' * 20_000}' AS a"

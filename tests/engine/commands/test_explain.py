@@ -1,4 +1,4 @@
-"""EXPLAIN in its formats; EXPLAIN ANALYZE: what each shard did, of queries and of changes that it makes."""
+"""EXPLAIN supports several formats, and EXPLAIN ANALYZE reports each shard's work for queries and writes."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ pytestmark = pytest.mark.slow
 
 @pytest.fixture
 def shop(session: Session) -> Session:
-    """orders and people by hash of the person, co-located; towns: a reference table."""
+    """Provide `orders` and `people`, co-located by a hash of the person, and the reference table `towns`."""
     session.execute("CREATE TABLE people (id BIGINT PRIMARY KEY, town VARCHAR) SHARD BY HASH (id)")
     session.execute(
         "CREATE TABLE orders (person BIGINT, amount BIGINT) SHARD BY HASH (person) COLOCATE WITH people"
@@ -35,21 +35,21 @@ def _values(session: Session, sql: str, analyze: bool = True) -> dict[str, Any]:
 
 
 def _counts(session: Session, table: str) -> dict[int, int]:
-    """The rows of each shard."""
+    """Return the row count of each shard."""
     return dict(rows(session, "SELECT shard, rows FROM duckraft.shards WHERE table_name = ?", [table]))
 
 
-def _done(fragment: dict[str, Any], name: str) -> dict[int, int]:
+def _per_shard(fragment: dict[str, Any], name: str) -> dict[int, int]:
     return {shard["shard"]: shard[name] for shard in fragment["shards"]}
 
 
-def test_each_fragment_tells_what_its_shards_read_and_gave(shop: Session) -> None:
+def test_each_fragment_reports_the_rows_its_shards_read_and_returned(shop: Session) -> None:
     values = _values(shop, "SELECT town, stddev(amount) FROM people JOIN orders ON id = person GROUP BY town")
     assert (values["tier"], values["rows"], values["merge"]["rows"]) == ("split", 5, 5)
     (fragment,) = values["fragments"]
     people, orders = _counts(shop, "people"), _counts(shop, "orders")
-    assert _done(fragment, "rows_scanned") == {shard: people[shard] + orders[shard] for shard in people}
-    assert _done(fragment, "rows") == dict.fromkeys(people, 5)
+    assert _per_shard(fragment, "rows_scanned") == {shard: people[shard] + orders[shard] for shard in people}
+    assert _per_shard(fragment, "rows") == dict.fromkeys(people, 5)
     assert {shard["node"] for shard in fragment["shards"]} == {"local"}
     assert all(shard["bytes"] > 0 and shard["work_ms"] >= 0 for shard in fragment["shards"])
     assert values["execution_ms"] > 0
@@ -60,8 +60,8 @@ def test_every_fragment_of_a_gathered_query_has_its_own_count(shop: Session) -> 
     values = _values(shop, "SELECT count(*) OVER () FROM people p JOIN orders o ON o.amount = p.id")
     by_table = {fragment["tables"][0]["table"]: fragment for fragment in values["fragments"]}
     # What one side finds rules rows of the other out before they are scanned.
-    assert 0 < sum(_done(by_table["main.people"], "rows_scanned").values()) <= 1000
-    assert _done(by_table["main.orders"], "rows_scanned") == _counts(shop, "orders")
+    assert 0 < sum(_per_shard(by_table["main.people"], "rows_scanned").values()) <= 1000
+    assert _per_shard(by_table["main.orders"], "rows_scanned") == _counts(shop, "orders")
     assert not any("counted_with" in fragment for fragment in values["fragments"])
 
 
@@ -72,7 +72,7 @@ def test_fragments_that_read_the_same_tables_are_counted_together(shop: Session)
     first, second = values["fragments"]
     assert (first["counted_with"], second["counted_with"]) == (["fragment_2"], ["fragment_1"])
     twice = {shard: 2 * count for shard, count in _counts(shop, "orders").items()}
-    assert _done(first, "rows_scanned") == twice
+    assert _per_shard(first, "rows_scanned") == twice
     assert "work_ms" not in second["shards"][0]
     text = "\n".join(line for (line,) in rows(shop, f"EXPLAIN ANALYZE {sql}"))
     assert "with fragment_2, which read the same tables:" in text
@@ -82,8 +82,8 @@ def test_fragments_that_read_the_same_tables_are_counted_together(shop: Session)
 @pytest.mark.quick
 def test_branches_that_duckdb_answers_from_its_statistics_have_their_shards(shop: Session) -> None:
     (fragment,) = _values(shop, "SELECT count(*) FROM orders")["fragments"]
-    assert _done(fragment, "rows") == dict.fromkeys(_counts(shop, "orders"), 1)
-    assert set(_done(fragment, "rows_scanned").values()) == {0}
+    assert _per_shard(fragment, "rows") == dict.fromkeys(_counts(shop, "orders"), 1)
+    assert set(_per_shard(fragment, "rows_scanned").values()) == {0}
 
 
 @pytest.mark.quick
@@ -99,7 +99,7 @@ def test_names_that_need_quotes_are_found(session: Session) -> None:
     (fragment,) = _values(session, 'SELECT sum(i), row_number() OVER () FROM "My Schema"."a ""b"')[
         "fragments"
     ]
-    assert sum(_done(fragment, "rows_scanned").values()) == 300
+    assert sum(_per_shard(fragment, "rows_scanned").values()) == 300
 
 
 @pytest.mark.parametrize(
@@ -110,12 +110,12 @@ def test_names_that_need_quotes_are_found(session: Session) -> None:
         ("SELECT $a + $b", {"a": 1, "b": 2}, "local"),
     ],
 )
-def test_parameters_are_taken(shop: Session, sql: str, parameters: Any, tier: str) -> None:
+def test_parameters_are_accepted(shop: Session, sql: str, parameters: Any, tier: str) -> None:
     values = json.loads(rows(shop, f"EXPLAIN (ANALYZE, FORMAT json) {sql}", parameters)[0][0])
     assert (values["tier"], values["rows"]) == (tier, len(rows(shop, sql, parameters)))
 
 
-def test_the_text_says_what_the_values_say(shop: Session) -> None:
+def test_the_text_output_matches_the_structured_output(shop: Session) -> None:
     lines = [
         line for (line,) in rows(shop, "EXPLAIN ANALYZE SELECT town, count(*) FROM people GROUP BY town")
     ]
@@ -134,7 +134,7 @@ def test_streamed_fragments_are_counted_where_they_run(shop: Session) -> None:
     values = _values(shop, "SELECT person, amount, row_number() OVER () FROM orders")
     (fragment,) = values["fragments"]
     assert values["rows"] == 20_000
-    assert _done(fragment, "rows") == _counts(shop, "orders")
+    assert _per_shard(fragment, "rows") == _counts(shop, "orders")
     assert all(shard["bytes"] > 0 for shard in fragment["shards"])
 
 
@@ -156,9 +156,7 @@ def test_profiling_is_off_again(shop: Session) -> None:
         ("TRUNCATE orders", 20000),
     ],
 )
-def test_analyze_of_a_change_makes_it_and_tells_the_rows_of_each_shard(
-    shop: Session, sql: str, changed: int
-) -> None:
+def test_analyze_executes_a_write_and_reports_rows_per_shard(shop: Session, sql: str, changed: int) -> None:
     before = rows(shop, "SELECT (SELECT count(*) FROM orders), (SELECT sum(hash(orders)) FROM orders)")
     towns = rows(shop, "SELECT count(*) FROM towns")
     rows(shop, f"EXPLAIN {sql}")
@@ -172,7 +170,7 @@ def test_analyze_of_a_change_makes_it_and_tells_the_rows_of_each_shard(
     assert after != before or rows(shop, "SELECT count(*) FROM towns") != towns
 
 
-def test_a_change_that_fails_under_analyze_changes_nothing(shop: Session) -> None:
+def test_a_write_that_fails_under_analyze_changes_nothing(shop: Session) -> None:
     error = error_of(shop, "EXPLAIN ANALYZE INSERT INTO people SELECT range % 2, 'x' FROM range(10)")
     assert error.sqlstate == "23505"
     assert rows(shop, "SELECT count(*) FROM people") == [(1000,)]
@@ -180,13 +178,13 @@ def test_a_change_that_fails_under_analyze_changes_nothing(shop: Session) -> Non
 
 @pytest.mark.parametrize("sql", ["BEGIN", "LOCK TABLE orders", "CREATE USER ada", "EXPLAIN SELECT 1"])
 @pytest.mark.parametrize("explain", ["EXPLAIN", "EXPLAIN ANALYZE", "EXPLAIN (FORMAT json)"])
-def test_what_has_no_plan_is_refused(shop: Session, explain: str, sql: str) -> None:
+def test_a_statement_without_a_plan_is_rejected(shop: Session, explain: str, sql: str) -> None:
     error = error_of(shop, f"{explain} {sql}")
     assert (error.sqlstate, error.position) == ("0A000", len(explain) + 2)
     assert rows(shop, "SELECT count(*) FROM orders") == [(20000,)]
 
 
-def test_values_come_with_the_text_and_hold_for_json(shop: Session) -> None:
+def test_structured_values_accompany_the_text_and_match_json(shop: Session) -> None:
     sql = "SELECT town, count(*) FROM people JOIN towns ON code = town GROUP BY town"
     result = shop.execute(f"EXPLAIN {sql}")
     assert result.plan == _values(shop, sql, analyze=False)

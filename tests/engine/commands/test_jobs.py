@@ -22,7 +22,7 @@ TTL = "ALTER TABLE t SET (ttl = '30 days', ttl_column = 'created')"
 
 
 @pytest.fixture(autouse=True)
-def _eager(monkeypatch):
+def _short_intervals(monkeypatch):
     monkeypatch.setattr(jobs, "_WAIT_MAX_S", 0.05)
     monkeypatch.setattr(jobs, "_IDLE_COMPACTION_S", 0.05)
     monkeypatch.setattr(jobs, "_COMPACTION_S", 0.05)
@@ -34,7 +34,7 @@ def rows(session, *statements):
 
 
 def await_runs(session, table):
-    """Return when its job has begun and ended another run."""
+    """Wait until the job has started and finished another run."""
     query = f"SELECT last_run_at::VARCHAR FROM duckraft.jobs WHERE table_name = '{table}'"
     seen = set()
     until(lambda: seen.update(rows(session, query)) or len(seen) > 2)
@@ -105,7 +105,7 @@ def test_a_table_that_takes_the_name_meanwhile_loses_nothing(database, session, 
     assert rows(session, "BEGIN", "LOCK TABLE t", "SELECT count(*) FROM t") == [(11,)]
 
 
-def test_a_foreign_key_is_kept_and_the_error_shown(session):
+def test_a_foreign_key_is_enforced_and_the_error_is_shown(session):
     rows(
         session,
         TABLE.format("DATE"),
@@ -136,7 +136,7 @@ def test_a_foreign_key_is_kept_and_the_error_shown(session):
         ("CREATE OR REPLACE TABLE t (created DATE)", "42809"),
     ],
 )
-def test_what_is_refused_keeps_the_ttl(database, session, sql, sqlstate):
+def test_a_rejected_statement_preserves_the_ttl(database, session, sql, sqlstate):
     rows(session, TABLE.format("DATE"), TTL)
     before = database.catalog.options
     with pytest.raises(Error) as raised:
@@ -196,7 +196,7 @@ def test_a_blocked_ttl_shows_its_lag_and_its_blocker_and_delays_no_other(databas
     assert rows(session, "SELECT id FROM t") == [(1,)]
 
 
-def test_a_view_is_rebuilt_beside_an_open_transaction_on_another_table(database, session):
+def test_a_view_is_rebuilt_during_an_open_transaction_on_another_table(database, session):
     rows(session, TABLE.format("DATE"), ROWS, "CREATE TABLE other (id INT)")
     rows(session, "CREATE INCREMENTAL MATERIALIZED VIEW m AS SELECT count(*) AS n FROM t")
     writer = database.session()

@@ -38,7 +38,7 @@ def database(database_with) -> Database:
     ],
     ids=["equal", "in", "any", "with", "with_in", "using", "within", "query"],
 )
-def test_each_worker_gets_another_job(database: Database, sql: str) -> None:
+def test_each_worker_gets_a_different_job(database: Database, sql: str) -> None:
     workers = [database.session() for _ in range(3)]
     for worker in workers:
         worker.execute("SET lock_timeout = '5s'")
@@ -56,13 +56,13 @@ def test_without_begin_it_is_one_transaction(session: Session) -> None:
     assert rows(session, "SELECT id FROM jobs WHERE done") == [(1,)]
 
 
-def test_no_rows_are_not_a_null_where_that_would_matter(session: Session) -> None:
+def test_an_empty_subquery_is_not_treated_as_null(session: Session) -> None:
     none = "(SELECT id FROM jobs WHERE id = 0 FOR UPDATE)"
     assert rows(session, f"SELECT id IN {none} FROM jobs WHERE NOT (id IN {none}) AND id = 1") == [(False,)]
     assert rows(session, f"SELECT count(*) FROM jobs WHERE (id IN {none}) IS FALSE") == [(2,)]
 
 
-def test_what_it_cannot_pass_on_exactly_is_refused(session: Session) -> None:
+def test_results_that_cannot_be_passed_on_exactly_are_rejected(session: Session) -> None:
     assert error_of(session, "SELECT * FROM (SELECT * FROM jobs WHERE id = 1 FOR UPDATE)").sqlstate == "0A000"
     nested = "WITH jobs AS (SELECT 7 AS id) SELECT * FROM (SELECT id FROM jobs FOR UPDATE)"
     assert error_of(session, f"SELECT * FROM ({nested})").sqlstate == "0A000"

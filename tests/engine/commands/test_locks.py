@@ -1,4 +1,4 @@
-"""LOCK RESOURCE, advisory locks, LOCK TABLE, and what SHOW tells of locks."""
+"""These tests cover LOCK RESOURCE, advisory locks, LOCK TABLE and SHOW LOCKS."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ def test_a_resource_is_locked_by_one_session_at_a_time(database: Database, sessi
         assert error_of(session, "LOCK RESOURCE 'import' NOWAIT").sqlstate == "55P03"
 
 
-def test_shared_locks_go_together(session: Session, other: Session) -> None:
+def test_shared_locks_are_compatible(session: Session, other: Session) -> None:
     session.execute("LOCK RESOURCE 'a' SHARED")
     other.execute("LOCK RESOURCE 'a' SHARED NOWAIT")
     assert error_of(other, "LOCK RESOURCE 'a' NOWAIT").sqlstate == "55P03"
@@ -49,7 +49,7 @@ def test_shared_locks_go_together(session: Session, other: Session) -> None:
     other.execute("LOCK RESOURCE 'a' NOWAIT")
 
 
-def test_a_resource_is_given_back_as_often_as_it_was_taken(session: Session, other: Session) -> None:
+def test_a_resource_must_be_released_as_often_as_it_was_locked(session: Session, other: Session) -> None:
     session.execute("LOCK RESOURCE 'a'")
     session.execute("LOCK RESOURCE 'a'")
     session.execute("UNLOCK RESOURCE 'a'")
@@ -60,7 +60,7 @@ def test_a_resource_is_given_back_as_often_as_it_was_taken(session: Session, oth
 
 
 @pytest.mark.parametrize("how", ["TIMEOUT '20ms'", "setting"])
-def test_waiting_ends_with_its_time(session: Session, other: Session, how: str) -> None:
+def test_a_lock_wait_times_out(session: Session, other: Session, how: str) -> None:
     session.execute("LOCK RESOURCE 'a'")
     if how == "setting":
         other.execute("SET lock_timeout = '20ms'")
@@ -79,7 +79,7 @@ def test_a_resource_outlives_the_transaction_in_which_it_was_locked(session: Ses
 
 
 @pytest.mark.parametrize("key", ["42", "-1", "1, 2", "abs(-42)"])
-def test_an_advisory_lock_is_a_number_or_two(session: Session, other: Session, key: str) -> None:
+def test_an_advisory_lock_key_is_one_or_two_numbers(session: Session, other: Session, key: str) -> None:
     result = session.execute(f"SELECT pg_advisory_lock({key})")
     assert [column.name for column in result.columns] == ["pg_advisory_lock"]
     assert result.fetchall() == [("",)]
@@ -102,7 +102,7 @@ def test_arguments_may_be_parameters(session: Session, other: Session) -> None:
     assert rows(session, "SELECT pg_advisory_lock(NULL)") == [(None,)]
 
 
-def test_shared_advisory_locks_go_together(session: Session, other: Session) -> None:
+def test_shared_advisory_locks_are_compatible(session: Session, other: Session) -> None:
     session.execute("SELECT pg_advisory_lock_shared(1)")
     assert rows(other, "SELECT pg_try_advisory_lock_shared(1)") == [(True,)]
     assert rows(other, "SELECT pg_try_advisory_lock(1)") == [(False,)]
@@ -123,12 +123,12 @@ def test_a_lock_of_a_transaction_ends_with_it(session: Session, other: Session, 
     assert rows(other, "SELECT pg_try_advisory_lock(2)") == [(True,)]
 
 
-def test_without_a_transaction_such_a_lock_ends_with_its_statement(session: Session, other: Session) -> None:
+def test_in_autocommit_a_transaction_lock_ends_with_its_statement(session: Session, other: Session) -> None:
     session.execute("SELECT pg_advisory_xact_lock(1)")
     assert rows(other, "SELECT pg_try_advisory_lock(1)") == [(True,)]
 
 
-def test_unlocking_all_gives_every_lock_of_the_session_back(session: Session, other: Session) -> None:
+def test_unlock_all_releases_every_session_lock(session: Session, other: Session) -> None:
     session.execute("SELECT pg_advisory_lock(1)")
     session.execute("SELECT pg_advisory_lock(1)")
     session.execute("SELECT pg_advisory_lock_shared(2)")
@@ -150,7 +150,7 @@ def test_unlocking_all_gives_every_lock_of_the_session_back(session: Session, ot
         ("LOCK RESOURCE 'a' LOUDLY", "42601", "LOUDLY"),
     ],
 )
-def test_what_is_wrong_is_an_error_at_its_place(
+def test_invalid_statements_fail_with_an_error_position(
     session: Session, sql: str, sqlstate: str, at: str | None
 ) -> None:
     session.execute("BEGIN")
@@ -159,7 +159,7 @@ def test_what_is_wrong_is_an_error_at_its_place(
     assert at is None or error.position == sql.index(at) + 1
 
 
-def test_a_deadlock_is_ended_and_told(database: Database, session: Session) -> None:
+def test_a_deadlock_is_resolved_and_reported(database: Database, session: Session) -> None:
     session.execute("BEGIN")
     session.execute("SELECT pg_advisory_xact_lock(1)")
     with BackgroundSession(
@@ -176,7 +176,7 @@ def test_a_deadlock_is_ended_and_told(database: Database, session: Session) -> N
     assert len(rows(session, "SHOW DEADLOCKS")) == 2
 
 
-def test_lock_table_keeps_row_locks_of_others_out(
+def test_lock_table_blocks_other_sessions_row_locks(
     database: Database, session: Session, other: Session
 ) -> None:
     session.execute("CREATE TABLE t (id INTEGER) SHARD BY HASH (id)")
@@ -195,7 +195,7 @@ def test_lock_table_keeps_row_locks_of_others_out(
 
 @pytest.mark.slow
 @pytest.mark.internals
-def test_show_locks_tells_who_waits_for_whom(database: Database, session: Session) -> None:
+def test_show_locks_reports_waiters_and_blockers(database: Database, session: Session) -> None:
     session.execute("CREATE TABLE t (id INTEGER) SHARD BY HASH (id)")
     session.execute("LOCK RESOURCE 'a'")
     with BackgroundSession(database, "BEGIN", "LOCK TABLE t", "LOCK RESOURCE 'a'") as second:

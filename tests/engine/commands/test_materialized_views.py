@@ -17,7 +17,7 @@ TOTALS = "SELECT k, sum(v) AS total FROM t GROUP BY k"
 
 
 def rows(session, *statements):
-    """Those of the last statement."""
+    """Run the statements, and return the rows of the last one."""
     return [session.execute(sql).fetchall() for sql in statements][-1]
 
 
@@ -115,7 +115,7 @@ def test_without_data_it_cannot_be_read(database, session):
         ("REFRESH m", "42601"),
     ],
 )
-def test_what_is_refused_changes_nothing(database, sql, sqlstate):
+def test_a_rejected_statement_changes_nothing(database, sql, sqlstate):
     session = database.session()
     assert refusal(session, sql).sqlstate == sqlstate
     assert [table.name for table in database.catalog.listed_tables()] == ["m", "t"]

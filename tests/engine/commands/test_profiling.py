@@ -1,4 +1,4 @@
-"""Profiles are of the user's statements."""
+"""Profiles describe the user's statements."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def test_a_query_gives_one_profile_with_its_scans(
     assert capfd.readouterr() == ("", "")
 
 
-def test_a_change_gives_one_only_if_all_are_covered(session: Session) -> None:
+def test_a_write_is_profiled_only_with_coverage_all(session: Session) -> None:
     session.execute("DELETE FROM t WHERE k < 5")
     assert session.take_notices() == []
     session.execute("SET profiling_coverage = 'all'")

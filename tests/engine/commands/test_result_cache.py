@@ -1,4 +1,4 @@
-"""Nobody can tell an answer from the result cache but by the time."""
+"""A cached result differs from a computed one only in latency."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ FILL = "INSERT INTO t SELECT i, 1 FROM range(30) r(i)"
 
 
 def run(session: Session, *statements: str) -> list[Any]:
-    """The rows of the last."""
+    """Run the statements, and return the rows of the last one."""
     return [session.execute(sql).fetchall() for sql in statements][-1]
 
 
@@ -50,21 +50,21 @@ def hits(database: Database) -> int:
 
 
 def asked(session: Session, sql: str, parameters: Any = None) -> tuple[list[Any], bool]:
-    """The rows, and whether they came from the cache."""
+    """Return the rows, and whether they came from the cache."""
     before = hits(session.database)
     return session.execute(sql, parameters).fetchall(), hits(session.database) > before
 
 
 @pytest.fixture
 def filled(session: Session) -> Session:
-    """The cache is on, and has the total."""
+    """Enable the cache, and warm it with the total."""
     run(session, f"{TABLE} SHARD BY RANGE (id) (VALUES LESS THAN (10), VALUES LESS THAN (20), MAXVALUE)")
     run(session, FILL, ON, TOTAL)
     return session
 
 
 @pytest.mark.quick
-def test_it_is_off_until_it_has_a_size_and_a_session_can_do_without(session: Session) -> None:
+def test_the_cache_is_off_until_sized_and_a_session_can_opt_out(session: Session) -> None:
     run(session, TABLE, FILL, TOTAL, TOTAL)
     assert session.database.gateway.result_cache is None
     run(session, ON)
@@ -79,14 +79,14 @@ def test_it_is_off_until_it_has_a_size_and_a_session_can_do_without(session: Ses
 
 @pytest.mark.quick
 @pytest.mark.parametrize("value", ["'10'", "'1.5GB'", "'-1MB'", "'much'", "''"])
-def test_what_is_no_size_is_refused(session: Session, value: str) -> None:
+def test_an_invalid_size_is_rejected(session: Session, value: str) -> None:
     with pytest.raises(Error, match="result_cache_size") as raised:
         session.execute(f"SET result_cache_size = {value}")
     assert raised.value.sqlstate == "22023"
 
 
 @pytest.mark.parametrize("condition", ["id = 3", "id < 4 AND id > 2", "id IN (3, 11) AND v * id < 11"])
-def test_an_answer_outlasts_changes_of_shards_that_it_did_not_need(filled: Session, condition: str) -> None:
+def test_a_cached_result_survives_writes_to_unrelated_shards(filled: Session, condition: str) -> None:
     sql = f"{TOTAL} WHERE {condition}"
     for value in (2, 3):  # The second time its shape is known.
         run(filled, sql, f"UPDATE t SET v = {value} WHERE id = 25")
@@ -138,12 +138,12 @@ def test_an_answer_by_a_unique_key_depends_on_every_shard(filled: Session) -> No
         ["CREATE SCHEMA s", "CREATE TABLE s.t AS SELECT 32 AS v", TOTAL, "SET search_path = 's'"],
     ],
 )
-def test_whatever_changes_an_answer_is_seen(filled: Session, change: list[str]) -> None:
+def test_every_change_that_affects_a_result_invalidates_it(filled: Session, change: list[str]) -> None:
     assert run(filled, *change, TOTAL) == run(filled, TOTAL) == [(32,)]
 
 
 @pytest.mark.quick
-def test_what_a_session_has_of_its_own_reaches_no_other(filled: Session) -> None:
+def test_session_state_does_not_leak_to_other_sessions(filled: Session) -> None:
     other = filled.database.session()
     run(other, "CREATE TEMP TABLE t AS SELECT 32 AS v")
     assert [run(one, TOTAL) for one in (filled, other, filled, other)] == [[(30,)], [(32,)]] * 2
@@ -164,7 +164,7 @@ def test_a_transaction_uses_it_until_it_has_written(filled: Session) -> None:
 
 
 @pytest.mark.quick
-def test_repeatable_read_keeps_its_moment_and_tells_nobody_of_it(filled: Session) -> None:
+def test_repeatable_read_keeps_its_snapshot_and_does_not_share_it(filled: Session) -> None:
     other = filled.database.session()
     run(other, "BEGIN ISOLATION LEVEL REPEATABLE READ", TOTAL)
     run(filled, "DELETE FROM t WHERE id = 1")
@@ -191,7 +191,7 @@ def test_privileges_are_checked_first(filled: Session) -> None:
 
 
 @pytest.mark.quick
-def test_parameters_are_told_apart_by_type_and_value(filled: Session) -> None:
+def test_parameters_are_distinguished_by_type_and_value(filled: Session) -> None:
     sql = "SELECT DISTINCT typeof($1), CAST($1 AS VARCHAR) FROM t"
     noon = datetime(2026, 1, 1, 12)
     values = [
@@ -227,7 +227,7 @@ def test_parameters_are_told_apart_by_type_and_value(filled: Session) -> None:
 
 
 @pytest.mark.quick
-def test_a_parameter_that_a_variable_stands_for_is_not_kept(filled: Session) -> None:
+def test_a_parameter_bound_to_a_variable_is_not_cached(filled: Session) -> None:
     sql = "SELECT count(*) FROM t WHERE id < $High"
     for value in (3, 5):
         run(filled, f"SET VARIABLE high = {value}")
@@ -235,12 +235,12 @@ def test_a_parameter_that_a_variable_stands_for_is_not_kept(filled: Session) -> 
     assert [asked(filled, sql, {"High": 7}) for _ in range(2)] == [([(7,)], False), ([(7,)], True)]
 
 
-def test_another_session_that_sets_something_takes_no_answer_away(filled: Session) -> None:
+def test_another_sessions_settings_invalidate_nothing(filled: Session) -> None:
     run(filled.database.session(), "SET TimeZone = 'Asia/Tokyo'")
     assert asked(filled, TOTAL)[1]
 
 
-def test_every_type_comes_as_it_would_without(filled: Session) -> None:
+def test_every_type_is_the_same_cached_and_uncached(filled: Session) -> None:
     run(filled, "SET TimeZone = 'Asia/Tokyo'")
     for name, kind, *_ in run(filled, "DESCRIBE FROM test_all_types()"):
         sql = f'SELECT "{name}" FROM test_all_types(), t WHERE id = 1'
@@ -291,7 +291,7 @@ def test_a_program_gets_the_same_frames_and_tables(program: duckraft.Connection,
     assert outcomes(program).get("hit", 0) == (4 if "2026" in last else 0)
 
 
-def test_one_row_is_kept_and_frames_and_functions_of_the_program_are_not(
+def test_one_row_is_cached_but_python_frames_and_functions_are_not(
     program: duckraft.Connection,
 ) -> None:
     assert [program.execute(TOTAL).fetchone() for _ in range(2)] == [(30,)] * 2
@@ -306,7 +306,7 @@ def test_one_row_is_kept_and_frames_and_functions_of_the_program_are_not(
 
 @pytest.mark.quick
 @pytest.mark.parametrize("wants", [None, always])
-def test_a_large_result_streams_and_is_not_kept(filled: Session, wants: Any) -> None:
+def test_a_large_result_streams_and_is_not_cached(filled: Session, wants: Any) -> None:
     for _ in range(2):
         result = filled.execute("SELECT id * 10000 + i FROM t, range(10000) r(i)", arrow=wants)
         assert result.streaming
@@ -315,7 +315,7 @@ def test_a_large_result_streams_and_is_not_kept(filled: Session, wants: Any) -> 
     assert hits(filled.database) == 0
 
 
-def test_a_result_that_was_left_or_has_failed_is_not_kept(filled: Session) -> None:
+def test_an_abandoned_or_failed_result_is_not_cached(filled: Session) -> None:
     sql = "SELECT id FROM t, range(200)"
     filled.execute(sql).fetchmany(10)
     assert len(run(filled, sql)) == 6000
@@ -324,7 +324,7 @@ def test_a_result_that_was_left_or_has_failed_is_not_kept(filled: Session) -> No
             run(filled, "SELECT CAST(if(id = 29 AND i = 199, 'x', '1') AS INTEGER) FROM t, range(200) r(i)")
 
 
-def test_rows_that_are_read_after_a_commit_are_not_kept_as_new(filled: Session) -> None:
+def test_rows_fetched_after_a_commit_are_not_cached_as_current(filled: Session) -> None:
     sql = f"{TOTAL} WHERE v > 0"
     result = filled.execute(sql)
     run(filled.database.session(), "DELETE FROM t WHERE id = 1")
@@ -333,7 +333,7 @@ def test_rows_that_are_read_after_a_commit_are_not_kept_as_new(filled: Session) 
 
 
 @pytest.mark.quick
-def test_explain_and_the_statistics_tell_of_it(filled: Session) -> None:
+def test_explain_and_statistics_report_cache_use(filled: Session) -> None:
     def told(sql: str) -> str:
         return run(filled, f"EXPLAIN ANALYZE {sql}")[2][0].removeprefix("  result cache: ")
 
@@ -345,7 +345,7 @@ def test_explain_and_the_statistics_tell_of_it(filled: Session) -> None:
 
 
 @pytest.mark.parametrize("binary", [False, True])
-def test_a_client_of_postgresql_gets_the_same(filled: Session, binary: bool) -> None:
+def test_a_postgresql_client_gets_the_same_results(filled: Session, binary: bool) -> None:
     columns = "id / 7, DATE '2026-01-01' + v, TIMESTAMPTZ '2026-01-01 12:00+00', INTERVAL 1 MONTH, [id]"
     with (
         serving(filled.database, PostgresConnection) as server,
@@ -361,7 +361,7 @@ def test_a_client_of_postgresql_gets_the_same(filled: Session, binary: bool) -> 
             assert hits(filled.database) - before >= 5
 
 
-def test_a_follower_forgets_what_it_replays_a_change_of(tmp_path: Path) -> None:
+def test_replay_invalidates_a_followers_cache(tmp_path: Path) -> None:
     with Members(tmp_path, count=2) as members:
         primary = members.primary()
         (follower,) = (one for one in members.running.values() if one is not primary)
@@ -377,7 +377,7 @@ def test_a_follower_forgets_what_it_replays_a_change_of(tmp_path: Path) -> None:
         assert hits(follower.database) > 0
 
 
-def test_distributed_tables_are_kept_until_they_change(database: Database) -> None:
+def test_distributed_results_are_cached_until_the_tables_change(database: Database) -> None:
     with Database.open(shards=1) as group:
         database.gateway.groups = InProcess({"east": group})
         with database.session() as session:
@@ -428,7 +428,7 @@ def _both(database: Database) -> duckdb.DuckDBPyConnection:
 
 
 def _differs(database: Database, seed: int) -> str | None:
-    """The first query that one DuckDB answers otherwise, among changes, definitions and settings of two sessions."""
+    """Return the first query that differs from plain DuckDB, amid writes, DDL and settings from two sessions."""
     chance, plain = random.Random(seed), _both(database)
     pairs = [(database.session(), plain.cursor()) for _ in range(2)]
     for step in range(25):
@@ -448,7 +448,7 @@ def _differs(database: Database, seed: int) -> str | None:
     return None
 
 
-def test_one_duckdb_answers_the_same(database: Database) -> None:
+def test_results_match_duckdb(database: Database) -> None:
     seed = random.randrange(1 << 30)
     assert _differs(database, seed) is None, seed
     assert hits(database) > 50
@@ -469,7 +469,7 @@ def test_a_planted_fault_is_found(
     assert _differs(database, seed=1) is not None
 
 
-def test_beside_writers_an_answer_is_of_a_moment_while_it_was_asked_for(database: Database) -> None:
+def test_results_are_linearizable_under_concurrent_writes(database: Database) -> None:
     chance, plain, steps = random.Random(random.randrange(1 << 30)), _both(database), 30
 
     def of(who: int, rows: list[Any]) -> list[Any]:

@@ -1,4 +1,4 @@
-"""BEGIN, COMMIT, ROLLBACK, SET TRANSACTION, KILL, and what SHOW tells of transactions."""
+"""These tests cover BEGIN, COMMIT, ROLLBACK, SET TRANSACTION, KILL and SHOW TRANSACTIONS."""
 
 from __future__ import annotations
 
@@ -62,7 +62,7 @@ def test_a_rollback_undoes_all_changes(session: Session, verb: str) -> None:
     assert balances(session) == [100, 100, 100]
 
 
-def test_after_an_error_only_the_end_is_taken_and_a_commit_says_that_it_rolled_back(session: Session) -> None:
+def test_an_aborted_transaction_can_only_end_and_commit_reports_a_rollback(session: Session) -> None:
     session.execute("BEGIN")
     session.execute("UPDATE accounts SET balance = 0 WHERE id = 1")
     assert state_of(session, "SELECT nonsense") != "25P02"
@@ -98,7 +98,9 @@ def test_a_chain_begins_the_next_transaction_in_the_same_modes(session: Session)
         (None, "BEGIN LOUDLY", "42601"),
     ],
 )
-def test_what_does_not_fit_is_an_error(session: Session, before: str | None, sql: str, sqlstate: str) -> None:
+def test_invalid_transaction_statements_fail(
+    session: Session, before: str | None, sql: str, sqlstate: str
+) -> None:
     if before is not None:
         session.execute(before)
     assert state_of(session, sql) == sqlstate
@@ -121,7 +123,7 @@ def test_modes_may_be_set_before_the_first_statement_only(session: Session) -> N
     session.execute("ROLLBACK")
 
 
-def test_defaults_of_the_session_hold_for_the_next_transactions(session: Session) -> None:
+def test_session_defaults_apply_to_later_transactions(session: Session) -> None:
     session.execute("SET SESSION CHARACTERISTICS AS TRANSACTION ISOLATION LEVEL SERIALIZABLE, READ ONLY")
     assert rows(session, "SHOW default_transaction_isolation") == [("serializable",)]
     session.execute("BEGIN")
@@ -133,7 +135,7 @@ def test_defaults_of_the_session_hold_for_the_next_transactions(session: Session
     session.execute("ROLLBACK")
 
 
-def test_a_session_that_only_reads_by_default_changes_nothing_without_saying_so(session: Session) -> None:
+def test_a_read_only_default_rejects_writes_unless_overridden(session: Session) -> None:
     session.execute("SET default_transaction_read_only = on")
     for _ in range(2):
         for sql in (
@@ -163,7 +165,7 @@ def test_closing_a_session_rolls_its_transaction_back(database: Database, sessio
     ("setting", "sqlstate"),
     [("transaction_timeout", "25P04"), ("idle_in_transaction_session_timeout", "25P03")],
 )
-def test_a_transaction_that_takes_too_long_gives_its_locks_up(
+def test_a_timed_out_transaction_releases_its_locks(
     database: Database, session: Session, setting: str, sqlstate: str
 ) -> None:
     session.execute("BEGIN")
@@ -201,7 +203,7 @@ def test_a_transaction_is_not_idle_while_a_statement_runs(database: Database, se
     assert state_of(session, "LOCK RESOURCE 'a' TIMEOUT '800ms'") == "55P03"
 
 
-def test_a_statement_is_stopped_when_the_time_of_its_transaction_is_up(session: Session) -> None:
+def test_a_transaction_timeout_cancels_the_running_statement(session: Session) -> None:
     session.execute("SET transaction_timeout = '50ms'")
     session.execute("BEGIN")
     assert state_of(session, "SELECT count(*) FROM range(100000000000) t(a) WHERE a % 3 = 1") == "25P04"
@@ -210,7 +212,7 @@ def test_a_statement_is_stopped_when_the_time_of_its_transaction_is_up(session: 
 
 @pytest.mark.slow
 @pytest.mark.internals
-def test_a_timer_hits_no_transaction_but_its_own(session: Session, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_timer_affects_only_its_own_transaction(session: Session, monkeypatch: pytest.MonkeyPatch) -> None:
     timers: list[object] = []
     watchdog = SimpleNamespace(watch=lambda timer, _: timers.append(timer), forget=timers.remove)
     monkeypatch.setattr(transaction_limits, "watchdog", watchdog)
@@ -224,9 +226,7 @@ def test_a_timer_hits_no_transaction_but_its_own(session: Session, monkeypatch: 
     session.execute("COMMIT")
 
 
-def test_kill_transaction_undoes_it_while_its_session_does_nothing(
-    database: Database, session: Session
-) -> None:
+def test_kill_transaction_rolls_back_an_idle_session(database: Database, session: Session) -> None:
     victim = database.session()
     victim.execute("BEGIN")
     victim.execute("UPDATE accounts SET balance = 0 WHERE id = 1")
@@ -269,12 +269,12 @@ def test_kill_query_stops_the_statement_and_nothing_else(database: Database, ses
         ("KILL QUERY '{self}'", "42809"),
     ],
 )
-def test_who_cannot_be_killed(database: Database, session: Session, sql: str, sqlstate: str) -> None:
+def test_invalid_kill_targets(database: Database, session: Session, sql: str, sqlstate: str) -> None:
     other = database.session()
     assert state_of(session, sql.format(other=other.name, self=session.name)) == sqlstate
 
 
-def test_show_transactions_tells_who_does_what(database: Database, session: Session) -> None:
+def test_show_transactions_reports_each_sessions_activity(database: Database, session: Session) -> None:
     other = database.session()
     other.execute("BEGIN ISOLATION LEVEL SERIALIZABLE")
     other.execute("UPDATE accounts SET balance = 0 WHERE id = 1")
@@ -319,7 +319,7 @@ def test_a_transaction_of_one_statement_can_be_killed(database: Database, sessio
         assert rows(victim.session, "SELECT 1") == [(1,)]
 
 
-def test_an_error_among_the_rows_fails_the_transaction(session: Session) -> None:
+def test_an_error_while_fetching_aborts_the_transaction(session: Session) -> None:
     session.execute("BEGIN")
     session.execute("UPDATE accounts SET balance = 0")
     result = session.execute("SELECT CASE range WHEN 900000 THEN error('now') END FROM range(1000000)")
@@ -353,7 +353,7 @@ def test_rows_of_a_transaction_can_be_read_after_its_end(session: Session) -> No
         ("SELECT id + 1 AS next FROM accounts WHERE next > 2 ORDER BY next LIMIT 1", [(3,)]),
     ],
 )
-def test_what_the_planner_tries_in_vain_does_not_end_a_repeatable_read(
+def test_a_failed_planning_attempt_does_not_abort_repeatable_read(
     session: Session, sql: str, expected: list[Row]
 ) -> None:
     session.execute("BEGIN ISOLATION LEVEL REPEATABLE READ")
@@ -362,9 +362,7 @@ def test_what_the_planner_tries_in_vain_does_not_end_a_repeatable_read(
     session.execute("COMMIT")
 
 
-def test_queries_see_a_held_snapshot_until_it_is_let_go_or_rows_are_changed(
-    database: Database, session: Session
-) -> None:
+def test_queries_see_a_held_snapshot_until_release_or_a_write(database: Database, session: Session) -> None:
     other = database.session()
 
     def set_balance(who: Session, account: int, balance: int) -> None:
@@ -392,7 +390,7 @@ def test_queries_see_a_held_snapshot_until_it_is_let_go_or_rows_are_changed(
     assert balances(other) == [1, 5, 6, 4]
 
 
-def test_a_held_snapshot_ends_with_going_back_and_does_not_move_under_locks(session: Session) -> None:
+def test_a_held_snapshot_ends_at_savepoint_rollback_and_does_not_move_under_locks(session: Session) -> None:
     for sql in ("BEGIN", "DELETE FROM accounts WHERE id = 1", "SAVEPOINT s", "HOLD SNAPSHOT"):
         session.execute(sql)
     assert state_of(session, "SELECT sum(balance), error('no') FROM accounts")

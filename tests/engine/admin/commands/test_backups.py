@@ -1,4 +1,4 @@
-"""The settings of the archive, who may change them, and what tells of it."""
+"""These tests cover the archive's settings, the privileges to change them, and its monitoring."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ def metrics(database: Database) -> dict[str, float]:
     return dict(database.queries.run(sql).fetchall())
 
 
-def test_settings_are_read_like_others_also_after_a_restart(tmp_path: Path) -> None:
+def test_archive_settings_are_readable_and_survive_a_restart(tmp_path: Path) -> None:
     with archived_in(tmp_path) as db:
         db.run("SET GLOBAL archive_retention TO '90 days'", "SET GLOBAL archive_backup_interval = '90min'")
         audited = [row for (row,) in db.run("SELECT statement FROM duckraft.audit")]
@@ -54,7 +54,7 @@ def test_settings_are_read_like_others_also_after_a_restart(tmp_path: Path) -> N
         assert (database.backups.status(), database.backups.backups()) == (None, [])
 
 
-def test_a_key_file_is_kept_by_its_whole_path(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_key_file_is_stored_as_an_absolute_path(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
     (tmp_path / "key").write_text("k" * 32)
     with Database.open("data") as database:
@@ -63,7 +63,7 @@ def test_a_key_file_is_kept_by_its_whole_path(tmp_path: Path, monkeypatch: pytes
         assert (settings.key_file, settings.retention_s) == (str(tmp_path / "key"), 30 * 86_400)
 
 
-def test_what_cannot_be_is_refused(tmp_path: Path) -> None:
+def test_invalid_settings_are_rejected(tmp_path: Path) -> None:
     with archived_in(tmp_path) as db:
         before = db.database.catalog.archive
         for sql, sqlstate in (
@@ -104,7 +104,7 @@ def test_no_privilege_is_enough_to_change_a_setting(database: Database, session:
     assert refusals(Client("root", "postgres")) == {"0A000"}
 
 
-def test_where_the_archive_is_is_not_for_everybody(database: Database, session: Session) -> None:
+def test_the_archive_location_is_hidden_from_unprivileged_users(database: Database, session: Session) -> None:
     session.execute("CREATE USER ada")
     with database.session(Client("ada", "postgres")) as ada:
         for sql in (
@@ -115,7 +115,7 @@ def test_where_the_archive_is_is_not_for_everybody(database: Database, session: 
         assert ada.execute("SELECT current_setting('archive_retention')").fetchall() == [("7d",)]
 
 
-def test_the_built_in_role_cannot_be_changed_and_is_not_for_earlier_programs(tmp_path: Path) -> None:
+def test_the_built_in_role_is_immutable_and_unavailable_to_earlier_releases(tmp_path: Path) -> None:
     with Database.open(tmp_path) as database, database.session() as session:
         for sql in ("CREATE USER ada", "CREATE ROLE backup", "GRANT duckraft_backup TO ada"):
             session.execute(sql)
@@ -134,7 +134,7 @@ def test_the_built_in_role_cannot_be_changed_and_is_not_for_earlier_programs(tmp
 
 
 @pytest.mark.slow
-def test_columns_are_told_before_a_command_runs(tmp_path: Path) -> None:
+def test_columns_are_described_before_a_command_runs(tmp_path: Path) -> None:
     with archived_in(tmp_path) as db:
         db.run("CREATE TABLE t (k INTEGER)")
         for sql in (
@@ -147,7 +147,7 @@ def test_columns_are_told_before_a_command_runs(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-def test_a_store_that_is_gone_alarms_until_it_is_back(tmp_path: Path) -> None:
+def test_an_unavailable_store_alerts_until_it_recovers(tmp_path: Path) -> None:
     with archived_in(tmp_path) as db:
         backups = db.database.backups
         assert (backups.status().state, firing(db.database)) == ("sending", set())
@@ -163,7 +163,7 @@ def test_a_store_that_is_gone_alarms_until_it_is_back(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-def test_an_archive_that_is_behind_has_a_gap_or_no_recent_backup_alarms(
+def test_archive_lag_gaps_and_overdue_backups_raise_alerts(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     with archived_in(tmp_path) as db:

@@ -1,4 +1,4 @@
-"""Commands to a cluster, as statements."""
+"""SQL commands administer a cluster."""
 
 from __future__ import annotations
 
@@ -20,11 +20,11 @@ from tests.engine.admin.support import sqlstate_of
 
 
 @pytest.mark.parametrize("command", COMMANDS, ids=lambda command: command.grammar.name)
-def test_the_database_admin_takes_them(command: Command) -> None:
+def test_the_admin_database_accepts_cluster_commands(command: Command) -> None:
     assert console.translated(command.example) == command.example
 
 
-def test_settings_hold_for_the_cluster(session: Session, cluster: FakeCluster) -> None:
+def test_settings_apply_to_the_whole_cluster(session: Session, cluster: FakeCluster) -> None:
     for statement, value in (
         ("SET CLUSTER replication_mode = async", "async"),
         ("set cluster Replication_Mode = 'semi sync (2)';", "semi sync (2)"),
@@ -55,7 +55,7 @@ def test_settings_hold_for_the_cluster(session: Session, cluster: FakeCluster) -
         ("CHECK", "42601", "CHECK REPLICAS"),
     ],
 )
-def test_what_cannot_be_is_refused(
+def test_invalid_commands_are_rejected(
     session: Session, cluster: FakeCluster, statement: str, sqlstate: str, hint: str
 ) -> None:
     with pytest.raises(Error) as caught:
@@ -64,7 +64,7 @@ def test_what_cannot_be_is_refused(
     assert hint in (caught.value.hint or "")
 
 
-def test_a_failover_tells_who_is_the_primary(session: Session, cluster: FakeCluster) -> None:
+def test_a_failover_reports_the_new_primary(session: Session, cluster: FakeCluster) -> None:
     assert session.execute("FAILOVER").fetchall() == [("n2",)]
     result = session.execute("FAILOVER TO n3")
     assert result.columns == registry.columns_of("FAILOVER")
@@ -85,12 +85,12 @@ def test_a_node_is_drained_resumed_and_removed(session: Session, cluster: FakeCl
 
 
 @pytest.mark.shared_database
-def test_resume_alone_is_still_for_the_server(session: Session, cluster: FakeCluster) -> None:
+def test_bare_resume_still_applies_to_the_server(session: Session, cluster: FakeCluster) -> None:
     assert sqlstate_of(lambda: session.execute("RESUME")) == "0A000"
 
 
 @pytest.mark.shared_database
-def test_names_of_machines_are_names_of_nodes(session: Session, cluster: FakeCluster) -> None:
+def test_host_names_are_valid_node_names(session: Session, cluster: FakeCluster) -> None:
     node = cluster.members["n3"]
     cluster.members |= {"db-3.east": node, "db3.east": node}
     for name in ("db3.east", '"db-3.east"'):
@@ -109,7 +109,7 @@ def test_names_of_machines_are_names_of_nodes(session: Session, cluster: FakeClu
         ("DELAYED '0'", "immediate"),
     ],
 )
-def test_a_node_is_told_how_to_come_back(
+def test_a_nodes_recovery_strategy_can_be_set(
     session: Session, cluster: FakeCluster, given: str, kept: str
 ) -> None:
     session.execute(f"ALTER NODE n2 SET RECOVERY {given}")
@@ -143,7 +143,7 @@ def test_replicas_are_compared_with_the_primary(session: Session, cluster: FakeC
     assert session.execute("CHECK REPLICAS").fetchall()[0] == ("n2", "same", 43, 1, 20, [], None)
 
 
-def test_a_setting_or_variable_may_be_called_like_a_command(database: Database, session: Session) -> None:
+def test_a_setting_or_variable_may_be_named_like_a_command(database: Database, session: Session) -> None:
     for statement in ("SET cluster = 5", "RESET cluster", "SET CLUSTER TO 5"):
         assert sqlstate_of(partial(session.execute, statement)) not in ("55000", "42601")
     session.execute("SET VARIABLE cluster = 5")
@@ -153,7 +153,7 @@ def test_a_setting_or_variable_may_be_called_like_a_command(database: Database, 
 
 
 @pytest.mark.parametrize("node", ["n1", "n3"])
-def test_a_cluster_without_a_quorum_can_be_looked_at_and_given_commands(
+def test_a_cluster_without_a_quorum_can_be_inspected_and_administered(
     session: Session, cluster: FakeCluster, node: str
 ) -> None:
     cluster.node, cluster.has_quorum = node, False
@@ -170,7 +170,7 @@ def test_a_cluster_without_a_quorum_can_be_looked_at_and_given_commands(
     assert sqlstate_of(lambda: session.execute("SHOW TABLES")) == "57P03"
 
 
-def test_groups_are_made_moved_and_dropped(
+def test_groups_are_created_moved_and_dropped(
     database: Database, session: Session, cluster: FakeCluster
 ) -> None:
     database.gateway.groups = groups = FakeGroups(cluster)
@@ -201,7 +201,7 @@ def test_groups_are_made_moved_and_dropped(
         ("DROP REPLICATION GROUP g2", "42704"),
     ],
 )
-def test_a_group_that_cannot_be_is_refused(
+def test_an_invalid_group_is_rejected(
     database: Database, session: Session, cluster: FakeCluster, statement: str, sqlstate: str
 ) -> None:
     database.gateway.groups = FakeGroups(cluster)

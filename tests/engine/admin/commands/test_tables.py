@@ -31,7 +31,7 @@ def shop(database_with):
 
 
 def on_every_shard(database, name, sql):
-    """Runs a statement on each shard's part of a table, past all checks of duckraft. Returns how many there are."""
+    """Run a statement on each shard of a table, bypassing duckraft's checks, and return the number of shards."""
     count = 0
     for one in with_groups(database):
         table = one.catalog.table("main", name)
@@ -121,7 +121,7 @@ def test_it_follows_the_search_path(session):
     assert rows(session, 'CHECK TABLE "a b"')[0] == ("shop", "a b", "a b_pkey", "PRIMARY KEY", "ok", 0, None)
 
 
-def test_it_takes_only_tables(session):
+def test_it_accepts_only_tables(session):
     session.execute("CREATE TEMP VIEW seen AS SELECT 1 AS id")
     assert [error_of(session, f"CHECK TABLE {name}").sqlstate for name in ("seen", "nosuch", "")] == [
         *("42P01", "42P01", "42601")
@@ -152,7 +152,7 @@ def test_it_covers_the_keys_that_duckdb_enforces(session):
     ]
 
 
-def test_a_temporary_table_does_not_take_the_place_of_the_table(session):
+def test_a_temporary_table_does_not_shadow_the_checked_table(session):
     session.execute("CREATE TABLE kept (id INT PRIMARY KEY) SHARD BY HASH (id)")
     session.execute("CREATE TEMP TABLE kept AS SELECT 1 AS id FROM range(2)")
     assert [row[4] for row in rows(session, "CHECK TABLE memory.main.kept")] == ["ok"] * 2

@@ -1,4 +1,4 @@
-"""Which tables and keys a statement is found to use."""
+"""Load tracking finds the tables and keys that a statement accesses."""
 
 from __future__ import annotations
 
@@ -57,7 +57,9 @@ def found(uses: AccessAnalyzer, sql: str, parameters=None) -> list[tuple]:
         ("", None, []),
     ],
 )
-def test_what_a_statement_uses(uses: AccessAnalyzer, sql: str, parameters, expected: list[tuple]) -> None:
+def test_a_statements_tables_and_keys_are_detected(
+    uses: AccessAnalyzer, sql: str, parameters, expected: list[tuple]
+) -> None:
     assert found(uses, sql, parameters) == expected
 
 

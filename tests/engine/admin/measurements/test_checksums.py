@@ -1,4 +1,4 @@
-"""Checksums of a whole database as of one moment."""
+"""Checksums cover a consistent snapshot of the whole database."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ def filled(session: Session) -> Session:
     return session
 
 
-def test_every_part_of_every_table_has_one(database: Database, filled: Session) -> None:
+def test_every_shard_of_every_table_has_a_checksum(database: Database, filled: Session) -> None:
     with ChecksumSnapshot(database.gateway) as moment:
         found = moment.checksums()
     assert sorted(found) == [
@@ -37,9 +37,7 @@ def test_every_part_of_every_table_has_one(database: Database, filled: Session) 
 
 
 @pytest.mark.slow
-def test_they_are_those_of_the_moment_whatever_is_committed_afterwards(
-    database: Database, filled: Session
-) -> None:
+def test_checksums_ignore_later_commits(database: Database, filled: Session) -> None:
     with ChecksumSnapshot(database.gateway) as before, ChecksumSnapshot(database.gateway) as same:
         filled.execute("UPDATE orders SET total = 0 WHERE id = 42")
         filled.execute("DROP TABLE countries")
@@ -48,7 +46,7 @@ def test_they_are_those_of_the_moment_whatever_is_committed_afterwards(
 
 
 @pytest.mark.slow
-def test_rows_that_came_another_way_have_the_same(
+def test_checksums_do_not_depend_on_how_rows_were_written(
     tmp_path: Path, database: Database, filled: Session
 ) -> None:
     with Database.open(tmp_path / "copy") as copy, copy.session() as session:
@@ -64,13 +62,13 @@ def test_rows_that_came_another_way_have_the_same(
             assert here.checksums() == there.checksums()
 
 
-def test_a_database_without_tables_has_none(database: Database) -> None:
+def test_a_database_without_tables_has_no_checksums(database: Database) -> None:
     with ChecksumSnapshot(database.gateway) as moment:
         assert moment.checksums() == {}
 
 
 @pytest.mark.slow
-def test_what_is_not_committed_does_not_count(database: Database, filled: Session) -> None:
+def test_uncommitted_writes_are_ignored(database: Database, filled: Session) -> None:
     with ChecksumSnapshot(database.gateway) as moment:
         committed = moment.checksums()
     filled.execute("BEGIN")
@@ -80,7 +78,9 @@ def test_what_is_not_committed_does_not_count(database: Database, filled: Sessio
 
 
 @pytest.mark.slow
-def test_it_can_be_cancelled_before_and_while_it_works(database: Database, session: Session) -> None:
+def test_a_checksum_run_can_be_cancelled_before_and_during_its_work(
+    database: Database, session: Session
+) -> None:
     session.execute("CREATE TABLE t (v VARCHAR) SHARD BY EVENLY")
     session.execute("INSERT INTO t SELECT repeat('x', 1000) FROM range(300_000)")
     with ChecksumSnapshot(database.gateway) as moment:
@@ -89,7 +89,7 @@ def test_it_can_be_cancelled_before_and_while_it_works(database: Database, sessi
             moment.checksums()
 
     def is_cancelled() -> bool:
-        """Whether that came before the end of its work, as it does but on a very busy machine."""
+        """Return whether the cancellation arrived before the run ended, as it does except on a very busy machine."""
         with ChecksumSnapshot(database.gateway) as moment, ThreadPoolExecutor(1) as pool:
             working = pool.submit(moment.checksums)
             while not working.running():

@@ -1,4 +1,4 @@
-"""The replicas of groups: as a system table, as metrics, and to the built-in alerts."""
+"""The replicas of groups appear in a system table, in metrics and in the built-in alerts."""
 
 from __future__ import annotations
 
@@ -50,7 +50,7 @@ def groups(database: Database, monkeypatch: pytest.MonkeyPatch) -> Iterator[Grou
 
 
 def firing(database: Database) -> dict[str, object]:
-    """The values of the rules about groups that are true now."""
+    """Return the values of the group alert rules that are firing."""
     conditions = Conditions(lambda _: database.session())
     looks = {
         rule.name: conditions.evaluate(rule, patiently=True) for rule in CLUSTER_RULES if "group" in rule.name
@@ -60,7 +60,7 @@ def firing(database: Database) -> dict[str, object]:
 
 
 @pytest.mark.slow
-def test_each_group_that_answers_tells_its_replicas(database: Database, groups: Groups) -> None:
+def test_each_responding_group_reports_its_replicas(database: Database, groups: Groups) -> None:
     database.replication.create_group("west", ["n3"])
     groups.lost.add("west")
     replaced = replace(groups.within.members["n2.2"], name="n2.0", is_present=False)
@@ -72,7 +72,7 @@ def test_each_group_that_answers_tells_its_replicas(database: Database, groups: 
     ]
 
 
-def test_metrics_tell_what_is_missing_behind_or_not_well(database: Database, groups: Groups) -> None:
+def test_metrics_report_missing_lagging_and_unhealthy_replicas(database: Database, groups: Groups) -> None:
     groups.absent.add("n3")
     groups.within.members["n2.2"] = replace(groups.within.members["n2.2"], health=80)
     told = database.gateway.monitor.exposition().decode().splitlines()
@@ -97,7 +97,9 @@ def test_alerts_name_group_and_node(database: Database, groups: Groups) -> None:
 
 
 @pytest.mark.slow
-def test_a_drained_node_is_not_missed_but_a_removed_one_is(database: Database, groups: Groups) -> None:
+def test_a_removed_node_counts_as_missing_but_a_drained_one_does_not(
+    database: Database, groups: Groups
+) -> None:
     groups.absent.add("n3")
     database.failover.drain("n3")
     assert firing(database) == {}

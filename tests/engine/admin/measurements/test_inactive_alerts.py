@@ -1,4 +1,4 @@
-"""Rules that need no query: all frequent ones while all is well, and none that is true."""
+"""Inactive alerts skip their queries: all frequent rules on a healthy cluster, but never a rule that would fire."""
 
 from __future__ import annotations
 
@@ -22,25 +22,25 @@ from tests.engine.cluster.replication.in_process import wait_for
 Trouble = Callable[[FakeCluster], None]
 
 
-def of_replicas(**changes: object) -> Trouble:
+def replica_fault(**changes: object) -> Trouble:
     def befall(cluster: FakeCluster) -> None:
         cluster.members |= {name: replace(cluster.members[name], **changes) for name in ("n2", "n3")}
 
     return befall
 
 
-def of_cluster(**changes: object) -> Trouble:
+def cluster_fault(**changes: object) -> Trouble:
     return lambda cluster: vars(cluster).update(changes)
 
 
 def assert_found(database: Database, *keys: str) -> None:
-    """These rules are true, and not moot."""
+    """Assert that these rules fire, and are not skipped as inactive."""
     conditions = Conditions(lambda _: database.session())
     assert [key for key in keys if not conditions.evaluate(BUILT_IN[key]).is_true] == []
     assert inactive_alert_keys(database.gateway).isdisjoint(keys)
 
 
-def test_a_cluster_that_is_well_needs_no_frequent_query(database: Database) -> None:
+def test_a_healthy_cluster_needs_no_frequent_query(database: Database) -> None:
     database.gateway.cluster = FakeCluster()
     frequent = {key for key, rule in BUILT_IN.items() if rule.for_ms < 60_000}
     assert frequent <= inactive_alert_keys(database.gateway) <= BUILT_IN.keys()
@@ -49,27 +49,27 @@ def test_a_cluster_that_is_well_needs_no_frequent_query(database: Database) -> N
 @pytest.mark.parametrize(
     ("trouble", "keys"),
     [
-        (of_cluster(has_quorum=False), "no_quorum"),
-        (of_cluster(without_primary_s=2.0), "no_quorum no_primary"),
-        (of_cluster(lag_s=10.5), "replication_lag"),
-        (of_replicas(is_present=False), "node_down no_replica_in_sync"),
-        (of_replicas(health=50, ailments=("it is slow",)), "node_unwell"),
-        (of_replicas(ailments=("the disk is full", "available memory is low")), "disk_full memory_low"),
-        (of_replicas(clock_ahead_s=-2.5), "clock_skew"),
+        (cluster_fault(has_quorum=False), "no_quorum"),
+        (cluster_fault(without_primary_s=2.0), "no_quorum no_primary"),
+        (cluster_fault(lag_s=10.5), "replication_lag"),
+        (replica_fault(is_present=False), "node_down no_replica_in_sync"),
+        (replica_fault(health=50, ailments=("it is slow",)), "node_unwell"),
+        (replica_fault(ailments=("the disk is full", "available memory is low")), "disk_full memory_low"),
+        (replica_fault(clock_ahead_s=-2.5), "clock_skew"),
     ],
 )
-def test_trouble_of_a_cluster_is_not_moot(database: Database, trouble: Trouble, keys: str) -> None:
+def test_cluster_problems_activate_their_alerts(database: Database, trouble: Trouble, keys: str) -> None:
     database.gateway.cluster = cluster = FakeCluster()
     trouble(cluster)
     assert_found(database, *keys.split())
 
 
-def test_a_machine_without_memory_is_not_moot(database: Database, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_low_memory_activates_its_alert(database: Database, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(machine, "free_fraction", lambda: 0.001)
     assert_found(database, "memory_low")
 
 
-def test_what_groups_may_have_is_not_moot(database: Database) -> None:
+def test_alerts_that_groups_may_trigger_stay_active(database: Database) -> None:
     cluster = database.gateway.cluster = FakeCluster()
     database.gateway.groups = groups = FakeGroups(cluster)
     GroupRecords(cluster.store).create("west", ["n1"])
@@ -78,7 +78,7 @@ def test_what_groups_may_have_is_not_moot(database: Database) -> None:
     assert inactive_alert_keys(database.gateway).isdisjoint({"lock_wait", "transaction_in_doubt"})
 
 
-def test_a_transaction_in_doubt_is_not_moot(database: Database, session: Session) -> None:
+def test_an_in_doubt_transaction_activates_its_alert(database: Database, session: Session) -> None:
     session.execute("BEGIN")
     (transaction,) = database.gateway.transactions.active.values()
     transaction.state = State.IN_DOUBT
@@ -87,7 +87,7 @@ def test_a_transaction_in_doubt_is_not_moot(database: Database, session: Session
 
 
 @pytest.mark.slow
-def test_a_lock_is_moot_until_somebody_waits_for_it(database: Database, session: Session) -> None:
+def test_the_lock_alert_is_inactive_until_a_session_waits(database: Database, session: Session) -> None:
     session.execute("CREATE TABLE t AS SELECT 1 AS a")
     session.execute("BEGIN")
     session.execute("UPDATE t SET a = 2")

@@ -1,4 +1,4 @@
-"""What nodes tell each other of their load."""
+"""Nodes exchange readings of their load."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from duckraft.engine.admin.measurements.accesses import TableAccess
 from duckraft.engine.admin.measurements.meter import Reading, decode, encode
 
 
-def test_a_reading_arrives_as_it_was() -> None:
+def test_a_reading_round_trips() -> None:
     key = [date(2026, 1, 2), Decimal("1.50"), uuid4(), b"\0", None]
     uses = [
         TableAccess("main", "t", True, 0.5, 3.0, key),
@@ -20,6 +20,6 @@ def test_a_reading_arrives_as_it_was() -> None:
     assert decode(encode(reading)) == reading
 
 
-def test_what_is_no_reading_counts_as_none() -> None:
+def test_an_invalid_reading_is_ignored() -> None:
     told = encode(Reading([TableAccess("main", "t", True, 0.5, 3.0)], 1, 2, {}))
     assert [decode(told[:length]) for length in range(len(told))] == [None] * len(told)

@@ -1,4 +1,4 @@
-"""The metrics keep to Prometheus' conventions, and can be read by HTTP and by SQL."""
+"""Metrics follow Prometheus' conventions, and can be read over HTTP and in SQL."""
 
 from __future__ import annotations
 
@@ -68,7 +68,7 @@ def test_sql_reads_the_same_statistics(session: Session) -> None:
     assert session.execute(skew).fetchall() == [(True,)]
 
 
-def test_a_metric_that_cannot_be_read_leaves_the_others(database: Database) -> None:
+def test_an_unreadable_metric_does_not_affect_the_others(database: Database) -> None:
     database.gateway.statistics = None  # type: ignore[assignment]
     text = database.gateway.monitor.exposition().decode()
     assert "\nduckraft_open_transactions 0.0\n" in text

@@ -1,4 +1,4 @@
-"""SHOW ADVICE, and the figures behind it."""
+"""These tests cover SHOW ADVICE and the statistics that it is based on."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def read_hot_keys(session: Session) -> None:
 
 
 @pytest.mark.slow
-def test_an_embedded_database_tells_its_load(session: Session) -> None:
+def test_an_embedded_database_reports_its_load(session: Session) -> None:
     read_hot_keys(session)
     hot, cold = rows(session, "SELECT bytes, reads_per_s, middle_key FROM duckraft.shard_load ORDER BY shard")
     assert (hot[0], cold[0], cold[2]) == (1_600_000, 160, None)
@@ -62,7 +62,7 @@ def test_an_embedded_database_is_advised_by_the_default_limits(session: Session,
 
 @pytest.mark.slow
 @pytest.mark.parametrize("layout", ["", "SHARD BY HASH (k) SHARDS 1"])
-def test_the_statement_of_the_advice_helps(session: Session, layout: str, monkeypatch) -> None:
+def test_the_advised_statement_helps(session: Session, layout: str, monkeypatch) -> None:
     session.execute(f'CREATE TABLE "check" {layout or "SHARD BY EVENLY SHARDS 1"} AS FROM t')
     lower = with_defaults({"shard_size_limit": "1MB"})
     monkeypatch.setattr("duckraft.engine.admin.measurements.survey.with_defaults", lambda _: lower)
@@ -84,7 +84,7 @@ def test_a_table_with_an_unfinished_task_is_left_alone(session: Session, monkeyp
 
 
 @pytest.mark.slow
-def test_the_settings_of_the_cluster_say_what_is_advised(session: Session) -> None:
+def test_cluster_settings_control_the_advice(session: Session) -> None:
     read_hot_keys(session)
     session.database.gateway.cluster = FakeCluster()
     session.execute("SET CLUSTER shard_load_limit = 10")
@@ -101,7 +101,7 @@ def test_the_settings_of_the_cluster_say_what_is_advised(session: Session) -> No
     "setting",
     ["balancing = 'yes'", "shard_size_limit = 5", "shard_size_limit = '0GB'", "shard_load_limit = 0"],
 )
-def test_values_that_cannot_be_are_refused(session: Session, setting: str) -> None:
+def test_invalid_values_are_rejected(session: Session, setting: str) -> None:
     session.database.gateway.cluster = FakeCluster()
     with pytest.raises(ProgrammingError) as caught:
         session.execute(f"SET CLUSTER {setting}")

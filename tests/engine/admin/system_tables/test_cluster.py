@@ -1,4 +1,4 @@
-"""What `SHOW` tells of a cluster, and of a database without one."""
+"""`SHOW` reports the state of a cluster, or of a standalone database."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ def test_a_database_without_a_cluster_is_one_node(session: Session) -> None:
         assert session.execute(f"SHOW {word}").fetchall() == []
 
 
-def test_a_disk_that_is_nearly_full_ails_a_database_on_it(
+def test_a_nearly_full_disk_is_reported_as_a_health_problem(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(machine, "_DISK_LOW", 1.1)
@@ -39,7 +39,7 @@ def test_a_disk_that_is_nearly_full_ails_a_database_on_it(
         assert session.execute(asked).fetchall() == [(True, True)]
 
 
-def test_the_nodes_are_the_members_and_how_they_are(database: Database, session: Session) -> None:
+def test_nodes_are_listed_with_their_health(database: Database, session: Session) -> None:
     cluster = joined(database)
     ailing = replace(
         cluster.members["n2"], state="draining", health=70, ailments=("the disk is full", "slow")
@@ -75,7 +75,7 @@ def test_a_transaction_sees_the_nodes_as_they_are_now(database: Database, sessio
     assert [row[0] for row in session.execute(asked).fetchall()] == ["n3"]
 
 
-def test_replicas_tell_how_far_behind_they_are(database: Database, session: Session) -> None:
+def test_replicas_report_their_lag(database: Database, session: Session) -> None:
     cluster = joined(database)
     assert session.execute("SHOW REPLICAS WHERE lag_entries > 0").fetchall() == [
         (name, "replica", True, True, 40, None, 2, 512, 0.25) for name in ("n2", "n3")
@@ -87,7 +87,7 @@ def test_replicas_tell_how_far_behind_they_are(database: Database, session: Sess
     assert session.execute("SELECT most_lag_s FROM duckraft.replication").fetchall() == [(None,)]
 
 
-def test_without_a_primary_replication_tells_what_is_known(database: Database, session: Session) -> None:
+def test_replication_status_is_reported_without_a_primary(database: Database, session: Session) -> None:
     cluster = joined(database)
     cluster.members = {name: replace(node, is_primary=False) for name, node in cluster.members.items()}
     assert session.execute("SHOW PRIMARY").fetchall() == []
@@ -105,14 +105,14 @@ def test_events_and_settings_are_listed(database: Database, session: Session) ->
     )
 
 
-def test_shards_are_read_at_the_node_that_is_asked(database: Database, session: Session) -> None:
+def test_shards_are_read_on_the_queried_node(database: Database, session: Session) -> None:
     session.execute("CREATE TABLE t (k INTEGER PRIMARY KEY)")
     joined(database)
     assert session.execute("SELECT DISTINCT node FROM duckraft.shards").fetchall() == [("n1",)]
     assert database.sharding.shard_for("t", 1).node == "n1"
 
 
-def test_nobody_sees_the_secrets_of_the_webhook(database: Database, session: Session) -> None:
+def test_webhook_secrets_are_hidden_from_all_users(database: Database, session: Session) -> None:
     joined(database)
     url = "https://ada:secret@pond.example:8443/services/secret?token=secret"
     session.execute(f"SET CLUSTER alert_webhook = '{url}'")

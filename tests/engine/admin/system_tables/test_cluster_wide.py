@@ -1,4 +1,4 @@
-"""Tables of all nodes: their rows side by side, and a row for a node that does not answer."""
+"""Cluster-wide system tables combine the rows of all nodes, with a marker row for an unresponsive node."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ def test_a_database_without_a_cluster_is_one_node(session: Session) -> None:
     assert found == [("local", None, session.name)]
 
 
-def test_a_node_that_does_not_answer_is_marked_and_the_others_are_there(
+def test_an_unresponsive_node_is_marked_and_the_others_are_listed(
     database: Database, session: Session
 ) -> None:
     cluster = FakeCluster()

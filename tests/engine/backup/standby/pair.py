@@ -1,4 +1,4 @@
-"""This module provides a source database with an archive, its standby, and helpers to compare them."""
+"""These helpers provide a source database with an archive and its standby, and compare them."""
 
 from __future__ import annotations
 

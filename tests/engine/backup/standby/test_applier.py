@@ -1,4 +1,4 @@
-"""What a standby has of its source, whenever it is looked at, closed or killed."""
+"""A standby is consistent with its source whenever it is read, closed or killed."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ CRASHES = (
 _FOLLOW = "import sys, duckraft.engine.database as d; d.Database.open(sys.argv[1]).gateway.standby.promote()"
 
 
-def test_the_sum_is_right_at_every_read_and_all_is_equal_in_the_end(pair: Pair) -> None:
+def test_every_read_is_consistent_and_the_standby_converges(pair: Pair) -> None:
     pair.follow(*workload.TABLES)
     is_over, sums = threading.Event(), []
 
@@ -64,7 +64,7 @@ def test_the_sum_is_right_at_every_read_and_all_is_equal_in_the_end(pair: Pair) 
     assert contents(pair.standby) == contents(pair.source)
 
 
-def test_a_standby_that_is_killed_again_and_again_does_nothing_twice_and_leaves_nothing_out(
+def test_a_repeatedly_killed_standby_applies_each_change_exactly_once(
     pair: Pair,
 ) -> None:
     pair.follow(*workload.TABLES)
@@ -86,8 +86,8 @@ def test_a_standby_that_is_killed_again_and_again_does_nothing_twice_and_leaves_
     assert contents(pair.standby) == contents(pair.source)
 
 
-class ByHand:
-    """A standby whose thread reads nothing, and the changes that it has yet to get."""
+class ManualStandby:
+    """This standby's thread reads nothing, so that the test can apply the pending changes itself."""
 
     def __init__(self, pair: Pair) -> None:
         self.pair = pair
@@ -111,15 +111,15 @@ class ByHand:
 
 
 @pytest.fixture
-def by_hand(pair: Pair, monkeypatch: pytest.MonkeyPatch) -> ByHand:
+def by_hand(pair: Pair, monkeypatch: pytest.MonkeyPatch) -> ManualStandby:
     monkeypatch.setattr(standby.Standby, "_follow", lambda *_: None)
     pair.follow(
         "CREATE TABLE t SHARD BY HASH (id) AS SELECT range AS id, 0 AS n FROM range(9)",
     )
-    return ByHand(pair)
+    return ManualStandby(pair)
 
 
-def test_it_may_be_closed_behind_each_change(pair: Pair, by_hand: ByHand) -> None:
+def test_a_standby_can_be_closed_after_any_change(pair: Pair, by_hand: ManualStandby) -> None:
     run(pair.source, "ALTER TABLE t ADD COLUMN r DOUBLE DEFAULT random()", "UPDATE t SET n = n + 1")
     run(pair.source, "BEGIN", "ALTER TABLE t RENAME n TO m", "UPDATE t SET m = m + 1", "COMMIT")
     for last in by_hand.changes():
@@ -128,7 +128,7 @@ def test_it_may_be_closed_behind_each_change(pair: Pair, by_hand: ByHand) -> Non
     assert contents(pair.standby) == contents(pair.source)
 
 
-def test_a_change_of_definitions_shows_with_its_commit_and_not_before(pair: Pair, by_hand: ByHand) -> None:
+def test_ddl_becomes_visible_only_at_its_commit(pair: Pair, by_hand: ManualStandby) -> None:
     run(pair.source, "ALTER TABLE t RENAME n TO m")
     noted, commit, _concluded = by_hand.changes()
     by_hand.apply([noted])
@@ -139,8 +139,13 @@ def test_a_change_of_definitions_shows_with_its_commit_and_not_before(pair: Pair
 
 @pytest.mark.parametrize("is_promoted", [False, True])
 @pytest.mark.parametrize(("point", "column"), [(SAVED, "n"), (DEFINED, "m")])
-def test_a_change_that_has_failed_halfway_is_as_the_shards_have_it(
-    pair: Pair, by_hand: ByHand, monkeypatch: pytest.MonkeyPatch, point: str, column: str, is_promoted: bool
+def test_half_applied_ddl_is_resolved_to_match_the_shards(
+    pair: Pair,
+    by_hand: ManualStandby,
+    monkeypatch: pytest.MonkeyPatch,
+    point: str,
+    column: str,
+    is_promoted: bool,
 ) -> None:
     run(pair.source, "ALTER TABLE t RENAME n TO m")
 
@@ -162,7 +167,7 @@ def test_a_change_that_has_failed_halfway_is_as_the_shards_have_it(
         assert contents(pair.standby) == contents(pair.source)
 
 
-def test_a_table_that_is_replaced_is_there_behind_each_change(pair: Pair, by_hand: ByHand) -> None:
+def test_a_replaced_table_exists_after_every_change(pair: Pair, by_hand: ManualStandby) -> None:
     run(pair.source, "CREATE OR REPLACE TABLE t AS SELECT range AS id FROM range(99)")
     changes, counts = by_hand.changes(), []
     for end in range(len(changes)):
@@ -173,7 +178,7 @@ def test_a_table_that_is_replaced_is_there_behind_each_change(pair: Pair, by_han
 
 
 def test_it_opens_between_the_commit_of_a_replacement_and_its_catalog(
-    pair: Pair, by_hand: ByHand, monkeypatch: pytest.MonkeyPatch
+    pair: Pair, by_hand: ManualStandby, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     run(pair.source, "CREATE OR REPLACE TABLE t AS SELECT range AS id FROM range(99)")
     monkeypatch.setattr(Applier, "_conclude_replacement", lambda _: None)
@@ -190,7 +195,7 @@ def _shard_by_shard(commit: Commit) -> Iterator[Commit]:
 
 
 @pytest.mark.quick
-def test_a_change_that_the_source_has_made_shard_by_shard_shows_as_one(pair: Pair, by_hand: ByHand) -> None:
+def test_a_change_made_shard_by_shard_appears_atomically(pair: Pair, by_hand: ManualStandby) -> None:
     run(pair.source, "ALTER TABLE t RENAME n TO m")
     noted, commit, _concluded = by_hand.changes()
     assert isinstance(commit, Commit)
@@ -201,7 +206,7 @@ def test_a_change_that_the_source_has_made_shard_by_shard_shows_as_one(pair: Pai
     assert run(pair.standby, "SELECT count(m) FROM t") == [(9,)]
 
 
-def test_small_commits_become_one(pair: Pair, by_hand: ByHand) -> None:
+def test_small_commits_are_batched(pair: Pair, by_hand: ManualStandby) -> None:
     run(pair.source, *(f"UPDATE t SET n = n + 1 WHERE id = {number % 9}" for number in range(30)))
     changes, gate = by_hand.changes(), pair.standby.gateway.transactions.gate
     by_hand.apply(changes[:1])
@@ -211,8 +216,8 @@ def test_small_commits_become_one(pair: Pair, by_hand: ByHand) -> None:
     assert run(pair.standby, "SELECT sum(n) FROM t") == [(30,)]
 
 
-def test_a_load_goes_into_the_log_as_it_is_read(
-    pair: Pair, by_hand: ByHand, monkeypatch: pytest.MonkeyPatch
+def test_a_load_is_streamed_into_the_wal(
+    pair: Pair, by_hand: ManualStandby, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     part = "INSERT INTO t SELECT 1, (random() * 1e9)::INTEGER FROM range(150000)"
     run(pair.source, "BEGIN", part, part, part, part, "COMMIT")
@@ -229,7 +234,7 @@ def test_a_load_goes_into_the_log_as_it_is_read(
 
 
 @pytest.mark.parametrize("change", ["UPDATE t SET n = n + 1", "CREATE VIEW v AS FROM t"])
-def test_who_was_the_primary_before_applies_nothing_again(pair: Pair, by_hand: ByHand, change: str) -> None:
+def test_a_former_primary_does_not_reapply_changes(pair: Pair, by_hand: ManualStandby, change: str) -> None:
     run(pair.source, change)
     changes = by_hand.changes()
     with closing(by_hand.applier()) as outdated:
@@ -239,7 +244,7 @@ def test_who_was_the_primary_before_applies_nothing_again(pair: Pair, by_hand: B
     assert contents(pair.standby) == contents(pair.source)
 
 
-def test_it_stops_before_a_distributed_table(pair: Pair, by_hand: ByHand) -> None:
+def test_it_stops_before_a_distributed_table(pair: Pair, by_hand: ManualStandby) -> None:
     catalog = pair.source.catalog
     grouped = catalog.with_distributed(
         DistributedTable(replace(catalog.tables["main", "t"], name="far"), ("g1", "g2"))
@@ -250,7 +255,7 @@ def test_it_stops_before_a_distributed_table(pair: Pair, by_hand: ByHand) -> Non
 
 
 @pytest.mark.quick
-def test_a_key_that_was_looked_for_is_found_when_it_has_come(pair: Pair) -> None:
+def test_a_previously_missing_key_is_found_once_applied(pair: Pair) -> None:
     pair.follow("CREATE TABLE users (id INTEGER PRIMARY KEY, mail VARCHAR UNIQUE) SHARD BY HASH (id)")
     find = "SELECT id FROM users WHERE mail = 'ann'"
     for _ in range(3):
@@ -259,7 +264,7 @@ def test_a_key_that_was_looked_for_is_found_when_it_has_come(pair: Pair) -> None
     assert run(pair.standby, find) == [(7,)]
 
 
-def test_a_reader_keeps_its_moment_while_the_standby_goes_on(pair: Pair) -> None:
+def test_a_reader_keeps_its_snapshot_while_changes_are_applied(pair: Pair) -> None:
     pair.follow(
         "CREATE TABLE t (id INTEGER PRIMARY KEY, n INTEGER) SHARD BY HASH (id)", "INSERT INTO t VALUES (1, 1)"
     )
@@ -274,7 +279,7 @@ def test_a_reader_keeps_its_moment_while_the_standby_goes_on(pair: Pair) -> None
     assert run(pair.standby, "FROM t") == [(1, 4)]
 
 
-def test_it_waits_for_a_serializable_reader_and_says_so(pair: Pair) -> None:
+def test_waiting_for_a_serializable_reader_is_reported(pair: Pair) -> None:
     pair.follow("CREATE TABLE t AS SELECT 1 AS n")
     with pair.standby.session() as reader:
         reader.execute("BEGIN ISOLATION LEVEL SERIALIZABLE")

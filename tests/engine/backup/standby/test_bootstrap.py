@@ -1,4 +1,4 @@
-"""A new standby."""
+"""A standby is bootstrapped from an archive."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from tests.engine.backup.standby.pair import Pair, contents, run
 TABLE = "CREATE TABLE t SHARD BY HASH (id) AS SELECT range AS id FROM range(9)"
 
 
-def test_the_command_makes_one_that_finds_its_archive_and_key_from_anywhere(
+def test_a_new_standby_finds_its_archive_and_key_from_any_directory(
     pair: Pair, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     key = tmp_path / "key"
@@ -35,12 +35,12 @@ def test_the_command_makes_one_that_finds_its_archive_and_key_from_anywhere(
     assert contents(pair.standby) == contents(pair.source)
 
 
-def test_it_takes_no_moment(tmp_path: Path) -> None:
+def test_a_recovery_target_is_rejected(tmp_path: Path) -> None:
     with pytest.raises(DataError, match="recovery target for a standby"):
         duckraft.restore(tmp_path / "archive", tmp_path / "standby", to="1 minute ago", follow=True)
 
 
-def test_it_is_made_of_what_is_before_a_change_that_the_log_has_half(
+def test_bootstrap_stops_before_a_partially_logged_change(
     pair: Pair, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     run(pair.source, TABLE)

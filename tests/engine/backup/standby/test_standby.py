@@ -1,4 +1,4 @@
-"""What a standby refuses, what it tells, and how it takes over."""
+"""A standby rejects writes, reports its status, and can be promoted."""
 
 from __future__ import annotations
 
@@ -64,7 +64,7 @@ def refusal(database: Database, *statements: str) -> str:
 
 
 @pytest.mark.quick
-def test_every_change_is_refused_and_leaves_nothing(pair: Pair) -> None:
+def test_every_write_is_rejected_without_effect(pair: Pair) -> None:
     pair.follow(
         *TABLE,
         *(
@@ -85,7 +85,7 @@ def test_every_change_is_refused_and_leaves_nothing(pair: Pair) -> None:
     assert contents(pair.standby) == contents(pair.source)
 
 
-def test_what_is_not_of_the_database_may_be_changed(pair: Pair, tmp_path: Path) -> None:
+def test_session_local_objects_can_be_modified(pair: Pair, tmp_path: Path) -> None:
     pair.follow(*TABLE, "CREATE SEQUENCE s")
     pair.change("SELECT nextval('s')")
     pair.change("ALTER SEQUENCE s RESTART WITH 5000")
@@ -99,7 +99,7 @@ def test_what_is_not_of_the_database_may_be_changed(pair: Pair, tmp_path: Path) 
     assert found == [(12,)]
 
 
-def test_users_follow_and_only_superusers_promote(pair: Pair) -> None:
+def test_users_are_replicated_and_only_superusers_promote(pair: Pair) -> None:
     pair.follow(*TABLE)
     pair.change("CREATE USER root SUPERUSER PASSWORD 'a long one'", "CREATE USER ann PASSWORD 'a long one'")
     with pair.standby.session(Client("ann", "lines")) as session:
@@ -113,7 +113,7 @@ def test_users_follow_and_only_superusers_promote(pair: Pair) -> None:
 
 
 @pytest.mark.quick
-def test_promote_applies_all_and_lasts(pair: Pair) -> None:
+def test_promote_applies_all_changes_and_is_durable(pair: Pair) -> None:
     pair.follow(*TABLE, "CREATE SEQUENCE s")
     ((drawn,),) = run(pair.source, "INSERT INTO t VALUES (3, 3)", "SELECT nextval('s')")
     pair.archiver.flush()
@@ -140,9 +140,7 @@ def promote_and_die(pair: Pair) -> None:
 
 
 @pytest.mark.parametrize("dies", [False, True])
-def test_definitions_that_the_source_has_not_committed_are_undone_by_promoting_only(
-    pair: Pair, dies: bool
-) -> None:
+def test_uncommitted_source_ddl_is_rolled_back_only_by_promotion(pair: Pair, dies: bool) -> None:
     pair.follow(*TABLE)
     with pair.source.session() as session:
         for sql in ("BEGIN", "DELETE FROM t", "ALTER TABLE t DROP n", "CREATE TABLE u (i INTEGER)"):
@@ -158,7 +156,7 @@ def test_definitions_that_the_source_has_not_committed_are_undone_by_promoting_o
     assert run(pair.standby, "CREATE TABLE u (i INTEGER)", "FROM t ORDER BY id") == [(1, 1), (2, 2)]
 
 
-def test_a_prepared_transaction_has_its_locks_behind_promoting(pair: Pair) -> None:
+def test_a_prepared_transaction_holds_its_locks_after_promotion(pair: Pair) -> None:
     pair.follow(*TABLE, "BEGIN", "UPDATE t SET n = 7 WHERE id = 1", "PREPARE TRANSACTION 'p'")
     pair.change("UPDATE t SET n = 8 WHERE id = 2")
     run(pair.standby, "PROMOTE")
@@ -166,7 +164,7 @@ def test_a_prepared_transaction_has_its_locks_behind_promoting(pair: Pair) -> No
     assert run(pair.standby, "COMMIT PREPARED 'p'", "SELECT n FROM t ORDER BY id") == [(7,), (8,)]
 
 
-def test_a_task_of_the_source_goes_on_behind_promoting(pair: Pair) -> None:
+def test_a_source_task_resumes_after_promotion(pair: Pair) -> None:
     pair.follow(*TABLE)
     run(pair.source, "ALTER TABLE t SHARDS 3 REVERSIBLE FOR '1h'")
     pair.source.close_tasks()
@@ -178,7 +176,7 @@ def test_a_task_of_the_source_goes_on_behind_promoting(pair: Pair) -> None:
 
 
 @pytest.mark.quick
-def test_a_store_that_is_away_shows_and_is_followed_again(pair: Pair) -> None:
+def test_a_store_outage_is_reported_and_replication_resumes(pair: Pair) -> None:
     pair.follow(*TABLE)
     pair.change()
     pair.source.close()
@@ -218,7 +216,7 @@ def test_nowait_does_not_wait_for_a_store_that_hangs(pair: Pair, monkeypatch: py
     assert run(pair.standby, "SELECT count(*) FROM t") == [(3,)]
 
 
-def test_it_stops_at_a_gap_with_all_that_is_before(pair: Pair) -> None:
+def test_a_standby_applies_everything_up_to_a_gap_and_stops(pair: Pair) -> None:
     pair.follow(*TABLE)
     timeline, ends = pair.archiver.timeline(), []
     for number in (3, 4, 5):
@@ -233,7 +231,7 @@ def test_it_stops_at_a_gap_with_all_that_is_before(pair: Pair) -> None:
     assert run(pair.standby, "PROMOTE NOWAIT", "SELECT max(id) FROM t") == [(3,)]
 
 
-def test_the_log_of_an_idle_time_may_expire(pair: Pair, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_wal_of_an_idle_period_may_expire(pair: Pair, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(standby, "IDLE_SAVE_US", 0)
     pair.follow(*TABLE)
     pair.change("INSERT INTO t VALUES (3, 3)")
@@ -249,7 +247,7 @@ def test_the_log_of_an_idle_time_may_expire(pair: Pair, monkeypatch: pytest.Monk
 
 
 @pytest.mark.quick
-def test_a_newer_timeline_is_told(pair: Pair) -> None:
+def test_a_newer_timeline_is_reported(pair: Pair) -> None:
     pair.follow(*TABLE)
     pair.archiver.configure(location="")
     pair.archiver.configure(location=str(pair.archive))
@@ -259,7 +257,7 @@ def test_a_newer_timeline_is_told(pair: Pair) -> None:
 
 
 @pytest.mark.quick
-def test_the_rules_of_the_source_are_left_to_it(pair: Pair) -> None:
+def test_the_sources_alert_rules_are_inactive_until_promotion(pair: Pair) -> None:
     pair.follow("CREATE ALERT always WHEN true", "ALTER ALERT lock_wait FOR '1min'")
     rules = pair.standby.gateway.alerts.rules()
     assert rules["lock_wait"].for_ms == 60_000
@@ -268,7 +266,7 @@ def test_the_rules_of_the_source_are_left_to_it(pair: Pair) -> None:
     assert {"always", "shard_skew"} <= pair.standby.gateway.alerts.rules().keys()
 
 
-def test_a_standby_has_an_archive_of_its_own_and_the_way_back_goes_by_it(pair: Pair, tmp_path: Path) -> None:
+def test_a_standby_has_its_own_archive_which_allows_failback(pair: Pair, tmp_path: Path) -> None:
     pair.follow(*TABLE)
     pair.change("INSERT INTO t VALUES (3, 3)")
     run(pair.standby, f"SET GLOBAL archive = '{tmp_path}/second'", "BACKUP")

@@ -1,4 +1,4 @@
-"""This module generates every kind of change for a standby's source, shuffled and mixed with bank transfers."""
+"""The workload runs every kind of change on a standby's source, shuffled and mixed with bank transfers."""
 
 from __future__ import annotations
 

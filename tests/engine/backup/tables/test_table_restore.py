@@ -1,4 +1,4 @@
-"""RESTORE TABLE: a table comes back as it was, whole or not at all, and nobody gains a right by it."""
+"""RESTORE TABLE restores a table atomically, and gives no user additional privileges."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ def names(db: Archived) -> list[Row]:
     return sorted(db.database.catalog.objects())
 
 
-def test_a_dropped_table_comes_back_with_all_its_definition(db: Archived, tmp_path: Path) -> None:
+def test_a_dropped_table_is_restored_with_its_full_definition(db: Archived, tmp_path: Path) -> None:
     db.run(
         "CREATE TABLE parents (p INTEGER PRIMARY KEY) REFERENCE",
         "INSERT INTO parents VALUES (1), (2)",
@@ -73,7 +73,7 @@ def test_a_dropped_table_comes_back_with_all_its_definition(db: Archived, tmp_pa
 @pytest.mark.parametrize(
     "kinds", ["*", "int, hugeint, double, varchar, blob, timestamp_tz, small_enum, uuid"]
 )
-def test_values_of_all_types_are_what_they_were(db: Archived, kinds: str) -> None:
+def test_values_of_all_types_are_restored(db: Archived, kinds: str) -> None:
     db.run(f"CREATE TABLE t AS SELECT row_number() OVER () AS k, {kinds} FROM test_all_types()")
     db.run("RESTORE TABLE t AS OF 'now' AS u")
     assert db.run("DESCRIBE u") == db.run("DESCRIBE t")
@@ -82,7 +82,7 @@ def test_values_of_all_types_are_what_they_were(db: Archived, kinds: str) -> Non
 
 
 @pytest.mark.slow
-def test_a_table_dropped_under_load_is_back_as_it_was_just_before(db: Archived) -> None:
+def test_a_table_dropped_under_load_is_restored_to_its_last_state(db: Archived) -> None:
     db.run("CREATE TABLE t (k BIGINT PRIMARY KEY)", "CREATE TABLE other (k BIGINT PRIMARY KEY)")
     acknowledged: dict[str, list[int]] = {"t": [], "other": []}
     has_many, ends = threading.Event(), threading.Event()
@@ -111,7 +111,7 @@ def test_a_table_dropped_under_load_is_back_as_it_was_just_before(db: Archived) 
 
 
 @pytest.mark.slow
-def test_sequences_hand_out_no_number_again(db: Archived) -> None:
+def test_sequences_do_not_reuse_values(db: Archived) -> None:
     db.run(
         "CREATE SEQUENCE shared",
         "CREATE SEQUENCE down INCREMENT BY -2",
@@ -133,7 +133,7 @@ def test_sequences_hand_out_no_number_again(db: Archived) -> None:
     assert db.database.catalog.sequence("main", "t_id_seq").identity == "BY DEFAULT"
 
 
-def test_what_cannot_come_back_is_told_without_a_value(db: Archived) -> None:
+def test_unrestorable_parts_are_reported_without_leaking_values(db: Archived) -> None:
     db.run(
         "CREATE TABLE gone (k INTEGER PRIMARY KEY)",
         "CREATE TABLE emptied (k INTEGER PRIMARY KEY)",
@@ -199,7 +199,7 @@ def test_the_built_in_role_gets_no_rows_by_a_view_or_by_a_name(db: Archived) -> 
 
 
 @pytest.mark.slow
-def test_before_the_commit_of_an_alter_a_table_is_as_it_was(db: Archived) -> None:
+def test_a_restore_to_before_an_alter_commits_has_the_old_table(db: Archived) -> None:
     db.run("CREATE TABLE t (k INTEGER PRIMARY KEY, v VARCHAR)", "INSERT INTO t VALUES (1, 'kept')")
     ((position, *_),) = db.run("ALTER TABLE t DROP COLUMN v", "SHOW COMMITS OF t LIMIT 1")
     assert db.run(f"RESTORE TABLE t BEFORE POSITION {position} AS u", "FROM u") == [(1, "kept")]
@@ -223,7 +223,9 @@ def test_a_trigger_whose_owner_is_gone_does_not_become_a_superusers(db: Archived
     ]
 
 
-def test_what_is_refused_or_cancelled_leaves_nothing(db: Archived, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_rejected_or_cancelled_restore_leaves_nothing(
+    db: Archived, monkeypatch: pytest.MonkeyPatch
+) -> None:
     db.run(
         "CREATE MACRO small(x) AS x < 5000",
         "CREATE SCHEMA s",
@@ -257,7 +259,7 @@ def test_what_is_refused_or_cancelled_leaves_nothing(db: Archived, monkeypatch: 
     assert names(db) == before
 
 
-def test_names_and_moments_mean_what_they_do_in_the_session(db: Archived) -> None:
+def test_names_and_timestamps_are_resolved_in_the_session(db: Archived) -> None:
     db.run("CREATE SCHEMA s", "USE s", "CREATE TABLE t AS SELECT 1 AS k", "SET TimeZone = 'Asia/Tokyo'")
     local = datetime.now(ZoneInfo("Asia/Tokyo")).replace(tzinfo=None)
     db.run("DROP TABLE t")

@@ -1,4 +1,4 @@
-"""`OrderEvents` generates changes of the benchmarks' `usual` table, and knows what must become of them."""
+"""`OrderEvents` generates changes to the benchmarks' `usual` table, and models their expected result."""
 
 import json
 import random
@@ -23,7 +23,12 @@ class OrderEvents:
         """Yield the tenant, the id, the JSON or None for a deletion, and whether the event is bad."""
         rng = self._rng
         for id_ in rng.choices(range(self._keys), k=count):
-            tenant, day, amount, kind = id_ % TENANTS, 10 + rng.getrandbits(2), rng.getrandbits(13), rng.random()
+            tenant, day, amount, kind = (
+                id_ % TENANTS,
+                10 + rng.getrandbits(2),
+                rng.getrandbits(13),
+                rng.random(),
+            )
             text = (
                 f'{{"tenant":{tenant},"id":{id_},"created":"2026-04-{day}T10:00:00Z","status":"new",'
                 f'"amount":{amount},"details":{{"sku":{id_ % 997}}}}}'
@@ -61,4 +66,8 @@ class OrderEvents:
         if any(self.offsets):
             expected["rejects"] = 'SELECT partition, "offset" FROM pg_ingest.rejects', self.rejects
         pairs = {name: (Counter(ask(sql)), Counter(rows)) for name, (sql, rows) in expected.items()}
-        return {name: ((found - rows) + (rows - found)).total() for name, (found, rows) in pairs.items() if found != rows}
+        return {
+            name: ((found - rows) + (rows - found)).total()
+            for name, (found, rows) in pairs.items()
+            if found != rows
+        }

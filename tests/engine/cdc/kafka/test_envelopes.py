@@ -23,7 +23,11 @@ _AVRO_TYPES = {
     "data": "bytes",
     "more": "string",
 }
-_SCHEMA = {"type": "record", "name": "r", "fields": [{"name": name, "type": kind} for name, kind in _AVRO_TYPES.items()]}
+_SCHEMA = {
+    "type": "record",
+    "name": "r",
+    "fields": [{"name": name, "type": kind} for name, kind in _AVRO_TYPES.items()],
+}
 
 
 class _Registry(BaseHTTPRequestHandler):
@@ -31,7 +35,9 @@ class _Registry(BaseHTTPRequestHandler):
         is_known, is_allowed = self.path == "/schemas/ids/1", self.headers["Authorization"] == "Basic dTpw"
         self.send_response_only((200 if is_known else 404) if is_allowed else 401)
         self.end_headers()
-        self.wfile.write(json.dumps({"schema": json.dumps(_SCHEMA)} if is_known else {"error_code": 40403}).encode())
+        self.wfile.write(
+            json.dumps({"schema": json.dumps(_SCHEMA)} if is_known else {"error_code": 40403}).encode()
+        )
 
 
 @pytest.fixture
@@ -55,7 +61,12 @@ def test_avro_waits_for_its_registry_and_rejects_only_bad_messages(feed, registr
 
 def test_debezium_events_are_converted_by_their_schema(feed):
     fields = [
-        {"field": "price", "type": "bytes", "name": "org.apache.kafka.connect.data.Decimal", "parameters": {"scale": "2"}},
+        {
+            "field": "price",
+            "type": "bytes",
+            "name": "org.apache.kafka.connect.data.Decimal",
+            "parameters": {"scale": "2"},
+        },
         {"field": "day", "type": "int32", "name": "io.debezium.time.Date"},
         {"field": "seen", "type": "int64", "name": "io.debezium.time.MicroTimestamp"},
         {"field": "data", "type": "bytes"},
@@ -78,18 +89,23 @@ def test_debezium_events_are_converted_by_their_schema(feed):
 
 def test_a_csv_message_is_one_row(feed):
     feed.topic.send('"a;\n""";1\n', '"";2', ";3", "x;4", ("4", None), '"open;5', "a;6\nb;7")
-    feed.create("id INT PRIMARY KEY, v TEXT", "FORMAT CSV ENVELOPE UPSERT", ", columns = 'v, id', delimiter = ';'")
+    feed.create(
+        "id INT PRIMARY KEY, v TEXT", "FORMAT CSV ENVELOPE UPSERT", ", columns = 'v, id', delimiter = ';'"
+    )
     assert feed.rows_at(7) == [(1, 'a;\n"'), (2, ""), (3, None)]
     assert feed.rejects() == {5: "22P04", 6: "22P04"}
 
 
 def test_a_query_reshapes_filters_and_looks_up_each_message(feed):
     feed.ask("CREATE TABLE names AS SELECT 'k' AS code, 'name' AS name")
-    feed.topic.send(("k", '{"ids": [1, 2], "v": "a"}'), ("skip", '{"ids": [3]}'), ("k", '{"ids": ["x"]}'), partition=1)
+    feed.topic.send(
+        ("k", '{"ids": [1, 2], "v": "a"}'), ("skip", '{"ids": [3]}'), ("k", '{"ids": ["x"]}'), partition=1
+    )
     feed.create(
         "id INT, v TEXT, about TEXT",
         "FORMAT JSON AS SELECT unnest(value.ids::INT[]) AS id, value.v,"
-        " concat_ws(' ', name, partition, \"offset\", year(timestamp) > 2000) AS about FROM messages JOIN names ON code = key",
+        " concat_ws(' ', name, partition, \"offset\", year(timestamp) > 2000) AS about"
+        " FROM messages JOIN names ON code = key",
     )
     assert feed.rows_at(3) == [(1, "a", "name 1 0 true"), (2, "a", "name 1 0 true")]
     assert feed.rejects().keys() == {2}

@@ -42,13 +42,16 @@ def test_bad_messages_are_rejected_and_their_neighbours_are_loaded(feed):
         "id INT PRIMARY KEY, v VARCHAR(3) NOT NULL DEFAULT 'x', n DECIMAL(20, 2) CHECK (n > 0),"
         " p INT UNIQUE REFERENCES p (id), d DATE"
     )
-    assert feed.rows_at(len(outcomes)) == [(1, "x", Decimal("12345678901234567.89"), None, None), (2, '"é"', None, 1, None)]
+    assert feed.rows_at(len(outcomes)) == [
+        (1, "x", Decimal("12345678901234567.89"), None, None),
+        (2, '"é"', None, 1, None),
+    ]
     assert feed.rejects() == {at: sqlstate for at, sqlstate in enumerate(outcomes.values()) if sqlstate}
     assert feed.ask('SELECT value FROM pg_ingest.rejects WHERE "offset" = 1') == [(b'{"id": 2',)]
     feed.wait_for_status(state="streaming", lag=0, rejects=len(outcomes) - 2)
 
 
-def test_the_last_good_message_of_a_key_decides(feed):
+def test_the_last_valid_message_of_a_key_wins(feed):
     feed.topic.send(*[f'{{"id": {id_}, "v": 1}}' for id_ in (1, 2, 3, 4)])
     feed.create("id INT PRIMARY KEY, v INT DEFAULT 7 CHECK (v > 0)", "FORMAT JSON ENVELOPE UPSERT")
     feed.rows_at(4)
@@ -74,7 +77,9 @@ def test_on_error_stop_halts_exactly_before_the_bad_message(feed):
     feed.create("id INT", options=", on_error = 'stop'")
     feed.wait_for_status(state="stopped", lag=2)
     assert feed.rows_at(1) == [(1,)]
-    assert feed.ask("SELECT error FROM duckraft.sources")[0][0].startswith('offset 1 of partition 0: column "id"')
+    assert feed.ask("SELECT error FROM duckraft.sources")[0][0].startswith(
+        'offset 1 of partition 0: column "id"'
+    )
     feed.ask("ALTER SOURCE s SEEK PARTITION 0 TO '2'", "ALTER SOURCE s RESUME")
     assert feed.rows_at(3) == [(1,), (3,)]
 
@@ -97,8 +102,8 @@ def test_failures_around_a_commit_lose_nothing_unless_the_offset_commits_apart(
     feed.ask(
         "CREATE TABLE tenants (id INT PRIMARY KEY) REFERENCE",
         f"INSERT INTO tenants FROM range({TENANTS})",
-        f"CREATE TABLE orders ({TABLES['usual'].format(id='bigint').replace('jsonb', 'json')}, PRIMARY KEY (tenant, id),"
-        " FOREIGN KEY (tenant) REFERENCES tenants (id)) SHARD BY HASH (tenant)",
+        f"CREATE TABLE orders ({TABLES['usual'].format(id='bigint').replace('jsonb', 'json')},"
+        " PRIMARY KEY (tenant, id), FOREIGN KEY (tenant) REFERENCES tenants (id)) SHARD BY HASH (tenant)",
         f"CREATE INCREMENTAL MATERIALIZED VIEW daily AS {DAILY}",
         f"CREATE SOURCE s INTO orders FROM KAFKA ({feed.topic.options}) FORMAT JSON ENVELOPE UPSERT",
     )

@@ -1,4 +1,4 @@
-"""Sources follow their statements and their topic, and keep their secrets."""
+"""Sources react to their statements and to topic changes, and mask their secrets."""
 
 import ctypes
 import re
@@ -128,7 +128,7 @@ def test_a_new_partition_is_read_from_its_start_after_an_outage(feed, broker, mo
 
 
 @pytest.mark.slow
-def test_a_source_goes_on_after_resharding_reopening_and_a_restore(broker, tmp_path):
+def test_a_source_resumes_after_resharding_reopening_and_a_restore(broker, tmp_path):
     with Database.open(tmp_path / "db") as database:
         feed = Feed(database.session(), broker)
         feed.ask(f"SET GLOBAL archive = '{tmp_path / 'archive'}'")

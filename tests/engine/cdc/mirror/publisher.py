@@ -1,4 +1,4 @@
-"""This module drives a publishing database in a real PostgreSQL, and compares its tables with their mirrors."""
+"""These helpers drive a publishing database in a real PostgreSQL, and compare its tables with their mirrors."""
 
 from __future__ import annotations
 

@@ -13,7 +13,7 @@ from duckraft.engine.errors import DataError
 
 
 def apply(table, net):
-    """As SQL would, but as strictly as can be: an UPDATE may give no row a key that any row had before it."""
+    """Apply changes under the strictest SQL semantics: an UPDATE may not assign a key that any row had before it."""
     for key in net.deleted_keys:
         del table[key]
     for (known, moves), rows in net.patched.items():
@@ -31,7 +31,7 @@ def apply(table, net):
 
 
 def random_change(chance, source):
-    """Make one change of a table with the key in its first column; what PostgreSQL would send."""
+    """Make a random change to a table keyed by its first column, and return what PostgreSQL would send."""
     key, other = ((b"%d" % chance.randrange(6),) for _ in range(2))
     values = [chance.choice([None, chance.randbytes(2)]) for _ in range(2)]
     if key not in source:
@@ -82,6 +82,6 @@ def test_equal_rows_without_a_key_are_counted():
         (KeyedChanges([0]), Change(1, True, None, (b"1", UNCHANGED))),
     ],
 )
-def test_a_change_that_says_too_little_is_refused(changes, change):
+def test_an_incomplete_change_is_rejected(changes, change):
     with pytest.raises(DataError):
         changes.add(change)

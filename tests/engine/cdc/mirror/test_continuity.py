@@ -1,4 +1,4 @@
-"""A publisher that does not continue what the mirror has stops it, until a refresh."""
+"""A publisher whose history diverges from the mirror's stops the subscription until a refresh."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Lines of COPY become the same values wherever the chunks end."""
+"""COPY lines are parsed to the same values regardless of chunk boundaries."""
 
 from __future__ import annotations
 

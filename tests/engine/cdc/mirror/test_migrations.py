@@ -25,7 +25,7 @@ def copies(mirror):
 
 
 @pytest.mark.sql("embedded", "distributed")
-def test_what_was_made_here_survives(mirror):
+def test_locally_created_objects_survive(mirror):
     mirror.subscribe(TABLES)
     mirror.wait()
     for sql in (
@@ -52,7 +52,7 @@ def test_what_was_made_here_survives(mirror):
     assert mirror.rows("SELECT m FROM w") == [(600,)]
 
 
-def test_only_partitions_that_bring_or_take_rows_need_a_copy(mirror):
+def test_only_partitions_that_add_or_remove_rows_need_a_copy(mirror):
     mirror.subscribe(PARTITIONED, "TABLE t WITH (publish_via_partition_root)")
     for change, expected in (
         ("SELECT 1", 1),
@@ -114,7 +114,7 @@ def test_a_publish_list_that_was_narrowed_for_a_while_is_noticed(mirror):
     assert mirror.rows("FROM t ORDER BY id") == [(1, 5), (2, 0)]
 
 
-def test_a_table_in_trouble_is_stale_and_recovers_by_itself(mirror):
+def test_a_failing_table_is_stale_and_recovers_automatically(mirror):
     mirror.rows("CREATE TABLE t (id INT PRIMARY KEY, n TINYINT)")
     mirror.subscribe(TABLES)
     mirror.wait()
@@ -130,7 +130,7 @@ def test_a_table_in_trouble_is_stale_and_recovers_by_itself(mirror):
     mirror.check("t")
 
 
-def test_locks_and_drops_on_the_publisher_do_not_hold_it_up(mirror):
+def test_locks_and_drops_on_the_publisher_do_not_block_the_mirror(mirror):
     mirror.subscribe(f"{TABLES}; CREATE TABLE scratch (n int)", "TABLE t, u WHERE (id > 0), scratch")
     mirror.wait()
     with mirror.publisher.connect() as other:
@@ -142,7 +142,7 @@ def test_locks_and_drops_on_the_publisher_do_not_hold_it_up(mirror):
 
 
 def test_a_migration_that_waits_for_a_synchronous_standby(mirror):
-    """The stream has it before the catalog shows it."""
+    """The migration appears in the stream before it is visible in the catalog."""
     mirror.subscribe(TABLES)
     mirror.wait()
     with mirror.publisher.connect() as other:

@@ -57,7 +57,7 @@ def test_a_change_is_followed_in_the_middle_of_a_transaction(mirror, change, is_
         ),
     ],
 )
-def test_another_change_stops_it_until_a_refresh(mirror, change, reason):
+def test_other_schema_changes_stop_the_subscription_until_a_refresh(mirror, change, reason):
     mirror.subscribe(TABLES, options=STOP)
     mirror.wait()
     mirror.publisher.run(f"{BEFORE}; {change}; {AFTER}")
@@ -110,7 +110,7 @@ def test_changes_that_the_stream_does_not_show_are_noticed(mirror):
     ],
     ids=["column list", "table", "publication", "enum"],
 )
-def test_what_was_never_sent_is_copied_again(mirror, steps):
+def test_data_that_was_never_streamed_is_copied_again(mirror, steps):
     mirror.subscribe(
         f"{TABLES}; CREATE TYPE mood AS ENUM ('a'); CREATE TABLE moods AS SELECT n, 'a'::mood FROM t;"
         "ALTER TABLE moods REPLICA IDENTITY FULL",

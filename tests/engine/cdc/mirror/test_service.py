@@ -1,4 +1,4 @@
-"""The statements about subscriptions, what they protect, and what they show."""
+"""Subscription statements manage mirrors, protect their tables and passwords, and report their status."""
 
 from __future__ import annotations
 
@@ -25,8 +25,8 @@ TABLE = "CREATE TABLE t (id int PRIMARY KEY, v int); INSERT INTO t VALUES (1, 1)
 NOWHERE = "host=/run/missing"
 
 
-def real(test):
-    """Marks a test that starts PostgreSQL."""
+def needs_postgresql(test):
+    """Mark a test that starts PostgreSQL."""
     return pytest.mark.slow(pytest.mark.timed(test))
 
 
@@ -88,7 +88,7 @@ def test_without_the_driver_the_error_names_the_extra(database, monkeypatch):
     assert raised.value.hint == "pip install 'duckraft[postgresql]'"
 
 
-@real
+@needs_postgresql
 @pytest.mark.sql
 def test_mirrored_tables_refuse_other_writes_until_the_subscription_is_dropped(mirror):
     mirror.rows("CREATE TABLE t (id INT PRIMARY KEY, v INT)")
@@ -135,7 +135,7 @@ def test_mirrored_tables_refuse_other_writes_until_the_subscription_is_dropped(m
     assert mirror.rows("FROM t ORDER BY id") == [(1, 7), (5, 5)]
 
 
-@real
+@needs_postgresql
 def test_a_mirrored_table_can_be_resharded(mirror):
     mirror.subscribe(TABLE)
     mirror.wait()
@@ -144,7 +144,7 @@ def test_a_mirrored_table_can_be_resharded(mirror):
     mirror.check("t")
 
 
-@real
+@needs_postgresql
 def test_the_python_api_and_the_options(publisher, database):
     mirror, subscriptions = Mirror(publisher, database), database.subscriptions
     publisher.run(f"{TABLE}; CREATE PUBLICATION p FOR ALL TABLES")
@@ -177,7 +177,7 @@ def test_the_python_api_and_the_options(publisher, database):
     assert (subscriptions.statuses(), publisher.slots()) == ([], ["mine"])
 
 
-@real
+@needs_postgresql
 def test_a_creation_that_waits_for_the_publisher_can_be_canceled(mirror):
     mirror.publisher.run(f"{TABLE}; CREATE PUBLICATION p FOR ALL TABLES")
     with ThreadPoolExecutor(1) as pool, mirror.publisher.connect() as other:
@@ -191,7 +191,7 @@ def test_a_creation_that_waits_for_the_publisher_can_be_canceled(mirror):
         assert mirror.publisher.slots() == []
 
 
-@real
+@needs_postgresql
 def test_an_unprivileged_role_with_a_password_and_what_is_shown(publisher, database, caplog):
     publisher.run(f"{TABLE}; CREATE PUBLICATION p FOR ALL TABLES; CREATE USER reader REPLICATION")
     mirror = Mirror(publisher, database)
@@ -216,7 +216,7 @@ def test_an_unprivileged_role_with_a_password_and_what_is_shown(publisher, datab
     assert "hunter2" not in f"{shown} {caplog.text} {database.catalog}"
 
 
-@real
+@needs_postgresql
 def test_two_subscriptions_do_not_wait_for_each_other(mirror):
     mirror.subscribe(f"{TABLE}; CREATE TABLE u (n int); CREATE PUBLICATION q FOR TABLE u", "TABLE t")
     mirror.subscriptions.create("other", mirror.publisher.address, "q")
@@ -232,7 +232,7 @@ def test_two_subscriptions_do_not_wait_for_each_other(mirror):
     assert mirror.rows("FROM u") == []
 
 
-@real
+@needs_postgresql
 def test_it_resumes_in_a_reopened_database_but_not_in_a_restored_one(publisher, tmp_path):
     with Database.open(tmp_path / "db") as database:
         database.backups.configure(str(tmp_path / "archive"))
@@ -254,8 +254,8 @@ def test_it_resumes_in_a_reopened_database_but_not_in_a_restored_one(publisher, 
         Mirror(publisher, database).check("t")
 
 
-@real
-def test_the_archive_has_no_password_and_one_statement_gives_it_back(publisher, tmp_path):
+@needs_postgresql
+def test_the_archive_omits_the_password_and_one_statement_sets_it_again(publisher, tmp_path):
     publisher.run(f"{TABLE}; CREATE PUBLICATION p FOR ALL TABLES")
     with Database.open(tmp_path / "db") as database:
         database.backups.configure(str(tmp_path / "archive"))
@@ -285,7 +285,7 @@ def test_each_spelling_of_a_password_is_removed(conninfo, kept):
     assert Subscription("s", conninfo, "", (), "").without_password().conninfo == kept
 
 
-@real
+@needs_postgresql
 @pytest.mark.sql("embedded", "distributed")
 def test_a_mirrored_table_can_have_a_ttl(mirror):
     mirror.subscribe(

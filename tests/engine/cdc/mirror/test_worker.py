@@ -250,7 +250,7 @@ def test_an_idle_publication_retains_no_wal(mirror, monkeypatch):
         ("pg_drop_replication_slot('mine')", "does not exist"),
     ],
 )
-def test_it_stops_rather_than_skip_what_the_slot_has_lost(mirror, sabotage, message):
+def test_it_stops_rather_than_skip_changes_that_the_slot_has_lost(mirror, sabotage, message):
     mirror.subscribe("CREATE TABLE t (n int)", options="WITH (slot_name = 'mine')")
     mirror.wait()
     mirror.rows("ALTER SUBSCRIPTION s DISABLE")
@@ -271,7 +271,7 @@ def test_it_stops_rather_than_skip_what_the_slot_has_lost(mirror, sabotage, mess
 
 @pytest.mark.sql("embedded")
 def test_a_second_worker_cannot_apply_the_same_changes(mirror):
-    """As a deposed primary might. Here the origin moves under the only worker."""
+    """A deposed primary might try this. The test advances the origin while the only worker is running."""
     mirror.subscribe("CREATE TABLE t (n int)")
     mirror.wait()
     with mirror.database.session() as other:

@@ -1,4 +1,4 @@
-"""This module gives the change stream tests a database with an archive, and a compact form of its changes."""
+"""These helpers give the change stream tests a database with an archive, and a compact form of its changes."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Rows are caught for every kind of operation: when it commits, or else when it is replayed on a copy."""
+"""Rows are captured for every kind of operation, either at commit or by replay on a copy."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ def without_scans(monkeypatch):
 
 @pytest.fixture(params=["captured", "replayed"])
 def begin(request, monkeypatch):
-    """Gives the position from which a test follows some tables."""
+    """Provide a function that returns the position from which a test follows some tables."""
     if request.param == "replayed":
         return lambda connection, *_: current_position(connection)
     monkeypatch.setattr(ReplayFeed, "__init__", lambda *_: pytest.fail("a copy is made"))
@@ -32,12 +32,12 @@ def begin(request, monkeypatch):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("is_captured", [False, True])
-def test_a_subscriber_who_is_cut_off_sees_each_state_of_the_tables_once(tmp_path, is_captured):
+def test_a_disconnected_subscriber_sees_each_table_state_once(tmp_path, is_captured):
     assert model.check(2, tmp_path, steps=40, is_captured=is_captured) > 10
 
 
 @pytest.mark.usefixtures("without_scans")
-def test_each_kind_of_change_is_told_without_a_look_at_all_rows(tmp_path, begin):
+def test_each_kind_of_write_is_captured_without_a_full_scan(tmp_path, begin):
     steps = {
         "INSERT INTO t VALUES (1, 'a'), (2, 'b')": [("insert", (1, "a")), ("insert", (2, "b"))],
         "UPDATE t AS x SET v = v || '!' WHERE x.id = 1 RETURNING *": [("update", (1, "a"), (1, "a!"))],
@@ -68,7 +68,7 @@ def test_each_kind_of_change_is_told_without_a_look_at_all_rows(tmp_path, begin)
 
 
 @pytest.mark.usefixtures("without_scans")
-def test_an_upsert_meets_rows_by_any_key_and_generated_columns_are_left_out(tmp_path, begin):
+def test_an_upsert_matches_on_any_key_and_generated_columns_are_omitted(tmp_path, begin):
     table = (
         "CREATE TABLE t (id INTEGER PRIMARY KEY, number AS (mail::INTEGER), mail VARCHAR UNIQUE) REFERENCE"
     )
@@ -85,7 +85,7 @@ def test_an_upsert_meets_rows_by_any_key_and_generated_columns_are_left_out(tmp_
 
 
 @pytest.mark.slow
-def test_what_triggers_and_foreign_keys_do_is_part_of_the_transaction(tmp_path, begin):
+def test_trigger_and_foreign_key_effects_are_part_of_the_transaction(tmp_path, begin):
     with archived(
         tmp_path,
         KEYED,
@@ -118,7 +118,7 @@ def test_columns_may_have_any_name(tmp_path, begin):
 
 
 @pytest.mark.slow
-def test_small_inserts_of_many_sessions_stay_in_their_order_and_whole(tmp_path, begin):
+def test_concurrent_small_inserts_stay_ordered_and_atomic(tmp_path, begin):
     def write(own, name):
         with own:
             for number in range(0, 200, 2):
@@ -142,9 +142,7 @@ def test_small_inserts_of_many_sessions_stay_in_their_order_and_whole(tmp_path, 
 
 
 @pytest.mark.parametrize("count", [1, 100_000])
-def test_a_prepared_transaction_comes_with_its_commit_though_its_rows_were_logged_long_before(
-    tmp_path, begin, count
-):
+def test_a_prepared_transaction_is_emitted_at_its_commit(tmp_path, begin, count):
     with archived(tmp_path, KEYED) as connection:
         begin(connection, "t")
         load = f"INSERT INTO t SELECT range, md5(range::VARCHAR) FROM range({count})"
@@ -155,7 +153,7 @@ def test_a_prepared_transaction_comes_with_its_commit_though_its_rows_were_logge
         assert [len(changes) for changes in changes_since(connection, start, "t")] == [count]
 
 
-def test_point_writes_stay_point_writes_and_savepoints_take_their_rows_back(tmp_path, begin):
+def test_point_writes_keep_the_fast_path_and_savepoints_roll_back_captured_rows(tmp_path, begin):
     with archived(tmp_path, "CREATE TABLE t (v DECIMAL(4, 1), id INTEGER PRIMARY KEY)") as connection:
         start = begin(connection, "t")
         run(connection, *(f"INSERT INTO t VALUES (0.5, {key})" for key in range(3)), "BEGIN")

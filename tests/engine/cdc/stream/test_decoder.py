@@ -1,4 +1,4 @@
-"""What the files go through is no change of rows: definitions in transactions, tables built anew, other layouts."""
+"""Physical rewrites are not row changes, whether they come from transactional DDL, table rebuilds or resharding."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ def connection(request, tmp_path):
         yield connection
 
 
-def test_another_layout_is_no_change_and_hides_none(connection):
+def test_resharding_emits_no_changes_and_hides_none(connection):
     start = current_position(connection)
     moves = (
         "SPLIT SHARD 1 OF t AT (95)",
@@ -42,7 +42,7 @@ def test_another_layout_is_no_change_and_hides_none(connection):
     ]
 
 
-def test_of_a_table_that_is_built_again_only_the_rows_that_differ_are_told(connection):
+def test_a_table_rebuild_emits_only_the_rows_that_differ(connection):
     start = current_position(connection)
     run(
         connection,
@@ -59,7 +59,7 @@ def test_of_a_table_that_is_built_again_only_the_rows_that_differ_are_told(conne
     ]
 
 
-def test_a_transaction_with_definitions_is_told_whole_or_not_at_all(connection):
+def test_a_transaction_with_ddl_is_emitted_atomically(connection):
     start = current_position(connection)
     run(connection, *WRITES_AND_DEFINES, "DROP TABLE u", "ROLLBACK")
     run(connection, *WRITES_AND_DEFINES, "SAVEPOINT s", "DELETE FROM t", "ALTER TABLE t ADD w INTEGER")
@@ -68,7 +68,7 @@ def test_a_transaction_with_definitions_is_told_whole_or_not_at_all(connection):
 
 
 @pytest.mark.parametrize("backs_up", [False, True])
-def test_one_can_go_on_from_the_middle_of_such_a_transaction(connection, backs_up):
+def test_a_stream_can_resume_inside_a_transaction_with_ddl(connection, backs_up):
     with connection.duplicate() as other:
         run(other, *WRITES_AND_DEFINES)
         run(connection, "INSERT INTO u VALUES (7)", *["BACKUP"] * backs_up)
@@ -89,7 +89,7 @@ def test_one_can_go_on_from_the_middle_of_such_a_transaction(connection, backs_u
         (["DROP TABLE t"], "42P01"),
     ],
 )
-def test_another_definition_ends_the_stream_and_tells_where_to_go_on(connection, statements, sqlstate):
+def test_a_schema_change_ends_the_stream_with_a_resume_position(connection, statements, sqlstate):
     start = current_position(connection)
     run(connection, "UPDATE t SET v = 1 WHERE id = 1", *statements, "INSERT INTO u VALUES (9)")
     changes = []

@@ -1,4 +1,4 @@
-"""The merge of several groups' logs, against simulated histories with skewed clocks and archives that lag."""
+"""The logs of several groups merge correctly in simulated histories with clock skew and archive lag."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ WANTED = (HOME, "b", "c")
 
 
 class Group:
-    """A log with a clock of its own, whose coarse steps make times of different groups collide."""
+    """A `Group` is a log with its own clock, whose coarse ticks make timestamps collide across groups."""
 
     def __init__(self, objects, name, skew_us):
         self.timeline = Timeline(objects, name or "home")
@@ -46,7 +46,7 @@ class Group:
 
 
 def transaction(random, groups, number, committed):
-    """Increments one key in each of some groups. Others run wherever it yields. Messages carry the time."""
+    """Increment one key in each of some groups, yielding to other transactions. Messages carry timestamps."""
     names, time_us, rows = sorted(random.sample(GROUPS, random.randint(1, 3))), 0, {}
 
     def visit(name):
@@ -122,7 +122,7 @@ def check(seed, folder):
 
 @pytest.mark.quick_cases(2)
 @pytest.mark.parametrize("seed", range(40))
-def test_each_transaction_comes_once_whole_and_after_those_it_waited_for(tmp_path, seed):
+def test_each_transaction_is_emitted_once_whole_and_after_its_dependencies(tmp_path, seed):
     check(seed, tmp_path)
 
 

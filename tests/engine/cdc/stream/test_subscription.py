@@ -1,4 +1,4 @@
-"""How a subscription begins and ends, what it refuses, and that it leaves nothing behind."""
+"""A subscription validates its request, starts and ends cleanly, and leaves nothing behind."""
 
 from __future__ import annotations
 
@@ -59,7 +59,7 @@ def test_a_snapshot_fits_its_position_and_has_exact_values(connection):
     assert copies(connection) == []
 
 
-def test_progress_goes_on_while_only_other_tables_change(connection, monkeypatch):
+def test_the_position_advances_while_only_other_tables_change(connection, monkeypatch):
     monkeypatch.setattr(subscription, "PROGRESS_S", 0.0)
     with connection.subscribe("t") as stream:
         run(connection, "CREATE TABLE other AS SELECT 1 AS a")
@@ -71,7 +71,7 @@ def test_progress_goes_on_while_only_other_tables_change(connection, monkeypatch
 
 
 @pytest.mark.slow
-def test_a_copy_that_runs_out_of_memory_is_made_again_with_more(tmp_path, monkeypatch):
+def test_a_copy_that_runs_out_of_memory_is_retried_with_more(tmp_path, monkeypatch):
     rows = "SELECT range AS id, md5(range::VARCHAR) AS v FROM range(1000)"
     with archived(tmp_path, f"CREATE TABLE t AS {rows}", f"CREATE TABLE other AS {rows}") as connection:
         start = current_position(connection)
@@ -91,7 +91,7 @@ def test_a_copy_that_runs_out_of_memory_is_made_again_with_more(tmp_path, monkey
         assert copies(connection) == []
 
 
-def test_what_cannot_be_followed_is_refused(connection, tmp_path):
+def test_unsupported_subscriptions_are_rejected(connection, tmp_path):
     start = current_position(connection)
     timeline, _ = start.split("/")
     run(
@@ -141,7 +141,7 @@ def test_what_cannot_be_followed_is_refused(connection, tmp_path):
     ],
     ids=["cancel", "no archive", "closing"],
 )
-def test_who_waits_for_rows_is_told_of_the_end(connection, end, sqlstates):
+def test_a_waiting_subscriber_is_notified_when_the_stream_ends(connection, end, sqlstates):
     session = connection.database.session()
     result = session.execute("SUBSCRIBE TO t WITH SNAPSHOT")
     assert result.fetchone()[4] == "snapshot"
@@ -153,7 +153,7 @@ def test_who_waits_for_rows_is_told_of_the_end(connection, end, sqlstates):
     assert copies(connection) == []
 
 
-def test_there_are_only_so_many_copies_and_the_next_statement_ends_one(connection, monkeypatch):
+def test_copies_are_limited_and_the_next_statement_releases_one(connection, monkeypatch):
     monkeypatch.setattr("duckraft.engine.cdc.stream.copies.MAX_COPIES", 1)
     first, second = connection.database.session(), connection.database.session()
     result = first.execute("SUBSCRIBE TO t WITH SNAPSHOT")
@@ -164,7 +164,7 @@ def test_there_are_only_so_many_copies_and_the_next_statement_ends_one(connectio
     assert len(second.execute("SUBSCRIBE TO t WITH SNAPSHOT UNTIL NOW").fetchall()) == 3
 
 
-def test_it_takes_the_privilege_to_read_now_then_and_all_the_time(connection):
+def test_the_select_privilege_is_required_throughout_the_stream(connection):
     before = current_position(connection)
     run(connection, "CREATE USER ada PASSWORD 'secret of ada'")
     ada = connection.database.session(Client(user="ada", protocol="lines"))
@@ -184,7 +184,7 @@ def test_it_takes_the_privilege_to_read_now_then_and_all_the_time(connection):
 
 
 @pytest.mark.slow
-def test_a_position_outlives_the_process_and_names_mean_what_they_do_in_the_session(tmp_path):
+def test_a_position_survives_a_restart_and_names_resolve_in_the_session(tmp_path):
     tables = ("CREATE SCHEMA shop", "CREATE TABLE shop.t (a INTEGER)", "CREATE TABLE t (a INTEGER)")
     with archived(tmp_path, *tables) as connection:
         start = current_position(connection)
@@ -217,7 +217,7 @@ def test_a_long_transaction_delays_capture_but_no_writer_and_the_copy_is_given_u
 
 @pytest.mark.slow
 @pytest.mark.parametrize("captured", [(), ("t",)])
-def test_sorting_a_table_is_no_change(tmp_path, captured):
+def test_sorting_a_table_emits_no_changes(tmp_path, captured):
     create = "CREATE TABLE t (id INT PRIMARY KEY, k INT) SORTED BY (k)"
     with archived(tmp_path, create, "INSERT INTO t SELECT range, -range FROM range(20)") as connection:
         start = current_position(connection, *captured)

@@ -1,4 +1,4 @@
-"""This module sets up accounts in two groups and a till in the metadata group, whose balances sum to `TOTAL`."""
+"""The test bank has accounts in two groups and a till in the metadata group, whose balances sum to `TOTAL`."""
 
 from __future__ import annotations
 

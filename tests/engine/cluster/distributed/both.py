@@ -1,4 +1,4 @@
-"""This module runs the same statements on distributed tables and on plain DuckDB."""
+"""These helpers run the same statements on distributed tables and on plain DuckDB."""
 
 from __future__ import annotations
 

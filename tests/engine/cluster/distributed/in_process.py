@@ -1,4 +1,4 @@
-"""This module provides replication groups whose databases run in the test's own process."""
+"""These replication groups run their databases in the test's own process."""
 
 from __future__ import annotations
 

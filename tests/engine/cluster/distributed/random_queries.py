@@ -1,4 +1,4 @@
-"""This module generates random queries whose results do not depend on the plan or the order of evaluation."""
+"""These random queries have results that do not depend on the plan or the order of evaluation."""
 
 from __future__ import annotations
 

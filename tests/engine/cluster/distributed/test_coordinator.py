@@ -1,4 +1,4 @@
-"""Tables whose shards are groups: statements do what they do on one DuckDB, or say that they cannot."""
+"""Statements on distributed tables match plain DuckDB, or fail as unsupported."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ def counts(groups: dict[str, Database]) -> list[int]:
     return [one.session().execute("SELECT count(*) FROM t").fetchall()[0][0] for one in groups.values()]
 
 
-def test_each_group_has_some_of_the_rows_on_all_its_shards(
+def test_rows_are_spread_over_all_groups_and_their_shards(
     session: Session, groups: dict[str, Database]
 ) -> None:
     found = counts(groups)
@@ -60,7 +60,7 @@ def test_each_group_has_some_of_the_rows_on_all_its_shards(
         ("SELECT id FROM t WHERE v = 1 UNION ALL SELECT v FROM t WHERE id < 3 ORDER BY 1 LIMIT 7", None),
     ],
 )
-def test_queries_give_what_duckdb_gives(
+def test_queries_match_duckdb(
     session: Session, plain: duckdb.DuckDBPyConnection, sql: str, parameters: Any
 ) -> None:
     assert session.execute(sql, parameters).fetchall() == plain.execute(sql, parameters).fetchall()
@@ -82,7 +82,7 @@ def test_queries_give_what_duckdb_gives(
         ("TRUNCATE t", None),
     ],
 )
-def test_changes_do_what_duckdb_does(
+def test_writes_match_duckdb(
     session: Session, plain: duckdb.DuckDBPyConnection, sql: str, parameters: Any
 ) -> None:
     count = session.execute(sql, parameters).rowcount
@@ -91,7 +91,7 @@ def test_changes_do_what_duckdb_does(
     assert session.execute(query).fetchall() == plain.execute(query).fetchall()
 
 
-def test_a_transaction_is_in_all_groups_or_in_none(session: Session, home: Database) -> None:
+def test_a_transaction_is_atomic_across_groups(session: Session, home: Database) -> None:
     other = home.session()
     session.execute("BEGIN")
     session.execute("DELETE FROM t WHERE id >= 100")
@@ -114,7 +114,7 @@ def test_a_result_can_be_read_while_others_run(session: Session) -> None:
     assert first + result.fetchall() == [(id_, f"x{id_}") for id_ in range(1000)]
 
 
-def test_one_group_that_refuses_undoes_all(session: Session, groups: dict[str, Database]) -> None:
+def test_a_failure_in_one_group_rolls_back_all_groups(session: Session, groups: dict[str, Database]) -> None:
     before = counts(groups)
     with pytest.raises(IntegrityError):
         session.execute("INSERT INTO t (id) SELECT i FROM range(999, 1100) r(i)")
@@ -136,7 +136,7 @@ def test_one_group_that_refuses_undoes_all(session: Session, groups: dict[str, D
         "INSERT INTO t (id, v) VALUES (5, 1) ON CONFLICT DO UPDATE SET id = 6000",
     ],
 )
-def test_what_no_group_can_do_alone_is_computed_at_the_coordinator(session: Session, plain, sql: str) -> None:
+def test_work_that_cannot_be_pushed_down_runs_on_the_coordinator(session: Session, plain, sql: str) -> None:
     for one in ("CREATE VIEW shown AS SELECT 1 AS a", sql):
         session.execute(one)
         plain.execute(one)
@@ -148,7 +148,7 @@ def test_a_name_in_a_string_is_read(session: Session) -> None:
     assert session.execute("SELECT count(*) FROM query_table(lower('T'))").fetchall() == [(1000,)]
 
 
-def test_others_may_use_its_name_for_something_else(session: Session) -> None:
+def test_a_distributed_tables_name_can_refer_to_other_objects(session: Session) -> None:
     session.execute("CREATE TABLE here (t INTEGER)")
     session.execute("INSERT INTO here (t) VALUES (7)")
     assert session.execute("SELECT t FROM here AS t").fetchall() == [(7,)]
@@ -165,7 +165,7 @@ def test_others_may_use_its_name_for_something_else(session: Session) -> None:
         ("CREATE TABLE u AS SELECT 1 AS a ON GROUPS (east)", "42601"),
     ],
 )
-def test_a_definition_that_is_wrong_leaves_nothing(session: Session, sql: str, sqlstate: str) -> None:
+def test_invalid_ddl_leaves_nothing(session: Session, sql: str, sqlstate: str) -> None:
     with pytest.raises(Error) as caught:
         session.execute(sql)
     assert caught.value.sqlstate == sqlstate
@@ -173,7 +173,7 @@ def test_a_definition_that_is_wrong_leaves_nothing(session: Session, sql: str, s
         session.execute("SELECT * FROM u")
 
 
-def test_the_table_is_there_when_the_database_opens_again(
+def test_a_distributed_table_survives_reopening(
     tmp_path: Path, home: Database, session: Session, groups: dict[str, Database]
 ) -> None:
     home.close()
@@ -206,7 +206,9 @@ def _unreachable(group: str, *_: object) -> None:
     raise OperationalError(f'the group "{group}" has no primary at the moment', sqlstate="57P03")
 
 
-def test_what_a_drop_has_missed_does_not_come_back(session: Session, groups: dict[str, Database]) -> None:
+def test_leftovers_of_an_incomplete_drop_do_not_reappear(
+    session: Session, groups: dict[str, Database]
+) -> None:
     with groups["west"].session() as west:
         west.execute("CREATE TABLE u (a VARCHAR)")
         west.execute("INSERT INTO u VALUES ('old')")
@@ -215,7 +217,7 @@ def test_what_a_drop_has_missed_does_not_come_back(session: Session, groups: dic
 
 
 @pytest.mark.quick
-def test_a_change_without_begin_locks_what_it_reads_where_that_is_the_default(bank: Database) -> None:
+def test_an_autocommit_write_takes_read_locks_if_the_default_isolation_requires_them(bank: Database) -> None:
     writer, session = bank.session(), bank.session()
     writer.execute("BEGIN")
     writer.execute("UPDATE accounts SET balance = 0 WHERE place = 'w'")

@@ -1,4 +1,4 @@
-"""EXPLAIN of statements about tables over groups tells which groups do what."""
+"""EXPLAIN shows the work of each group for statements on distributed tables."""
 
 from __future__ import annotations
 
@@ -37,14 +37,14 @@ def test_a_plan_names_the_groups_that_read(session: Session) -> None:
     assert found[2] == "  groups: east, west"
 
 
-def test_the_group_of_a_key_answers_alone(session: Session) -> None:
+def test_a_key_lookup_is_routed_to_one_group(session: Session) -> None:
     found = lines(session, "EXPLAIN SELECT * FROM t WHERE id = 7")
     (where,) = session.execute("SHOW SHARD OF t FOR VALUES (7)").fetchall()
     assert found[0].startswith("Route")
     assert f"  shard: {where[6].split()[0]}" in found
 
 
-def test_analyze_counts_what_each_group_gave(session: Session) -> None:
+def test_analyze_counts_the_rows_from_each_group(session: Session) -> None:
     ((told,),) = session.execute("EXPLAIN (ANALYZE, FORMAT json) SELECT * FROM t WHERE v >= 0").fetchall()
     plan = json.loads(told)
     shards = plan["fragments"][0]["shards"]
@@ -53,7 +53,7 @@ def test_analyze_counts_what_each_group_gave(session: Session) -> None:
     assert sum(shard["rows"] for shard in shards) == 100
 
 
-def test_a_change_is_made_only_with_analyze(session: Session) -> None:
+def test_a_write_is_executed_only_with_analyze(session: Session) -> None:
     assert lines(session, "EXPLAIN DELETE FROM t WHERE id < 5")[0] == "DELETE"
     assert session.execute("SELECT count(*) FROM t").fetchall() == [(100,)]
     assert "total: 5 rows" in lines(session, "EXPLAIN ANALYZE DELETE FROM t WHERE id < 5")[1]
@@ -72,7 +72,7 @@ def test_the_route_of_a_key_is_its_group(session: Session, statement: str) -> No
 
 
 @pytest.mark.slow
-def test_a_mistake_is_told_where_it_is(session: Session) -> None:
+def test_an_error_has_a_position(session: Session) -> None:
     with pytest.raises(ProgrammingError) as caught:
         session.execute("EXPLAIN SELECT nosuch FROM t")
     assert caught.value.position == 16

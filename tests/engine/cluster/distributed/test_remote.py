@@ -1,4 +1,4 @@
-"""What the remote participant sends to the groups, and what it leaves there."""
+"""These tests check the requests that the remote participant sends to groups, and the state it leaves there."""
 
 from __future__ import annotations
 

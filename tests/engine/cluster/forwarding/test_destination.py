@@ -1,4 +1,4 @@
-"""Every kind of statement has a place, and what looks like a read but is none goes to the primary."""
+"""Every kind of statement has a destination, and writes that look like reads go to the primary."""
 
 from __future__ import annotations
 
@@ -89,7 +89,7 @@ PLACES = [
 
 @pytest.fixture(scope="module")
 def session() -> Iterator[Session]:
-    """It has a temporary table, and an attached database."""
+    """Provide a session with a temporary table and an attached database."""
     with Database.open(shards=2, threads=1) as database, database.session() as session:
         for sql in (
             "CREATE TABLE t (id BIGINT)",
@@ -105,11 +105,13 @@ def session() -> Iterator[Session]:
 
 
 @pytest.mark.parametrize(("kind", "sql", "place"), PLACES, ids=[sql for _, sql, _ in PLACES])
-def test_place(session: Session, kind: StatementKind, sql: str, place: Destination) -> None:
+def test_each_statement_has_the_expected_destination(
+    session: Session, kind: StatementKind, sql: str, place: Destination
+) -> None:
     statement = Statement(sql)
     assert statement.kind is kind
     assert destination_of(session.context, statement) is place
 
 
-def test_no_kind_is_left_out() -> None:
+def test_every_statement_kind_is_covered() -> None:
     assert {kind for kind, _, _ in PLACES} == set(StatementKind)

@@ -1,4 +1,4 @@
-"""A session on a node that is not the primary does what one on the primary does."""
+"""A session on a replica behaves like a session on the primary."""
 
 from __future__ import annotations
 
@@ -21,13 +21,13 @@ COUNT = "SELECT count(*) FROM t"
 
 
 def at_primary(node: Node, sql: str) -> list[tuple[object, ...]]:
-    """What another session finds at the primary."""
+    """Return the rows that another session sees on the primary."""
     assert node.primary is not None
     with node.primary.session() as session:
         return rows(session, sql)
 
 
-def test_reads_run_here_and_changes_at_the_primary(node: Node, replica: Session) -> None:
+def test_reads_run_locally_and_writes_on_the_primary(node: Node, replica: Session) -> None:
     assert rows(replica, "SELECT n FROM t ORDER BY id") == [("a",), ("b",), ("c",)]
     assert node.sent == []
     result = replica.execute("INSERT INTO t VALUES ($1, $2)", [4, "d"])
@@ -52,7 +52,7 @@ def test_foreign_keys_are_deferred_at_the_primary(node: Node, replica: Session) 
     assert at_primary(node, "SELECT count(*) FROM down JOIN up USING (id)") == [(1,)]
 
 
-def test_a_node_that_cannot_follow_still_has_the_primary_insert_what_it_selects(
+def test_a_stalled_replica_still_forwards_insert_select(
     node: Node, replica: Session, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def wait_readable(*_: object, **__: object) -> None:
@@ -64,7 +64,7 @@ def test_a_node_that_cannot_follow_still_has_the_primary_insert_what_it_selects(
     assert at_primary(node, COUNT) == [(6,)]
 
 
-def test_on_the_primary_everything_runs_here(node: Node) -> None:
+def test_the_primary_runs_everything_locally(node: Node) -> None:
     assert node.primary is not None
     cluster = node.primary.gateway.cluster
     assert isinstance(cluster, Node)
@@ -85,7 +85,7 @@ def test_on_the_primary_everything_runs_here(node: Node) -> None:
         ("weak", [], []),
     ],
 )
-def test_what_reads_wait_for(
+def test_the_consistency_level_determines_how_reads_wait(
     node: Node, replica: Session, level: str, first: list[Consistency], after_a_change: list[Consistency]
 ) -> None:
     rows(replica, COUNT)
@@ -103,7 +103,7 @@ def test_what_reads_wait_for(
     assert node.waits == first
 
 
-def test_definitions_are_here_when_their_statement_has_ended(node: Node, replica: Session) -> None:
+def test_ddl_is_visible_locally_when_its_statement_returns(node: Node, replica: Session) -> None:
     replica.execute("SET consistency = weak")
     replica.execute("CREATE TABLE u (a INTEGER) SHARD BY HASH (a)")
     assert node.database.catalog.table("main", "u") is not None
@@ -132,7 +132,9 @@ def test_a_transaction_is_prepared_and_ended_at_the_primary(node: Node, replica:
     assert not replica.in_transaction
 
 
-def test_a_transaction_runs_at_the_primary_and_looks_the_same_here(node: Node, replica: Session) -> None:
+def test_a_transaction_runs_on_the_primary_and_its_state_is_mirrored_locally(
+    node: Node, replica: Session
+) -> None:
     replica.execute("BEGIN")
     rows(replica, "SELECT 1")
     assert (replica.in_transaction, node.sent) == (True, [])
@@ -146,7 +148,7 @@ def test_a_transaction_runs_at_the_primary_and_looks_the_same_here(node: Node, r
     assert at_primary(node, COUNT) == rows(replica, COUNT) == [(4,)]
 
 
-def test_a_transaction_that_fails_is_failed_on_both(node: Node, replica: Session) -> None:
+def test_a_failed_transaction_is_aborted_on_both_nodes(node: Node, replica: Session) -> None:
     replica.execute("BEGIN")
     replica.execute("INSERT INTO t VALUES (4, 'd')")
     assert error_of(replica, "INSERT INTO t VALUES (4, 'again')").sqlstate == "23505"
@@ -163,7 +165,7 @@ def test_a_transaction_that_fails_is_failed_on_both(node: Node, replica: Session
     assert at_primary(node, COUNT) == [(3,)]
 
 
-def test_savepoints_levels_and_chains_go_along(node: Node, replica: Session) -> None:
+def test_savepoints_isolation_levels_and_chaining_are_forwarded(node: Node, replica: Session) -> None:
     replica.execute("BEGIN")
     replica.execute("SET TRANSACTION ISOLATION LEVEL SERIALIZABLE")
     replica.execute("SAVEPOINT a")
@@ -181,7 +183,7 @@ def test_savepoints_levels_and_chains_go_along(node: Node, replica: Session) -> 
     assert rows(replica, "SELECT id FROM t WHERE id > 3") == [(5,)]
 
 
-def test_a_read_only_transaction_stays_here(node: Node, replica: Session) -> None:
+def test_a_read_only_transaction_runs_locally(node: Node, replica: Session) -> None:
     replica.execute("BEGIN READ ONLY")
     assert rows(replica, COUNT) == [(3,)]
     assert error_of(replica, "DELETE FROM t").sqlstate == "25006"
@@ -191,16 +193,14 @@ def test_a_read_only_transaction_stays_here(node: Node, replica: Session) -> Non
     assert "DELETE FROM t" in node.sent  # The setting has gone along.
 
 
-def test_a_serializable_transaction_has_its_locks_at_the_primary_though_it_only_reads(
-    node: Node, replica: Session
-) -> None:
+def test_a_serializable_reader_takes_its_locks_on_the_primary(node: Node, replica: Session) -> None:
     replica.execute("BEGIN ISOLATION LEVEL SERIALIZABLE READ ONLY")
     assert rows(replica, COUNT) == [(3,)]
     assert at_primary(node, "SELECT DISTINCT mode FROM duckraft.locks WHERE kind = 'rows'") == [("SHARED",)]
     assert error_of(replica, "DELETE FROM t").sqlstate == "25006"
 
 
-def test_settings_go_along(node: Node, replica: Session) -> None:
+def test_settings_are_forwarded(node: Node, replica: Session) -> None:
     replica.execute("SET TimeZone = 'Asia/Tokyo'")
     replica.execute("SET VARIABLE who = 'it''s me'")
     replica.execute("SET lock_timeout = '7s'")
@@ -215,7 +215,7 @@ def test_settings_go_along(node: Node, replica: Session) -> None:
     assert node.sent == ["DELETE FROM t"]  # What it was told once it knows.
 
 
-def test_prepared_changes_are_sent_with_their_values(node: Node, replica: Session) -> None:
+def test_prepared_writes_are_forwarded_with_their_parameters(node: Node, replica: Session) -> None:
     replica.execute("PREPARE p AS INSERT INTO t VALUES ($1, $2)")
     assert replica.execute("EXECUTE p(4, 'd')").tag == "INSERT 0 1"
     assert replica.execute("EXECUTE p(5, upper('e'))").tag == "INSERT 0 1"
@@ -225,7 +225,7 @@ def test_prepared_changes_are_sent_with_their_values(node: Node, replica: Sessio
     assert rows(replica, COUNT) == [(6,)]
 
 
-def test_sequences_are_drawn_from_at_the_primary(node: Node, replica: Session) -> None:
+def test_sequences_advance_on_the_primary(node: Node, replica: Session) -> None:
     replica.execute("CREATE SEQUENCE s")
     replica.execute("CREATE VIEW drawn AS SELECT nextval('s') AS n")
     assert [rows(replica, "SELECT nextval('s')"), rows(replica, "FROM drawn")] == [[(1,)], [(2,)]]
@@ -241,7 +241,7 @@ def test_sequences_are_drawn_from_at_the_primary(node: Node, replica: Session) -
 
 
 @pytest.mark.quick
-def test_temporary_tables_are_of_this_node_and_their_rows_go_where_they_are_needed(
+def test_temporary_tables_are_local_and_their_rows_are_shipped_on_demand(
     node: Node, replica: Session
 ) -> None:
     replica.execute("CREATE TEMP TABLE own AS SELECT id + 10 AS id, n FROM t")
@@ -263,7 +263,7 @@ def test_temporary_tables_are_of_this_node_and_their_rows_go_where_they_are_need
     assert error_of(replica, "DELETE FROM t USING looked WHERE looked.id = t.id").sqlstate == "0A000"
 
 
-def test_rows_that_are_handed_in_reach_the_primary(replica: Session) -> None:
+def test_client_supplied_rows_reach_the_primary(replica: Session) -> None:
     given = pa.table({"a": [4, 5], "b": ["it's", None]})
     result = replica.execute('INSERT INTO t FROM "rows handed in"', rows=given.to_reader())
     assert (result.tag, result.rowcount) == ("INSERT 0 2", 2)
@@ -286,7 +286,7 @@ def test_files_are_read_where_the_client_is_connected(node: Node, replica: Sessi
     assert error_of(replica, f"COPY t TO '{tmp_path / 'out.csv'}'").sqlstate == "0A000"
 
 
-def test_the_privileges_of_the_client_hold_on_both_nodes(node: Node, tmp_path: Path) -> None:
+def test_client_privileges_are_enforced_on_both_nodes(node: Node, tmp_path: Path) -> None:
     assert node.primary is not None
     for database in (node.primary, node.database):
         with detached(database), database.session() as session:

@@ -1,4 +1,4 @@
-"""Reads of a node that has the definitions, but not the rows yet that they must include."""
+"""These tests read on a replica that has the current schema, but lacks rows that the read must see."""
 
 from __future__ import annotations
 
@@ -12,8 +12,8 @@ pytestmark = pytest.mark.slow
 
 
 @pytest.fixture(autouse=True)
-def behind(node: Node, replica: Session) -> None:
-    """The node lacks the row that was inserted last."""
+def lagging(node: Node, replica: Session) -> None:
+    """Make the node miss the most recently inserted row."""
     assert rows(replica, "SELECT count(*) FROM t") == [(3,)]
     replica.execute("SET failover_timeout = '0.1s'")
     node.is_behind = True
@@ -32,14 +32,14 @@ def test_the_primary_answers_queries(node: Node, replica: Session) -> None:
 
 
 @pytest.mark.quick
-def test_the_primary_may_be_lost_before_a_row_was_shown(node: Node, replica: Session) -> None:
+def test_the_primary_may_be_lost_before_the_first_row_is_returned(node: Node, replica: Session) -> None:
     replica.execute("SET failover_timeout = '10s'")
     node.loses = "SELECT n"
     assert rows(replica, "SELECT n FROM t WHERE id = 4") == [("d",)]
     assert sum(sql.startswith("SELECT n") for sql in node.sent) == 1
 
 
-def test_a_transaction_that_only_reads_goes_on_at_the_primary(node: Node, replica: Session) -> None:
+def test_a_read_only_transaction_continues_on_the_primary(node: Node, replica: Session) -> None:
     replica.execute("BEGIN READ ONLY")
     assert rows(replica, "SELECT count(*) FROM t") == [(4,)]
     assert error_of(replica, "DELETE FROM t").sqlstate == "25006"
@@ -51,14 +51,14 @@ def test_a_transaction_that_only_reads_goes_on_at_the_primary(node: Node, replic
     assert error_of(replica, "SELECT count(*) FROM t").sqlstate == "57P03"  # Its snapshot is here.
 
 
-def test_definitions_are_enough_for_lists_plans_and_descriptions(node: Node, replica: Session) -> None:
+def test_catalog_queries_explain_and_describe_need_only_the_schema(node: Node, replica: Session) -> None:
     assert ("t",) in rows(replica, "SELECT table_name FROM information_schema.tables")
     assert rows(replica, "EXPLAIN SELECT n FROM t")
     assert replica.describe("SELECT n FROM t WHERE id = $1").parameters == ("BIGINT",)
     assert node.sent == []
 
 
-def test_what_only_this_node_has_is_not_looked_for_at_the_primary(node: Node, replica: Session) -> None:
+def test_queries_on_node_local_objects_are_not_forwarded(node: Node, replica: Session) -> None:
     assert error_of(replica, "SELECT * FROM t, duckdb_settings()").sqlstate == "57P03"
     replica.execute("CREATE TEMP MACRO twice(x) AS 2 * x")
     assert error_of(replica, "SELECT twice(id) FROM t").sqlstate == "57P03"

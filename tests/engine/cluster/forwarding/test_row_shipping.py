@@ -1,4 +1,4 @@
-"""Rows of this node come to the primary as they are."""
+"""Rows are shipped from a replica to the primary unchanged."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ VALUES = [
 
 
 @pytest.mark.parametrize("as_arrow", [False, True])
-def test_values_are_what_they_were(node: Node, replica: Session, as_arrow: bool) -> None:
+def test_values_are_preserved(node: Node, replica: Session, as_arrow: bool) -> None:
     values = [each for each in VALUES if not as_arrow or "ENUM" not in each[0]]
     replica.execute("SET TimeZone = 'Europe/Amsterdam'")
     columns = [f"CAST({value} AS {kind}) AS c{number}" for number, (kind, value) in enumerate(values)]
@@ -64,7 +64,7 @@ def test_values_are_what_they_were(node: Node, replica: Session, as_arrow: bool)
             assert rows(other, shown.format("kept")) == rows(replica, shown.format("own")), kind
 
 
-def test_many_rows_go_in_pieces_to_a_primary_of_an_earlier_version(
+def test_many_rows_are_sent_in_chunks_to_an_older_primary(
     node: Node, replica: Session, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     node.takes_rows = False
@@ -78,7 +78,7 @@ def test_many_rows_go_in_pieces_to_a_primary_of_an_earlier_version(
 
 
 @pytest.mark.parametrize("type_", ["BIGINT", "ENUM('7', 'x')", '"NULL"'])
-def test_a_table_that_is_made_of_rows_of_this_node_has_their_types(
+def test_a_table_created_from_shipped_rows_keeps_their_types(
     replica: Session, tmp_path: Path, type_: str
 ) -> None:
     path = tmp_path / "rows.csv"
@@ -90,20 +90,20 @@ def test_a_table_that_is_made_of_rows_of_this_node_has_their_types(
 
 
 @pytest.mark.parametrize("name", ["own", "zebras"])
-def test_rows_handed_in_come_beside_temporary_tables(replica: Session, name: str) -> None:
+def test_client_supplied_rows_are_shipped_with_temporary_tables(replica: Session, name: str) -> None:
     replica.execute(f"CREATE TEMP TABLE {name} AS SELECT 7 AS id")
     given = pa.table({"id": [7, 8], "n": ["seven", "eight"]})
     sql = f'INSERT INTO t SELECT * FROM "rows handed in" WHERE id IN (FROM {name}) AND id NOT IN (SELECT id FROM t)'
     assert replica.execute(sql, rows=given.to_reader()).rowcount == 1
 
 
-def test_no_rows_are_fine(replica: Session, tmp_path: Path) -> None:
+def test_an_empty_input_is_accepted(replica: Session, tmp_path: Path) -> None:
     path = tmp_path / "rows.csv"
     path.write_text("a\n")
     assert replica.execute(f"INSERT INTO t SELECT a::BIGINT, 'x' FROM read_csv('{path}')").rowcount == 0
 
 
-def test_what_a_failed_transaction_left_there_is_dropped_before_it_can_hide_anything(
+def test_leftovers_of_a_failed_transaction_are_dropped_before_they_shadow_a_table(
     node: Node, replica: Session
 ) -> None:
     replica.execute("CREATE TABLE own (id BIGINT, n VARCHAR)")

@@ -1,4 +1,4 @@
-"""A client is told no address that would mean another machine to it."""
+"""A client is never given an address that it would resolve to a different machine."""
 
 from __future__ import annotations
 
@@ -19,5 +19,5 @@ from duckraft.engine.cluster.partitions.addresses import reachable
         (["unix:/run/duckraft"], "192.0.2.1", True, None),
     ],
 )
-def test_which_address_is_told(listened, host, is_same_host, expected):
+def test_the_advertised_address_is_valid_for_the_client(listened, host, is_same_host, expected):
     assert reachable(listened, host, is_same_host=is_same_host) == expected

@@ -1,4 +1,4 @@
-"""Which nodes are waited for, and which are left out."""
+"""Taking a snapshot waits for lagging nodes, and excludes lost ones."""
 
 from __future__ import annotations
 
@@ -12,8 +12,8 @@ from duckraft.engine.errors import OperationalError
 from duckraft.engine.executor.remote.failover_wait import no_primary_error
 
 
-def behind(times):
-    """A node that waits in vain so many times."""
+def lagging(times):
+    """Return a fake node that fails to catch up the given number of times."""
     left = iter(range(times))
 
     def keep(_name):
@@ -30,13 +30,13 @@ def lost(_name):
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("patience_s", "left"), [(100, ["n1", "n2"]), (0, ["n1"])])
-def test_a_node_that_is_behind_is_waited_for_if_there_is_time(patience_s, left):
-    keepers = SnapshotHolders({"n1": behind(0), "n2": behind(2), "n3": lost})
+def test_a_lagging_node_is_awaited_if_there_is_time(patience_s, left):
+    keepers = SnapshotHolders({"n1": lagging(0), "n2": lagging(2), "n3": lost})
     keepers.take_snapshots(patience_s)
     assert list(keepers.nodes) == left
 
 
-def test_a_node_that_is_left_out_has_nothing_under_the_name_of_the_last_look():
+def test_an_excluded_node_does_not_hold_the_latest_snapshot():
     kept = {}
     keepers = SnapshotHolders(
         {node: lambda name, node=node: kept.update({node: name}) for node in ("n1", "n2")}

@@ -1,4 +1,4 @@
-"""This module lets the nodes of `in_process.py` scan shards for each other, with direct calls instead of sockets."""
+"""These fakes let the nodes of `in_process.py` scan shards for each other, with direct calls instead of sockets."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module runs a cluster in one process, with real files and logs and a network that can be partitioned."""
+"""This test cluster runs in one process, with real files and logs and a network that can be partitioned."""
 
 from __future__ import annotations
 

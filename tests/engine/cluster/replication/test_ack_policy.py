@@ -1,4 +1,4 @@
-"""For how many replicas a commit waits."""
+"""The replication mode determines how many replicas a commit waits for."""
 
 from __future__ import annotations
 
@@ -34,13 +34,13 @@ ALL = {2: 10, 3: 10, 4: 9}
         ("semi sync (1)", ("async", "semi sync (2)", "sync"), 10, False),
     ],
 )
-def test_the_strictest_table_says_for_whom_a_commit_waits(
+def test_the_strictest_table_determines_the_required_acknowledgements(
     mode: str, modes: tuple[str, ...], index: int, has_enough: bool
 ) -> None:
     assert AckPolicy(mode).has_enough(index, ALL, modes) is has_enough
 
 
-def test_nobody_waits_for_a_node_that_is_not_there() -> None:
+def test_a_commit_does_not_wait_for_an_absent_node() -> None:
     rule = AckPolicy("sync", lambda number: number != 4)
     assert rule.has_enough(10, ALL, ())
 
@@ -53,7 +53,7 @@ def test_a_commit_is_asynchronous_if_all_its_tables_are() -> None:
 
 
 @pytest.mark.slow
-def test_a_statement_whose_time_is_up_waits_for_no_replica(tmp_path: Path) -> None:
+def test_a_timed_out_statement_waits_for_no_replica(tmp_path: Path) -> None:
     with Members(tmp_path, shards=1) as members:
         primary = members.primary()
         primary.run("CREATE TABLE t (id INTEGER)")
@@ -80,7 +80,7 @@ def test_a_statement_whose_time_is_up_waits_for_no_replica(tmp_path: Path) -> No
         assert primary.run("FROM t") == [(1,)]
 
 
-def test_only_tables_that_are_replicated_so_do_without_the_others(
+def test_only_async_tables_commit_without_the_replicas(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     with Members(tmp_path, count=2, shards=1) as members:

@@ -22,7 +22,7 @@ TABLE = "CREATE TABLE t (id INTEGER PRIMARY KEY, v VARCHAR) SHARD BY HASH (id) S
 
 
 @pytest.mark.slow
-def test_a_node_starts_again_whose_log_calls_macros(tmp_path: Path) -> None:
+def test_a_node_restarts_when_its_log_calls_macros(tmp_path: Path) -> None:
     with Members(tmp_path, count=1) as members:
         primary = members.primary()
         for sql in (
@@ -37,7 +37,7 @@ def test_a_node_starts_again_whose_log_calls_macros(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-def test_a_replica_starts_again_whose_log_names_a_type_that_is_gone(members: Members) -> None:
+def test_a_replica_restarts_when_its_log_names_a_dropped_type(members: Members) -> None:
     primary = members.primary()
     replica = others(members, primary)[0]
     primary.run("CREATE TYPE mood AS ENUM ('glad')")
@@ -51,7 +51,7 @@ def test_a_replica_starts_again_whose_log_names_a_type_that_is_gone(members: Mem
 
 
 @pytest.mark.slow
-def test_a_reader_of_a_replica_holds_up_no_ddl_and_is_refused_its_table(members: Members) -> None:
+def test_a_replica_reader_does_not_block_ddl_and_loses_access_to_the_table(members: Members) -> None:
     primary = members.primary()
     replica = others(members, primary)[0]
     for sql in (TABLE, "INSERT INTO t VALUES (1, 'a'), (2, 'a')", "CREATE TABLE other AS SELECT 1 AS n"):
@@ -69,8 +69,8 @@ def test_a_reader_of_a_replica_holds_up_no_ddl_and_is_refused_its_table(members:
     assert (replica.run("FROM t ORDER BY id"), replica.failures) == ([(1, "1", None), (2, "2", None)], [])
 
 
-def test_definitions_wait_for_room_on_a_full_disk(members: Members, monkeypatch: pytest.MonkeyPatch) -> None:
-    """On a replica, and on the primary, where who makes one is told that it may not be there."""
+def test_ddl_waits_for_space_on_a_full_disk(members: Members, monkeypatch: pytest.MonkeyPatch) -> None:
+    """This holds on a replica, and on the primary, whose client is told that the outcome is unknown."""
     primary = members.primary()
     primary.run(TABLE)
     for one in members.running.values():
@@ -94,7 +94,7 @@ def test_definitions_wait_for_room_on_a_full_disk(members: Members, monkeypatch:
 
 
 @pytest.mark.slow
-def test_a_commit_that_finds_no_room_on_a_replica_waits_for_it_also_beyond_a_restart(
+def test_a_commit_waits_for_disk_space_on_a_replica_even_across_a_restart(
     members: Members, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     primary = members.primary()
@@ -122,7 +122,7 @@ def test_a_commit_that_finds_no_room_on_a_replica_waits_for_it_also_beyond_a_res
 
 @pytest.mark.slow
 @pytest.mark.usefixtures("legacy")
-def test_no_node_logs_a_row_that_an_index_does_not_take(members: Members) -> None:
+def test_no_node_logs_a_row_that_an_index_rejects(members: Members) -> None:
     primary = members.primary()
     primary.run(TABLE)
     primary.run("CREATE INDEX i ON t ((CAST(v AS INTEGER)))")
@@ -138,7 +138,7 @@ def test_no_node_logs_a_row_that_an_index_does_not_take(members: Members) -> Non
 
 
 @pytest.mark.usefixtures("legacy")
-def test_nodes_show_a_row_that_an_earlier_version_has_logged_though_an_index_does_not_take_it(
+def test_a_row_logged_by_an_earlier_version_is_applied_even_if_an_index_rejects_it(
     tmp_path: Path,
 ) -> None:
     with Members(tmp_path, count=2) as members:
@@ -162,7 +162,7 @@ def test_nodes_show_a_row_that_an_earlier_version_has_logged_though_an_index_doe
 
 @pytest.mark.slow
 @pytest.mark.parametrize("end", ["COMMIT", "ROLLBACK", "failover", "crash"])
-def test_definitions_of_a_transaction_are_on_all_nodes_or_on_none(members: Members, end: str) -> None:
+def test_transactional_ddl_applies_on_all_nodes_or_none(members: Members, end: str) -> None:
     primary = members.primary()
     session = primary.database.session()
     migration.run(session, *migration.SETUP)
@@ -191,7 +191,7 @@ def test_definitions_of_a_transaction_are_on_all_nodes_or_on_none(members: Membe
             assert (migration.seen(reader), migration.orphaned_objects(member.database)) == (expected, [])
 
 
-def test_a_replica_shows_nothing_of_a_transaction_that_has_changed_definitions(members: Members) -> None:
+def test_a_replica_shows_nothing_of_an_uncommitted_ddl_transaction(members: Members) -> None:
     primary = members.primary()
     other = others(members, primary)[0]
     FakeReadCluster(members, other).wait_readable = lambda *_, **__: None

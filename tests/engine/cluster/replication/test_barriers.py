@@ -1,4 +1,4 @@
-"""When the primary may answer strong reads without asking the others."""
+"""A leader lease lets the primary serve strong reads without contacting the other nodes."""
 
 from __future__ import annotations
 
@@ -16,8 +16,8 @@ from duckraft.engine.settings import CLUSTER_SETTINGS
 from .in_process import Member, Members, wait_for
 
 
-def _sure(members: Members) -> Member:
-    """The primary, when nobody else can lead for a while."""
+def _primary_with_lease(members: Members) -> Member:
+    """Wait until the primary holds the leader lease, and return it."""
     primary = members.primary()
     known = primary.replica.journal.barriers
     wait_for(lambda: known.index(10) and known.has_leader_lease())
@@ -25,12 +25,10 @@ def _sure(members: Members) -> Member:
 
 
 @pytest.mark.slow
-def test_a_primary_that_hands_over_is_not_sure_any_more(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_a_leadership_transfer_ends_the_lease(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(barriers, "LEASE_S", 60)
     with Members(tmp_path, count=3, shards=1) as members:
-        primary = _sure(members)
+        primary = _primary_with_lease(members)
         driver = primary.replica.journal.driver
         # Else it hands over later.
         wait_for(lambda: driver.status().matches[2] == driver.status().last_index)
@@ -41,18 +39,16 @@ def test_a_primary_that_hands_over_is_not_sure_any_more(
         assert not primary.replica.journal.barriers.has_leader_lease()
 
 
-def test_a_primary_whose_machine_has_slept_is_not_sure_any_more(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """`time.monotonic` stands still meanwhile."""
+def test_a_system_suspend_ends_the_lease(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """`time.monotonic` does not advance during a suspend."""
     with Members(tmp_path, count=1, shards=1) as members:
-        primary, clock = _sure(members), time.clock_gettime
+        primary, clock = _primary_with_lease(members), time.clock_gettime
         monkeypatch.setattr(time, "clock_gettime", lambda which: clock(which) + 60)
         assert not primary.replica.journal.barriers.has_leader_lease()
 
 
 @pytest.mark.slow
-def test_a_primary_is_sure_for_no_longer_than_others_may_wait_though_it_has_not_heard_what_they_have(
+def test_a_lease_never_outlasts_the_followers_timeouts_even_if_those_are_unknown(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     with Members(tmp_path, count=1, shards=1) as members:
@@ -60,7 +56,7 @@ def test_a_primary_is_sure_for_no_longer_than_others_may_wait_though_it_has_not_
         primary.replica.journal.driver.set_timeouts(
             0.04, 60
         )  # The others may go by the least timeout by now.
-        _sure(members)
+        _primary_with_lease(members)
         least_s = milliseconds(CLUSTER_SETTINGS["failure_timeout"].checked("100ms"), "") / 1000
         with pytest.raises(ProgrammingError):
             CLUSTER_SETTINGS["failure_timeout"].checked("99ms")
@@ -70,12 +66,12 @@ def test_a_primary_is_sure_for_no_longer_than_others_may_wait_though_it_has_not_
 
 
 @pytest.mark.slow
-def test_a_new_primary_asks_until_it_has_applied_what_others_have_committed(
+def test_a_new_primary_uses_no_lease_until_it_has_applied_earlier_commits(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(barriers, "LEASE_S", 60)
     with Members(tmp_path, count=1, shards=1) as members:
-        assert _sure(members).replica.journal.has_leader_lease()
+        assert _primary_with_lease(members).replica.journal.has_leader_lease()
         members.stop(1)
         with monkeypatch.context() as patch:
             patch.setattr(Journal, "open", lambda *_: False)  # As if much were left to apply.

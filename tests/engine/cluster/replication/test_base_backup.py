@@ -1,4 +1,4 @@
-"""Files of one node that are brought to another."""
+"""A base backup copies one node's files to another."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from duckraft.engine.consensus.raft.membership import Membership
 from duckraft.engine.errors import OperationalError
 
 
-def test_files_that_are_larger_than_the_disk_are_refused_before_they_come(tmp_path: Path) -> None:
+def test_files_larger_than_the_disk_are_rejected_before_the_transfer(tmp_path: Path) -> None:
     head = {
         "index": 1,
         "term": 1,

@@ -1,4 +1,4 @@
-"""A cluster that begins with a copy of an embedded database."""
+"""A cluster can be bootstrapped from a copy of an embedded database."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ def contents(path: Path) -> dict[Path, bytes]:
 
 @pytest.fixture
 def source(tmp_path: Path) -> Path:
-    """As a crash has left it: 100 commits are in the files, one is in the logs alone, and one is prepared."""
+    """Provide a crashed database with 100 commits in its files, one only in the WAL, and one prepared transaction."""
     with duckraft.connect(tmp_path / "running", shards=2) as db:
         db.execute(
             "CREATE SEQUENCE ids; CREATE TABLE t (id INTEGER PRIMARY KEY DEFAULT nextval('ids'), n INTEGER)"
@@ -36,7 +36,7 @@ def source(tmp_path: Path) -> Path:
 
 
 @pytest.mark.slow
-def test_all_nodes_have_the_database_and_what_is_committed_behind_it(tmp_path: Path, source: Path) -> None:
+def test_all_nodes_have_the_source_data_and_later_commits(tmp_path: Path, source: Path) -> None:
     before = contents(source)
     with Members(tmp_path / "cluster", 2, source=source) as members:
         primary = members.primary()
@@ -48,7 +48,9 @@ def test_all_nodes_have_the_database_and_what_is_committed_behind_it(tmp_path: P
     assert contents(source) == before
 
 
-def test_what_is_no_database_at_rest_is_refused_and_leaves_nothing(tmp_path: Path, source: Path) -> None:
+def test_a_source_that_is_not_a_closed_database_is_rejected_and_leaves_nothing(
+    tmp_path: Path, source: Path
+) -> None:
     bootstrap_empty(tmp_path / "node", "c", 1, None)
     with pytest.raises(OperationalError, match="belongs to a cluster node"):
         bootstrap_from(tmp_path / "node", tmp_path / "new", "c", 1)
@@ -60,7 +62,7 @@ def test_what_is_no_database_at_rest_is_refused_and_leaves_nothing(tmp_path: Pat
 
 
 @pytest.mark.slow
-def test_a_full_disk_is_told_as_such(tmp_path: Path, source: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_full_disk_is_reported(tmp_path: Path, source: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     copy = shutil.copy
 
     def without_room(one: str, other: str) -> None:

@@ -1,4 +1,4 @@
-"""Runs of checksums: begun at a moment, asked for before or after."""
+"""A checksum run starts from a snapshot, and its result can be requested before or after that."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ def runs(database: Database, session: Session) -> Iterator[ChecksumRuns]:
     found.close()
 
 
-def test_a_run_tells_of_the_moment_at_which_it_began(
+def test_a_run_reports_the_snapshot_at_its_start(
     database: Database, session: Session, runs: ChecksumRuns
 ) -> None:
     with ChecksumSnapshot(database.gateway) as moment:
@@ -42,11 +42,11 @@ def test_a_run_tells_of_the_moment_at_which_it_began(
     assert {one.rows for one in found.values()} == {0}
 
 
-def test_a_run_that_does_not_begin_in_time_is_told(runs: ChecksumRuns) -> None:
+def test_a_run_that_does_not_start_in_time_is_reported(runs: ChecksumRuns) -> None:
     assert sqlstate_of(lambda: runs.result("never", 0.01)) == "57P03"
 
 
-def test_a_moment_that_cannot_be_taken_fails_only_who_asks(
+def test_a_failed_snapshot_fails_only_the_requester(
     monkeypatch: pytest.MonkeyPatch, runs: ChecksumRuns
 ) -> None:
     def full(_: Gateway) -> ChecksumSnapshot:
@@ -65,7 +65,7 @@ def test_old_runs_are_forgotten(runs: ChecksumRuns) -> None:
 
 
 @pytest.mark.slow
-def test_closing_ends_what_runs(database: Database, session: Session) -> None:
+def test_closing_stops_active_runs(database: Database, session: Session) -> None:
     session.execute("CREATE TABLE large (v VARCHAR) SHARD BY EVENLY")
     session.execute("INSERT INTO large SELECT repeat('x', 1000) FROM range(300_000)")
     runs = ChecksumRuns(database.gateway)

@@ -1,4 +1,4 @@
-"""What sessions learn of their commits, and what the replay gets."""
+"""The Raft log reports commit outcomes to sessions, and supplies the entries to replay."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def members(tmp_path: Path) -> Iterator[Members]:
         yield members
 
 
-def test_all_who_wait_one_after_another_learn_that_their_commits_are_lost(members: Members) -> None:
+def test_all_queued_sessions_learn_that_their_commits_are_lost(members: Members) -> None:
     primary = members.primary()
     members.cut.add(primary.number)
     old = primary.replica.journal
@@ -43,9 +43,7 @@ def test_all_who_wait_one_after_another_learn_that_their_commits_are_lost(member
             old.wait(index)
 
 
-def test_no_commit_overtakes_one_that_its_session_has_given_up(
-    members: Members, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_no_commit_overtakes_one_that_timed_out(members: Members, monkeypatch: pytest.MonkeyPatch) -> None:
     primary = members.primary()
     primary.run(TABLE)
     primary.run("INSERT INTO t VALUES (1, '')")
@@ -73,7 +71,7 @@ def test_no_commit_overtakes_one_that_its_session_has_given_up(
     assert found[1:] == found[:-1]
 
 
-def test_a_mark_comes_between_the_commits_that_it_stands_between(tmp_path: Path) -> None:
+def test_a_mark_is_applied_in_log_order_between_commits(tmp_path: Path) -> None:
     with Members(tmp_path, count=1) as members:
         log = members.primary().replica.journal
         before, reached = log.append(Record(Kind.COMMIT, "a", {})), []
@@ -92,9 +90,7 @@ def test_a_mark_comes_between_the_commits_that_it_stands_between(tmp_path: Path)
         assert reached == ["first", "last"]
 
 
-def test_no_commit_is_shown_early_that_stands_behind_a_mark(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_a_commit_after_a_mark_is_not_visible_early(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     with Members(tmp_path, count=2, shards=1) as members:
         primary = members.primary()
         primary.run(TABLE)
@@ -116,9 +112,7 @@ def test_no_commit_is_shown_early_that_stands_behind_a_mark(
 
 
 @pytest.mark.quick
-def test_no_commit_overtakes_a_mark_that_has_its_turn_late(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_no_commit_overtakes_a_slow_mark(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     with Members(tmp_path, count=1, shards=1) as members:
         primary = members.primary()
         primary.run(TABLE)
@@ -142,7 +136,7 @@ def test_no_commit_overtakes_a_mark_that_has_its_turn_late(
         assert reached == [(1, "")]
 
 
-def test_a_commit_whose_outcome_nobody_will_tell_is_given_up_when_no_leader_is_found(
+def test_a_commit_with_an_unknown_outcome_is_abandoned_when_no_leader_is_found(
     members: Members, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(journal, "COMMIT_TIMEOUT_S", 3600.0)
@@ -166,7 +160,7 @@ def test_a_commit_whose_outcome_nobody_will_tell_is_given_up_when_no_leader_is_f
     members.cut.clear()
 
 
-def test_a_replica_that_rests_takes_the_leadership_and_stops_without_delay(
+def test_a_paused_replica_takes_leadership_and_stops_without_delay(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(replica, "_REST_S", 3600.0)
@@ -193,7 +187,7 @@ def test_commits_that_are_acknowledged_early_are_forgotten_when_they_are_committ
 
 
 @pytest.mark.quick
-def test_a_change_of_the_members_is_no_part_of_what_a_transaction_did(tmp_path: Path) -> None:
+def test_a_membership_change_is_not_part_of_a_transaction(tmp_path: Path) -> None:
     with Members(tmp_path, count=5, shards=1) as members:
         log = members.primary().replica.journal
         log.driver.change_membership(Change(ChangeKind.ADD_LEARNER, 6), 20)
@@ -201,7 +195,9 @@ def test_a_change_of_the_members_is_no_part_of_what_a_transaction_did(tmp_path: 
         assert log.read(log.append(did)) == did
 
 
-def test_no_checkpoint_has_what_only_this_node_has(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_checkpoint_contains_no_unreplicated_writes(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     with Members(tmp_path, count=2, shards=1) as members:
         primary = members.primary()
         primary.run(TABLE)
@@ -214,10 +210,10 @@ def test_no_checkpoint_has_what_only_this_node_has(tmp_path: Path, monkeypatch: 
         members.cut.clear()
 
 
-def test_no_replica_shows_what_the_primary_does_not_show_yet(
+def test_a_commit_is_not_visible_on_a_replica_before_the_primary(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Else a read of the primary, which asks nobody, could be older than one of a replica before it."""
+    """Otherwise a local read on the primary could return older data than an earlier read on a replica."""
     with Members(tmp_path, count=2, shards=1) as members:
         log, other = members.primary().replica.journal, members.running[2].replica.journal
         index = log.append(Record(Kind.COMMIT, "a", {}))
@@ -230,7 +226,7 @@ def test_no_replica_shows_what_the_primary_does_not_show_yet(
 
 
 @pytest.mark.quick
-def test_definitions_are_there_before_rows_that_came_later(tmp_path: Path) -> None:
+def test_ddl_is_applied_before_later_rows(tmp_path: Path) -> None:
     with Members(tmp_path, count=2, shards=1) as members:
         primary, other = members.primary(), members.running[2]
         primary.run(TABLE)
@@ -248,7 +244,7 @@ def test_definitions_are_there_before_rows_that_came_later(tmp_path: Path) -> No
         assert other.run("FROM later") == [(1, "a")]
 
 
-def test_the_progress_of_a_task_is_no_definition(tmp_path: Path) -> None:
+def test_task_progress_does_not_count_as_ddl(tmp_path: Path) -> None:
     with Members(tmp_path, count=2, shards=1) as members:
         primary, other = members.primary(), members.running[2]
         primary.run(TABLE)
@@ -261,7 +257,7 @@ def test_the_progress_of_a_task_is_no_definition(tmp_path: Path) -> None:
 
 
 @pytest.mark.quick
-def test_a_record_that_was_refused_half_way_is_no_part_of_the_next_one(
+def test_a_partially_rejected_record_does_not_leak_into_the_next(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     with Members(tmp_path, count=2, shards=1) as members:
@@ -285,8 +281,10 @@ def test_a_record_that_was_refused_half_way_is_no_part_of_the_next_one(
 
 
 @pytest.mark.quick
-def test_a_commit_waits_for_little_of_a_load(members: Members, monkeypatch: pytest.MonkeyPatch) -> None:
-    """What a load appends while nothing is committed is bounded, and nobody else waits for its turn."""
+def test_a_commit_waits_for_only_a_small_part_of_a_load(
+    members: Members, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """A load's uncommitted appends are bounded, and other sessions do not queue behind it."""
     monkeypatch.setattr(journal, "_IN_FLIGHT_BYTES", 1000)
     primary = members.primary()
     members.cut.add(primary.number)

@@ -1,4 +1,4 @@
-"""No update is lost while primaries change, and sessions do not learn what became of their commits."""
+"""No update is lost during failovers, even when sessions do not learn the outcomes of their commits."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ PREPARED = "SELECT statement FROM duckraft.transactions WHERE state = 'prepared'
 
 
 def add_one(session: Session, counter: int, mark: int) -> None:
-    """Add one to a counter as programs do that read first, and leave a mark in the same transaction."""
+    """Increment a counter by read-modify-write, and insert a marker in the same transaction."""
     session.execute("SET lock_timeout = '200ms'")
     session.execute("BEGIN")
     [(n,)] = session.execute(f"SELECT n FROM counter WHERE id = {counter} FOR UPDATE").fetchall()
@@ -51,7 +51,7 @@ def end_prepared(members: Members) -> bool:
     return not prepared
 
 
-def test_who_has_looked_before_a_commit_was_applied_whose_outcome_was_unknown_changes_nothing(
+def test_a_transaction_that_read_before_an_in_doubt_commit_was_applied_cannot_write(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     with Members(tmp_path) as members:
@@ -112,9 +112,7 @@ def test_a_commit_that_stalls_across_a_reelection_is_refused(
     assert isinstance(insert.exception(), NotPrimaryError)
 
 
-def test_counters_agree_with_the_marks_of_what_was_committed(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_counters_match_the_committed_markers(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     marks, is_over = count(), threading.Event()
     chosen = random.Random(7)
 

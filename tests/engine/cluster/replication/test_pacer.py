@@ -1,4 +1,4 @@
-"""A replica rests behind small commits that nobody waits for."""
+"""A replica pauses after applying small commits that no reader waits for."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ SMALL = Change(1, 1, b"row", ())
 
 
 @pytest.mark.parametrize(("took_s", "rest_s"), [(0.002, 0.01), (10.0, 1.0)])
-def test_it_rests_in_proportion_to_its_work(took_s, rest_s, monkeypatch) -> None:
+def test_the_pause_is_proportional_to_the_work(took_s, rest_s, monkeypatch) -> None:
     rests: list[float] = []
     monkeypatch.setattr(threading.Event, "wait", lambda _, timeout_s: rests.append(timeout_s))
     assert ReplayPacer().pause_after([SMALL], took_s)
@@ -31,12 +31,12 @@ def test_it_rests_in_proportion_to_its_work(took_s, rest_s, monkeypatch) -> None
     ],
     ids=["nothing", "a backlog", "a large commit", "a load"],
 )
-def test_it_goes_on_where_nothing_is_gained(replayed: list[Change]) -> None:
+def test_there_is_no_pause_when_it_would_not_help(replayed: list[Change]) -> None:
     pacing = ReplayPacer()
     assert not pacing.pause_after(replayed, 0.001)
 
 
-def test_it_goes_on_for_a_while_behind_a_reader() -> None:
+def test_there_is_no_pause_shortly_after_a_read() -> None:
     now_s = [0.0]
     pacing = ReplayPacer(lambda: now_s[0])
     pacing.suspend_pacing()
@@ -45,7 +45,7 @@ def test_it_goes_on_for_a_while_behind_a_reader() -> None:
     assert pacing.pause_after([SMALL], 0.001)
 
 
-def test_a_reader_ends_the_rest(monkeypatch) -> None:
+def test_a_reader_ends_the_pause(monkeypatch) -> None:
     is_about_to_rest = threading.Event()
 
     def clock() -> float:

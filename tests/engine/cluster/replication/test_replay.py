@@ -1,4 +1,4 @@
-"""What keeps a commit from being applied, and for how long."""
+"""Replay handles the conditions that prevent a commit from being applied."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from duckraft.engine.errors import LogDamagedError, OperationalError
 from duckraft.engine.storage_engine.supervisor import Supervisor
 
 
-def test_who_has_waited_for_room_still_has_patience_with_who_is_in_the_way(
+def test_waiting_for_disk_space_does_not_consume_the_conflict_timeout(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(replay, "_CONFLICT_TIMEOUT_S", 0.1)  # Less than it takes to look for room again.
@@ -35,7 +35,7 @@ def test_who_has_waited_for_room_still_has_patience_with_who_is_in_the_way(
     assert problems == []
 
 
-def test_what_a_newer_version_has_written_stops_a_node_and_costs_it_no_files(
+def test_an_entry_from_a_newer_version_stops_a_node_and_preserves_its_files(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     change = Change(1, 1, b"".join(encode(Record(Kind.CATALOG, data=store.encode(Catalog("x", 1, 2))))), ())

@@ -1,4 +1,4 @@
-"""Replicas of a database that follow each other, in one process."""
+"""In-process replicas of a database follow their primary."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ def test_every_replica_shows_what_was_committed(members: Members) -> None:
 
 
 @pytest.mark.slow
-def test_definitions_follow_and_go(members: Members) -> None:
+def test_create_and_drop_are_replicated(members: Members) -> None:
     primary = members.primary()
     for sql in (
         "CREATE SCHEMA s",
@@ -94,7 +94,7 @@ def test_definitions_follow_and_go(members: Members) -> None:
 
 
 @pytest.mark.slow
-def test_keys_over_shards_hold_at_the_next_primary(members: Members) -> None:
+def test_cross_shard_keys_are_enforced_after_a_failover(members: Members) -> None:
     primary = members.primary()
     primary.run("CREATE TABLE p (id INTEGER PRIMARY KEY, name VARCHAR UNIQUE)")
     primary.run("CREATE TABLE c (id INTEGER PRIMARY KEY, p INTEGER REFERENCES p ON UPDATE CASCADE)")
@@ -121,7 +121,7 @@ def test_keys_over_shards_hold_at_the_next_primary(members: Members) -> None:
 
 
 @pytest.mark.slow
-def test_what_the_catalog_keeps_holds_at_the_next_primary(members: Members) -> None:
+def test_catalog_state_stays_in_effect_after_a_failover(members: Members) -> None:
     primary = members.primary()
     for sql in (
         "CREATE SEQUENCE numbers",
@@ -154,7 +154,7 @@ def test_what_the_catalog_keeps_holds_at_the_next_primary(members: Members) -> N
     assert following.run("FROM c") == [(3,)]
 
 
-def test_a_replica_takes_no_changes(members: Members) -> None:
+def test_a_replica_rejects_writes(members: Members) -> None:
     primary = members.primary()
     primary.run(TABLE)
     other = others(members, primary)[0]
@@ -171,7 +171,7 @@ def test_a_replica_takes_no_changes(members: Members) -> None:
     assert other.run("SELECT count(*) FROM t") == [(0,)]
 
 
-def test_what_was_acknowledged_survives_the_primary(members: Members) -> None:
+def test_acknowledged_commits_survive_the_loss_of_the_primary(members: Members) -> None:
     primary = members.primary()
     primary.run(TABLE)
     primary.run("CREATE SEQUENCE numbers")
@@ -203,7 +203,7 @@ def test_what_was_acknowledged_survives_the_primary(members: Members) -> None:
 
 
 @pytest.mark.slow
-def test_an_open_transaction_ends_with_its_primary_and_the_session_goes_on(members: Members) -> None:
+def test_a_failover_aborts_an_open_transaction_but_not_its_session(members: Members) -> None:
     primary = members.primary()
     primary.run(TABLE)
     sessions = [primary.database.session() for _ in range(3)]
@@ -230,7 +230,7 @@ def test_an_open_transaction_ends_with_its_primary_and_the_session_goes_on(membe
         assert primary.run("SELECT pg_try_advisory_lock(7)") == [(True,)]
 
 
-def test_a_prepared_transaction_has_its_locks_at_every_primary_until_it_is_ended(members: Members) -> None:
+def test_a_prepared_transaction_keeps_its_locks_across_failovers(members: Members) -> None:
     primary = members.primary()
     primary.run(TABLE)
     primary.run("INSERT INTO t VALUES (1, 'first'), (2, 'first')")
@@ -269,7 +269,7 @@ def test_a_prepared_transaction_has_its_locks_at_every_primary_until_it_is_ended
         assert member.run("SELECT v FROM t ORDER BY id") == [("one!",), ("other",), ("two",), ("three",)]
 
 
-def test_an_open_transaction_is_not_in_the_way_of_the_next_primary(members: Members) -> None:
+def test_an_open_transaction_does_not_block_the_next_primary(members: Members) -> None:
     primary = members.primary()
     primary.run(TABLE)
     primary.run("INSERT INTO t VALUES (1, 'first')")
@@ -283,7 +283,7 @@ def test_an_open_transaction_is_not_in_the_way_of_the_next_primary(members: Memb
         assert primary.run("SELECT v FROM t") == [("kept",)]
 
 
-def test_a_change_of_a_table_whose_primary_died_is_finished_by_the_next_one_though_not_at_once(
+def test_ddl_interrupted_by_a_failover_is_eventually_completed(
     members: Members, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     primary = members.primary()
@@ -336,7 +336,9 @@ def test_a_node_that_was_away_catches_up(members: Members) -> None:
     assert back.run("SELECT count(*) FROM t") == [(2000,)]
 
 
-def test_a_log_that_was_compacted_still_leads_on_and_a_node_too_far_behind_says_so(members: Members) -> None:
+def test_replication_continues_after_compaction_and_a_node_too_far_behind_reports_it(
+    members: Members,
+) -> None:
     primary = members.primary()
     primary.run(TABLE)
     away = others(members, primary)[0]
@@ -376,7 +378,7 @@ def test_a_replica_that_cannot_apply_a_commit_asks_for_the_files_of_another(memb
 
 
 @pytest.mark.slow
-def test_a_copy_has_what_was_committed_so_that_the_other_node_need_not_run_it_again(tmp_path: Path) -> None:
+def test_a_copy_includes_committed_writes_so_they_need_no_replay(tmp_path: Path) -> None:
     with Members(tmp_path, count=1) as members:
         primary = members.primary()
         primary.run(TABLE)
@@ -386,7 +388,7 @@ def test_a_copy_has_what_was_committed_so_that_the_other_node_need_not_run_it_ag
             assert file.execute("SELECT count(*) > 0 FROM t").fetchall() == [(True,)]
 
 
-def test_the_log_does_not_grow_without_end_for_a_node_that_never_joins(
+def test_the_log_stays_bounded_for_a_node_that_never_joins(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(replica, "COMPACT_ENTRIES", 1)
@@ -399,7 +401,7 @@ def test_the_log_does_not_grow_without_end_for_a_node_that_never_joins(
         wait_for(lambda: primary.replica.journal.size_entries == 0)
 
 
-def test_a_node_that_is_deposed_while_it_finishes_a_change_begins_again(
+def test_a_node_deposed_while_finishing_a_change_starts_over(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     with Members(tmp_path, count=1) as members:

@@ -1,4 +1,4 @@
-"""What the cluster's log keeps for the files of a node."""
+"""The Raft log retains the entries that a node's data files still need."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ pytestmark = pytest.mark.slow
 TABLE = "CREATE TABLE t (id INTEGER PRIMARY KEY, v VARCHAR) SHARD BY HASH (id) SHARDS 2"
 
 
-def test_a_log_keeps_what_a_transaction_did_before_a_checkpoint_and_committed_after_it(
+def test_the_log_retains_a_transaction_that_spans_a_checkpoint(
     tmp_path: Path,
 ) -> None:
     with Members(tmp_path, count=2) as members:

@@ -12,7 +12,7 @@ from tests.engine.cluster.distributed.in_process import InProcess
 
 
 @pytest.fixture(autouse=True)
-def brisk(monkeypatch) -> None:
+def fast_resharding(monkeypatch) -> None:
     """Make even small tables migrate in several chunks, and shorten the pauses of resharding tasks."""
     monkeypatch.setattr(planner, "_PIECE_ROWS", 200)
     monkeypatch.setattr(mover, "SHARE", 0.9)

@@ -1,4 +1,4 @@
-"""What sessions keep for each other is of one layout, however late they are with it."""
+"""Shared cache entries belong to one layout, however late a session stores them."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ pytestmark = pytest.mark.slow
 
 
 def switched_before(monkeypatch, module, name, session, sql) -> None:
-    """The next statement that calls a function has found its tables, and is overtaken there by a switch."""
+    """Switch the layout when the next statement calls a function, after that statement has resolved its tables."""
     function = getattr(module, name)
 
     def late(*arguments, **options):
@@ -29,7 +29,7 @@ def switched_before(monkeypatch, module, name, session, sql) -> None:
     monkeypatch.setattr(module, name, late)
 
 
-def test_an_insert_that_is_overtaken_teaches_no_others_the_old_groups(home, monkeypatch):
+def test_an_insert_overtaken_by_a_switch_does_not_cache_the_old_groups(home, monkeypatch):
     session = session_with_table(home, "SHARD BY HASH (id) ON GROUPS (east, west, north)")
     moving = "ALTER TABLE t ON GROUPS (north, west)"
     switched_before(monkeypatch, insert, "values_shard", home.session(), moving)
@@ -39,7 +39,7 @@ def test_an_insert_that_is_overtaken_teaches_no_others_the_old_groups(home, monk
     check_row_placement(home)
 
 
-def test_a_query_that_is_overtaken_teaches_no_others_the_old_groups(home, monkeypatch):
+def test_a_query_overtaken_by_a_switch_does_not_cache_the_old_groups(home, monkeypatch):
     session = session_with_table(home, "SHARD BY HASH (id) ON GROUPS (east, west, north)")
     moving = "ALTER TABLE t ON GROUPS (north, west)"
     switched_before(monkeypatch, query_execution, "plan_distributed", home.session(), moving)
@@ -57,14 +57,14 @@ _LAYOUTS = [
 
 
 @pytest.fixture
-def hasty_threads():
+def frequent_thread_switches():
     before_s = sys.getswitchinterval()
     sys.setswitchinterval(1e-5)
     yield
     sys.setswitchinterval(before_s)
 
 
-@pytest.mark.usefixtures("hasty_threads")
+@pytest.mark.usefixtures("frequent_thread_switches")
 def test_sessions_that_plan_the_same_texts_find_each_row_across_switches(home):
     session, over, wrong = session_with_table(home), threading.Event(), []
 

@@ -1,4 +1,4 @@
-"""The process ends at any change of the catalog that a task makes, before it is saved or behind."""
+"""A task survives a crash just before or after any of its catalog saves."""
 
 from __future__ import annotations
 

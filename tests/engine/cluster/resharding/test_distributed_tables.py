@@ -1,4 +1,4 @@
-"""Rows that move between groups, and between these and the home database."""
+"""Resharding moves rows between groups, including the metadata group."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ LAYOUTS = [
 ]
 
 
-def held(session) -> list[tuple[str, int]]:
+def rows_per_group(session) -> list[tuple[str, int]]:
     told = rows(session, "SELECT node, rows FROM duckraft.shards WHERE table_name = 't' ORDER BY shard")
     return [(node.split()[0], count) for node, count in told]
 
@@ -66,7 +66,7 @@ def test_any_layout_becomes_any_other(home, groups, monkeypatch, before, after):
 
 
 @pytest.mark.slow
-def test_all_that_is_defined_goes_to_groups_and_comes_back(home):
+def test_the_full_definition_survives_a_move_to_groups_and_back(home):
     session = home.session()
     for sql in (
         "CREATE SCHEMA s",
@@ -96,7 +96,7 @@ def test_all_that_is_defined_goes_to_groups_and_comes_back(home):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("moved", ["t", "child", "log"])
-def test_keys_and_triggers_hold_wherever_a_table_goes(home, moved):
+def test_keys_and_triggers_are_enforced_in_every_placement(home, moved):
     session = home.session()
     for sql in (
         "CREATE TABLE t (id BIGINT, k INT PRIMARY KEY, u INT UNIQUE) SHARD BY HASH (id)",
@@ -152,17 +152,17 @@ def test_a_sequence_stays_with_its_owner(home):
 
 
 @pytest.mark.slow
-def test_a_group_more_gets_its_share_and_no_other_row_moves(home, groups):
+def test_an_added_group_gets_its_share_and_no_other_row_moves(home, groups):
     session = session_with_table(home, "SHARD BY HASH (id) ON GROUPS (east, west)")
     files = groups["east"].catalog.table("main", "t").placements
     ((*_, copied, moved, _, _),) = rows(session, "ALTER TABLE t ON GROUPS (east, west, north)")
-    assert copied == moved == dict(held(session))["north"]
-    assert all(280 < count < 390 for _, count in held(session))
+    assert copied == moved == dict(rows_per_group(session))["north"]
+    assert all(280 < count < 390 for _, count in rows_per_group(session))
     assert groups["east"].catalog.table("main", "t").placements == files
     check_row_placement(home)
 
 
-def test_more_shards_are_made_inside_of_the_groups(home, groups):
+def test_shards_are_added_within_the_groups(home, groups):
     session = session_with_table(home, "SHARD BY HASH (id) SHARDS 2 ON GROUPS (east, west)")
     assert rows(session, "ALTER TABLE t SHARDS 6")[0][3:5] == (1000, 0)
     assert [groups[name].sharding.table("t").shards for name in ("east", "west")] == [3, 3]
@@ -188,22 +188,22 @@ def test_ranges_change_with_the_tables_that_are_co_located(home, groups, sql, ex
     session_with_table(home, "COLOCATE WITH t", "u")
     session.execute(sql)
     session_with_table(home, "COLOCATE WITH t", "later")
-    assert held(session) == expected
+    assert rows_per_group(session) == expected
     assert set(home.sharding.table("t").colocated_with) == {"u", "later"}
     check_row_placement(home, "u")
     check_nothing_left(home, groups)
 
 
 @pytest.mark.slow
-def test_a_reference_table_is_copied_only_to_who_lacks_it(home, groups):
+def test_a_reference_table_is_copied_only_to_groups_that_lack_it(home, groups):
     session = session_with_table(home, "REFERENCE ON GROUPS (east, west)")
     assert rows(session, "ALTER TABLE t ON GROUPS (west, north)")[0][3] == 1000
-    assert held(session) == [("west", 1000), ("north", 1000)]
+    assert rows_per_group(session) == [("west", 1000), ("north", 1000)]
     assert rows(session, "ALTER TABLE t ON GROUPS (north)")[0][3] == 0
     check_nothing_left(home, groups)
 
 
-def test_rebalance_shares_out_what_nothing_pins(home, monkeypatch):
+def test_rebalance_redistributes_unpinned_data(home, monkeypatch):
     session = session_with_table(home, "SHARD BY HASH (id) ON GROUPS (east)", "pinned")
     for name, clause in (("t", "SHARD BY HASH (id)"), ("r", f"SHARD BY {RANGES}"), ("c", "REFERENCE")):
         session_with_table(home, f"{clause} ON GROUPS (east)", name)
@@ -223,7 +223,7 @@ def test_rebalance_shares_out_what_nothing_pins(home, monkeypatch):
     assert rows(session, "REBALANCE CHECK") == []
 
 
-def test_a_write_at_a_fence_goes_where_its_row_is_afterwards(home, monkeypatch):
+def test_a_fenced_write_is_routed_by_the_new_layout(home, monkeypatch):
     session = session_with_table(home, "SHARD BY HASH (id) ON GROUPS (east)")
     # As on another node: at the primary, the transaction would wait for the catalog and never reach the fence.
     monkeypatch.setattr("duckraft.engine.cluster.distributed.coordinator.is_primary", lambda _: False)
@@ -238,7 +238,10 @@ def test_a_write_at_a_fence_goes_where_its_row_is_afterwards(home, monkeypatch):
         until(lambda: any(one.statement.startswith("UPDATE") for one in there.members()))
     thread.join()
     writer.execute("COMMIT")
-    assert (rows(session, "SELECT s FROM t WHERE id = 1"), held(session)) == ([("new",)], [("west", 1000)])
+    assert (rows(session, "SELECT s FROM t WHERE id = 1"), rows_per_group(session)) == (
+        [("new",)],
+        [("west", 1000)],
+    )
 
 
 @pytest.mark.quick_cases(1)
@@ -315,8 +318,10 @@ def test_a_replica_that_has_another_layout_refuses(home, groups):
 
 
 @pytest.mark.slow
-def test_the_switch_comes_although_transactions_over_both_groups_always_overlap(home, groups):
-    """One that has changed the second group and meets the fence of the first would keep the second from a fence."""
+def test_the_switch_completes_under_overlapping_cross_group_transactions(home, groups):
+    """A transaction that has written to the second group and waits at the first's fence would block the second's
+    fence.
+    """
     session, done = (
         session_with_table(
             home, "SHARD BY RANGE (id) (VALUES LESS THAN (500), MAXVALUE) ON GROUPS (east, west)"

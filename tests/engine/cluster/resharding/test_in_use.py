@@ -1,4 +1,4 @@
-"""Tables that are read, changed and defined while their rows move; tasks that are steered, and interrupted."""
+"""Reads, writes and DDL continue during resharding, and tasks can be controlled and interrupted."""
 
 from __future__ import annotations
 
@@ -51,7 +51,9 @@ def run(session, script: str) -> None:
 
 @pytest.mark.parametrize("change", CHANGES)
 @pytest.mark.parametrize(("request_name", "nth"), [("fill", 3), ("take", 2)])
-def test_a_change_at_any_stage_arrives_and_comes_back(database, monkeypatch, change, request_name, nth):
+def test_a_write_at_any_stage_survives_the_switch_and_its_reversal(
+    database, monkeypatch, change, request_name, nth
+):
     session = session_with_table(database)
     with paused_before(monkeypatch, request_name, nth) as reach:
         session.execute(f"ALTER TABLE t SHARD BY {RANGES} NOWAIT")
@@ -141,7 +143,7 @@ def test_comparing_finds_values_that_are_nearly_the_same(database, monkeypatch, 
     assert rows(session, told) == expected
 
 
-def test_of_a_key_with_many_rows_only_those_travel_that_have_changed(database, monkeypatch):
+def test_only_the_changed_rows_of_a_large_key_are_transferred(database, monkeypatch):
     session = database.session()
     session.execute("CREATE TABLE t (k INT, id INT, PRIMARY KEY (k, id)) SHARD BY HASH (k) SHARDS 2")
     session.execute("INSERT INTO t SELECT 1, i FROM range(5000) r(i)")
@@ -177,7 +179,7 @@ def test_rows_that_exchange_a_unique_value_arrive(database, monkeypatch):
 
 
 @pytest.mark.parametrize("sql", ["ALTER TABLE t ADD BOUND (5000)", "ALTER TABLE t MOVE BOUND (600) TO (601)"])
-def test_a_row_that_comes_where_the_plan_had_none_has_it_made_again(database, monkeypatch, sql):
+def test_a_row_in_a_range_planned_as_empty_causes_replanning(database, monkeypatch, sql):
     session = session_with_table(database, f"SHARD BY {RANGES}")
     session.execute("DELETE FROM t WHERE id = 600")
     with paused_before(monkeypatch, "take", 2) as reach:
@@ -191,7 +193,7 @@ def test_a_row_that_comes_where_the_plan_had_none_has_it_made_again(database, mo
 
 
 @pytest.mark.quick
-def test_a_row_without_a_place_ends_the_task(database, monkeypatch):
+def test_a_row_without_a_target_shard_fails_the_task(database, monkeypatch):
     session = session_with_table(database)
     with paused_before(monkeypatch, "take", 2) as reach:
         session.execute("ALTER TABLE t SHARD BY RANGE (id) (VALUES LESS THAN (1000)) NOWAIT")
@@ -201,7 +203,7 @@ def test_a_row_without_a_place_ends_the_task(database, monkeypatch):
     assert (state(session), shards_with_table(database), len(rows(session))) == ("failed", {0, 1}, 1001)
 
 
-def test_a_row_without_a_place_on_the_old_side_keeps_it_from_coming_back(database):
+def test_a_row_without_a_shard_in_the_old_layout_prevents_reversal(database):
     session = session_with_table(database, "SHARD BY RANGE (id) (VALUES LESS THAN (1000))")
     session.execute("ALTER TABLE t SHARD BY HASH (id) SHARDS 2")
     session.execute("INSERT INTO t VALUES (1000, 0, '')")
@@ -212,7 +214,7 @@ def test_a_row_without_a_place_on_the_old_side_keeps_it_from_coming_back(databas
 
 
 def write_and_read(database: Database, first: int, ledger: dict, stop: threading.Event, wrong: list) -> None:
-    """Works on the keys from `first` on, which nobody else has."""
+    """Write and read the keys from `first` on, which no other session uses."""
     session, chance, own = database.session(), random.Random(first), {}
     try:
         while not stop.is_set():
@@ -260,7 +262,7 @@ def under_load(database: Database, statements: list[str]) -> None:
     check_row_placement(database)
 
 
-def test_sessions_notice_nothing(database):
+def test_resharding_is_transparent_to_sessions(database):
     session_with_table(database)
     under_load(
         database,
@@ -277,7 +279,7 @@ def test_sessions_notice_nothing(database):
     )
 
 
-def test_sessions_notice_nothing_over_groups(home):
+def test_resharding_across_groups_is_transparent_to_sessions(home):
     session_with_table(home)
     under_load(
         home,
@@ -293,7 +295,7 @@ def test_sessions_notice_nothing_over_groups(home):
 
 
 @pytest.mark.quick
-def test_an_open_transaction_delays_the_switch_and_nobody_else(database, monkeypatch):
+def test_an_open_transaction_delays_only_the_switch(database, monkeypatch):
     monkeypatch.setattr(mover, "FENCE_S", 0.01)
     monkeypatch.setattr(mover.Mover, "_back_off", lambda _: None)
     session, other = session_with_table(database), database.session()
@@ -313,7 +315,7 @@ def test_an_open_transaction_delays_the_switch_and_nobody_else(database, monkeyp
 
 
 @pytest.mark.quick
-def test_a_snapshot_from_before_the_switch_is_refused_the_table(database):
+def test_a_snapshot_from_before_the_switch_cannot_access_the_table(database):
     session = session_with_table(database)
     session_with_table(database, name="u")
     reader = database.session()
@@ -327,7 +329,7 @@ def test_a_snapshot_from_before_the_switch_is_refused_the_table(database):
 
 
 @pytest.mark.quick
-def test_a_query_that_was_planned_before_the_switch_begins_again(database, monkeypatch):
+def test_a_query_planned_before_the_switch_is_retried(database, monkeypatch):
     session, plan = session_with_table(database, f"SHARD BY {RANGES}"), queries.plan
 
     def planned_and_overtaken(*arguments):
@@ -340,7 +342,7 @@ def test_a_query_that_was_planned_before_the_switch_begins_again(database, monke
     assert rows(session, "SELECT count(*) FROM t WHERE id < 300") == [(300,)]
 
 
-def test_a_result_outlives_the_old_side(database):
+def test_an_open_result_outlives_the_old_layout(database):
     session = database.session()
     session.execute("CREATE TABLE t SHARD BY HASH (id) SHARDS 2 AS SELECT i AS id FROM range(20000) r(i)")
     result = database.session().execute("FROM t")
@@ -353,7 +355,7 @@ def test_a_result_outlives_the_old_side(database):
     "sql", ["CREATE INDEX by_v ON t (v)", "ALTER TABLE t ADD n INT DEFAULT 4", "ALTER TABLE t DROP s"]
 )
 @pytest.mark.parametrize(("request_name", "nth"), [("claim", 1), ("fill", 2), ("take", 2)])
-def test_a_definition_that_changes_has_the_task_begin_again(database, monkeypatch, sql, request_name, nth):
+def test_ddl_restarts_the_task(database, monkeypatch, sql, request_name, nth):
     session = session_with_table(database)
     told = ["FROM t ORDER BY ALL", "SELECT sql FROM duckdb_indexes()"]
     with paused_before(monkeypatch, request_name, nth) as reach:
@@ -388,7 +390,7 @@ def test_another_table_of_that_name_is_left_alone(database, monkeypatch):
 
 
 @pytest.mark.usefixtures("legacy")
-def test_a_table_that_comes_to_refer_to_it_ends_the_task(database, monkeypatch):
+def test_a_new_referencing_table_ends_the_task(database, monkeypatch):
     session = session_with_table(database)
     with paused_before(monkeypatch, "take", 2) as reach:
         session.execute("ALTER TABLE t SHARDS 3 NOWAIT")
@@ -399,7 +401,7 @@ def test_a_table_that_comes_to_refer_to_it_ends_the_task(database, monkeypatch):
 
 
 @pytest.mark.quick
-def test_a_definition_gives_the_old_side_up(database):
+def test_ddl_discards_the_old_layout(database):
     session = session_with_table(database)
     session.execute(f"ALTER TABLE t SHARD BY {RANGES}")
     session.execute("CREATE INDEX by_v ON t (v)")
@@ -408,7 +410,7 @@ def test_a_definition_gives_the_old_side_up(database):
     assert len(shards_with_table(database)) == 3
 
 
-def test_the_old_side_goes_when_it_is_confirmed_or_its_time_is_up(database):
+def test_the_old_layout_is_dropped_on_confirmation_or_expiry(database):
     session = session_with_table(database)
     session.execute(f"ALTER TABLE t SHARD BY {RANGES}")
     assert (state(session), len(shards_with_table(database))) == ("reversible", 5)
@@ -435,7 +437,7 @@ def test_cancel_leaves_the_table_as_it_was(database, monkeypatch, request_name):
     assert not database.catalog.resharding.shadows
 
 
-def test_a_statement_that_is_stopped_leaves_its_task_at_work(database, monkeypatch):
+def test_a_cancelled_statement_leaves_its_task_running(database, monkeypatch):
     session = session_with_table(database)
     with paused_before(monkeypatch, "fill"):
         session.execute("SET statement_timeout = '1s'")
@@ -446,7 +448,7 @@ def test_a_statement_that_is_stopped_leaves_its_task_at_work(database, monkeypat
 
 
 @pytest.mark.quick
-def test_a_task_that_is_paused_goes_on_where_it_was_when_the_database_is_opened_again(tmp_path, monkeypatch):
+def test_a_paused_task_keeps_its_progress_after_reopening(tmp_path, monkeypatch):
     monkeypatch.setattr(mover, "_SAVE_S", 0)
     with Database.open(tmp_path) as database:
         session = session_with_table(database)
@@ -466,7 +468,7 @@ def test_a_task_that_is_paused_goes_on_where_it_was_when_the_database_is_opened_
         assert (rows(session), database.sharding.table("t").shards) == (expected, 3)
 
 
-def test_it_can_be_reversed_when_the_database_is_opened_again(tmp_path):
+def test_resharding_can_be_reversed_after_reopening(tmp_path):
     with Database.open(tmp_path) as database:
         session = session_with_table(database)
         session.execute(f"ALTER TABLE t SHARD BY {RANGES}")
@@ -480,7 +482,7 @@ def test_it_can_be_reversed_when_the_database_is_opened_again(tmp_path):
 @pytest.mark.parametrize(
     ("sqlstates", "expected"), [(["57P03"] * 7 + ["23505"], "done"), (["XX000"] * 7, "failed")]
 )
-def test_only_errors_that_do_not_pass_count_against_a_task(database, monkeypatch, sqlstates, expected):
+def test_only_permanent_errors_count_against_a_task(database, monkeypatch, sqlstates, expected):
     session, ask, left = session_with_table(database), Sites.ask, list(sqlstates)
 
     def asking(sites, site, name, *arguments):
@@ -495,7 +497,7 @@ def test_only_errors_that_do_not_pass_count_against_a_task(database, monkeypatch
 
 
 @pytest.mark.quick
-def test_nobody_writes_while_nobody_knows_whether_it_is_decided(database, monkeypatch):
+def test_writes_are_blocked_while_the_decision_is_in_doubt(database, monkeypatch):
     session, decide, closed = session_with_table(database), cutover.decide, []
 
     def unknown(_catalog):

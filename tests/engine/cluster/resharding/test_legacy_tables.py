@@ -1,4 +1,4 @@
-"""REWRITE, and the rule that tables stay legacy until all nodes are upgraded."""
+"""REWRITE converts legacy tables, but tables stay legacy until all nodes are upgraded."""
 
 from __future__ import annotations
 
@@ -87,7 +87,7 @@ def test_tables_are_legacy_until_every_node_was_seen_upgraded(home):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("place", ["ON ALL NODES", "ON GROUPS (east, west)"])
-def test_what_depends_on_a_table_survives(home, place):
+def test_dependent_objects_survive(home, place):
     session = home.session()
     with legacy_tables():
         for sql in (

@@ -1,4 +1,4 @@
-"""When a task rests, and what it does not ask."""
+"""A resharding task throttles itself, and avoids unnecessary requests."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ pytestmark = pytest.mark.slow
 
 @pytest.fixture
 def asked(monkeypatch) -> list[tuple[str, str]]:
-    """(site, request) of all that tasks ask."""
+    """Record every request of a task as (site, request)."""
     found, ask = [], Sites.ask
 
     def asking(sites, site, name, *arguments):
@@ -35,7 +35,7 @@ def asked(monkeypatch) -> list[tuple[str, str]]:
 @pytest.mark.parametrize(
     ("is_at_work", "idle_share", "rests"), [(True, 0.1, True), (True, 0.6, False), (False, 0.0, False)]
 )
-def test_it_rests_if_clients_are_at_work_on_a_crowded_machine(
+def test_a_task_throttles_when_clients_are_active_on_a_busy_machine(
     database, monkeypatch, is_at_work, idle_share, rests
 ):
     session, durations, rest = session_with_table(database), [], runner._Runner._rest

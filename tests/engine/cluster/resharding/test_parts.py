@@ -1,4 +1,4 @@
-"""Parts are shared out among groups."""
+"""A table's parts are balanced among groups."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from duckraft.engine.cluster.resharding.parts import balance_by_count, balance_b
 
 
 @pytest.mark.parametrize("seed", range(50))
-def test_alike_parts_are_even_and_few_move(seed):
+def test_equal_parts_are_balanced_with_few_moves(seed):
     chance = random.Random(seed)
     before = [chance.choice("abcd") for _ in range(chance.randrange(5, 200))]
     groups = chance.sample("abcdef", chance.randrange(1, 6))
@@ -40,5 +40,5 @@ def test_a_new_group_gets_parts_of_all_hashes():
         ("aa", "ab", [0, 0], "aa"),
     ],
 )
-def test_ranges_move_where_that_evens_them_much(before, groups, rows, expected):
+def test_ranges_move_only_for_a_significant_gain_in_balance(before, groups, rows, expected):
     assert "".join(balance_by_rows(before, groups, rows)) == expected

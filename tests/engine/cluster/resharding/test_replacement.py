@@ -1,4 +1,4 @@
-"""CREATE OR REPLACE TABLE … AS FROM the table itself."""
+"""CREATE OR REPLACE TABLE … AS FROM the same table runs as a resharding task."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from tests.engine.cluster.resharding.support import (
     "before", ["SHARD BY HASH (id) SHARDS 3", "SHARD BY HASH (id) ON GROUPS (east, west)"]
 )
 @pytest.mark.parametrize("after", ["SHARD BY HASH (v)", "SHARD BY HASH (v) ON GROUPS (west, north)"])
-def test_changes_go_on_and_the_table_is_what_the_query_would_make(home, monkeypatch, before, after):
+def test_writes_continue_and_the_table_matches_the_query(home, monkeypatch, before, after):
     session = session_with_table(home, before)
     session.execute("CREATE INDEX by_v ON t (v)")
     session.execute(f"CREATE TABLE like_it {after} AS FROM t")
@@ -46,7 +46,7 @@ def test_changes_go_on_and_the_table_is_what_the_query_would_make(home, monkeypa
 
 
 @pytest.mark.slow
-def test_it_tells_its_rows(database):
+def test_the_row_count_is_reported(database):
     assert (
         session_with_table(database).execute("CREATE OR REPLACE TABLE t REFERENCE AS FROM t").tag
         == "SELECT 1000"
@@ -55,14 +55,14 @@ def test_it_tells_its_rows(database):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("query", ["FROM t WHERE v = 1", "SELECT id FROM t", "FROM u", "FROM t LIMIT 3"])
-def test_another_query_is_no_task(database, query):
+def test_other_queries_start_no_task(database, query):
     session = session_with_table(database)
     session_with_table(database, name="u")
     session.execute(f"CREATE OR REPLACE TABLE t SHARD BY HASH (id) SHARDS 5 AS {query}")
     assert rows(session, "SHOW TASKS") == []
 
 
-def test_one_that_is_cancelled_leaves_the_table(database, monkeypatch):
+def test_a_cancelled_replacement_leaves_the_table_unchanged(database, monkeypatch):
     session = session_with_table(database)
     with paused_before(monkeypatch, "fill"):
         session.execute("SET statement_timeout = '1s'")
@@ -72,7 +72,7 @@ def test_one_that_is_cancelled_leaves_the_table(database, monkeypatch):
     assert database.sharding.table("t").primary_key == ("id",)
 
 
-def test_one_that_a_transaction_holds_up_ends_by_lock_timeout(database):
+def test_a_blocked_replacement_fails_at_the_lock_timeout(database):
     session, holder = session_with_table(database), database.session()
     holder.execute("BEGIN")
     holder.execute("UPDATE t SET v = -1 WHERE id = 1")

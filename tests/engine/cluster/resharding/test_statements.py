@@ -1,4 +1,4 @@
-"""What each statement makes of a table of the home database, and what it refuses."""
+"""Resharding statements change the layout of local tables, and reject invalid requests."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ LAYOUTS = [
 DIRECTORY = "SHARD BY DIRECTORY (id) (SHARD 0 VALUES (1, 2, 3, 4), SHARD 1 VALUES (5), DEFAULT SHARD 2)"
 
 
-def holds(session) -> list[tuple]:
+def shard_contents(session) -> list[tuple]:
     return rows(session, "SELECT holds, rows FROM duckraft.shards WHERE table_name = 't' ORDER BY shard")
 
 
@@ -67,7 +67,7 @@ def test_texts_and_blobs_inside_of_other_values_move_too(database):
 
 
 @pytest.mark.slow
-def test_all_that_is_defined_stays(database):
+def test_the_full_table_definition_is_preserved(database):
     session = database.session()
     for sql in (
         'CREATE SCHEMA "my s"',
@@ -107,7 +107,7 @@ def test_all_that_is_defined_stays(database):
 
 @pytest.mark.slow
 @pytest.mark.usefixtures("legacy")
-def test_tables_with_foreign_keys_go_together(database, monkeypatch):
+def test_tables_with_foreign_keys_move_together(database, monkeypatch):
     session = session_with_table(database)
     create_legacy_table(
         session,
@@ -130,7 +130,7 @@ def test_tables_with_foreign_keys_go_together(database, monkeypatch):
 
 
 @pytest.mark.slow
-def test_co_located_tables_go_along_by_cascade_or_follow_later(database):
+def test_colocated_tables_move_by_cascade_or_follow_later(database):
     session = session_with_table(database)
     session_with_table(database, name="u")
     session.execute("ALTER TABLE t SHARDS 3 CASCADE")
@@ -144,7 +144,7 @@ def test_co_located_tables_go_along_by_cascade_or_follow_later(database):
     assert rows(session, "SELECT count(*) FROM t JOIN u USING (id, v, s)") == [(1000,)]
 
 
-def test_a_table_that_is_to_have_files_which_it_has_makes_a_detour(database):
+def test_a_table_can_move_onto_shards_that_it_already_uses(database):
     session = session_with_table(database)
     session_with_table(database, "SHARD BY HASH (id) SHARDS 3", "u")
     expected = rows(session)
@@ -177,7 +177,7 @@ def test_consistent_hash_copies_only_the_rows_that_move(database):
 
     ((*_, copied, moved, _, _),) = rows(session, "ALTER TABLE t SHARDS 5")
 
-    assert copied == moved == holds(session)[4][1] < 250
+    assert copied == moved == shard_contents(session)[4][1] < 250
     assert (rows(session), database.catalog.table("main", "t").placements) == (expected, (0, 1, 2, 3, 4))
     check_row_placement(database)
 
@@ -212,7 +212,7 @@ def test_parts_change(database, clause, sql, expected):
     session = session_with_table(database, clause)
     before = rows(session)
     session.execute(sql)
-    assert ([count for _, count in holds(session)], rows(session)) == (expected, before)
+    assert ([count for _, count in shard_contents(session)], rows(session)) == (expected, before)
     check_row_placement(database)
 
 
@@ -223,7 +223,7 @@ def test_a_bound_beyond_all_rows_copies_none(database):
     assert database.catalog.table("main", "t").placements == (0, 1, 2, 3)
 
 
-def test_check_tells_and_changes_nothing(database):
+def test_check_reports_and_changes_nothing(database):
     session = session_with_table(database, f"SHARD BY {RANGES}")
     before = database.catalog
     ((task, tables, layout, copied, moved, size, seconds),) = rows(session, "MERGE SHARDS 0, 1 OF t CHECK")
@@ -268,7 +268,7 @@ def test_check_tells_and_changes_nothing(database):
         ("RESHARD STEP", "42501"),
     ],
 )
-def test_what_cannot_be_is_refused_and_leaves_the_table(database, sql, sqlstate):
+def test_an_invalid_request_leaves_the_table_unchanged(database, sql, sqlstate):
     session = session_with_table(database, f"SHARD BY {RANGES}")
     before = database.catalog.table("main", "t")
     assert expect_error(session, sql).sqlstate == sqlstate
@@ -285,13 +285,13 @@ def test_what_cannot_be_is_refused_and_leaves_the_table(database, sql, sqlstate)
     ],
 )
 @pytest.mark.usefixtures("legacy")
-def test_foreign_keys_that_cannot_go_along_are_named(session, defined):
+def test_foreign_keys_that_prevent_the_move_are_named(session, defined):
     create_legacy_table(session, defined)
     assert "foreign key" in expect_error(session, "ALTER TABLE t SHARD BY HASH (id) SHARDS 7").message
 
 
 @pytest.mark.slow
-def test_keys_over_shards_go_along_as_they_are_at_the_switch(database, monkeypatch):
+def test_cross_shard_keys_carry_over_as_of_the_switch(database, monkeypatch):
     session = session_with_table(database)
     session.execute("CREATE TABLE child (id BIGINT PRIMARY KEY, t BIGINT REFERENCES t ON DELETE CASCADE)")
     session.execute("INSERT INTO child SELECT i, i // 2 FROM range(100) r(i)")
@@ -311,26 +311,26 @@ def test_keys_over_shards_go_along_as_they_are_at_the_switch(database, monkeypat
     assert rows(session, "SELECT count(*), min(t) FROM child") == [(78, 11)]
 
 
-def test_nothing_to_do_makes_no_task(database):
+def test_a_no_op_starts_no_task(database):
     session = session_with_table(database)
     assert rows(session, "ALTER TABLE t SHARDS 2") == rows(session, "ALTER TABLE IF EXISTS u SHARDS 2") == []
     assert rows(session, "REBALANCE") == rows(session, "SHOW TASKS") == []
 
 
-def test_a_transaction_takes_none(database):
+def test_resharding_is_rejected_in_a_transaction(database):
     session = session_with_table(database)
     session.execute("BEGIN")
     assert expect_error(session, "ALTER TABLE t SHARDS 3").sqlstate == "25001"
 
 
-def test_columns_may_be_called_like_its_words(session):
+def test_columns_may_be_named_like_resharding_keywords(session):
     session.execute("CREATE TABLE t (id INT)")
     session.execute("ALTER TABLE t ADD bound INT")
     session.execute("ALTER TABLE t DROP bound")
     assert rows(session, "SHOW TASKS") == []
 
 
-def test_owners_change_their_tables_and_operators_all(database):
+def test_owners_reshard_their_own_tables_and_operators_any_table(database):
     session = database.session()
     for sql in ("CREATE USER ann", "CREATE USER bob", "CREATE USER op", "GRANT DEFINE ON SYSTEM TO ann"):
         session.execute(sql)
@@ -352,7 +352,7 @@ def test_owners_change_their_tables_and_operators_all(database):
 
 
 @pytest.mark.slow
-def test_groups_that_differ_in_their_shards_say_that_they_keep_no_old_side(home, groups):
+def test_groups_with_different_shards_report_that_the_old_layout_is_not_retained(home, groups):
     groups["west"].close()
     groups["west"] = Database.open(None, shards=3)
     home.gateway.groups = InProcess(groups)

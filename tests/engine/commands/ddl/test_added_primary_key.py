@@ -1,4 +1,4 @@
-"""ALTER TABLE … ADD PRIMARY KEY to a table without a shard key."""
+"""ALTER TABLE … ADD PRIMARY KEY works on a table without a shard key."""
 
 from __future__ import annotations
 
@@ -15,8 +15,8 @@ pytestmark = pytest.mark.slow
 _TABLE = "CREATE TABLE t (a INTEGER NOT NULL, b VARCHAR DEFAULT 'x', CHECK (a > 0)) SHARD BY EVENLY SHARDS 3"
 
 
-def _shown(session: Session) -> tuple[str, list[str]]:
-    """The clause and the primary key of `t`."""
+def _clause_and_key(session: Session) -> tuple[str, list[str]]:
+    """Return the sharding clause and the primary key of `t`."""
     ((clause, key),) = session.execute(
         "SELECT clause, primary_key FROM duckraft.tables WHERE table_name = 't'"
     ).fetchall()
@@ -33,7 +33,7 @@ def test_the_table_is_sharded_by_its_new_key_and_keeps_rows_and_constraints(
         result = session.execute(f"ALTER TABLE t ADD {constraint}")
         assert result.tag == "ALTER TABLE"
     with Database.open(tmp_path / "d") as database, database.session() as session:
-        assert _shown(session) == ("SHARD BY HASH (a) SHARDS 3", ["a"])
+        assert _clause_and_key(session) == ("SHARD BY HASH (a) SHARDS 3", ["a"])
         assert session.execute("SELECT count(*), sum(a), max(b) FROM t").fetchall() == [
             (1000, 500_500, "n999")
         ]
@@ -49,14 +49,14 @@ def test_the_table_is_sharded_by_its_new_key_and_keeps_rows_and_constraints(
             assert caught.value.sqlstate == sqlstate
 
 
-def test_equal_keys_leave_the_table_as_it_was() -> None:
+def test_duplicate_keys_leave_the_table_unchanged() -> None:
     with Database.open(None) as database, database.session() as session:
         session.execute(_TABLE)
         session.execute("INSERT INTO t (a) VALUES (1), (2), (2)")
         with pytest.raises(Error) as caught:
             session.execute("ALTER TABLE t ADD PRIMARY KEY (a)")
         assert caught.value.sqlstate == "23505"
-        assert _shown(session) == ("SHARD BY EVENLY SHARDS 3", [])
+        assert _clause_and_key(session) == ("SHARD BY EVENLY SHARDS 3", [])
         assert session.execute("SELECT a FROM t ORDER BY a").fetchall() == [(1,), (2,), (2,)]
         session.execute("DELETE FROM t")
         session.execute("ALTER TABLE t ADD PRIMARY KEY (a)")
@@ -73,7 +73,7 @@ def test_equal_keys_leave_the_table_as_it_was() -> None:
         ],
     ],
 )
-def test_a_table_with_what_would_not_come_along_gets_its_key_where_it_is(before: list[str]) -> None:
+def test_a_table_with_unmovable_dependents_gets_its_key_without_resharding(before: list[str]) -> None:
     with Database.open(None) as database, database.session() as session:
         session.execute(_TABLE)
         for sql in before:
@@ -81,4 +81,4 @@ def test_a_table_with_what_would_not_come_along_gets_its_key_where_it_is(before:
         session.execute("ALTER TABLE t ADD PRIMARY KEY (a)")
         with pytest.raises(Error, match="violates primary key"):
             session.execute("INSERT INTO t (a) VALUES (777), (777)")
-        assert _shown(session)[0] == "SHARD BY EVENLY SHARDS 3"
+        assert _clause_and_key(session)[0] == "SHARD BY EVENLY SHARDS 3"

@@ -1,4 +1,4 @@
-"""ALTER TABLE and ALTER VIEW: each form as on one DuckDB, on all shards or none, and still so after opening again."""
+"""Each form of ALTER TABLE and ALTER VIEW matches plain DuckDB, is atomic across shards, and survives reopening."""
 
 from __future__ import annotations
 
@@ -66,14 +66,14 @@ FORMS = [
 
 
 def outcome(run: object) -> object:
-    """DESCRIBE and the rows of t, as one value that can be compared."""
+    """Return the DESCRIBE output and the rows of `t` as one comparable value."""
     described, found = run("DESCRIBE t"), run("FROM t")  # type: ignore[operator]
     return described, sorted(map(repr, found))
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("form", FORMS)
-def test_a_form_does_what_it_does_on_one_duckdb(tmp_path: Path, form: str) -> None:
+def test_each_form_matches_duckdb(tmp_path: Path, form: str) -> None:
     plain = duckdb.connect()
     plain.execute(f"CREATE TABLE t {COLUMNS}")
     plain.execute(FILL)
@@ -104,7 +104,7 @@ def test_a_form_does_what_it_does_on_one_duckdb(tmp_path: Path, form: str) -> No
 
 
 def fill(session: Session) -> None:
-    """t: ten rows by hash."""
+    """Create the hash-sharded table `t` with ten rows."""
     session.execute("CREATE TABLE t (k INT, v INT) SHARD BY HASH (k)")
     session.execute("INSERT INTO t SELECT range, range FROM range(10)")
 
@@ -116,7 +116,7 @@ def table(session: Session) -> None:
 
 @pytest.mark.sql("embedded", "server")
 @pytest.mark.usefixtures("table")
-def test_a_new_primary_key_is_kept(database: Database, session: Session) -> None:
+def test_a_new_primary_key_is_enforced(database: Database, session: Session) -> None:
     session.execute("ALTER TABLE IF EXISTS memory.main.t ADD PRIMARY KEY (k)")
     assert error_of(session, "INSERT INTO t VALUES (3, 1), (77, 1)").sqlstate == "23505"
     table = database.catalog.table("main", "t")
@@ -173,7 +173,7 @@ def test_an_error_changes_no_shard(database: Database, session: Session, sql: st
 
 
 @pytest.mark.usefixtures("table")
-def test_a_table_gets_another_name(database: Database, session: Session) -> None:
+def test_a_table_is_renamed(database: Database, session: Session) -> None:
     session.execute("COMMENT ON TABLE t IS 'numbers'")
     session.execute("ALTER TABLE t RENAME TO u")
     assert rows(database.session(), "SELECT count(*) FROM u") == [(10,)]
@@ -184,7 +184,7 @@ def test_a_table_gets_another_name(database: Database, session: Session) -> None
 
 
 @pytest.mark.usefixtures("table")
-def test_a_renamed_key_still_leads_to_the_shard(session: Session) -> None:
+def test_a_renamed_key_still_routes_to_its_shard(session: Session) -> None:
     session.execute("CREATE TABLE other (k INT, w INT) SHARD BY HASH (k) COLOCATE WITH t")
     session.execute("ALTER TABLE t RENAME COLUMN k TO id")
     session.execute("INSERT INTO t VALUES (77, 1)")
@@ -196,7 +196,7 @@ def test_a_renamed_key_still_leads_to_the_shard(session: Session) -> None:
 
 
 @pytest.mark.slow
-def test_a_view_gets_another_name(tmp_path: Path) -> None:
+def test_a_view_is_renamed(tmp_path: Path) -> None:
     with Database.open(tmp_path / "db", shards=2) as database:
         session = database.session()
         session.execute("CREATE TABLE t AS SELECT range AS k FROM range(3)")
@@ -215,7 +215,7 @@ def test_a_view_gets_another_name(tmp_path: Path) -> None:
 
 @pytest.mark.internals
 @pytest.mark.usefixtures("table")
-def test_what_cannot_be_saved_is_not_done(
+def test_a_failed_catalog_save_changes_nothing(
     database: Database, session: Session, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     before, catalog = contents(database), database.catalog
@@ -233,7 +233,7 @@ def test_what_cannot_be_saved_is_not_done(
     assert rows(session, "SELECT count(w) FROM t") == [(0,)]
 
 
-def test_a_new_type_takes_the_collation_away(session: Session) -> None:
+def test_a_new_type_removes_the_collation(session: Session) -> None:
     session.execute("CREATE TABLE named (k INT, name VARCHAR COLLATE NOCASE) SHARD BY HASH (k)")
     session.execute("INSERT INTO named VALUES (1, 'A'), (2, 'a')")
     session.execute("ALTER TABLE named ALTER name TYPE VARCHAR")
@@ -241,7 +241,7 @@ def test_a_new_type_takes_the_collation_away(session: Session) -> None:
 
 
 @pytest.mark.parametrize("strategy", ["HASH (id)", "RANGE (id) (VALUES LESS THAN (0), MAXVALUE)"])
-def test_a_shard_key_of_integers_gets_wider(session: Session, strategy: str) -> None:
+def test_an_integer_shard_key_can_be_widened(session: Session, strategy: str) -> None:
     session.execute(f"CREATE TABLE wide (id INT PRIMARY KEY) SHARD BY {strategy}")
     session.execute("CREATE TABLE narrow (id INT REFERENCES wide)")
     session.execute("INSERT INTO wide FROM range(-5, 5)")
@@ -253,7 +253,7 @@ def test_a_shard_key_of_integers_gets_wider(session: Session, strategy: str) -> 
     session.execute("DELETE FROM wide WHERE id > 5")
 
 
-def test_a_text_gets_another_length_whatever_depends_on_it(session: Session) -> None:
+def test_a_varchar_length_can_change_despite_dependents(session: Session) -> None:
     session.execute("CREATE TABLE named (data VARCHAR CHECK (data <> ''), v INT) SHARD BY HASH (data)")
     for kind in ("VARCHAR(200)", "TEXT", "character varying (20)"):
         session.execute(f"ALTER TABLE named ALTER COLUMN data SET DATA TYPE {kind}")

@@ -1,4 +1,4 @@
-"""Foreign keys of reference tables: what they may refer to, and what becomes of them when tables change."""
+"""Foreign keys of reference tables are validated, and follow schema changes."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ KEYS = """SELECT table_name, constraint_name, constraint_text, constraint_column
 
 @pytest.fixture(autouse=True)
 def tables(session: Session) -> None:
-    """p, to which c refers, with a row each."""
+    """Create `p` and `c`, which references it, with one row each."""
     session.execute("SET default_table_strategy = 'reference'")
     session.execute("CREATE TABLE p (id INT PRIMARY KEY, name VARCHAR UNIQUE, a INT, CHECK ((a > 0)))")
     session.execute("CREATE TABLE c (id INT PRIMARY KEY, p_id INT REFERENCES p)")
@@ -26,7 +26,7 @@ def tables(session: Session) -> None:
     session.execute("INSERT INTO c VALUES (1, 1)")
 
 
-def test_lists_tell_the_key(session: Session) -> None:
+def test_catalog_views_list_the_key(session: Session) -> None:
     assert rows(session, KEYS) == [
         ("c", "c_p_id_fkey", "FOREIGN KEY (p_id) REFERENCES p(id)", ["p_id"], "p", ["id"])
     ]
@@ -37,7 +37,7 @@ def test_lists_tell_the_key(session: Session) -> None:
 
 @pytest.mark.slow
 @pytest.mark.internals
-def test_a_key_lasts(tmp_path: Path) -> None:
+def test_a_key_persists(tmp_path: Path) -> None:
     with Database.open(tmp_path / "db") as database:
         session = database.session()
         session.execute("CREATE TABLE p (id INT PRIMARY KEY) REFERENCE")
@@ -64,7 +64,7 @@ def test_a_key_lasts(tmp_path: Path) -> None:
         ("x INT CONSTRAINT k REFERENCES p, y INT CONSTRAINT k REFERENCES p", "42710"),
     ],
 )
-def test_a_key_that_cannot_be_is_refused_at_its_place(
+def test_an_invalid_key_fails_with_an_error_position(
     database: Database, session: Session, columns: str, sqlstate: str
 ) -> None:
     session.execute("CREATE TABLE sharded (id INT PRIMARY KEY) SHARD BY HASH (id)")
@@ -75,7 +75,7 @@ def test_a_key_that_cannot_be_is_refused_at_its_place(
     assert database.catalog == before
 
 
-def test_keys_follow_new_names(session: Session) -> None:
+def test_keys_follow_renames(session: Session) -> None:
     for sql in (
         "ALTER TABLE p RENAME id TO number",
         "ALTER TABLE p RENAME TO parents",
@@ -120,13 +120,15 @@ def test_keys_are_added_and_dropped(session: Session) -> None:
         "CREATE OR REPLACE TABLE p (id INT)",
     ],
 )
-def test_what_a_key_needs_stays(database: Database, session: Session, sql: str) -> None:
+def test_objects_that_a_key_depends_on_cannot_be_dropped(
+    database: Database, session: Session, sql: str
+) -> None:
     before = database.catalog
     assert error_of(session, sql).sqlstate == "2BP01"
     assert database.catalog == before
 
 
-def test_a_column_of_a_key_gets_another_type_if_the_key_still_holds(session: Session) -> None:
+def test_a_key_column_can_change_type_if_the_key_still_holds(session: Session) -> None:
     assert error_of(session, "ALTER TABLE c ALTER COLUMN p_id TYPE VARCHAR").sqlstate == "42804"
     assert error_of(session, "ALTER TABLE c ALTER p_id TYPE BIGINT USING p_id + 50").sqlstate == "23503"
     assert error_of(session, "ALTER TABLE p ALTER id TYPE BIGINT USING id + 50").sqlstate == "23503"
@@ -135,13 +137,13 @@ def test_a_column_of_a_key_gets_another_type_if_the_key_still_holds(session: Ses
 
 
 @pytest.mark.parametrize("what", ["COLUMN id", "CONSTRAINT p_pkey"])
-def test_a_key_goes_by_cascade_with_what_it_refers_to(session: Session, what: str) -> None:
+def test_cascade_drops_a_key_with_its_referenced_object(session: Session, what: str) -> None:
     session.execute("ALTER TABLE p ADD COLUMN more INT")
     session.execute(f"ALTER TABLE p DROP {what} CASCADE")
     assert rows(session, KEYS) == []
 
 
-def test_a_key_goes_with_the_table_that_it_refers_to(session: Session) -> None:
+def test_a_key_is_dropped_with_its_referenced_table(session: Session) -> None:
     session.execute("DROP TABLE p CASCADE")
     assert rows(session, KEYS) == []
     session.execute("INSERT INTO c VALUES (2, 2)")

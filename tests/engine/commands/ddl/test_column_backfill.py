@@ -1,4 +1,4 @@
-"""New columns whose default draws from a sequence."""
+"""A new column with a sequence default is backfilled."""
 
 from __future__ import annotations
 

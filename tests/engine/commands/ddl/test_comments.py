@@ -1,4 +1,4 @@
-"""COMMENT ON: as in DuckDB, there again when the database opens, gone with what it was about."""
+"""Comments match DuckDB, survive reopening, and are dropped with their objects."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ LISTS = [
 
 
 def listed(run: object) -> list[object]:
-    """What the lists say."""
+    """Return the results of the catalog queries."""
     return [run(sql) for sql in LISTS]  # type: ignore[operator]
 
 
@@ -77,7 +77,7 @@ def listed(run: object) -> list[object]:
     ],
     ids=range(8),
 )
-def test_comments_are_those_of_duckdb(tmp_path: Path, later: list[str]) -> None:
+def test_comments_match_duckdb(tmp_path: Path, later: list[str]) -> None:
     plain = duckdb.connect()
     for sql in (*OBJECTS, *COMMENTS, *later):
         plain.execute(sql)
@@ -121,7 +121,7 @@ def reference() -> Iterator[tuple[duckdb.DuckDBPyConnection, list[object]]]:
         "COMMENT ON",
     ],
 )
-def test_what_duckdb_refuses_changes_nothing(
+def test_a_statement_that_duckdb_rejects_changes_nothing(
     database: Database, session: Session, reference, sql: str
 ) -> None:
     plain, expected = reference
@@ -133,7 +133,9 @@ def test_what_duckdb_refuses_changes_nothing(
     assert listed(lambda text: rows(session, text)) == expected
 
 
-def test_comments_of_temporary_things_are_the_sessions_own(database: Database, session: Session) -> None:
+def test_comments_on_temporary_objects_are_private_to_the_session(
+    database: Database, session: Session
+) -> None:
     session.execute("CREATE TEMP VIEW v AS SELECT 1")
     session.execute("COMMENT ON VIEW v IS 'mine'")
     assert database.catalog.comments == ()

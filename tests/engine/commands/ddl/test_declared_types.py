@@ -1,4 +1,4 @@
-"""Declared types stay with their columns, whatever becomes of the table, and behind the next start."""
+"""Columns keep their declared types across schema changes and restarts."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from duckraft.engine.session import Session
 
 
 def declared(session: Session, name: str = "t") -> dict[str, str]:
-    """The declared types of a table's columns."""
+    """Return the declared types of a table's columns."""
     table = session.context.gateway.find_table((name,))
     assert table is not None
     return {column.name: column.declared for column in table.columns if column.declared}
@@ -45,14 +45,14 @@ def test_a_type_stays_with_its_column(tmp_path: Path, sql: str, after: dict[str,
 
 
 @pytest.mark.slow
-def test_a_table_takes_them_along() -> None:
+def test_declared_types_follow_their_table() -> None:
     with Database.open(None, shards=2) as database, database.session() as session:
         session.execute("CREATE TABLE t (k INTEGER PRIMARY KEY, a VARCHAR(5))")
         session.execute("ALTER TABLE t RENAME TO u")
         assert declared(session, "u") == {"a": "varchar(5)"}
 
 
-def test_what_is_wrong_with_a_type_is_told_at_its_place() -> None:
+def test_an_invalid_type_fails_with_an_error_position() -> None:
     with Database.open(None, shards=2) as database, database.session() as session:
         sql = "CREATE TABLE t (a postgresql.numeric, b NOSUCHTYPE)"
         with pytest.raises(Exception, match="NOSUCHTYPE") as caught:
@@ -65,7 +65,7 @@ _COLUMNS = """k INTEGER PRIMARY KEY, a VARCHAR(5) NOT NULL, b postgresql.numeric
 _DECLARED = {"a": "varchar(5)", "b": "numeric", "c": "jsonb[]", "d": "timestamptz(3)", "f": "bit(1)"}
 
 
-def test_an_export_has_them(tmp_path: Path) -> None:
+def test_an_export_includes_declared_types(tmp_path: Path) -> None:
     with Database.open(None, shards=2) as database, database.session() as session:
         session.execute(f"CREATE TABLE t ({_COLUMNS})")
         session.execute("INSERT INTO t (k, a) VALUES (1, 'a')")
@@ -80,7 +80,7 @@ def test_an_export_has_them(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-def test_the_statements_that_make_the_database_again_have_them() -> None:
+def test_generated_ddl_includes_declared_types() -> None:
     with Database.open(None, shards=2) as database, database.session() as session:
         session.execute(f"CREATE TABLE t ({_COLUMNS})")
         ((sql,),) = session.execute("SELECT sql FROM duckraft.definitions WHERE kind = 'table'").fetchall()
@@ -99,7 +99,7 @@ def test_the_statements_that_make_the_database_again_have_them() -> None:
         ("SELECT 'a' AS a", {}),
     ],
 )
-def test_a_copied_column_has_the_type_of_the_other(query: str, after: dict[str, str]) -> None:
+def test_a_copied_column_has_the_type_of_its_source(query: str, after: dict[str, str]) -> None:
     with Database.open(None, shards=2) as database, database.session() as session:
         session.execute("CREATE TABLE t (k INTEGER, a VARCHAR(5), b postgresql.numeric)")
         session.execute(f"CREATE TABLE u AS {query}")

@@ -1,4 +1,4 @@
-"""A database whose log has a row that an index does not take, as earlier versions left it, opens with all its rows."""
+"""A database opens with all its rows even if an earlier version logged a row that an index rejects."""
 
 from __future__ import annotations
 
@@ -20,8 +20,8 @@ TABLE = "CREATE TABLE t (id INTEGER PRIMARY KEY, s VARCHAR) SHARD BY HASH (id)"
 INDEXES = ("CREATE INDEX i ON t ((CAST(s AS INTEGER)))", "CREATE INDEX j ON t ((id + 1))")
 
 
-def left(path: Path, *statements: str) -> Path:
-    """What a version leaves that does not ask indexes first, and whose last statement is committed and not shown."""
+def create_legacy_database(path: Path, *statements: str) -> Path:
+    """Simulate a version that does not check indexes first, whose last statement is committed but not applied."""
     with Database.open(path, shards=2, threads=1) as database, database.session() as session:
         database.gateway.transactions.indexes_written = lambda _: ()
         for statement in statements[:-1]:
@@ -49,14 +49,14 @@ def left(path: Path, *statements: str) -> Path:
         ("UPDATE t SET s = 'abc'", [(1, "abc"), (2, "abc")]),
     ],
 )
-def test_the_row_is_there_and_the_index_is_not(
+def test_the_row_is_recovered_and_the_index_is_dropped(
     tmp_path: Path,
     caplog: pytest.LogCaptureFixture,
     checkpoint: tuple[str, ...],
     change: str,
     expected: list[tuple[int, str]],
 ) -> None:
-    path = left(
+    path = create_legacy_database(
         tmp_path / "db", TABLE, *INDEXES, "INSERT INTO t VALUES (1, '1'), (2, '2')", *checkpoint, change
     )
     with caplog.at_level(logging.WARNING), Database.open(path) as database, database.session() as session:
@@ -78,7 +78,7 @@ def test_the_row_is_there_and_the_index_is_not(
 
 def test_an_alteration_is_made_without_the_index(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(index_detachment, "check_new_indexes", lambda _: None)
-    path = left(
+    path = create_legacy_database(
         tmp_path / "db",
         "CREATE TABLE t (id INT PRIMARY KEY, v INT) SHARD BY HASH (id)",
         "CREATE INDEX j ON t ((v + 1))",

@@ -1,4 +1,4 @@
-"""Foreign keys: between tables of any strategies, and what depends on them; those that DuckDB still keeps."""
+"""Foreign keys work between tables of any strategies, including legacy keys that DuckDB enforces."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ KEPT = [
 
 
 @pytest.mark.parametrize(("parent", "child"), KEPT, ids=range(len(KEPT)))
-def test_a_key_is_kept(database: Database, session: Session, parent: str, child: str) -> None:
+def test_a_key_is_enforced(database: Database, session: Session, parent: str, child: str) -> None:
     session.execute(parent)
     session.execute(child)
     session.execute("INSERT INTO p SELECT range, range FROM range(10)")
@@ -69,7 +69,7 @@ def test_a_table_is_replaced_by_one_with_a_foreign_key(session: Session) -> None
     session.execute("DROP TABLE p")
 
 
-def test_a_schema_goes_with_its_foreign_keys(database: Database, session: Session) -> None:
+def test_a_schema_is_dropped_with_its_foreign_keys(database: Database, session: Session) -> None:
     session.execute("CREATE SCHEMA s")
     session.execute("CREATE TABLE s.p (id INT PRIMARY KEY) SHARD BY HASH (id)")
     session.execute("CREATE TABLE s.a (id INT REFERENCES s.p) SHARD BY HASH (id)")
@@ -86,10 +86,10 @@ def test_a_schema_goes_with_its_foreign_keys(database: Database, session: Sessio
 @pytest.mark.slow
 @pytest.mark.internals
 @pytest.mark.usefixtures("legacy")
-def test_a_key_that_duckdb_keeps_for_a_reference_table_can_become_one_of_ours(
+def test_a_duckdb_enforced_key_of_a_reference_table_can_be_migrated(
     database: Database, session: Session
 ) -> None:
-    """As tables have them that were made before duckraft kept such keys."""
+    """Tables created before duckraft enforced foreign keys have such keys."""
     session.execute("CREATE TABLE p (id INT PRIMARY KEY, v VARCHAR UNIQUE) REFERENCE")
     create_legacy_table(session, "CREATE TABLE c (p_id INT REFERENCES p) REFERENCE")
     table = database.catalog.table("main", "c")
@@ -110,7 +110,7 @@ def test_a_key_that_duckdb_keeps_for_a_reference_table_can_become_one_of_ours(
 @pytest.mark.slow
 @pytest.mark.internals
 @pytest.mark.usefixtures("legacy")
-def test_a_key_that_duckdb_keeps_to_the_table_itself_goes_first(session: Session, tmp_path: Path) -> None:
+def test_a_duckdb_enforced_self_reference_is_dropped_first(session: Session, tmp_path: Path) -> None:
     session.execute("CREATE TABLE p (id INT PRIMARY KEY) REFERENCE")
     create_legacy_table(
         session, "CREATE TABLE c (id INT PRIMARY KEY, up INT REFERENCES c, p INT REFERENCES p) REFERENCE"

@@ -15,7 +15,7 @@ pytestmark = pytest.mark.slow
 
 
 def _indexes(database: Database) -> list[str]:
-    """The indexes of all shards, as DuckDB writes them."""
+    """Return the indexes of all shards, as DuckDB prints them."""
     with database.gateway.internal_connection() as connection:
         return sorted(
             {
@@ -44,7 +44,7 @@ def table(session: Session, legacy: None) -> None:
         ('RENAME COLUMN "w X" TO w', "t(v, (abs(v)), w)"),
     ],
 )
-def test_indexes_are_made_again(database: Database, session: Session, alteration: str, index: str) -> None:
+def test_indexes_are_recreated(database: Database, session: Session, alteration: str, index: str) -> None:
     session.execute(f"ALTER TABLE t {alteration}")
     assert [sql.replace("((", "(").replace("))", ")") for sql in _indexes(database)] == [
         f"CREATE INDEX I ON {index};".replace("((", "(").replace("))", ")")
@@ -60,7 +60,7 @@ def test_fields_with_the_name_of_a_column_and_comments_stay(database: Database, 
     assert rows(session, "SELECT comment FROM duckdb_indexes() WHERE index_name = 'j'") == [("x",)]
 
 
-def test_the_change_is_there_when_the_database_opens_again(tmp_path: Path) -> None:
+def test_the_change_survives_reopening(tmp_path: Path) -> None:
     with Database.open(tmp_path / "db", shards=2) as database, database.session() as session:
         session.execute("CREATE TABLE t (k INT PRIMARY KEY, v INT)")
         session.execute("CREATE INDEX i ON t (v)")
@@ -98,7 +98,7 @@ def test_foreign_keys_are_named_as_the_reason(session: Session) -> None:
         ("ADD COLUMN r INT UNIQUE DEFAULT 1", None, "23505"),
     ],
 )
-def test_a_unique_column_is_added_beside_an_index(
+def test_a_unique_column_is_added_to_an_indexed_table(
     database: Database, session: Session, alteration: str, index: str | None, sqlstate: str
 ) -> None:
     session.execute("CREATE TABLE r (k INT PRIMARY KEY, v INT) REFERENCE")
@@ -118,6 +118,6 @@ def test_a_unique_column_is_added_beside_an_index(
     ]
 
 
-def test_a_unique_constraint_is_added_beside_an_index(session: Session) -> None:
+def test_a_unique_constraint_is_added_to_an_indexed_table(session: Session) -> None:
     session.execute("ALTER TABLE t ADD CONSTRAINT pairs UNIQUE (v, k)")
     assert rows(session, "SELECT index_name FROM duckdb_indexes() WHERE is_unique") == [("pairs",)]

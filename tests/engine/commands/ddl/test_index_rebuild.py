@@ -1,4 +1,4 @@
-"""What an index has for a row goes by what its macros mean now; a macro that is gone keeps no database from opening."""
+"""Index entries follow the current definitions of their macros, and a dropped macro does not prevent opening."""
 
 from __future__ import annotations
 
@@ -20,9 +20,7 @@ NUMBER = "MACRO number(x) AS x::INT"
 @pytest.mark.slow
 @pytest.mark.parametrize("first", ["CREATE OR REPLACE", "DROP MACRO number; CREATE"])
 @pytest.mark.usefixtures("legacy")
-def test_rows_can_be_deleted_whose_index_calls_a_macro_with_another_meaning(
-    tmp_path: Path, first: str
-) -> None:
+def test_rows_can_be_deleted_after_an_indexed_macro_is_replaced(tmp_path: Path, first: str) -> None:
     with Database.open(tmp_path / "db", shards=2, threads=1) as database, database.session() as session:
         for statement in (
             f"CREATE {NUMBER}",
@@ -47,7 +45,7 @@ def test_rows_can_be_deleted_whose_index_calls_a_macro_with_another_meaning(
 
 
 @pytest.mark.usefixtures("legacy")
-def test_an_index_goes_that_the_new_meaning_fails_for(session: Session) -> None:
+def test_an_index_is_dropped_if_the_new_macro_fails_on_its_rows(session: Session) -> None:
     for statement in (
         f"CREATE {NUMBER}",
         TABLE,
@@ -64,7 +62,7 @@ def test_an_index_goes_that_the_new_meaning_fails_for(session: Session) -> None:
 
 
 @pytest.mark.usefixtures("legacy")
-def test_an_index_stays_when_the_new_text_is_none(session: Session) -> None:
+def test_an_index_stays_if_the_new_macro_is_invalid(session: Session) -> None:
     for statement in (
         f"CREATE {NUMBER}",
         TABLE,
@@ -93,7 +91,7 @@ def test_a_unique_index_is_verified_when_its_macro_is_replaced(session: Session)
     assert rows(session, "SELECT index_name FROM duckdb_indexes()") == []
 
 
-def test_a_database_opens_whose_column_calls_a_macro_that_is_gone(tmp_path: Path) -> None:
+def test_a_database_opens_when_a_column_calls_a_dropped_macro(tmp_path: Path) -> None:
     macro = "CREATE MACRO following(x) AS x + 1"
     with Database.open(tmp_path / "db", shards=2, threads=1) as database, database.session() as session:
         session.execute(macro)

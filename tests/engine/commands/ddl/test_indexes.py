@@ -1,4 +1,4 @@
-"""CREATE INDEX and DROP INDEX in the catalog, or on all shards of a legacy table."""
+"""CREATE INDEX and DROP INDEX change the catalog, or all shards of a legacy table."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ pytestmark = pytest.mark.sql
 
 
 def fill(session: Session) -> None:
-    """t: ten rows by hash of k."""
+    """Create the table `t` with ten rows, hash-sharded by `k`."""
     session.execute("CREATE TABLE t (k INT, v INT, w VARCHAR) SHARD BY HASH (k)")
     session.execute("INSERT INTO t SELECT range, range, 'x' FROM range(10)")
 
@@ -26,7 +26,7 @@ def database(database_with) -> Database:
 
 
 def count(database: Database, name: str = "i") -> int:
-    """How many shards have this index."""
+    """Return the number of shards that have this index."""
     with database.gateway.internal_connection() as connection:
         return len(duck.rows(connection, "FROM duckdb_indexes() WHERE index_name = ?", [name]))
 
@@ -48,7 +48,7 @@ def test_an_index_is_on_every_shard(database: Database, session: Session) -> Non
 @pytest.mark.slow
 @pytest.mark.internals
 @pytest.mark.usefixtures("legacy")
-def test_of_several_indexes_none_is_dropped(database: Database, session: Session) -> None:
+def test_dropping_several_indexes_at_once_is_rejected(database: Database, session: Session) -> None:
     session.execute("CREATE INDEX i ON t (v)")
     session.execute("CREATE INDEX j ON t (w)")
     assert error_of(session, "DROP INDEX i, j").sqlstate == "0A000"
@@ -58,7 +58,7 @@ def test_of_several_indexes_none_is_dropped(database: Database, session: Session
 @pytest.mark.slow
 @pytest.mark.internals
 @pytest.mark.usefixtures("legacy")
-def test_a_name_is_taken_for_tables_on_other_shards_too(database: Database, session: Session) -> None:
+def test_index_names_conflict_across_shards(database: Database, session: Session) -> None:
     session.execute("CREATE TABLE u (k INT) SHARD BY HASH (k) SHARDS 1")
     session.execute("CREATE INDEX i ON u (k)")
     session.execute("CREATE INDEX IF NOT EXISTS i ON t (v)")
@@ -69,7 +69,7 @@ def test_a_name_is_taken_for_tables_on_other_shards_too(database: Database, sess
 @pytest.mark.slow
 @pytest.mark.internals
 @pytest.mark.usefixtures("legacy")
-def test_indexes_of_schemas_do_not_meet(database: Database, session: Session) -> None:
+def test_index_names_in_different_schemas_do_not_conflict(database: Database, session: Session) -> None:
     session.execute("CREATE SCHEMA s")
     session.execute("CREATE TABLE s.t AS FROM t")
     session.execute("CREATE INDEX i ON s.t (v)")
@@ -91,14 +91,14 @@ def test_a_name_is_unique_in_its_schema(session: Session) -> None:
 
 
 @pytest.mark.parametrize("columns", ["k", "v, k", '"K" DESC', "k, lower(w)"])
-def test_a_unique_index_with_the_shard_key_is_kept(session: Session, columns: str) -> None:
+def test_a_unique_index_with_the_shard_key_is_enforced(session: Session, columns: str) -> None:
     session.execute(f"CREATE UNIQUE INDEX i ON t ({columns})")
     assert error_of(session, "INSERT INTO t VALUES (3, 3, 'X'), (20, 1, 'y')").sqlstate == "23505"
     assert rows(session, "SELECT count(*) FROM t") == [(10,)]
 
 
 @pytest.mark.parametrize("columns", ["v", "w, v", "(k + v)", "abs(k)", "v, (k + 1)"])
-def test_a_unique_index_without_the_shard_key_is_kept_until_it_is_dropped(
+def test_a_unique_index_without_the_shard_key_is_enforced_until_dropped(
     session: Session, columns: str
 ) -> None:
     session.execute(f"CREATE UNIQUE INDEX i ON t ({columns})")
@@ -129,7 +129,7 @@ def test_an_error_changes_no_shard(database: Database, session: Session, sql: st
     assert (contents(database), database.catalog, count(database)) == (before, catalog, 0)
 
 
-def test_an_index_goes_with_its_column(session: Session) -> None:
+def test_an_index_is_dropped_with_its_column(session: Session) -> None:
     session.execute("CREATE INDEX i ON t (v)")
     session.execute("ALTER TABLE t DROP COLUMN v")
     assert rows(session, "SELECT count(*) FROM duckdb_indexes()") == [(0,)]

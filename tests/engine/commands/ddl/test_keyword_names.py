@@ -30,7 +30,7 @@ def run(session, script):
         ),
     ],
 )
-def test_an_object_called_cascade_does_not_take_its_dependents_along(session, setup, drop):
+def test_dropping_an_object_named_cascade_does_not_cascade(session, setup, drop):
     run(session, setup)
     assert error_of(session, drop).sqlstate == "2BP01"
     session.execute(f"{drop} CASCADE")

@@ -1,4 +1,4 @@
-"""Views, macros, types and schemas, and that they are there again when the database opens."""
+"""Views, macros, types and schemas survive reopening."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ pytestmark = pytest.mark.sql
 
 
 def reopened(path: Path, before: list[str], query: str, reopen: bool) -> list[tuple[object, ...]]:
-    """The answer of a query after these statements, and after closing and opening again if wanted."""
+    """Run these statements, optionally reopen the database, and return the result of a query."""
     with Database.open(path, shards=2) as database:
         session = database.session()
         for sql in before:
@@ -90,7 +90,7 @@ def reopened(path: Path, before: list[str], query: str, reopen: bool) -> list[tu
         (["CREATE VIEW v AS FROM t", "ALTER TABLE t ADD COLUMN w INT"], "SELECT count(k) FROM v", [(5,)]),
     ],
 )  # fmt: skip
-def test_definitions_last(
+def test_definitions_persist(
     tmp_path: Path, before: list[str], query: str, expected: list[tuple[object, ...]], reopen: bool
 ) -> None:
     first = "CREATE TABLE t SHARD BY HASH (k) AS SELECT range AS k FROM range(5)"
@@ -98,7 +98,7 @@ def test_definitions_last(
 
 
 @pytest.mark.slow
-def test_a_view_whose_table_was_dropped_comes_back_with_it(tmp_path: Path) -> None:
+def test_a_view_works_again_when_its_table_is_recreated(tmp_path: Path) -> None:
     with Database.open(tmp_path / "db", shards=2) as database:
         session = database.session()
         for sql in (
@@ -123,7 +123,7 @@ def test_a_view_whose_table_was_dropped_comes_back_with_it(tmp_path: Path) -> No
         assert error_of(session, "FROM w").sqlstate == "42P01"
 
 
-def test_dropping_a_schema_takes_all_of_it(database: Database, session: Session) -> None:
+def test_dropping_a_schema_drops_all_its_objects(database: Database, session: Session) -> None:
     for sql in (
         "CREATE SCHEMA s",
         "CREATE TABLE s.u AS SELECT 1 AS a",
@@ -165,7 +165,7 @@ def test_an_error_changes_nothing(database: Database, session: Session, sql: str
 
 
 @pytest.mark.internals
-def test_what_cannot_be_saved_is_not_made(
+def test_a_failed_catalog_save_creates_nothing(
     database: Database, session: Session, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     session.execute("CREATE VIEW v AS SELECT 1 AS a")
@@ -181,7 +181,7 @@ def test_what_cannot_be_saved_is_not_made(
     assert error_of(session, "FROM w").sqlstate == "42P01"
 
 
-def test_temporary_macros_are_the_sessions_own(database: Database, session: Session) -> None:
+def test_temporary_macros_are_private_to_the_session(database: Database, session: Session) -> None:
     session.execute("CREATE TABLE t SHARD BY HASH (k) AS SELECT range AS k FROM range(5)")
     session.execute("CREATE TEMP MACRO twice(x) AS 2 * x")
     assert rows(session, "SELECT twice(k) FROM t WHERE k = 2") == [(4,)]

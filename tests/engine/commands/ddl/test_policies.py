@@ -48,7 +48,7 @@ def test_a_policy_keeps_the_search_path_and_dialect_of_its_creation(session):
 
 
 @pytest.mark.usefixtures("legacy")
-def test_they_survive_a_restart_in_a_format_that_earlier_releases_refuse(tmp_path):
+def test_policies_survive_a_restart_in_a_format_that_earlier_releases_reject(tmp_path):
     with Database.open(tmp_path, shards=2) as database, database.session() as session:
         run(session, *SETUP[:4])
         assert _format_of(database.catalog) < FORMAT_WITH_BARE_SHARDS
@@ -68,7 +68,7 @@ def test_they_survive_a_restart_in_a_format_that_earlier_releases_refuse(tmp_pat
 
 
 @pytest.mark.internals
-def test_they_need_all_nodes_to_be_upgraded(database, session, monkeypatch):
+def test_policies_need_all_nodes_to_be_upgraded(database, session, monkeypatch):
     run(session, *SETUP[:4])
     monkeypatch.setattr(database.gateway, "node_formats", lambda: {"n2": 14})
     for sql in (*SETUP[4:], "GRANT SELECT (id) ON t TO app", "ALTER ROLE app NOINHERIT"):

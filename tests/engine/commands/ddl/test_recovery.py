@@ -1,4 +1,4 @@
-"""After a SIGKILL at any step of a change of definitions, the database opens as before the change or as after it."""
+"""After a SIGKILL at any step of DDL, the database opens in either the old or the new state."""
 
 from __future__ import annotations
 
@@ -50,7 +50,7 @@ COUNT = ["SELECT count(*) FROM t"]
 
 
 def outcomes(folder: Path, before: list[str], statement: str, check: list[str]) -> list[Any]:
-    """What the checks answered after a crash at each step, and after none."""
+    """Return the results of the checks after a crash at each step, and without a crash."""
     job = {"directory": str(folder / "db"), "before": before, "statement": statement, "check": check}
     script = folder / "job.json"
     script.write_text(json.dumps(job))
@@ -105,7 +105,7 @@ def test_a_kill_at_any_step_leaves_the_old_or_the_new(
 
 
 @pytest.mark.slow
-def test_after_a_kill_no_number_is_given_twice(tmp_path: Path) -> None:
+def test_no_sequence_value_is_reused_after_a_kill(tmp_path: Path) -> None:
     statement = "INSERT INTO u (v) SELECT range FROM range(100)"
     check = [
         "SELECT count(*) IN (9, 109), count(DISTINCT id) = count(*) FROM u",
@@ -152,7 +152,9 @@ def test_after_a_kill_no_number_is_given_twice(tmp_path: Path) -> None:
     ],
     ids=["macros", "a type", "a type in a schema", "a macro that is gone"],
 )
-def test_logs_are_run_again_with_the_definitions_that_they_name(tmp_path: Path, before: list[str]) -> None:
+def test_the_wal_is_replayed_with_the_definitions_that_it_references(
+    tmp_path: Path, before: list[str]
+) -> None:
     with Database.open(tmp_path / "db", shards=2) as database:
         session = database.session()
         for sql in before:
@@ -169,7 +171,7 @@ def test_logs_are_run_again_with_the_definitions_that_they_name(tmp_path: Path, 
         ("MACRO", ["CREATE MACRO x(a) AS 'x'", "ALTER TABLE t ALTER v TYPE VARCHAR USING x(v)"]),
     ],
 )
-def test_what_a_log_names_stays_while_a_reader_keeps_the_log_from_being_finished(
+def test_objects_that_the_wal_references_stay_while_a_reader_blocks_the_checkpoint(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, kind: str, before: list[str]
 ) -> None:
     monkeypatch.setattr(transactions, "CHECKPOINT_WAIT_S", 0.0)

@@ -1,4 +1,4 @@
-"""ALTER SEQUENCE with options: the values that come next are PostgreSQL's, also after the database was opened again."""
+"""After ALTER SEQUENCE with options, the next values match PostgreSQL's, even after reopening."""
 
 from __future__ import annotations
 
@@ -31,14 +31,14 @@ NEXT = "SELECT nextval('s')"
         ("AS bigint", [8, 9]),
     ],
 )
-def test_options_change_what_comes_next(session: Session, options: str, following: list[int]) -> None:
+def test_options_change_the_next_values(session: Session, options: str, following: list[int]) -> None:
     session.execute("CREATE SEQUENCE s START 5")
     rows(session, f"{NEXT} FROM range(3)")
     session.execute(f"ALTER SEQUENCE s {options}")
     assert [rows(session, NEXT)[0][0] for _ in following] == following
 
 
-def test_a_bare_restart_goes_to_the_start_that_was_defined(session: Session) -> None:
+def test_a_bare_restart_uses_the_defined_start_value(session: Session) -> None:
     session.execute("CREATE SEQUENCE s START 5")
     session.execute("ALTER SEQUENCE s RESTART WITH 100")
     session.execute("ALTER SEQUENCE s RESTART")
@@ -71,7 +71,7 @@ def test_a_restart_outlasts_a_crash(tmp_path: Path) -> None:
         ("ALTER SEQUENCE nosuch RESTART", "42P01"),
     ],
 )
-def test_what_cannot_be_leaves_the_sequence_as_it_was(
+def test_invalid_options_leave_the_sequence_unchanged(
     session: Session, statement: str, sqlstate: str
 ) -> None:
     session.execute("CREATE SEQUENCE s")
@@ -110,7 +110,7 @@ def test_truncate_leaves_the_sequence_of_another_table(session: Session) -> None
     assert rows(session, "SELECT nextval('s')") == [(3,)]
 
 
-def test_explain_analyze_restarts_them_too(session: Session) -> None:
+def test_explain_analyze_also_restarts_identities(session: Session) -> None:
     session.execute("CREATE SEQUENCE numbers")
     session.execute("CREATE TABLE numbered (id BIGINT DEFAULT nextval('numbers'), n INTEGER)")
     session.execute("INSERT INTO numbered (n) VALUES (1), (2)")

@@ -1,4 +1,4 @@
-"""Sequences: values as in DuckDB, over all shards once, and never twice, whatever happens to the process."""
+"""Sequence values match DuckDB's, are unique across shards, and are never reused after a crash."""
 
 from __future__ import annotations
 
@@ -114,7 +114,7 @@ SCRIPTS = [
 
 @pytest.mark.parametrize("clause", ["", "SHARD BY HASH ({column})", "REFERENCE"])
 @pytest.mark.parametrize("script", SCRIPTS, ids=range(len(SCRIPTS)))
-def test_values_are_those_of_duckdb(session: Session, script: list[str], clause: str) -> None:
+def test_values_match_duckdb(session: Session, script: list[str], clause: str) -> None:
     for sql, expected in zip(script, duckdb_answers(*script), strict=True):
         sharded = sql
         if sql.startswith("CREATE TABLE t (") and clause:
@@ -130,13 +130,13 @@ def duckdb_answers(*script: str) -> list[object]:
 
 
 def values(plain: duckdb.DuckDBPyConnection, sql: str) -> list[tuple[object, ...]]:
-    """The rows of a query on plain DuckDB; no rows for every other statement."""
+    """Return the rows of a query on plain DuckDB, or no rows for any other statement."""
     found = plain.execute(sql).fetchall()
     return found if sql.split()[0] in ("SELECT", "FROM", "DESCRIBE") else []
 
 
 def answer(run: Callable[[], object]) -> object:
-    """What it returns, or that it failed."""
+    """Return the result, or a marker if it fails."""
     try:
         return run()
     except (Error, duckdb.Error):
@@ -144,7 +144,7 @@ def answer(run: Callable[[], object]) -> object:
 
 
 def crashed(path: Path, copy: Path) -> Database:
-    """The database as it would be found if the process had been killed now."""
+    """Provide the database as it would be if the process were killed now."""
     shutil.rmtree(copy, ignore_errors=True)
     shutil.copytree(path, copy)
     return Database.open(copy)
@@ -166,7 +166,7 @@ def crashed(path: Path, copy: Path) -> Database:
         "UPDATE t SET k = nextval('s') RETURNING k",
     ],
 )
-def test_after_a_crash_no_value_is_given_out_again(tmp_path: Path, draw: str) -> None:
+def test_no_value_is_reused_after_a_crash(tmp_path: Path, draw: str) -> None:
     with Database.open(tmp_path / "db", shards=2) as database:
         session = database.session()
         for sql in (
@@ -185,7 +185,7 @@ def test_after_a_crash_no_value_is_given_out_again(tmp_path: Path, draw: str) ->
 
 
 @pytest.mark.slow
-def test_rows_of_a_stream_are_reserved_before_they_are_given(tmp_path: Path) -> None:
+def test_streamed_values_are_reserved_before_they_are_returned(tmp_path: Path) -> None:
     with Database.open(tmp_path / "db", shards=2) as database:
         session = database.session()
         session.execute("CREATE SEQUENCE s")
@@ -196,7 +196,7 @@ def test_rows_of_a_stream_are_reserved_before_they_are_given(tmp_path: Path) -> 
 
 
 @pytest.mark.slow
-def test_closing_leaves_no_gap_and_a_crash_one_of_a_block(tmp_path: Path) -> None:
+def test_closing_leaves_no_gap_and_a_crash_skips_a_block(tmp_path: Path) -> None:
     with Database.open(tmp_path / "db", shards=2) as database:
         session = database.session()
         session.execute("CREATE SEQUENCE s")
@@ -219,7 +219,7 @@ def test_a_crash_does_not_use_up_a_short_sequence(tmp_path: Path, clauses: str) 
 
 
 @pytest.mark.slow
-def test_a_sequence_that_is_not_drawn_from_keeps_its_place(tmp_path: Path) -> None:
+def test_an_unused_sequence_keeps_its_position(tmp_path: Path) -> None:
     with Database.open(tmp_path / "db", shards=2) as database:
         session = database.session()
         for sql in ("CREATE SEQUENCE s", "CREATE SEQUENCE busy", "SELECT nextval('s'), nextval('busy')"):
@@ -248,7 +248,7 @@ def test_a_block_is_saved_once(database: Database, session: Session, monkeypatch
 
 @pytest.mark.slow
 @pytest.mark.internals
-def test_what_cannot_be_reserved_is_not_given(
+def test_a_value_that_cannot_be_reserved_is_not_returned(
     database: Database, session: Session, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     session.execute("CREATE SEQUENCE s")
@@ -266,7 +266,7 @@ def test_what_cannot_be_reserved_is_not_given(
 
 
 @pytest.mark.slow
-def test_sequences_last(tmp_path: Path) -> None:
+def test_sequences_persist(tmp_path: Path) -> None:
     with Database.open(tmp_path / "db", shards=2) as database:
         session = database.session()
         for sql in (
@@ -299,13 +299,13 @@ def test_sequences_last(tmp_path: Path) -> None:
         "k INT CHECK (k < nextval('s'))",
     ],
 )
-def test_only_a_default_draws(session: Session, columns: str) -> None:
+def test_a_table_definition_allows_nextval_only_in_defaults(session: Session, columns: str) -> None:
     session.execute("CREATE SEQUENCE s")
     error = error_of(session, f"CREATE TABLE t ({columns})")
     assert (error.sqlstate, error.position) == ("0A000", f"CREATE TABLE t ({columns})".index("nextval") + 1)
 
 
-def test_lists_show_the_default_as_it_was_written(session: Session) -> None:
+def test_catalog_views_show_the_default_as_written(session: Session) -> None:
     session.execute("CREATE SEQUENCE s")
     session.execute("CREATE TABLE t (k INT DEFAULT nextval('s'))")
     for query in (
@@ -318,12 +318,12 @@ def test_lists_show_the_default_as_it_was_written(session: Session) -> None:
     assert rows(session, "DESCRIBE t")[0][4] == "nextval('s')"
 
 
-def test_a_default_draws_from_a_sequence_that_is_there(session: Session) -> None:
+def test_a_default_needs_an_existing_sequence(session: Session) -> None:
     session.execute("CREATE TABLE t (k INT) SHARD BY HASH (k)")
     assert error_of(session, "ALTER TABLE t ALTER k SET DEFAULT nextval('nosuch')").sqlstate == "42704"
 
 
-def test_a_query_that_could_have_its_rows_as_arrow_draws_one_value() -> None:
+def test_a_query_eligible_for_arrow_consumes_only_one_value() -> None:
     with Database.open(None) as database:
         session = database.session()
         session.execute("CREATE SEQUENCE s")

@@ -1,4 +1,4 @@
-"""Changes of several shards that fail on the way."""
+"""DDL on several shards stays atomic if it fails partway."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ pytestmark = pytest.mark.slow
 
 @pytest.fixture
 def path(tmp_path: Path) -> Path:
-    """A database with the table t on two shards."""
+    """Create a database with the table `t` on two shards."""
     with Database.open(tmp_path / "db", shards=2) as database:
         session = database.session()
         session.execute("CREATE TABLE t (k INT, v INT) SHARD BY HASH (k)")
@@ -33,13 +33,11 @@ def path(tmp_path: Path) -> Path:
 
 
 def total(session: Session) -> list[tuple[Any, ...]]:
-    """What tells how often each shard was changed."""
+    """Return aggregates that show how many times each shard was changed."""
     return rows(session, "SELECT count(*), min(v), max(v) FROM t")
 
 
-def test_a_failure_before_the_decision_leaves_all_as_it_was(
-    path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_a_failure_before_the_decision_changes_nothing(path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     with Database.open(path) as database:
         session = database.session()
         before = database.catalog
@@ -53,9 +51,7 @@ def test_a_failure_before_the_decision_leaves_all_as_it_was(
         assert total(database.session()) == [(20, 1, 1)]
 
 
-def test_a_change_of_which_nobody_knows_whether_it_was_decided_is_made_once(
-    path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_in_doubt_ddl_is_applied_exactly_once(path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     with Database.open(path) as database:
         session = database.session()
         with monkeypatch.context() as patch:
@@ -68,7 +64,7 @@ def test_a_change_of_which_nobody_knows_whether_it_was_decided_is_made_once(
             assert database.catalog.pending is None
 
 
-def test_what_the_next_opening_has_filled_at_random_is_the_same_after_a_crash(
+def test_random_values_backfilled_during_recovery_survive_a_crash(
     path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     with Database.open(path) as database:
@@ -91,7 +87,7 @@ def test_what_the_next_opening_has_filled_at_random_is_the_same_after_a_crash(
         assert rows(database.session(), asked) == found
 
 
-def test_values_that_others_draw_meanwhile_do_not_make_a_crash_forget_the_change(
+def test_concurrent_nextval_does_not_make_a_crash_lose_the_ddl(
     path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     killed = path.with_name("killed")
@@ -118,7 +114,7 @@ def test_values_that_others_draw_meanwhile_do_not_make_a_crash_forget_the_change
         assert rows(session, "SELECT nextval('s')") == [(2 + BLOCK_SIZE,)]
 
 
-def test_values_that_others_draw_meanwhile_stay_reserved(path: Path) -> None:
+def test_concurrently_allocated_sequence_values_stay_reserved(path: Path) -> None:
     with Database.open(path) as database:
         session = database.session()
         session.execute("CREATE SEQUENCE s")
@@ -130,7 +126,7 @@ def test_values_that_others_draw_meanwhile_stay_reserved(path: Path) -> None:
         assert sequence.reserved == 1 + BLOCK_SIZE
 
 
-def test_a_change_that_is_decided_and_cannot_be_shown_is_there_after_the_restart(
+def test_decided_ddl_that_cannot_be_applied_appears_after_a_restart(
     path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     with Database.open(path) as database:
@@ -154,7 +150,7 @@ def test_a_change_that_is_decided_and_cannot_be_shown_is_there_after_the_restart
         ("CREATE OR REPLACE TABLE t SHARD BY HASH (k) AS SELECT *, 3 AS w FROM t", 2),
     ],
 )
-def test_what_the_shards_have_changed_stays_though_the_catalog_cannot_be_saved_again(
+def test_applied_ddl_persists_even_if_the_final_catalog_save_fails(
     path: Path, monkeypatch: pytest.MonkeyPatch, sql: str, number: int
 ) -> None:
     save, calls = CatalogStore.save, count()
@@ -184,7 +180,7 @@ def test_what_the_shards_have_changed_stays_though_the_catalog_cannot_be_saved_a
 
 
 @pytest.mark.quick
-def test_a_column_is_filled_at_random_beside_values_that_arrow_does_not_carry(session: Session) -> None:
+def test_a_random_backfill_works_alongside_values_that_arrow_cannot_represent(session: Session) -> None:
     session.execute("CREATE TABLE t (v VARIANT)")
     session.execute("INSERT INTO t VALUES (1), ('x')")
     session.execute("ALTER TABLE t ADD COLUMN new DOUBLE DEFAULT random()")

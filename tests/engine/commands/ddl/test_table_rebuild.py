@@ -20,7 +20,7 @@ ASKED = """SELECT sql, comment FROM duckdb_tables() WHERE table_name = 't' UNION
 
 @pytest.fixture(params=["REFERENCE", "SHARD BY HASH (k)"], autouse=True)
 def table(session: Session, request: pytest.FixtureRequest) -> None:
-    """t, in which DuckDB alters hardly a column."""
+    """Provide the table `t`, in which DuckDB can alter hardly any column."""
     session.execute(
         "CREATE TABLE t (k INT PRIMARY KEY, a INT, b INT DEFAULT 7, c VARCHAR, UNIQUE (k, b), CHECK (a < 100),"
         f" CONSTRAINT odd CHECK (b <> 3)) {request.param}"
@@ -74,7 +74,7 @@ _INDEXES = [("CREATE INDEX t_b ON t(b);", None), ("CREATE INDEX t_c ON t(c);", N
         ),
     ],
 )
-def test_a_table_is_made_again(
+def test_a_table_is_rebuilt(
     session: Session, alteration: str, expected: list[tuple[str, str | None]]
 ) -> None:
     session.execute(f"ALTER TABLE t {alteration}")
@@ -93,7 +93,7 @@ def test_a_table_is_made_again(
         ("DROP nosuch", "42703", "nosuch"),
     ],
 )
-def test_what_the_rows_do_not_allow_changes_nothing(
+def test_ddl_that_existing_rows_violate_changes_nothing(
     database: Database, session: Session, alteration: str, sqlstate: str, named: str
 ) -> None:
     before, catalog, asked = contents(database), database.catalog, rows(session, ASKED)
@@ -110,7 +110,7 @@ def test_what_the_rows_do_not_allow_changes_nothing(
 
 @pytest.mark.slow
 @pytest.mark.internals
-def test_it_lasts(tmp_path: Path) -> None:
+def test_a_rebuild_persists(tmp_path: Path) -> None:
     with Database.open(tmp_path / "db", shards=2) as database:
         session = database.session()
         session.execute("CREATE TABLE t (k INT PRIMARY KEY, a INT, b INT, UNIQUE (k, b)) SHARD BY HASH (k)")
@@ -134,7 +134,7 @@ def test_a_unique_key_that_foreign_keys_need_stays(session: Session) -> None:
 
 @pytest.mark.slow
 @pytest.mark.internals
-def test_a_table_whose_foreign_key_duckdb_keeps_is_still_known_to_its_parent(tmp_path: Path) -> None:
+def test_a_table_with_a_duckdb_enforced_foreign_key_stays_linked_to_its_parent(tmp_path: Path) -> None:
     with Database.open(tmp_path) as database:
         session = database.session()
         session.execute("CREATE TABLE p (id INT PRIMARY KEY) SHARD BY HASH (id)")

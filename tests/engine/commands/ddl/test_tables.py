@@ -1,4 +1,4 @@
-"""CREATE TABLE, CREATE OR REPLACE TABLE and DROP TABLE."""
+"""These tests cover CREATE TABLE, CREATE OR REPLACE TABLE and DROP TABLE."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from tests.engine.gateway.support import contents, error_of, rows, tables_on_sha
 pytestmark = pytest.mark.sql
 
 
-def test_a_table_has_what_its_text_says(session: Session) -> None:
+def test_a_table_matches_its_ddl(session: Session) -> None:
     session.execute('CREATE TABLE "My T" ("k;1" INT PRIMARY KEY, v VARCHAR DEFAULT \'x\', CHECK ("k;1" > 0))')
     session.execute('INSERT INTO "My T" ("k;1") VALUES (1), (2)')
     assert rows(session, 'FROM "my t" ORDER BY 1') == [(1, "x"), (2, "x")]
@@ -41,7 +41,7 @@ def test_create_table_as(session: Session, sql: str, count: int, names: list[str
     assert len(result.fetchall()) == count
 
 
-def test_tables_without_a_clause_are_reference_tables_where_the_session_says_so(session: Session) -> None:
+def test_a_session_setting_makes_reference_tables_the_default(session: Session) -> None:
     session.execute("SET default_table_strategy = 'reference'")
     session.execute("CREATE TABLE parents (id INT PRIMARY KEY, name VARCHAR UNIQUE)")
     session.execute("CREATE TABLE children (id INT PRIMARY KEY, parent INT REFERENCES parents (id))")
@@ -149,7 +149,7 @@ def test_a_catalog_that_cannot_be_saved_leaves_no_table(
     session.execute("CREATE TABLE n AS SELECT 1 AS a")
 
 
-def test_positions_of_errors_are_those_of_the_users_text(session: Session) -> None:
+def test_error_positions_refer_to_the_users_text(session: Session) -> None:
     for sql in (
         "CREATE TABLE n SHARD BY HASH (a) AS SELECT ?, nosuch",
         "CREATE TABLE n (a INT DEFAULT (nosuch))",
@@ -177,7 +177,7 @@ def test_tables_of_attached_databases_are_duckdbs_own(session: Session) -> None:
 
 
 def exactly(value: object) -> str:
-    """As `repr`, with the UTC offset in place of the tzinfo class, which differs for rows from another node."""
+    """Return `repr`, with the UTC offset in place of the tzinfo class, which differs for rows from another node."""
     if isinstance(value, list | tuple):
         return f"{type(value).__name__}({', '.join(map(exactly, value))})"
     return value.isoformat() if isinstance(value, datetime) else repr(value)
@@ -196,7 +196,7 @@ def test_every_type_survives_loading_and_reading(session: Session) -> None:
     ("check", "call"),
     [("day <= current_date", "current_date"), ("a > 0 AND random() < 1", "random"), ("now() > day", "now")],
 )
-def test_a_check_of_the_clock_or_of_chance_is_refused(session: Session, check: str, call: str) -> None:
+def test_a_time_dependent_or_random_check_is_rejected(session: Session, check: str, call: str) -> None:
     sql = f"CREATE TABLE c (a INT, day DATE DEFAULT current_date, CHECK ({check})) SHARD BY HASH (a)"
     error = error_of(session, sql)
     assert error.sqlstate == "0A000"

@@ -1,4 +1,4 @@
-"""Triggers are made, listed and dropped as in DuckDB, and keep what they need."""
+"""Triggers are created, listed and dropped as in DuckDB, and protect their dependencies."""
 
 from __future__ import annotations
 
@@ -73,7 +73,7 @@ def database(database_with) -> Database:
         "ALTER TABLE s.log ADD COLUMN w INTEGER",
     ],
 )
-def test_a_definition_does_to_triggers_what_it_does_in_duckdb(session: Session, sql: str) -> None:
+def test_ddl_affects_triggers_as_in_duckdb(session: Session, sql: str) -> None:
     with duckdb.connect() as plain:
         plain.execute(";".join(SETUP))
         expected = run_plain(plain, Statement(sql))
@@ -85,7 +85,7 @@ def test_a_definition_does_to_triggers_what_it_does_in_duckdb(session: Session, 
 
 
 @pytest.mark.parametrize("sql", ["DROP TRIGGER g ON t", "DROP TABLE t", "DROP TABLE s.log CASCADE"])
-def test_a_rollback_brings_one_back(session: Session, sql: str) -> None:
+def test_a_rollback_restores_a_trigger(session: Session, sql: str) -> None:
     before = rows(session, LISTED)
     for step in ("BEGIN", sql, "ROLLBACK", "UPDATE t SET v = 1"):
         session.execute(step)
@@ -93,14 +93,14 @@ def test_a_rollback_brings_one_back(session: Session, sql: str) -> None:
     assert rows(session, "SELECT v FROM s.log") == [(2,)]
 
 
-def test_system_tables_take_none(session: Session) -> None:
+def test_system_tables_reject_triggers(session: Session) -> None:
     sql = "CREATE TRIGGER h AFTER DELETE ON duckraft.tables DELETE FROM duckraft.shards"
     assert error_of(session, sql).sqlstate == "42501"
 
 
 @pytest.mark.slow
 @pytest.mark.internals
-def test_what_a_crash_has_left_of_one_does_not_fire_for_a_new_table(
+def test_a_trigger_orphaned_by_a_crash_does_not_fire_for_a_new_table(
     session: Session, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     with monkeypatch.context() as patch:
@@ -113,7 +113,7 @@ def test_what_a_crash_has_left_of_one_does_not_fire_for_a_new_table(
 
 @pytest.mark.slow
 @pytest.mark.internals
-def test_an_import_makes_them_behind_the_rows(session: Session, tmp_path: Path) -> None:
+def test_an_import_creates_triggers_after_loading_rows(session: Session, tmp_path: Path) -> None:
     session.execute("INSERT INTO t VALUES (1, 1)")
     session.execute("CREATE TRIGGER h AFTER INSERT ON t INSERT INTO s.log VALUES (0, length('*/; -- x'))")
     session.execute(f"EXPORT DATABASE '{tmp_path}'")
@@ -130,7 +130,7 @@ def test_an_import_makes_them_behind_the_rows(session: Session, tmp_path: Path) 
 
 
 @pytest.mark.internals
-def test_they_stay_when_rows_get_another_place(database: Database, session: Session) -> None:
+def test_triggers_survive_resharding(database: Database, session: Session) -> None:
     session.execute("INSERT INTO t VALUES (1, 1)")
     session.execute("CREATE TRIGGER h AFTER INSERT ON t INSERT INTO s.log VALUES (0, 0)")
     for table in ("t", "s.log"):

@@ -1,4 +1,4 @@
-"""Unique keys without the shard key: how they are declared, shown, altered and exported."""
+"""Unique keys without the shard key can be declared, listed, altered and exported."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def database(database_with) -> Database:
     return database_with(fill)
 
 
-def kept(database: Database) -> list[str]:
+def unique_key_names(database: Database) -> list[str]:
     return [key.name for key in database.catalog.listed_table("main", "t").unique_keys]
 
 
@@ -47,7 +47,7 @@ def kept(database: Database) -> list[str]:
         "SELECT constraint_type FROM information_schema.table_constraints ORDER BY ALL",
     ],
 )
-def test_lists_show_them_as_one_duckdb_does(session: Session, sql: str) -> None:
+def test_catalog_views_list_unique_keys_as_duckdb_does(session: Session, sql: str) -> None:
     with duckdb.connect() as plain:
         assert rows(session, sql) == plain.execute(f"CREATE TABLE t {COLUMNS}; {sql}").fetchall()
 
@@ -62,7 +62,7 @@ def test_a_primary_key_stays_not_null(session: Session) -> None:
     assert error_of(session, "INSERT INTO t (id) VALUES (9)").sqlstate == "23502"
 
 
-def test_a_partial_index_is_about_some_rows(session: Session) -> None:
+def test_a_partial_index_covers_only_matching_rows(session: Session) -> None:
     assert error_of(session, "CREATE UNIQUE INDEX live ON t (lower(mail))").sqlstate == "23505"
     session.execute("CREATE UNIQUE INDEX live ON t (lower(mail) DESC) WHERE gone IS NULL")
     session.execute("ALTER TABLE t RENAME gone TO left_at")
@@ -73,12 +73,12 @@ def test_a_partial_index_is_about_some_rows(session: Session) -> None:
     assert rows(session, f"{upsert} DO NOTHING RETURNING id") == []
 
 
-def test_keys_go_with_their_columns_and_get_other_names(database: Database, session: Session) -> None:
+def test_keys_are_dropped_with_their_columns_and_can_be_renamed(database: Database, session: Session) -> None:
     session.execute("CREATE UNIQUE INDEX live ON t (id) WHERE gone IS NULL")
     session.execute("ALTER TABLE t ADD COLUMN badge INT CONSTRAINT once UNIQUE")
     session.execute("ALTER TABLE t DROP COLUMN gone")
     session.execute("ALTER TABLE t RENAME CONSTRAINT once TO badges")
-    assert kept(database) == ["t_mail_key", "t_pkey", "badges"]
+    assert unique_key_names(database) == ["t_mail_key", "t_pkey", "badges"]
     assert rows(session, "FROM duckdb_indexes()") == []
     assert error_of(session, "ALTER TABLE t ALTER mail TYPE VARCHAR USING lower(mail)").sqlstate == "23505"
 
@@ -97,9 +97,7 @@ def test_keys_go_with_their_columns_and_get_other_names(database: Database, sess
         ("INSERT INTO t (id) VALUES (1) ON CONFLICT DO UPDATE SET club = 1", "42000"),
     ],
 )
-def test_what_cannot_be_changes_nothing(
-    database: Database, session: Session, sql: str, sqlstate: str
-) -> None:
+def test_invalid_ddl_changes_nothing(database: Database, session: Session, sql: str, sqlstate: str) -> None:
     before = database.catalog.tables
     error = error_of(session, sql)
     assert error.sqlstate == sqlstate, error.message
@@ -108,7 +106,7 @@ def test_what_cannot_be_changes_nothing(
 
 @pytest.mark.slow
 @pytest.mark.internals
-def test_they_come_back_from_an_export_that_duckdb_reads_too(
+def test_unique_keys_survive_an_export_that_duckdb_can_also_read(
     database: Database, session: Session, tmp_path: Path
 ) -> None:
     session.execute("CREATE UNIQUE INDEX live ON t (lower(mail)) WHERE gone IS NULL")
@@ -118,7 +116,7 @@ def test_they_come_back_from_an_export_that_duckdb_reads_too(
     session.execute(f"EXPORT DATABASE '{tmp_path}'")
     with Database.open() as other, other.session() as there:
         there.execute(f"IMPORT DATABASE '{tmp_path}'")
-        assert sorted(kept(other)) == sorted(kept(database))
+        assert sorted(unique_key_names(other)) == sorted(unique_key_names(database))
         assert (
             other.catalog.table("main", "c").foreign_keys == database.catalog.table("main", "c").foreign_keys
         )

@@ -1,4 +1,4 @@
-"""Tables over groups have columns of types that users have defined."""
+"""Distributed tables can have columns of user-defined types."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ COLUMNS = (
 )
 
 
-def test_they_mean_what_they_mean_now() -> None:
+def test_user_types_resolve_to_their_current_definition() -> None:
     with opened("east", "west") as both:
 
         def define(sql: str) -> None:

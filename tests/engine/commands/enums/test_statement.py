@@ -148,7 +148,9 @@ def test_a_wrong_statement_is_rejected(session: Session, sql: str, sqlstate: str
         ("CREATE TABLE nested (s STRUCT(m mood))", "42P18"),
     ],
 )
-def test_what_cannot_follow_prevents_the_change(session: Session, sql: str, sqlstate: str) -> None:
+def test_a_dependent_that_cannot_be_updated_prevents_the_change(
+    session: Session, sql: str, sqlstate: str
+) -> None:
     run(session, sql)
     assert error_of(session, CHANGES[1]).sqlstate == sqlstate
     assert rows(session, "SELECT m, 'sad'::mood FROM t") == [("sad", "sad")]

@@ -1,4 +1,4 @@
-"""Exports and copies of a database that has tables over groups."""
+"""A database with distributed tables can be exported and copied."""
 
 from __future__ import annotations
 
@@ -24,8 +24,8 @@ SUMS = "SELECT (SELECT sum(v) FROM a), (SELECT sum(v) FROM b), (SELECT sum(v) FR
 
 
 @pytest.fixture
-def over() -> Iterator[Over]:
-    """Gives a session on a new database that has groups of these names."""
+def with_groups() -> Iterator[Over]:
+    """Provide a function that opens a session on a new database with groups of the given names."""
     with ExitStack() as opened:
 
         def session_over(*names: str) -> Session:
@@ -38,8 +38,8 @@ def over() -> Iterator[Over]:
 
 
 @pytest.fixture
-def source(over: Over) -> Session:
-    session = over("east", "west")
+def source(with_groups: Over) -> Session:
+    session = with_groups("east", "west")
     for table, clause in (
         ("a", "SHARD BY HASH (id) ON GROUPS (east, west)"),
         ("b", "SHARD BY RANGE (id) ((5), MAXVALUE) ON GROUPS (east, west)"),
@@ -50,8 +50,8 @@ def source(over: Over) -> Session:
     return session
 
 
-def behind_each_table(monkeypatch: pytest.MonkeyPatch, do: Callable[[], None]) -> None:
-    """Have something happen whenever the rows of a table over groups have been asked for."""
+def after_each_table(monkeypatch: pytest.MonkeyPatch, do: Callable[[], None]) -> None:
+    """Run an action after each request for the rows of a distributed table."""
     arrived = distributed_rows.decoding_list
 
     def doing(*arguments: Any) -> str:
@@ -62,7 +62,7 @@ def behind_each_table(monkeypatch: pytest.MonkeyPatch, do: Callable[[], None]) -
 
 
 @pytest.mark.parametrize("way", ["export", "copy"])
-def test_all_tables_are_of_one_moment(
+def test_all_tables_come_from_one_snapshot(
     source: Session, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, way: str
 ) -> None:
     other = source.database.session()
@@ -85,7 +85,7 @@ def test_all_tables_are_of_one_moment(
     other.execute("PREPARE TRANSACTION 'first'")
     other.execute("ROLLBACK PREPARED 'first'")
     monkeypatch.setattr(SessionSnapshots, "begin_snapshot", late)
-    behind_each_table(monkeypatch, transfer)
+    after_each_table(monkeypatch, transfer)
     file = tmp_path / "copy.duckdb"
     if way == "copy":
         source.execute(f"ATTACH '{file}' AS copy")
@@ -106,7 +106,7 @@ def test_an_export_that_fails_leaves_no_files_and_no_transaction(
     def fail() -> None:
         raise OperationalError("a group is lost", sqlstate="57P03")
 
-    behind_each_table(monkeypatch, fail)
+    after_each_table(monkeypatch, fail)
     with pytest.raises(Error, match="a group is lost"):
         source.execute(f"EXPORT DATABASE '{tmp_path}/out'")
     assert (list(tmp_path.iterdir()), source.in_transaction) == ([], False)
@@ -121,19 +121,19 @@ def test_an_export_that_fails_leaves_no_files_and_no_transaction(
         ((), {}),
     ],
 )
-def test_tables_come_back_over_the_groups_that_there_are(
-    source: Session, over: Over, tmp_path: Path, names: tuple[str, ...], expected: dict[str, set[str]]
+def test_tables_are_imported_onto_the_available_groups(
+    source: Session, with_groups: Over, tmp_path: Path, names: tuple[str, ...], expected: dict[str, set[str]]
 ) -> None:
     source.execute(f"EXPORT DATABASE '{tmp_path}/out' (FORMAT parquet)")
-    target = over(*names)
+    target = with_groups(*names)
     target.execute(f"IMPORT DATABASE '{tmp_path}/out'")
     grouped = target.database.gateway.catalog.grouped
     assert {name: set(one.groups) for (_, name), one in grouped.items()} == expected
     assert target.execute(SUMS).fetchall() == [(100, 100, 100)]
 
 
-def test_values_that_the_format_would_change_come_back(over: Over, tmp_path: Path) -> None:
-    source, target = over("east", "west"), over("east")
+def test_values_that_the_format_would_alter_round_trip(with_groups: Over, tmp_path: Path) -> None:
+    source, target = with_groups("east", "west"), with_groups("east")
     source.execute(
         "CREATE TABLE t (id INTEGER PRIMARY KEY, u UNION(n INTEGER, s VARCHAR), e ENUM('x', 'y'), h HUGEINT,"
         " twice INTEGER AS (2 * id)) ON GROUPS (east, west)"

@@ -1,4 +1,4 @@
-"""A database exported is a database imported, by a plain DuckDB and by duckraft, whose clauses come back too."""
+"""Both plain DuckDB and duckraft can import an export, and duckraft also restores its sharding clauses."""
 
 from __future__ import annotations
 
@@ -59,7 +59,7 @@ INDEXES = "SELECT index_name, table_name FROM duckdb_indexes()"
 
 @pytest.fixture
 def filled(session: Session) -> Session:
-    """A session on a database with a bit of everything."""
+    """Provide a session on a database with many kinds of object."""
     for sql in DEFINITIONS:
         session.execute(sql)
     return session
@@ -67,18 +67,18 @@ def filled(session: Session) -> Session:
 
 @pytest.fixture
 def other() -> Iterator[Session]:
-    """A session on another database, empty."""
+    """Provide a session on a second, empty database."""
     with Database.open(shards=5, threads=2) as database:
         yield database.session()
 
 
 def everything(session: Session) -> list[list[str]]:
-    """What the database holds, in an order of its own."""
+    """Return the database's contents in a canonical order."""
     return [sorted(map(repr, rows(session, sql))) for sql in (*CONTENTS, INDEXES)]
 
 
 def everything_in(plain: duckdb.DuckDBPyConnection) -> list[list[str]]:
-    """The same of a plain DuckDB."""
+    """Return the contents of a plain DuckDB, in the same form as `everything`."""
     return [sorted(map(repr, plain.execute(sql).fetchall())) for sql in (*CONTENTS, INDEXES)]
 
 
@@ -104,7 +104,7 @@ def test_an_export_is_imported_by_both(filled: Session, other: Session, tmp_path
     assert dict(rows(other, "SELECT table_name, clause FROM duckraft.tables")) == CLAUSES
 
 
-def test_comments_and_sequences_come_back(session: Session, other: Session, tmp_path: Path) -> None:
+def test_comments_and_sequences_round_trip(session: Session, other: Session, tmp_path: Path) -> None:
     for sql in (
         "CREATE SEQUENCE numbers START 10",
         "CREATE TABLE t (a INT PRIMARY KEY DEFAULT nextval('numbers'), b VARCHAR)",
@@ -132,7 +132,7 @@ def test_comments_and_sequences_come_back(session: Session, other: Session, tmp_
     assert rows(other, "SELECT a FROM t ORDER BY a") == [(10,), (11,), (12,)]
 
 
-def test_line_ends_in_definitions_come_back(session: Session, other: Session, tmp_path: Path) -> None:
+def test_line_endings_in_ddl_round_trip(session: Session, other: Session, tmp_path: Path) -> None:
     text = "a\r\nb\rc\n"
     for sql in (
         f"CREATE TYPE e AS ENUM ('{text}')",
@@ -150,7 +150,7 @@ def test_line_ends_in_definitions_come_back(session: Session, other: Session, tm
     assert rows(other, f"SELECT k, v::VARCHAR, (SELECT x FROM v), m(), {comment} FROM t") == [(text,) * 5]
 
 
-def test_long_texts_come_back_from_csv(session: Session, other: Session, tmp_path: Path) -> None:
+def test_long_strings_round_trip_through_csv(session: Session, other: Session, tmp_path: Path) -> None:
     session.execute("CREATE TABLE t AS SELECT 1 AS a, repeat('\"x', 1500000) AS b UNION ALL SELECT 2, NULL")
     session.execute("CREATE TABLE empty (a VARCHAR)")
     session.execute(f"EXPORT DATABASE '{tmp_path}/all'")
@@ -175,7 +175,7 @@ def test_tables_with_parentheses_in_their_names_keep_foreign_keys(
     assert error_of(other, 'INSERT INTO "c(,d" VALUES (1)').sqlstate == "23503"
 
 
-def test_a_table_that_refers_to_itself_comes_back(session: Session, other: Session, tmp_path: Path) -> None:
+def test_a_self_referencing_table_round_trips(session: Session, other: Session, tmp_path: Path) -> None:
     session.execute("CREATE TABLE tree (id INT PRIMARY KEY, up INT REFERENCES tree) REFERENCE")
     session.execute("INSERT INTO tree VALUES (2, 1), (1, NULL)")
     session.execute(f"EXPORT DATABASE '{tmp_path / 'out'}'")
@@ -186,7 +186,7 @@ def test_a_table_that_refers_to_itself_comes_back(session: Session, other: Sessi
     assert plain.execute("SELECT count(*) FROM tree").fetchall() == [(2,)]
 
 
-def test_parquet_keeps_what_it_has_no_type_for(session: Session, other: Session, tmp_path: Path) -> None:
+def test_types_that_parquet_lacks_are_preserved(session: Session, other: Session, tmp_path: Path) -> None:
     session.execute(
         """CREATE TABLE t AS SELECT 9007199254740993::HUGEINT AS h, [h] AS l, {'HUGEINT': h, 'n': 1} AS s,
         MAP {h: -1} AS m, 340282366920938463463374607431768211455::UHUGEINT AS u,
@@ -211,7 +211,7 @@ def test_nested_values_survive_json(filled: Session, other: Session, tmp_path: P
 
 
 @pytest.mark.quick
-def test_what_a_plain_duckdb_exported_is_imported(other: Session, tmp_path: Path) -> None:
+def test_a_plain_duckdb_export_is_imported(other: Session, tmp_path: Path) -> None:
     plain = duckdb.connect()
     plain.execute("CREATE SCHEMA s")
     plain.execute("CREATE TABLE t (a INT PRIMARY KEY, b VARCHAR NOT NULL, c INT NOT NULL)")
@@ -225,7 +225,7 @@ def test_what_a_plain_duckdb_exported_is_imported(other: Session, tmp_path: Path
     assert rows(other, "SELECT strategy FROM duckraft.tables ORDER BY table_name") == [("hash",), ("spread",)]
 
 
-def test_distributed_tables_come_back_over_the_same_groups_or_here(
+def test_distributed_tables_are_imported_onto_the_same_groups_or_locally(
     session: Session, other: Session, tmp_path: Path
 ) -> None:
     groups = {name: Database.open(None, shards=2) for name in ("a", "b")}
@@ -264,7 +264,7 @@ def test_errors_of_export_and_import(filled: Session, tmp_path: Path) -> None:
 
 
 def names(session: Session) -> list[object]:
-    """What there is in a database."""
+    """Return the names of a database's objects."""
     return [
         rows(session, f"SELECT {name} FROM duckdb_{kind}() WHERE NOT internal AND database_name = 'memory' ORDER BY 1")
         for kind, name in (
@@ -293,7 +293,7 @@ def test_an_import_that_fails_leaves_nothing(filled: Session, other: Session, tm
     assert rows(other, "SELECT count(*) FROM t") == [(3,)]
 
 
-def test_views_that_read_views_with_later_names_come_back(
+def test_views_that_depend_on_later_sorting_views_are_imported(
     session: Session, other: Session, tmp_path: Path
 ) -> None:
     session.execute("CREATE VIEW b AS SELECT 1 AS x")
@@ -306,9 +306,7 @@ def test_views_that_read_views_with_later_names_come_back(
 
 
 @pytest.mark.quick
-def test_a_failed_import_takes_away_only_the_tables_that_were_not_there(
-    session: Session, tmp_path: Path
-) -> None:
+def test_a_failed_import_drops_only_the_tables_that_it_created(session: Session, tmp_path: Path) -> None:
     for name, text in (
         ("schema.sql", "CREATE TABLE IF NOT EXISTS a (n INT); CREATE TABLE IF NOT EXISTS b (n INT);"),
         ("load.sql", f"COPY a FROM '{tmp_path}/a.csv'; COPY b FROM '{tmp_path}/b.csv';"),
@@ -322,7 +320,7 @@ def test_a_failed_import_takes_away_only_the_tables_that_were_not_there(
     assert rows(session, "FROM b") == [(7,)]
 
 
-def test_rows_for_tables_that_were_there_come_all_or_not(session: Session, tmp_path: Path) -> None:
+def test_an_import_into_existing_tables_is_atomic(session: Session, tmp_path: Path) -> None:
     for name, text in (
         ("schema.sql", ""),
         ("load.sql", f"COPY a FROM '{tmp_path}/a.csv'; COPY b FROM '{tmp_path}/b.csv';"),
@@ -339,7 +337,7 @@ def test_rows_for_tables_that_were_there_come_all_or_not(session: Session, tmp_p
     assert rows(session, "FROM a, b") == [(1, 2)]
 
 
-def test_an_export_that_fails_leaves_the_one_before(filled: Session, other: Session, tmp_path: Path) -> None:
+def test_a_failed_export_preserves_the_previous_one(filled: Session, other: Session, tmp_path: Path) -> None:
     place = tmp_path / "out"
     filled.execute(f"EXPORT DATABASE '{place}'")
     before = {file.name: file.read_bytes() for file in place.iterdir()}
@@ -355,7 +353,7 @@ def test_an_export_that_fails_leaves_the_one_before(filled: Session, other: Sess
 
 
 @pytest.mark.parametrize("file_format", ["parquet", "csv", "json"])
-def test_types_that_a_format_has_not_come_back(
+def test_types_that_a_format_lacks_round_trip(
     session: Session, other: Session, tmp_path: Path, file_format: str
 ) -> None:
     session.execute(

@@ -1,4 +1,4 @@
-"""What is guessed about a CSV file is told, and nothing is told of one that is plain."""
+"""Guesses about a CSV file are reported as notices, and an unambiguous file causes none."""
 
 from __future__ import annotations
 
@@ -19,8 +19,8 @@ def _folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
 
 
-def told(session: Session, sql: str) -> list[str]:
-    """What a statement has to tell: its messages."""
+def notices_of(session: Session, sql: str) -> list[str]:
+    """Run a statement, and return the messages of its notices."""
     session.execute(sql).fetchall()
     return [notice.message for notice in session.take_notices()]
 
@@ -68,14 +68,14 @@ PLAIN = {
 
 @pytest.mark.slow
 @pytest.mark.parametrize("text", PLAIN.values(), ids=PLAIN.keys())
-def test_nothing_is_told_of_a_plain_file(session: Session, text: str) -> None:
+def test_an_unambiguous_file_causes_no_notice(session: Session, text: str) -> None:
     Path("t.csv").write_text(text, newline="")
-    assert told(session, "FROM 't.csv'") == []
+    assert notices_of(session, "FROM 't.csv'") == []
     if text:
-        assert told(session, "CREATE TABLE t AS FROM read_csv('t.csv')") == []
-        assert told(session, "INSERT INTO t SELECT * FROM 't.csv'") == []
+        assert notices_of(session, "CREATE TABLE t AS FROM read_csv('t.csv')") == []
+        assert notices_of(session, "INSERT INTO t SELECT * FROM 't.csv'") == []
         with suppress(Error):  # DuckDB cannot read each of them so.
-            assert told(session, "COPY t FROM 't.csv'") == []
+            assert notices_of(session, "COPY t FROM 't.csv'") == []
 
 
 READ_BOTH_WAYS = (
@@ -85,21 +85,21 @@ READ_BOTH_WAYS = (
 
 
 @pytest.mark.slow
-def test_dates_that_can_be_read_both_ways(session: Session) -> None:
+def test_ambiguous_dates(session: Session) -> None:
     Path("t.csv").write_text("id,day\n1,03/04/2026\n2,05/06/2026\n")
     session.execute("CREATE TABLE t (id INTEGER, day DATE)")
     for sql in ("COPY t FROM 't.csv'", "FROM 't.csv'", "INSERT INTO t FROM read_csv('t.csv')"):
-        assert told(session, sql) == [READ_BOTH_WAYS]
+        assert notices_of(session, sql) == [READ_BOTH_WAYS]
     session.execute("FROM 't.csv'")
     [notice] = session.take_notices()
     assert notice.hint == (
         "Specify dateformat = '%d/%m/%Y' to confirm this, or '%m/%d/%Y' to read it the other way."
     )
     session.execute("TRUNCATE t")
-    assert told(session, "COPY t FROM 't.csv' (DATEFORMAT '%m/%d/%Y')") == []
+    assert notices_of(session, "COPY t FROM 't.csv' (DATEFORMAT '%m/%d/%Y')") == []
     assert rows(session, "SELECT day::VARCHAR FROM t ORDER BY id") == [("2026-03-04",), ("2026-05-06",)]
     session.execute("CREATE TABLE texts (id INTEGER, day VARCHAR)")
-    assert told(session, "COPY texts FROM 't.csv'") == []
+    assert notices_of(session, "COPY texts FROM 't.csv'") == []
 
 
 @pytest.mark.parametrize(
@@ -125,7 +125,7 @@ def test_dates_that_can_be_read_both_ways(session: Session) -> None:
         ),
     ],
 )
-def test_years_of_two_digits(session: Session, day: str, column: str, message: str, hint: str) -> None:
+def test_two_digit_years(session: Session, day: str, column: str, message: str, hint: str) -> None:
     Path("t.csv").write_text(f"id,day\n1,{day}\n")
     assert rows(session, "SELECT typeof(day) FROM 't.csv'") == [(column,)]
     [notice] = session.take_notices()
@@ -133,14 +133,14 @@ def test_years_of_two_digits(session: Session, day: str, column: str, message: s
     assert str(notice.hint).startswith(f"Specify {hint} ")
 
 
-def test_a_point_that_may_part_thousands(session: Session) -> None:
+def test_a_point_that_may_be_a_thousands_separator(session: Session) -> None:
     Path("t.csv").write_text("id;price\n1;1.234\n2;2.500\n")
-    assert told(session, "CREATE TABLE t AS FROM 't.csv'") == [
+    assert notices_of(session, "CREATE TABLE t AS FROM 't.csv'") == [
         'column "price": the point in 1.234 is read as the decimal separator, not as a thousands separator'
     ]
-    assert told(session, "COPY t FROM 't.csv' (DECIMAL_SEPARATOR '.')") == []
+    assert notices_of(session, "COPY t FROM 't.csv' (DECIMAL_SEPARATOR '.')") == []
     session.execute("TRUNCATE t")
-    assert told(session, "COPY t FROM 't.csv' (DECIMAL_SEPARATOR ',', THOUSANDS '.')") == []
+    assert notices_of(session, "COPY t FROM 't.csv' (DECIMAL_SEPARATOR ',', THOUSANDS '.')") == []
     assert rows(session, "SELECT price FROM t ORDER BY id") == [(1234.0,), (2500.0,)]
 
 
@@ -151,32 +151,32 @@ def test_a_header_in_another_order_than_the_table(session: Session) -> None:
         "t.csv: the column order in the header (id, last, first)"
         " differs from the target columns (id, first, last)"
     )
-    assert told(session, "COPY t FROM 't.csv'") == [other]
-    assert told(session, "INSERT INTO t SELECT * FROM 't.csv'") == [other]
-    assert told(session, "COPY t (id, last, first) FROM 't.csv'") == []
-    assert told(session, "INSERT INTO t BY NAME FROM 't.csv'") == []
+    assert notices_of(session, "COPY t FROM 't.csv'") == [other]
+    assert notices_of(session, "INSERT INTO t SELECT * FROM 't.csv'") == [other]
+    assert notices_of(session, "COPY t (id, last, first) FROM 't.csv'") == []
+    assert notices_of(session, "INSERT INTO t BY NAME FROM 't.csv'") == []
 
 
 def test_a_title_above_the_header(session: Session) -> None:
     Path("t.csv").write_text("Report of 2026\n\nid,name\n1,a\n2,b\n")
-    assert told(session, "FROM 't.csv'") == [
+    assert notices_of(session, "FROM 't.csv'") == [
         't.csv: the first 2 lines are skipped ("Report of 2026") because the header appears to be further down'
     ]
-    assert told(session, "FROM read_csv('t.csv', skip = 2)") == []
+    assert notices_of(session, "FROM read_csv('t.csv', skip = 2)") == []
     Path("t.csv").write_text("Report of 2026,,\nid,name,x\n1,a,2\n")
-    [message] = told(session, "FROM 't.csv'")
+    [message] = notices_of(session, "FROM 't.csv'")
     assert "looks like the header and is read as a row" in message
 
 
 @pytest.mark.parametrize("text", ["Details,,,Values\nid,name,x,y\n1,a,2,3\n", "Report,\nid,name\n1,a\n"])
-def test_names_above_the_names(session: Session, text: str) -> None:
+def test_a_header_that_is_read_as_a_row(session: Session, text: str) -> None:
     Path("t.csv").write_text(text)
-    assert "looks like the header and is read as a row" in told(session, "FROM 't.csv'")[0]
+    assert "looks like the header and is read as a row" in notices_of(session, "FROM 't.csv'")[0]
 
 
-def test_lines_that_are_taken_for_one_value(session: Session) -> None:
+def test_lines_that_are_read_as_a_single_column(session: Session) -> None:
     Path("t.csv").write_text("id,name\n1,a\n   \n2,b\n3,c\n")
-    [message] = told(session, "FROM 't.csv'")
+    [message] = notices_of(session, "FROM 't.csv'")
     assert message.startswith(
         "t.csv: each line is read as one value, although most have 2 fields separated by ','"
     )
@@ -188,21 +188,23 @@ def test_a_type_that_only_the_first_rows_suggest(session: Session, last: str, lo
     Path("t.csv").write_text(
         "".join(["a,b\n", *(f"{number},x\n" for number in range(30_000)), f"{last},x\n"])
     )
-    assert told(session, "SELECT max(a) FROM 't.csv'") == [f'column "a" is read as BIGINT, in which {lost}']
+    assert notices_of(session, "SELECT max(a) FROM 't.csv'") == [
+        f'column "a" is read as BIGINT, in which {lost}'
+    ]
     Path("t.csv").write_text(f"a,b\n1,x\n{last},x\n")
-    assert told(session, "SELECT max(a) FROM 't.csv'") == []  # DuckDB has seen it.
+    assert notices_of(session, "SELECT max(a) FROM 't.csv'") == []  # DuckDB has seen it.
 
 
 @pytest.mark.slow
-def test_a_first_row_that_may_be_no_header(session: Session) -> None:
+def test_a_first_row_that_may_not_be_a_header(session: Session) -> None:
     Path("t.csv").write_text("Ada,Berlin\nBo,Paris\n")
     session.execute("CREATE TABLE t (name VARCHAR, city VARCHAR)")
-    assert told(session, "COPY t FROM 't.csv'") == [
+    assert notices_of(session, "COPY t FROM 't.csv'") == [
         "t.csv: the first line (Ada, Berlin) is read as a header, although it names no column of the table"
     ]
-    assert told(session, "COPY t FROM 't.csv' (HEADER false)") == []
+    assert notices_of(session, "COPY t FROM 't.csv' (HEADER false)") == []
     Path("t.csv").write_text("Name,Place\nBo,Paris\n")
-    assert told(session, "COPY t FROM 't.csv'") == []
+    assert notices_of(session, "COPY t FROM 't.csv'") == []
 
 
 PLAIN_JSON = (
@@ -216,47 +218,49 @@ PLAIN_JSON = (
 
 
 @pytest.mark.parametrize("text", PLAIN_JSON)
-def test_nothing_is_told_of_plain_json(session: Session, text: str) -> None:
+def test_unambiguous_json_causes_no_notice(session: Session, text: str) -> None:
     Path("t.json").write_text(text)
-    assert told(session, "FROM 't.json'") == []
+    assert notices_of(session, "FROM 't.json'") == []
 
 
 @pytest.mark.slow
-def test_dates_of_json_that_can_be_read_both_ways(session: Session) -> None:
+def test_ambiguous_json_dates(session: Session) -> None:
     Path("t.json").write_text('[{"id": 1, "day": "03-04-2026"}]')
-    assert told(session, "FROM 't.json'") == [READ_BOTH_WAYS.replace("/", "-")]
-    assert told(session, "FROM read_json('t.json', dateformat = '%m-%d-%Y')") == []
+    assert notices_of(session, "FROM 't.json'") == [READ_BOTH_WAYS.replace("/", "-")]
+    assert notices_of(session, "FROM read_json('t.json', dateformat = '%m-%d-%Y')") == []
     Path("t.json").write_text('[{"id": 1, "day": "03-04-26"}]')
     session.execute("CREATE TABLE t (id INTEGER, day DATE)")
-    [message] = told(session, "COPY t FROM 't.json'")
+    [message] = notices_of(session, "COPY t FROM 't.json'")
     assert "is read with the year first, as 0003-04-26" in message
 
 
-def test_integers_beside_fractions_lose_digits(session: Session) -> None:
+def test_integers_mixed_with_fractions_lose_digits(session: Session) -> None:
     lost = 'column "a" is read as DOUBLE, which cannot hold all digits of 9007199254740993'
     Path("t.csv").write_text("a,b\n9007199254740993,x\n1.5,y\n")
-    assert told(session, "FROM 't.csv'") == [lost]
+    assert notices_of(session, "FROM 't.csv'") == [lost]
     Path("t.json").write_text('{"a": 9007199254740993}\n{"a": 1.5}\n')
-    assert told(session, "FROM 't.json'") == [lost]
+    assert notices_of(session, "FROM 't.json'") == [lost]
     Path("t.csv").write_text(f"a,b\n{'9' * 5000},x\n1.5,y\n")
-    assert len(told(session, "FROM 't.csv'")) == 1
+    assert len(notices_of(session, "FROM 't.csv'")) == 1
     Path("t.csv").write_text("a,b\n9007199254740992,x\n1.5,y\n")
-    assert told(session, "FROM 't.csv'") == []
+    assert notices_of(session, "FROM 't.csv'") == []
 
 
-def test_numbers_of_json_that_lose_something(session: Session) -> None:
+def test_json_numbers_that_lose_precision(session: Session) -> None:
     Path("t.json").write_text('[{"a": "x", "id": 12345678901234567890123}]')
-    [message] = told(session, "FROM 't.json'")
+    [message] = notices_of(session, "FROM 't.json'")
     assert message == 'column "id" is read as DOUBLE, which cannot hold all digits of 12345678901234567890123'
     Path("t.json").write_text("".join(f'{{"b": "x", "a": {number}}}\n' for number in [*range(30_000), 1.5]))
-    assert told(session, "FROM 't.json'") == ['column "a" is read as BIGINT, in which 1.5 is rounded']
+    assert notices_of(session, "FROM 't.json'") == ['column "a" is read as BIGINT, in which 1.5 is rounded']
 
 
 @pytest.mark.slow
 def test_an_integer_column_rounds(session: Session) -> None:
     Path("t.csv").write_text("a,b\n1.5,1.0\n")
     session.execute("CREATE TABLE t (a INTEGER, b INTEGER)")
-    assert told(session, "COPY t FROM 't.csv'") == ['column "a" is read as INTEGER, in which 1.5 is rounded']
+    assert notices_of(session, "COPY t FROM 't.csv'") == [
+        'column "a" is read as INTEGER, in which 1.5 is rounded'
+    ]
 
 
 @pytest.mark.slow
@@ -264,14 +268,14 @@ def test_files_are_found_by_parameters_patterns_and_when_compressed(session: Ses
     text = "id,day\n1,03/04/2026\n"
     Path("a-1.csv").write_text(text)
     Path("a.csv.gz").write_bytes(gzip.compress(text.encode()))
-    assert told(session, "FROM 'a-*.csv'") == [READ_BOTH_WAYS]
-    assert told(session, "FROM 'a.csv.gz'") == [READ_BOTH_WAYS]
+    assert notices_of(session, "FROM 'a-*.csv'") == [READ_BOTH_WAYS]
+    assert notices_of(session, "FROM 'a.csv.gz'") == [READ_BOTH_WAYS]
     session.execute("CREATE TABLE t (id INTEGER, day DATE)")
     session.execute("COPY t FROM ?", ["a-1.csv"])
     assert [notice.message for notice in session.take_notices()] == [READ_BOTH_WAYS]
 
 
-def test_a_query_that_is_run_again_for_arrow_tells_once(session: Session) -> None:
+def test_a_query_rerun_for_arrow_reports_its_notices_once(session: Session) -> None:
     Path("t.csv").write_text("id,day\n1,03/04/2026\n")
     result = session.execute("FROM 't.csv'")
     assert result.fetch_arrow_table().num_rows == 1
@@ -279,9 +283,9 @@ def test_a_query_that_is_run_again_for_arrow_tells_once(session: Session) -> Non
 
 
 @pytest.mark.slow
-def test_a_node_tells_of_the_files_that_the_primary_gets() -> None:
+def test_a_replica_reports_notices_for_files_that_it_sends_to_the_primary() -> None:
     with two_nodes() as node, node.database.session() as session:
         session.execute("CREATE TABLE u (day DATE)")
         Path("u.csv").write_text("day\n03/04/2026\n")
-        assert told(session, "COPY u FROM 'u.csv'") == [READ_BOTH_WAYS]
+        assert notices_of(session, "COPY u FROM 'u.csv'") == [READ_BOTH_WAYS]
         assert rows(session, "SELECT day::VARCHAR FROM u") == [("2026-04-03",)]

@@ -1,4 +1,4 @@
-"""COPY … TO, files read beside sharded tables, and attached databases: what one DuckDB would do."""
+"""COPY … TO, queries that mix files and sharded tables, and attached databases match plain DuckDB."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ TABLE = "CREATE TABLE t AS SELECT i AS k, i % 3 AS g, 'v' || i AS v FROM range(6
 
 @pytest.fixture(autouse=True)
 def table(session: Session, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """t: sixty rows, spread; the working directory is an empty folder."""
+    """Provide the sharded table `t` with sixty rows, and an empty working directory."""
     monkeypatch.chdir(tmp_path)
     session.execute(TABLE)
 
@@ -48,7 +48,7 @@ def plain() -> Iterator[duckdb.DuckDBPyConnection]:
         "memory.main.t TO 'out.parquet'",
     ],
 )
-def test_what_is_copied_to_a_file_is_what_duckdb_copies(
+def test_copy_to_a_file_matches_duckdb(
     session: Session, plain: duckdb.DuckDBPyConnection, tmp_path: Path, copy: str
 ) -> None:
     result = session.execute(f"COPY {copy}")
@@ -60,7 +60,7 @@ def test_what_is_copied_to_a_file_is_what_duckdb_copies(
     assert content == sorted(plain.execute(f"SELECT * FROM '{written}'").fetchall())
 
 
-def test_a_copy_to_a_folder_has_a_part_for_each_value(session: Session) -> None:
+def test_a_partitioned_copy_has_a_partition_for_each_value(session: Session) -> None:
     copied = session.execute("COPY t TO 'parts' (FORMAT parquet, PARTITION_BY (g), RETURN_FILES)")
     assert [column.name for column in copied.columns] == ["Count", "Files"]
     ((count, files),) = copied.fetchall()
@@ -89,7 +89,7 @@ def test_the_file_and_values_may_be_parameters(session: Session) -> None:
         ("t TO", "42601"),
     ],
 )
-def test_a_copy_that_cannot_be_says_why_and_leaves_no_file(
+def test_an_invalid_copy_reports_the_reason_and_leaves_no_file(
     session: Session, tmp_path: Path, copy: str, sqlstate: str
 ) -> None:
     assert error_of(session, f"COPY {copy}").sqlstate == sqlstate
@@ -111,7 +111,7 @@ def test_a_copy_that_cannot_be_says_why_and_leaves_no_file(
         "SELECT k FROM t EXCEPT SELECT k FROM 'f.parquet'",
     ],
 )
-def test_files_are_read_beside_sharded_tables(
+def test_files_are_read_together_with_sharded_tables(
     session: Session, plain: duckdb.DuckDBPyConnection, query: str
 ) -> None:
     for ending in ("parquet", "csv", "json"):
@@ -151,7 +151,7 @@ def test_tables_of_an_attached_database_are_read_and_written(session: Session, t
         assert plain.execute("SELECT count(*) FROM s.u").fetchall() == [(20,)]
 
 
-def test_what_attaching_may_not_do(session: Session) -> None:
+def test_attach_restrictions_are_enforced(session: Session) -> None:
     session.execute("ATTACH ':memory:' AS side")
     session.execute("ATTACH 'file.duckdb'")
     session.execute("DETACH file")

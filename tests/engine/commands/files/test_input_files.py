@@ -1,4 +1,4 @@
-"""Files as people save them are read as if they were plain, or refused by the name of what they are."""
+"""Files with real-world encodings and quirks are read correctly, or rejected with the name of their format."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ def _folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     [("\ufeff", ""), ("", "\x1a"), ("", "\0\0\0\0"), ("\ufeff", "\x1a\0")],
     ids=["mark", "Ctrl-Z", "zero bytes", "all of it"],
 )
-def test_what_is_no_text_makes_no_difference(session: Session, file: str, before: str, behind: str) -> None:
+def test_non_text_markers_are_ignored(session: Session, file: str, before: str, behind: str) -> None:
     text = {"t.csv": CSV, "t.json": JSON, "lines.json": LINES}[file]
     Path(file).write_text(before + text + behind, encoding="utf-8")
     assert rows(session, f"SELECT * FROM '{file}'") == ROWS
@@ -66,7 +66,7 @@ def test_names_of_files_that_look_like_patterns(session: Session) -> None:
     assert rows(session, "SELECT id FROM 'a*.csv' ORDER BY id") == [(2,), (3,)]
 
 
-def test_every_place_of_a_source_reads_a_file_alike(session: Session) -> None:
+def test_a_file_is_read_the_same_wherever_a_statement_names_it(session: Session) -> None:
     Path("t.csv").write_text(f"{CSV}\x1a", encoding="utf-8")
     session.execute("CREATE TABLE t (id INTEGER, name VARCHAR)")
     session.execute(
@@ -80,7 +80,7 @@ def test_every_place_of_a_source_reads_a_file_alike(session: Session) -> None:
     assert rows(session, "FROM t") == []
 
 
-def test_the_column_with_names_of_files_has_those_that_were_given(session: Session, tmp_path: Path) -> None:
+def test_the_filename_column_has_the_original_names(session: Session, tmp_path: Path) -> None:
     Path("t.csv").write_text(f"{CSV}\x1a", encoding="utf-8")
     names = "SELECT DISTINCT {} FROM read_csv('{}', filename = {})"
     assert rows(session, names.format("filename", "t.csv", "true")) == [("t.csv",)]
@@ -88,7 +88,7 @@ def test_the_column_with_names_of_files_has_those_that_were_given(session: Sessi
 
 
 @pytest.mark.internals
-def test_line_ends_of_several_systems_in_one_file(session: Session) -> None:
+def test_mixed_line_endings(session: Session) -> None:
     Path("t.csv").write_bytes(b'id,name\r\n1,"a\r\nb"\r\n2,"c\nd"\n3,e\n')
     assert rows(session, "FROM 't.csv'") == [(1, "a\r\nb"), (2, "c\nd"), (3, "e")]
     Path("t.csv").write_bytes(b'id,name\r\n1,"a\nb"\r\n')
@@ -97,7 +97,7 @@ def test_line_ends_of_several_systems_in_one_file(session: Session) -> None:
 
 
 @pytest.mark.parametrize("newline", ["\r", "\r\n"])
-def test_line_ends_of_other_systems(session: Session, newline: str) -> None:
+def test_line_endings_of_other_platforms(session: Session, newline: str) -> None:
     Path("t.csv").write_text(CSV, encoding="utf-8", newline=newline)
     assert rows(session, "SELECT * FROM 't.csv'") == ROWS
 
@@ -112,7 +112,7 @@ def test_line_ends_of_other_systems(session: Session, newline: str) -> None:
         ("utf-8", ("UTF8", "utf-8")),
     ],
 )
-def test_an_encoding_that_is_named(session: Session, codec: str, names: tuple[str, ...]) -> None:
+def test_an_explicit_encoding(session: Session, codec: str, names: tuple[str, ...]) -> None:
     Path("t.csv").write_text(CSV, encoding=codec)
     session.execute("CREATE TABLE t (id INTEGER, name VARCHAR)")
     for name in names:
@@ -125,7 +125,7 @@ def test_an_encoding_that_is_named(session: Session, codec: str, names: tuple[st
 @pytest.mark.parametrize(
     ("codec", "shown"), [("utf-16", "UTF-16"), ("utf-16-le", "UTF-16LE"), ("cp1252", "Windows-1252")]
 )
-def test_an_encoding_that_nobody_names_is_refused(session: Session, codec: str, shown: str) -> None:
+def test_an_undeclared_encoding_is_rejected(session: Session, codec: str, shown: str) -> None:
     session.execute("CREATE TABLE t (id INTEGER, name VARCHAR)")
     Path("t.csv").write_text(CSV, encoding=codec)
     Path("t.json").write_text(JSON, encoding=codec)
@@ -139,7 +139,7 @@ def test_an_encoding_that_nobody_names_is_refused(session: Session, codec: str, 
 
 
 @pytest.mark.parametrize("codec", ["utf-8-sig", "utf-16"])
-def test_a_line_that_tells_the_delimiter_is_no_row(session: Session, codec: str) -> None:
+def test_a_delimiter_declaration_is_not_a_row(session: Session, codec: str) -> None:
     Path("t.csv").write_text("sep=;\nid;name\n1;Ada\n2;Zoë\n", encoding=codec, newline="\r\n")
     encoding = codec.removesuffix("-sig")
     assert rows(session, f"FROM read_csv('t.csv', encoding = '{encoding}')") == ROWS
@@ -150,12 +150,12 @@ def test_a_line_that_tells_the_delimiter_is_no_row(session: Session, codec: str)
     assert session.take_notices() == []
 
 
-def test_a_column_may_be_called_like_the_line_that_tells_the_delimiter(session: Session) -> None:
+def test_a_column_may_be_named_like_a_delimiter_declaration(session: Session) -> None:
     Path("t.csv").write_text("sep=;\nx\ny\n")
     assert rows(session, "FROM read_csv('t.csv', header = true)") == [("x",), ("y",)]
 
 
-def test_an_encoding_is_that_of_all_files(session: Session) -> None:
+def test_an_encoding_applies_to_all_files(session: Session) -> None:
     Path("1.csv").write_text("id,name\n1,5 €\n", encoding="cp1252")
     Path("2.csv").write_text("id,name\n2,6 €\n", encoding="cp1252")
     assert rows(session, "FROM read_csv('*.csv', encoding = 'cp1252') ORDER BY id") == [
@@ -174,12 +174,12 @@ def test_utf_16_without_a_byte_order_mark(session: Session) -> None:
         assert rows(session, "FROM read_csv('t.csv', encoding = 'utf-16')") == ROWS
 
 
-def test_another_encoding_that_shows_late_is_refused_by_name(session: Session) -> None:
+def test_an_encoding_detected_late_in_the_file_is_rejected_by_name(session: Session) -> None:
     Path("t.csv").write_text("id,name\n" + "1,Ada\n" * 20_000 + "2,Zoë\n", encoding="cp1252")
     assert error_of(session, "SELECT max(name) FROM 't.csv'").message.endswith("it looks like Windows-1252")
 
 
-def test_a_workbook_is_no_text_whatever_it_is_called(session: Session) -> None:
+def test_a_workbook_is_not_read_as_text_whatever_its_name(session: Session) -> None:
     session.execute("CREATE TABLE t (id INTEGER, name VARCHAR)")
     Path("t.csv").write_bytes(b"PK\x03\x04" + bytes(100))
     for sql in ("FROM 't.csv'", "COPY t FROM 't.csv'"):
@@ -187,21 +187,21 @@ def test_a_workbook_is_no_text_whatever_it_is_called(session: Session) -> None:
         assert (error.sqlstate, error.message[:27]) == ("22021", "t.csv is an Excel workbook ")
 
 
-def test_a_parquet_file_is_no_text_but_a_column_may_be_called_like_it(session: Session) -> None:
+def test_parquet_is_not_read_as_text_but_a_column_may_be_named_like_its_magic_bytes(session: Session) -> None:
     Path("t.csv").write_text("PAR1,PAR2\n1,2\n")
     assert rows(session, "SELECT PAR1 FROM 't.csv'") == [(1,)]
     session.execute("COPY (SELECT 1 AS a) TO 't.csv' (FORMAT parquet)")
     assert error_of(session, "FROM 't.csv'").message == "t.csv is a Parquet file, not text"
 
 
-def test_a_wrong_name_of_an_encoding(session: Session) -> None:
+def test_an_invalid_encoding_name(session: Session) -> None:
     Path("t.csv").write_bytes(b"id,name\n1,\x81\n")
     assert error_of(session, "FROM read_csv('t.csv', encoding = 'cp1252')").sqlstate == "22021"
     assert error_of(session, "FROM read_csv('t.csv', encoding = 'nosuch')").sqlstate == "22023"
 
 
 @pytest.mark.internals
-def test_an_error_names_the_users_file_and_copies_do_not_stay(session: Session) -> None:
+def test_an_error_names_the_users_file_and_temporary_copies_are_removed(session: Session) -> None:
     Path("t.csv").write_text("id,name\n1,Ada\nx,Bo\n\x1a")
     session.execute("CREATE TABLE t (id INTEGER, name VARCHAR)")
     scratch = session.database.gateway.scratch.path
@@ -223,7 +223,7 @@ def test_a_ctrl_z_that_is_a_value_stays(session: Session) -> None:
     assert rows(session, "FROM t") == [("\x1a",), ("\x1a",)]
 
 
-def test_what_is_wrong_with_a_file_is_told_with_its_name(session: Session) -> None:
+def test_a_file_error_includes_the_file_name(session: Session) -> None:
     session.execute("CREATE TABLE t (id INTEGER, name VARCHAR)")
     Path("folder.csv").mkdir()
     Path("t.csv").write_text("id,name\n1,Ada\nx,Bo\n")
@@ -261,7 +261,7 @@ def test_copy_by_name(session: Session) -> None:
     assert error_of(session, "COPY t (id) FROM 't.csv' (BY NAME)").sqlstate == "42601"
 
 
-def test_a_header_must_match_if_it_is_said(session: Session) -> None:
+def test_header_match_is_enforced_on_request(session: Session) -> None:
     Path("t.csv").write_text("id,last,first\n1,Lovelace,Ada\n")
     session.execute("CREATE TABLE t (id INTEGER, first VARCHAR, last VARCHAR)")
     error = error_of(session, "COPY t FROM 't.csv' (HEADER MATCH)")

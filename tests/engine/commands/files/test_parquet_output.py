@@ -1,4 +1,4 @@
-"""COPY to a Parquet file and back: the same values, and DuckDB's types where these keep them."""
+"""Values round-trip through Parquet, with DuckDB's own types wherever those are lossless."""
 
 from __future__ import annotations
 
@@ -16,11 +16,11 @@ TABLE = """CREATE TABLE t AS SELECT 9007199254740993::HUGEINT AS h, [h] AS l, 5:
 
 
 def types(session: Session, file: Path) -> list[object]:
-    """Those of the columns of a file."""
+    """Return the column types of a file."""
     return [kind for _, kind, *_ in rows(session, f"DESCRIBE FROM '{file}'")]
 
 
-def test_values_that_parquet_would_change_go_as_texts(session: Session, tmp_path: Path) -> None:
+def test_values_that_parquet_would_alter_are_written_as_text(session: Session, tmp_path: Path) -> None:
     file = tmp_path / "t.parquet"
     session.execute(TABLE)
     for source in ("t", "(SELECT * FROM t)", "t (h, l, small, i, j, z)"):

@@ -1,4 +1,4 @@
-"""This module tests generated incremental views under random writes. Each must always equal its query.
+"""Generated incremental views must always equal their queries under random writes.
 
 That includes reads inside open transactions.
 """

@@ -1,4 +1,4 @@
-"""This module generates the queries of incremental views, and other queries that such a view must answer."""
+"""These generators produce the queries of incremental views, and other queries that such a view must answer."""
 
 from __future__ import annotations
 

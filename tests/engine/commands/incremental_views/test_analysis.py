@@ -1,4 +1,4 @@
-"""Which queries an incremental view takes, and that it understands them as DuckDB does."""
+"""An incremental view accepts only maintainable queries, and interprets them as DuckDB does."""
 
 from __future__ import annotations
 
@@ -59,7 +59,7 @@ def session(database):
         "SELECT range, n FROM range(5) LEFT JOIN (SELECT k, count(*) AS n FROM t GROUP BY k) ON k = range",
     ],
 )
-def test_it_means_what_its_query_means(session, sql):
+def test_a_view_equals_its_query(session, sql):
     create(session, "m", sql)
     rows(session, "DELETE FROM t WHERE id IN (0, 8)", "UPDATE t SET k = 2, e = 'b' WHERE id = 4")
     assert_current(session, "m", sql)
@@ -91,7 +91,7 @@ def test_it_means_what_its_query_means(session, sql):
         ("FROM duckraft.tables", "not a table"),
     ],
 )
-def test_what_cannot_be_maintained_is_refused_by_name(database, session, sql, construct):
+def test_unmaintainable_constructs_are_rejected_by_name(database, session, sql, construct):
     with pytest.raises(Error) as raised:
         create(session, "m", sql)
     assert (raised.value.sqlstate, construct in raised.value.message) == ("0A000", True), raised.value.message
@@ -99,7 +99,7 @@ def test_what_cannot_be_maintained_is_refused_by_name(database, session, sql, co
     rows(session, "CREATE TABLE m (a INT)")
 
 
-def test_names_mean_what_they_mean_in_a_view(database, session):
+def test_names_resolve_as_in_an_ordinary_view(database, session):
     rows(session, "CREATE SCHEMA s", "CREATE TABLE s.t AS SELECT 7 AS v", "CREATE VIEW s.u AS SELECT 1 AS k")
     with pytest.raises(Error, match="without a table"):
         create(session, "s.m", "SELECT k FROM u")

@@ -123,7 +123,7 @@ def test_a_join_equals_its_query_while_both_sides_change(database, session):
     ],
     ids="; ".join,
 )
-def test_it_is_right_at_once_and_stored_again_soon_after(database, session, statements):
+def test_a_view_is_correct_immediately_and_its_state_is_rebuilt_soon_after(database, session, statements):
     rows(session, "UPDATE t SET v = 50 WHERE id = 1", *statements, "UPDATE t SET v = v + 1 WHERE id = 1")
     assert rows(session, "FROM m ORDER BY k") == rows(session, f"{TOTALS} ORDER BY k")
     until(lambda: is_stored(session, "m") and len(stored(database)) == 2)

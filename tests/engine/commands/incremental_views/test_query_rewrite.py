@@ -1,4 +1,4 @@
-"""A query gets the rows of the view's query, whoever asks and however."""
+"""Reading an incremental view returns the rows of its query, for every user and access path."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ def test_a_lost_minimum_or_floating_point_term_is_computed_again(session):
 
 
 @pytest.mark.sql
-def test_its_name_means_nothing_else_than_without_stored_rows(session):
+def test_a_views_name_resolves_as_it_would_without_stored_rows(session):
     rows(session, "CREATE SCHEMA s", "CREATE TABLE s.m AS SELECT 7 AS n", "CREATE VIEW above AS FROM m")
     for sql, wanted in {
         "WITH RECURSIVE c AS (FROM memory.main.m) SELECT sum(n) FROM c": 3,
@@ -62,7 +62,7 @@ def test_its_name_means_nothing_else_than_without_stored_rows(session):
 
 
 @pytest.mark.sql
-def test_an_expression_that_fails_only_for_a_row_that_is_gone_fails_nobody(session):
+def test_an_expression_that_fails_only_for_a_deleted_row_causes_no_error(session):
     sql = "SELECT sum(CAST(v AS TINYINT)) AS total FROM t WHERE CAST(v AS TINYINT) > 0"
     create(session, "small", sql)
     rows(session, "INSERT INTO t VALUES (4, 1, 1000, 0)")
@@ -115,7 +115,7 @@ def test_arrow_and_prepared_statements_get_a_dirty_group_right():
 
 @pytest.mark.sql
 @pytest.mark.internals
-def test_privileges_are_those_of_a_view_and_its_tables_are_closed(database, session):
+def test_view_privileges_apply_and_internal_tables_are_inaccessible(database, session):
     rows(session, "CREATE USER ada PASSWORD 'x'", "GRANT DEFINE ON SYSTEM TO ada")
     ada = database.session(Client("ada", "lines"))
     delta = next(table.name for table in database.catalog.listed_tables() if table.name.startswith("delta"))
@@ -142,7 +142,7 @@ def test_a_temporary_table_does_not_stand_in_for_the_views(session):
 
 
 @pytest.mark.slow
-def test_a_program_that_never_closes_its_connection_ends_well():
+def test_a_program_that_never_closes_its_connection_exits_cleanly():
     program = f"""if True:
         import duckraft
         from duckraft.engine.commands import jobs

@@ -128,7 +128,7 @@ def test_backups_exports_and_dumps_keep_the_expired_rows(tmp_path):
         ("SELECT count(*) FROM t JOIN t AS u USING (k)", "this join"),
     ],
 )
-def test_what_could_not_be_kept_is_refused(database, session, sql, reason):
+def test_a_rollup_that_cannot_keep_expired_rows_is_rejected(database, session, sql, reason):
     with pytest.raises(Error, match=reason):
         create(fill(session), KEPT, sql)
     assert not database.catalog.options

@@ -145,7 +145,7 @@ def test_postgresql_clients_get_the_days_of_their_zone(session, zone):
 
 
 def falsify(database):
-    """Make the stored total of each group 1000, which tells stored rows from the view's query."""
+    """Set each group's stored total to 1000, to distinguish stored rows from the result of the view's query."""
     (state,) = (one.name for one in database.catalog.listed_tables() if one.name.startswith("state"))
     rows(database.session(), f"UPDATE pg_incremental.{state} SET s1 = 1000")
 

@@ -1,4 +1,4 @@
-"""This module generates dashboard queries with any time range and zone, and compares a view's answers with the table's.
+"""Generated dashboard queries, with any time range and zone, compare a view's answers with the table's.
 
 Rows and limits cluster around the transitions of the zones, and around the borders of buckets.
 """
@@ -165,7 +165,7 @@ def _values(random, shape, style):
 
 
 def compare_answers(execute, seed, shapes, ranges):
-    """Run some shapes with so many ranges each, among writes. Raises AssertionError for a wrong answer."""
+    """Run query shapes over several ranges each, mixed with writes. Raise AssertionError for a wrong answer."""
     random = Random(seed)
     for _ in range(shapes):
         shape, zone = _shape(random), random.choice(ZONES)

@@ -9,7 +9,7 @@ from .support import AS_TENANT, SETUP, error_of, run
 pytestmark = pytest.mark.sql
 
 
-def test_what_a_policy_names_cannot_change(session):
+def test_objects_that_a_policy_references_cannot_change(session):
     run(session, *SETUP, "CREATE TABLE m (a TEXT, b TEXT)")
     run(session, "CREATE POLICY listed ON t TO app USING (EXISTS (FROM m WHERE a = body))")
     for sql in (

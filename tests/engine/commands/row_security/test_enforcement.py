@@ -52,7 +52,7 @@ def test_parameters_and_column_names_are_those_of_the_users_text(session):
     assert error_of(session, "SELECT id FROM t", [2]).sqlstate == "08P01"
 
 
-def test_what_cannot_honor_a_policy_is_refused(session):
+def test_statements_that_cannot_honor_a_policy_are_rejected(session):
     run(session, *SETUP, "CREATE MACRO body_of(k) AS (SELECT body FROM t WHERE id = k)", "SET ROLE app")
     assert error_of(session, "FROM t").sqlstate == "42704"
     run(session, *AS_TENANT)

@@ -37,7 +37,7 @@ def test_comparisons_with_constants_of_the_same_kind_are_leakproof(condition):
         *("at < now() + INTERVAL 999999 YEAR", "at < date_trunc('x', now())", "n IN (1) IN (s)"),
     ],
 )
-def test_other_conditions_are_not(condition):
+def test_other_conditions_are_not_leakproof(condition):
     assert leakproof(condition, "t", TYPES) is None
 
 

@@ -1,4 +1,4 @@
-"""This module runs real etcd processes on free ports, and kills them when the test ends."""
+"""These helpers run real etcd processes on free ports, and kill them when the test ends."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""This module provides the coordination stores for the contract tests, and their implementation-specific details."""
+"""These helpers provide the coordination stores for the contract tests, and their implementation-specific details."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The table of the cluster's settings: what they take, and what nodes make of the texts."""
+"""Cluster settings are validated, and parsed from their stored text."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from duckraft.engine.settings import (
 
 
 @pytest.mark.parametrize("setting", CLUSTER_SETTINGS.values(), ids=lambda setting: setting.name)
-def test_a_default_is_a_value_as_it_is_kept(setting: Setting) -> None:
+def test_defaults_are_in_canonical_form(setting: Setting) -> None:
     assert (
         validate_setting({}, setting.name, setting.default)
         == setting.default
@@ -38,7 +38,7 @@ def test_a_default_is_a_value_as_it_is_kept(setting: Setting) -> None:
         ("semi_sync(12)", "semi sync (12)", ReplicationMode.SEMI_SYNC, 12),
     ],
 )
-def test_a_replication_mode_is_read_however_it_is_written(
+def test_every_spelling_of_a_replication_mode_is_parsed(
     given: str, kept: str, mode: ReplicationMode, replicas: int
 ) -> None:
     assert validate_setting({}, "Replication_Mode", given) == kept
@@ -68,31 +68,31 @@ def test_a_replication_mode_is_read_however_it_is_written(
         ("alert_webhook", "https://pond.example/a\nb", "22023"),
     ],
 )
-def test_what_a_setting_cannot_be_is_refused_with_what_it_can(name: str, value: str, sqlstate: str) -> None:
+def test_an_invalid_value_is_rejected_with_the_valid_choices(name: str, value: str, sqlstate: str) -> None:
     with pytest.raises(ProgrammingError) as caught:
         validate_setting({}, name, value)
     assert caught.value.sqlstate == sqlstate
     assert caught.value.hint
 
 
-def test_a_value_must_fit_those_that_are_set() -> None:
+def test_a_value_must_be_consistent_with_other_settings() -> None:
     assert validate_setting({"failure_timeout": "1s"}, "heartbeat_interval", "200ms") == "200ms"
     with pytest.raises(ProgrammingError, match="3 times"):
         validate_setting({"heartbeat_interval": "200ms", "failure_timeout": "1s"}, "failure_timeout", None)
 
 
-def test_durations_are_seconds_for_those_that_wait() -> None:
+def test_durations_are_converted_to_seconds() -> None:
     found = ClusterSettings.of({"absence_timeout": "1min", "replica_lag_limit": "1500ms"})
     assert (found.absence_timeout_s, found.replica_lag_limit_s) == (60.0, 1.5)
     assert (found.heartbeat_interval_s, found.failure_timeout_s) == (0.1, 0.5)
     assert ClusterSettings.of({}).replica_lag_limit_s is None
 
 
-def test_what_a_newer_version_has_set_counts_as_not_set() -> None:
+def test_a_value_from_a_newer_version_counts_as_unset() -> None:
     known = with_defaults({"replication_mode": "by moonlight", "moon": "full", "absence_timeout": "7s"})
     assert known == {name: one.default for name, one in CLUSTER_SETTINGS.items()} | {"absence_timeout": "7s"}
 
 
-def test_a_balancer_is_read_however_it_is_written() -> None:
+def test_every_spelling_of_a_balancer_is_parsed() -> None:
     kept = validate_setting({}, "read_balancer", "Least_Connections")
     assert ClusterSettings.of({"read_balancer": kept}).read_balancer is Balancer.LEAST_CONNECTIONS

@@ -1,4 +1,4 @@
-"""Commands and results come back from their bytes as they were."""
+"""Commands and results round-trip through their binary encoding."""
 
 from __future__ import annotations
 
@@ -72,13 +72,13 @@ results: st.SearchStrategy[Result] = st.one_of(
 
 @pytest.mark.slow
 @given(actions, retries)
-def test_a_command_comes_back(action: Action, retry: Retry | None) -> None:
+def test_a_command_round_trips(action: Action, retry: Retry | None) -> None:
     assert decode_command(encode_command(action, retry)) == (action, retry)
 
 
 @pytest.mark.slow
 @given(results)
-def test_a_result_comes_back(result: Result) -> None:
+def test_a_result_round_trips(result: Result) -> None:
     assert decode_result(encode_result(result)) == result
 
 
@@ -108,7 +108,7 @@ def test_a_result_that_is_not_understood_is_an_error(result: bytes) -> None:
         decode_result(result)
 
 
-def test_a_result_is_what_its_command_has() -> None:
+def test_a_result_must_have_the_expected_type() -> None:
     assert expect_result(Number(7), Number) == Number(7)
     with pytest.raises(LeaseExpiredError, match="lease 3"):
         expect_result(Refused(lease=3), Number)

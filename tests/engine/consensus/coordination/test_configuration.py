@@ -1,4 +1,4 @@
-"""The cluster's configuration."""
+"""The cluster's configuration is versioned, and can be watched."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from tests.engine.consensus.coordination.wait import WAIT_TIMEOUT_S
 
 @pytest.fixture
 def cluster() -> Iterator[ClusterConfiguration]:
-    """One without any settings."""
+    """Provide a configuration without any settings."""
     with LocalStore() as store:
         yield ClusterConfiguration(store)
 
@@ -39,7 +39,7 @@ def test_a_change_that_is_based_on_an_old_version_is_refused(cluster: ClusterCon
     assert cluster.reset("a", based_on=1).version == 2
 
 
-def test_every_version_reaches_those_who_follow(cluster: ClusterConfiguration) -> None:
+def test_watchers_receive_every_version(cluster: ClusterConfiguration) -> None:
     cluster.set("a", "1")
     with cluster.follow() as following:
         seen = [following.value]

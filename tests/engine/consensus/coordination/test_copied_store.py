@@ -1,4 +1,4 @@
-"""What a node goes by while its store is away."""
+"""A node uses a local copy while its coordination store is unavailable."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from tests.engine.consensus.coordination.subjects import FaultyStore
 from tests.engine.consensus.coordination.wait import until
 
 
-def test_the_copy_answers_while_the_store_is_away_and_after_a_start(tmp_path: Path) -> None:
+def test_the_copy_serves_reads_during_an_outage_and_after_a_restart(tmp_path: Path) -> None:
     store = LocalStore()
     cluster = claim(store, "founder")
     with CopiedStore(store, cluster, tmp_path / "copy") as copied:
@@ -26,13 +26,13 @@ def test_the_copy_answers_while_the_store_is_away_and_after_a_start(tmp_path: Pa
         assert copied.list(b"a/", serializable=True) == expected
 
 
-def test_a_damaged_copy_is_none(tmp_path: Path) -> None:
+def test_a_corrupt_copy_is_ignored(tmp_path: Path) -> None:
     (tmp_path / "copy").write_text('[["a"')
     with CopiedStore(LocalStore(), "cluster", tmp_path / "copy") as copied:
         assert copied.list(b"", serializable=True).entries == ()
 
 
-def test_a_store_that_has_lost_its_keys_gets_back_what_lasts(tmp_path: Path) -> None:
+def test_a_wiped_store_gets_its_persistent_keys_back(tmp_path: Path) -> None:
     store = LocalStore()
     cluster = claim(store, "founder")
     copied = CopiedStore(store, cluster, tmp_path / "copy")
@@ -48,7 +48,7 @@ def test_a_store_that_has_lost_its_keys_gets_back_what_lasts(tmp_path: Path) -> 
         assert len(store.list(b"").entries) == 201
 
 
-def test_a_store_that_is_set_back_to_a_backup_gets_back_what_came_later(tmp_path: Path) -> None:
+def test_a_store_restored_from_backup_gets_later_changes_back(tmp_path: Path) -> None:
     """Each LocalStore stands for the same store at another time."""
 
     def at_backup() -> LocalStore:

@@ -1,4 +1,4 @@
-"""What only an etcd cluster can show: members that die, and others that share it."""
+"""These etcd-specific tests cover member failures and clusters that share one etcd."""
 
 from __future__ import annotations
 
@@ -22,13 +22,13 @@ pytestmark = pytest.mark.slow
 
 @pytest.fixture(scope="module")
 def member(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EtcdMember]:
-    """A cluster of one."""
+    """Provide a single-member etcd cluster."""
     with etcd_cluster(tmp_path_factory.mktemp("etcd"), 1) as (member,):
         yield member
 
 
-def put_for_sure(store: Store, key: bytes, value: bytes) -> None:
-    """Put it, again while etcd has no leader: what was sent to the old one is lost."""
+def put_with_retry(store: Store, key: bytes, value: bytes) -> None:
+    """Put a key, retrying while etcd has no leader, since requests to the old leader are lost."""
 
     def put() -> bool:
         try:
@@ -40,21 +40,21 @@ def put_for_sure(store: Store, key: bytes, value: bytes) -> None:
     until(put)
 
 
-def wait_until_told(watch: Watch, value: bytes) -> None:
-    """Until a watch tells this value. What was put again is told again, perhaps late."""
+def wait_for_value(watch: Watch, value: bytes) -> None:
+    """Wait until a watch reports this value. A retried put is reported again, possibly late."""
     while next_change(watch).events[-1].entry.value != value:
         pass
 
 
-def test_the_death_of_members_stops_nothing_until_there_are_too_few(tmp_path: Path) -> None:
+def test_member_failures_are_tolerated_until_quorum_is_lost(tmp_path: Path) -> None:
     with etcd_cluster(tmp_path, 3) as members, EtcdStore([each.url for each in members]) as store:
         store.put(b"k", b"0")
         with store.watch(b"k", store.list(b"").revision + 1) as watch:
-            put_for_sure(store, b"k", b"1")
-            wait_until_told(watch, b"1")
+            put_with_retry(store, b"k", b"1")
+            wait_for_value(watch, b"1")
             members[0].process.kill()
-            put_for_sure(store, b"k", b"2")
-            wait_until_told(watch, b"2")
+            put_with_retry(store, b"k", b"2")
+            wait_for_value(watch, b"2")
             assert store.list(b"", timeout_s=WAIT_TIMEOUT_S).entries[0].value == b"2"
         members[1].process.kill()
         for attempt in (lambda: store.put(b"k", b"3", timeout_s=0.5), lambda: store.get(b"k", timeout_s=0.5)):
@@ -65,7 +65,7 @@ def test_the_death_of_members_stops_nothing_until_there_are_too_few(tmp_path: Pa
         assert stale.value == b"2"
 
 
-def test_a_watch_leaves_a_member_that_stands_still(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_watch_leaves_a_stalled_member(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(etcd_watch, "PROBE_AFTER_S", 0.2)
     with etcd_cluster(tmp_path, 3) as members, EtcdStore([members[0].url]) as first:
         revision = first.put(b"k", b"")
@@ -76,8 +76,8 @@ def test_a_watch_leaves_a_member_that_stands_still(tmp_path: Path, monkeypatch: 
         ):
             assert next_change(watch).revision == revision
             members[0].process.send_signal(signal.SIGSTOP)
-            put_for_sure(second, b"k", b"1")
-            wait_until_told(watch, b"1")
+            put_with_retry(second, b"k", b"1")
+            wait_for_value(watch, b"1")
 
 
 def test_clusters_that_share_an_etcd_do_not_see_each_other(member: EtcdMember) -> None:
@@ -94,7 +94,7 @@ def test_clusters_that_share_an_etcd_do_not_see_each_other(member: EtcdMember) -
         assert one.get(b"k") is not None
 
 
-def test_a_listing_of_many_megabytes_comes_as_a_whole(member: EtcdMember) -> None:
+def test_a_listing_of_many_megabytes_is_complete(member: EtcdMember) -> None:
     with EtcdStore([member.url], namespace=b"large/") as store:
         for number in range(6):
             store.put(b"%d" % number, bytes(1_000_000))
@@ -112,7 +112,7 @@ def test_a_watch_that_is_far_behind_does_not_fill_memory(
     assert [change.revision for change in changes] == revisions
 
 
-def test_what_etcd_refuses_is_an_error(member: EtcdMember) -> None:
+def test_a_request_that_etcd_rejects_raises_an_error(member: EtcdMember) -> None:
     store = EtcdStore([member.url])
     with closing(store), pytest.raises(OperationalError, match="required revision"):
         store._call("kv/range", {"key": "aw==", "revision": 10**9}, repeatable=True, timeout_s=WAIT_TIMEOUT_S)

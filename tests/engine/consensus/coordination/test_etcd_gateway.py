@@ -1,4 +1,4 @@
-"""Which end point is asked, what is asked again, and what is known when no answer comes."""
+"""The gateway chooses an endpoint, retries safe requests, and reports whether an outcome is known."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ class _Handler(http.server.BaseHTTPRequestHandler):
 
     @property
     def end_point(self) -> EndPoint:
-        """Where it came to."""
+        """Return the endpoint that received the request."""
         assert isinstance(self.server, EndPoint)
         return self.server
 
@@ -40,21 +40,21 @@ class _Handler(http.server.BaseHTTPRequestHandler):
         self.end_point.behave(self)
 
     def answer(self, body: bytes, status: HTTPStatus = HTTPStatus.OK) -> None:
-        """Send an answer."""
+        """Send a response."""
         self.send_response(status)
         self.send_header("Content-Length", str(len(body)))
         self.end_headers()
         self.wfile.write(body)
 
     def log_message(self, format: str, *args: Any) -> None:  # noqa: A002  (the name is fixed by the class above)
-        """Say nothing."""
+        """Suppress logging."""
 
 
 Behaviour = Callable[[_Handler], None]
 
 
 class EndPoint(http.server.ThreadingHTTPServer):
-    """Something that a gateway talks to. behave: what it does with a request."""
+    """This is a fake etcd endpoint. `behave` handles each request."""
 
     def __init__(self, behave: Behaviour) -> None:
         super().__init__(("127.0.0.1", 0), _Handler)
@@ -65,29 +65,29 @@ class EndPoint(http.server.ThreadingHTTPServer):
         self.stopping = threading.Event()
 
     def get_request(self) -> Any:
-        """Count who connects."""
+        """Count connections."""
         self.connections += 1
         return super().get_request()
 
 
 def serve(handler: _Handler) -> None:
-    """Answer with the number of the request."""
+    """Respond with the number of the request."""
     handler.answer(json.dumps({"request": handler.end_point.requests}).encode())
 
 
 def hang(handler: _Handler) -> None:
-    """Answer nothing, as a process that was stopped."""
+    """Never respond, like a stopped process."""
     handler.end_point.stopping.wait(WAIT_TIMEOUT_S)
     handler.close_connection = True
 
 
 def cut(handler: _Handler) -> None:
-    """Break the connection after the request came."""
+    """Close the connection after receiving the request."""
     handler.close_connection = True
 
 
 def refuse(error: dict[str, Any]) -> Behaviour:
-    """Answer with an error."""
+    """Respond with an error."""
     return lambda handler: handler.answer(json.dumps(error).encode(), HTTPStatus.SERVICE_UNAVAILABLE)
 
 
@@ -100,7 +100,7 @@ without_an_answer = pytest.mark.parametrize(
 
 @pytest.fixture
 def start() -> Iterator[Callable[[Behaviour], EndPoint]]:
-    """Starts end points, which end with the test."""
+    """Yield a function that starts endpoints, which stop when the test ends."""
     with ExitStack() as running:
 
         def start(behave: Behaviour) -> EndPoint:
@@ -121,7 +121,7 @@ Start = Callable[[Behaviour], EndPoint]
 
 @pytest.fixture
 def gateway() -> Iterator[Callable[..., Gateway]]:
-    """Makes gateways, which are closed with the test."""
+    """Yield a function that creates gateways, which are closed when the test ends."""
     with ExitStack() as made:
 
         def make(*end_points: EndPoint | str) -> Gateway:
@@ -135,8 +135,8 @@ def gateway() -> Iterator[Callable[..., Gateway]]:
 Make = Callable[..., Gateway]
 
 
-def nobody(start: Start) -> str:
-    """The URL of an end point that is not there any more."""
+def dead_url(start: Start) -> str:
+    """Return the URL of an endpoint that has stopped."""
     end_point = start(serve)
     end_point.shutdown()
     end_point.server_close()
@@ -144,24 +144,24 @@ def nobody(start: Start) -> str:
 
 
 def call(gateway: Gateway, *, repeatable: bool = False, timeout_s: float = WAIT_TIMEOUT_S) -> Any:
-    """Call something."""
+    """Send an arbitrary request."""
     return gateway.call("/v3/it", {}, repeatable=repeatable, timeout_s=timeout_s)
 
 
-def test_a_connection_is_used_again(start: Start, gateway: Make) -> None:
+def test_a_connection_is_reused(start: Start, gateway: Make) -> None:
     end_point = start(serve)
     to_it = gateway(end_point)
     assert [call(to_it)["request"] for _ in range(5)] == [1, 2, 3, 4, 5]
     assert end_point.connections == 1
 
 
-def test_an_end_point_that_is_not_there_is_passed_over(start: Start, gateway: Make) -> None:
+def test_an_unreachable_endpoint_is_skipped(start: Start, gateway: Make) -> None:
     alive = start(serve)
-    to_both = gateway(nobody(start), alive)
+    to_both = gateway(dead_url(start), alive)
     assert [call(to_both)["request"] for _ in range(3)] == [1, 2, 3]
 
 
-def test_an_end_point_without_a_leader_is_passed_over(start: Start, gateway: Make) -> None:
+def test_an_endpoint_without_a_leader_is_skipped(start: Start, gateway: Make) -> None:
     leaderless, alive = start(refuse(NO_LEADER)), start(serve)
     to_both = gateway(leaderless, alive)
     assert [call(to_both)["request"] for _ in range(3)] == [1, 2, 3]
@@ -175,7 +175,7 @@ def test_a_change_that_had_no_effect_is_retried(start: Start, gateway: Make, mes
 
 
 @without_an_answer
-def test_what_may_be_repeated_is_asked_elsewhere(
+def test_an_idempotent_request_is_retried_on_another_endpoint(
     start: Start, gateway: Make, monkeypatch: pytest.MonkeyPatch, behave: Behaviour
 ) -> None:
     monkeypatch.setattr(etcd_gateway, "RESPONSE_TIMEOUT_S", 0.2)
@@ -187,7 +187,7 @@ def test_what_may_be_repeated_is_asked_elsewhere(
 
 @pytest.mark.slow
 @without_an_answer
-def test_what_may_not_be_repeated_is_sent_once(start: Start, gateway: Make, behave: Behaviour) -> None:
+def test_a_non_idempotent_request_is_sent_once(start: Start, gateway: Make, behave: Behaviour) -> None:
     bad, good = start(behave), start(serve)
     to_both = gateway(bad, good)
     with pytest.raises(StoreUnavailableError) as caught:
@@ -213,31 +213,31 @@ def test_a_connection_that_was_closed_meanwhile_is_not_used(start: Start, gatewa
     assert end_point.connections == 3
 
 
-def test_when_nobody_is_there_it_says_so_in_time(start: Start, gateway: Make) -> None:
+def test_a_call_fails_in_time_when_no_endpoint_is_reachable(start: Start, gateway: Make) -> None:
     with pytest.raises(StoreUnavailableError) as caught:
         # What may not be repeated could have been sent when the time is up.
-        call(gateway(nobody(start), start(refuse(NO_LEADER))), repeatable=True, timeout_s=0.2)
+        call(gateway(dead_url(start), start(refuse(NO_LEADER))), repeatable=True, timeout_s=0.2)
     assert caught.value.outcome_known
     assert caught.value.retryable
     assert caught.value.sqlstate == "57P03"
 
 
-def test_who_has_been_silent_for_long_is_given_up_soon(
+def test_calls_fail_fast_after_a_long_silence(
     start: Start, gateway: Make, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(etcd_gateway, "FAIL_FAST_AFTER_S", 0.0)
     leaderless = start(refuse(NO_LEADER))
     with pytest.raises(StoreUnavailableError):
-        call(gateway(leaderless, nobody(start)))
+        call(gateway(leaderless, dead_url(start)))
     assert leaderless.requests == 1
 
 
-def test_what_does_not_speak_json_is_not_etcd(start: Start, gateway: Make) -> None:
+def test_a_non_json_endpoint_is_not_accepted_as_etcd(start: Start, gateway: Make) -> None:
     wrong = start(lambda handler: handler.answer(b"<html>"))
     assert call(gateway(wrong, start(serve)), repeatable=True) == {"request": 1}
 
 
-def test_a_refusal_is_told(start: Start, gateway: Make) -> None:
+def test_a_rejection_is_reported(start: Start, gateway: Make) -> None:
     with pytest.raises(RefusedError) as caught:
         call(gateway(start(refuse(NO_LEASE)), start(serve)))
     assert caught.value.code == Code.NOT_FOUND
@@ -252,14 +252,14 @@ def test_a_refusal_is_told(start: Start, gateway: Make) -> None:
         (2, "58000"),
     ],
 )
-def test_what_is_refused_has_an_error_of_its_own(code: int, sqlstate: str) -> None:
+def test_each_rejection_has_a_specific_error(code: int, sqlstate: str) -> None:
     error = translate_error(RefusedError(code, "because"))
     assert isinstance(error, OperationalError)
     assert error.sqlstate == sqlstate
     assert "because" in error.message
 
 
-def test_while_one_thread_logs_in_the_others_are_no_strangers(
+def test_other_threads_stay_authenticated_while_one_logs_in(
     start: Start, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     logging_in, answering = threading.Event(), threading.Event()
@@ -291,7 +291,7 @@ def test_while_one_thread_logs_in_the_others_are_no_strangers(
             answering.set()
 
 
-def test_a_gateway_that_is_closed_says_so(start: Start, gateway: Make) -> None:
+def test_a_closed_gateway_raises_an_error(start: Start, gateway: Make) -> None:
     to_it = gateway(start(serve))
     call(to_it)
     to_it.close()
@@ -302,11 +302,11 @@ def test_a_gateway_that_is_closed_says_so(start: Start, gateway: Make) -> None:
 @pytest.mark.parametrize(
     "url", ["", "localhost:2379", "http://localhost", "ftp://localhost:1", "http://:1", "http://x:y"]
 )
-def test_what_is_no_end_point_is_refused(url: str) -> None:
+def test_an_invalid_endpoint_is_rejected(url: str) -> None:
     with pytest.raises(ProgrammingError):
         Gateway([url])
 
 
-def test_there_must_be_an_end_point() -> None:
+def test_an_endpoint_is_required() -> None:
     with pytest.raises(ProgrammingError):
         Gateway([])

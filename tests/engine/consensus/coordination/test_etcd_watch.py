@@ -1,4 +1,4 @@
-"""What watches ask of an etcd that others use as well, or that refuses them."""
+"""Watches put little load on an etcd that is shared, or that rejects them."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ pytestmark = pytest.mark.slow
 
 @pytest.fixture(scope="module")
 def member(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EtcdMember]:
-    """It tells watches how far it has come every 50 ms, not every ten minutes."""
+    """Provide an etcd that sends progress notifications every 50 ms instead of every ten minutes."""
     with pytest.MonkeyPatch.context() as patched:
         for name in (
             "ETCD_EXPERIMENTAL_WATCH_PROGRESS_NOTIFY_INTERVAL",
@@ -35,8 +35,8 @@ def member(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EtcdMember]:
 
 
 @pytest.fixture
-def asked_from(monkeypatch: pytest.MonkeyPatch) -> list[int]:
-    """The revisions from which streams were asked for."""
+def start_revisions(monkeypatch: pytest.MonkeyPatch) -> list[int]:
+    """Record the start revision of each requested stream."""
     revisions, stream = list[int](), Gateway.stream
 
     def noted(gateway: Gateway, path: str, body: Mapping[str, Any], begin_s: float) -> Stream:
@@ -47,8 +47,8 @@ def asked_from(monkeypatch: pytest.MonkeyPatch) -> list[int]:
     return revisions
 
 
-def test_an_idle_watch_keeps_its_stream_and_never_reads_what_others_have_changed(
-    member: EtcdMember, asked_from: list[int], monkeypatch: pytest.MonkeyPatch
+def test_an_idle_watch_keeps_its_stream_and_never_reads_unrelated_changes(
+    member: EtcdMember, start_revisions: list[int], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(etcd_watch, "PROBE_AFTER_S", 0.01)
     looks, answers = list[str](), Gateway.answers
@@ -61,16 +61,16 @@ def test_an_idle_watch_keeps_its_stream_and_never_reads_what_others_have_changed
         assert isinstance(watch, etcd_watch.EtcdWatch)
         revisions = [other.put(b"k", b"") for _ in range(10)]
         until(lambda: watch._next > revisions[-1] and len(looks) >= 3)
-        assert asked_from == [first]
+        assert start_revisions == [first]
         assert watch.stream is not None
         watch.stream.close()  # As a network may.
-        until(lambda: len(asked_from) == 2)
-        assert asked_from[1] > revisions[-1]
+        until(lambda: len(start_revisions) == 2)
+        assert start_revisions[1] > revisions[-1]
         revision = store.put(b"k", b"")
         assert next_change(watch).revision == revision
 
 
-def test_a_watch_that_is_refused_says_why_and_asks_ever_more_seldom(
+def test_a_rejected_watch_reports_the_reason_and_backs_off(
     member: EtcdMember, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
     pauses = list[float]()

@@ -1,4 +1,4 @@
-"""Which nodes form a group. Nodes are the letters from `a` on, zones digits, and `-` is no zone."""
+"""Placement chooses the nodes of a group. Nodes are letters from `a` on, zones are digits, and `-` is no zone."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from duckraft.engine.consensus.coordination.group_placement import balanced_layo
 
 
 def formed(zones: str, replicas: int, *groups: str) -> list[str]:
-    """The new groups for all nodes that are in none of these."""
+    """Return the new groups for all nodes that are in none of the given groups."""
     by_node = {node: zone.strip("-") for node, zone in zip(ascii_lowercase, zones, strict=False)}
     alone = [node for node in by_node if node not in "".join(groups)]
     return ["".join(nodes) for nodes in new_groups(alone, by_node, groups, replicas)]
@@ -64,9 +64,7 @@ def test_every_node_gets_a_group_that_has_as_many_zones_as_it_can() -> None:
         ("112233", ["a", "a"], ["ace", "bdf"]),
     ],
 )
-def test_restored_groups_share_the_nodes_that_there_are(
-    zones: str, now: list[str], wanted: list[str]
-) -> None:
+def test_restored_groups_share_the_available_nodes(zones: str, now: list[str], wanted: list[str]) -> None:
     by_node = {node: zone.strip("-") for node, zone in zip(ascii_lowercase, zones, strict=False)}
     layout = balanced_layout({"g1": 3, "g2": 3}, {"g1": now[0], "g2": now[1]}, by_node)
     assert ["".join(nodes) for nodes in layout.values()] == wanted

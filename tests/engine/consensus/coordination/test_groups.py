@@ -1,4 +1,4 @@
-"""What is noted of groups of nodes."""
+"""The coordination store records replication groups."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ def records() -> Iterator[GroupRecords]:
         yield GroupRecords(store)
 
 
-def test_a_group_is_recorded_with_its_nodes_and_where_these_listen(records: GroupRecords) -> None:
+def test_a_group_is_recorded_with_its_nodes_and_their_addresses(records: GroupRecords) -> None:
     group = records.create("G1", ["n4", "n5"])
     records.create("a", ["n4"])
     records.record_founded(group)
@@ -29,7 +29,7 @@ def test_a_group_is_recorded_with_its_nodes_and_where_these_listen(records: Grou
         records.create("g1", ["n6"])
 
 
-def test_what_nodes_have_of_a_group_is_known_until_it_is_gone(records: GroupRecords) -> None:
+def test_a_groups_per_node_state_is_tracked_until_it_is_removed(records: GroupRecords) -> None:
     group = records.create("g1", ["n4", "n5"])
     records.drop("g1")
     again = records.create("g1", ["n4"])

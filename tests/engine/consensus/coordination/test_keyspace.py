@@ -1,4 +1,4 @@
-"""Replicas that get the same commands are the same, whatever happens to them in between."""
+"""Replicas that apply the same commands have the same state, whatever happens to them in between."""
 
 from __future__ import annotations
 
@@ -63,49 +63,47 @@ commands = st.lists(st.builds(encode_command, actions, retries), max_size=30)
 
 
 def put(key: bytes, value: bytes = b"", lease: int = 0) -> bytes:
-    """A command that puts a key."""
+    """Return a command that puts a key."""
     return encode_command(Commit(Transaction(then=(Put(key, value, lease),))))
 
 
 def filled(*commands: bytes) -> KeySpace:
-    """A key space after these."""
+    """Return a keyspace that has applied these commands."""
     space = KeySpace()
     for command in commands:
         space.apply(command)
     return space
 
 
-def told(space: KeySpace, prefix: bytes = b"", from_revision: int = 1) -> list[Change]:
-    """What a watch would tell."""
+def watch_events(space: KeySpace, prefix: bytes = b"", from_revision: int = 1) -> list[Change]:
+    """Return the changes that a watch would report."""
     return list(space.changes(prefix, from_revision))
 
 
 @pytest.mark.slow
 @given(commands, st.integers(0, 30))
-def test_a_replica_from_a_snapshot_goes_on_like_the_one_it_was_taken_of(
-    commands: list[bytes], at: int
-) -> None:
+def test_a_replica_restored_from_a_snapshot_behaves_like_the_original(commands: list[bytes], at: int) -> None:
     space = filled(*commands[:at])
     restored = KeySpace.restore(space.snapshot())
     for command in commands[at:]:
         assert space.apply(command) == restored.apply(command)
     assert space.snapshot() == restored.snapshot()
-    assert told(space) == told(restored)
+    assert watch_events(space) == watch_events(restored)
 
 
 @pytest.mark.slow
 @given(commands)
-def test_the_changes_make_the_entries(commands: list[bytes]) -> None:
+def test_replaying_the_changes_reproduces_the_entries(commands: list[bytes]) -> None:
     space = filled(*commands)
     entries = {}
-    for number, change in enumerate(told(space), start=1):
+    for number, change in enumerate(watch_events(space), start=1):
         assert change.revision == number
         for event in change.events:
             entries[event.entry.key] = event.entry
             if event.deleted:
                 del entries[event.entry.key]
     assert space.list(b"").entries == tuple(entries[key] for key in sorted(entries))
-    assert space.revision == len(told(space))
+    assert space.revision == len(watch_events(space))
 
 
 @pytest.mark.slow
@@ -119,34 +117,36 @@ def test_a_retried_command_changes_nothing_more(commands: list[bytes]) -> None:
     assert space.revision == before
 
 
-def test_a_lease_that_is_over_takes_its_keys_along() -> None:
+def test_an_expired_lease_deletes_its_keys() -> None:
     space = filled(encode_command(Grant(100)), put(b"a", lease=1), put(b"b"), put(b"c", lease=1))
     space.apply(encode_command(Tick(1, 0, 0)))
     space.apply(encode_command(Tick(1, 1, 99)))
     assert [entry.key for entry in space.list(b"").entries] == [b"a", b"b", b"c"]
     space.apply(encode_command(Tick(1, 2, 1)))
     assert [entry.key for entry in space.list(b"").entries] == [b"b"]
-    (change,) = told(space, from_revision=4)
+    (change,) = watch_events(space, from_revision=4)
     assert [(event.entry.key, event.deleted) for event in change.events] == [(b"a", True), (b"c", True)]
 
 
-def test_what_is_long_ago_is_forgotten_by_count(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_history_is_evicted_by_count(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(keyspace, "HISTORY_CHANGES", 3)
     space = filled(*[put(b"k")] * 5)
     assert space.compacted == 2
-    assert [change.revision for change in told(space, from_revision=3)] == [3, 4, 5]
+    assert [change.revision for change in watch_events(space, from_revision=3)] == [3, 4, 5]
     with pytest.raises(CompactedError):
-        told(space, from_revision=2)
-    assert told(KeySpace.restore(space.snapshot()), from_revision=3) == told(space, from_revision=3)
+        watch_events(space, from_revision=2)
+    assert watch_events(KeySpace.restore(space.snapshot()), from_revision=3) == watch_events(
+        space, from_revision=3
+    )
 
 
-def test_what_is_large_is_forgotten_by_size_but_for_the_last(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_history_is_evicted_by_size_except_for_the_last_change(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(keyspace, "HISTORY_BYTES", 10)
     space = filled(put(b"k", b"12"), put(b"k", b"1234567"), put(b"k", bytes(100)))
     assert space.compacted == 2
-    assert [change.revision for change in told(space, from_revision=3)] == [3]
+    assert [change.revision for change in watch_events(space, from_revision=3)] == [3]
     space.apply(put(b"k"))
-    assert [change.revision for change in told(space, from_revision=4)] == [4]
+    assert [change.revision for change in watch_events(space, from_revision=4)] == [4]
 
 
 @pytest.mark.parametrize("snapshot", [b"", b"{}", b'{"format":2}', b"[]", filled(put(b"a")).snapshot()[:-9]])

@@ -1,4 +1,4 @@
-"""A lease that is kept alive, and is given up in time when it cannot be."""
+"""A lease is kept alive, and is given up in time if renewal fails."""
 
 from __future__ import annotations
 
@@ -18,26 +18,26 @@ TTL_S = 0.1
 
 @pytest.fixture
 def clock() -> Clock:
-    """The clock of the store and of the lease."""
+    """Provide the clock that the store and the lease share."""
     return Clock()
 
 
 @pytest.fixture
 def store(clock: Clock) -> Iterator[FaultyStore]:
-    """A store that can be cut off."""
+    """Provide a store that can be disconnected."""
     with LocalStore(clock) as local:
         yield FaultyStore(local)
 
 
 @pytest.fixture
 def lease(store: FaultyStore, clock: Clock) -> Iterator[RenewedLease]:
-    """A lease that is kept."""
+    """Provide a lease that is kept alive."""
     with RenewedLease(store, TTL_S, clock=clock) as lease:
         yield lease
 
 
 def wait_for_keep_alive(store: FaultyStore) -> None:
-    """Until the lease was kept alive from now on."""
+    """Wait for the next renewal of the lease."""
     while store.kept_alive.acquire(blocking=False):
         pass
     for _ in range(3):  # The first may have been sent before, and what came of the last may not be noted yet.
@@ -45,7 +45,7 @@ def wait_for_keep_alive(store: FaultyStore) -> None:
 
 
 @pytest.mark.slow
-def test_a_lease_lives_on_as_long_as_it_is_kept(
+def test_a_lease_lives_as_long_as_it_is_renewed(
     store: FaultyStore, lease: RenewedLease, clock: Clock
 ) -> None:
     store.put(b"k", b"", lease.id)
@@ -56,7 +56,7 @@ def test_a_lease_lives_on_as_long_as_it_is_kept(
     assert store.get(b"k") is not None
 
 
-def test_a_lease_that_cannot_be_kept_is_over_here_before_it_is_in_the_store(
+def test_an_unrenewable_lease_expires_locally_before_it_does_in_the_store(
     store: FaultyStore, lease: RenewedLease, clock: Clock
 ) -> None:
     store.put(b"k", b"", lease.id)
@@ -70,7 +70,7 @@ def test_a_lease_that_cannot_be_kept_is_over_here_before_it_is_in_the_store(
     assert store.get(b"k") is not None
 
 
-def test_what_is_over_stays_over(store: FaultyStore, lease: RenewedLease, clock: Clock) -> None:
+def test_an_expired_lease_stays_expired(store: FaultyStore, lease: RenewedLease, clock: Clock) -> None:
     clock.now_s += TTL_S * 0.95
     assert not lease.is_alive()
     store.keep_alive(lease.id)
@@ -78,7 +78,7 @@ def test_what_is_over_stays_over(store: FaultyStore, lease: RenewedLease, clock:
     assert not lease.is_alive()
 
 
-def test_a_short_cut_does_no_harm(store: FaultyStore, lease: RenewedLease, clock: Clock) -> None:
+def test_a_short_disconnection_is_harmless(store: FaultyStore, lease: RenewedLease, clock: Clock) -> None:
     store.cut = True
     clock.now_s += TTL_S / 2
     store.cut = False
@@ -87,19 +87,19 @@ def test_a_short_cut_does_no_harm(store: FaultyStore, lease: RenewedLease, clock
     assert lease.is_alive()
 
 
-def test_the_end_of_a_lease_in_the_store_is_noticed(store: FaultyStore, lease: RenewedLease) -> None:
+def test_lease_expiry_in_the_store_is_detected(store: FaultyStore, lease: RenewedLease) -> None:
     store.revoke(lease.id)
     until(lambda: not lease.is_alive())
 
 
-def test_the_end_of_the_store_is_the_end_of_the_lease(clock: Clock) -> None:
+def test_closing_the_store_ends_the_lease(clock: Clock) -> None:
     store = LocalStore(clock)
     with RenewedLease(store, TTL_S, clock=clock) as lease:
         store.close()
         until(lambda: not lease.is_alive())  # Though its time, which stands still, is not over.
 
 
-def test_closing_it_ends_all_that_was_held(store: FaultyStore, clock: Clock) -> None:
+def test_closing_a_lease_releases_everything_it_held(store: FaultyStore, clock: Clock) -> None:
     lease = RenewedLease(store, TTL_S, clock=clock)
     store.put(b"k", b"", lease.id)
     lease.close()
@@ -108,18 +108,18 @@ def test_closing_it_ends_all_that_was_held(store: FaultyStore, clock: Clock) -> 
     assert store.get(b"k") is None
 
 
-def test_closing_it_needs_no_store(store: FaultyStore, clock: Clock) -> None:
+def test_closing_a_lease_needs_no_store(store: FaultyStore, clock: Clock) -> None:
     lease = RenewedLease(store, TTL_S, clock=clock)
     store.cut = True
     lease.close()
     assert not lease.is_alive()
 
 
-def test_the_time_since_the_machine_was_started_goes_on() -> None:
+def test_the_boot_time_clock_advances() -> None:
     assert 0 < since_boot_s() <= since_boot_s()
 
 
-def test_a_store_that_refuses_to_keep_a_lease_ends_it_quietly(
+def test_a_rejected_renewal_ends_the_lease_quietly(
     store: FaultyStore, clock: Clock, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def refuse(*_: object, **__: object) -> None:

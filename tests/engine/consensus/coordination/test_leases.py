@@ -1,4 +1,4 @@
-"""The clock of leases is never ahead of real time, whoever keeps it."""
+"""The lease clock never runs ahead of real time, whichever node advances it."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ def test_a_lease_that_is_renewed_runs_from_the_next_tick() -> None:
     assert leases.tick(1, 3, 100) == [lease]
 
 
-def test_leases_end_in_the_order_of_their_ends() -> None:
+def test_leases_expire_in_deadline_order() -> None:
     leases = Leases()
     long, short, equal = leases.grant(50), leases.grant(30), leases.grant(30)
     leases.tick(1, 0, 0)
@@ -61,7 +61,7 @@ def test_the_first_tick_of_a_keeper_only_takes_over() -> None:
     assert leases.clock_ms == 500
 
 
-def test_what_an_old_keeper_measured_is_not_counted_beside_the_new() -> None:
+def test_time_from_old_and_new_keepers_is_not_counted_twice() -> None:
     leases = Leases()
     leases.tick(1, 0, 0)
     leases.tick(2, 0, 0)
@@ -71,7 +71,7 @@ def test_what_an_old_keeper_measured_is_not_counted_beside_the_new() -> None:
     assert leases.clock_ms == 300
 
 
-def test_a_tick_that_comes_again_neither_counts_nor_starts_a_lease() -> None:
+def test_a_duplicate_tick_neither_counts_nor_starts_a_lease() -> None:
     leases = Leases()
     leases.tick(1, 0, 0)
     leases.tick(1, 1, 300)
@@ -89,7 +89,7 @@ def test_time_does_not_run_backwards() -> None:
     assert leases.clock_ms == 0
 
 
-def test_a_lease_knows_its_keys_until_they_leave_it() -> None:
+def test_a_lease_tracks_its_keys_until_they_are_detached() -> None:
     leases = Leases()
     first, second = leases.grant(10), leases.grant(10)
     for key in (b"b", b"a", b"c"):
@@ -107,8 +107,8 @@ TTL_MS = 50
 
 
 @dataclass(eq=False)
-class Said:
-    """Something on its way to the log: a tick, or without a keeper that the lease be renewed. at_ms: since when."""
+class Proposal:
+    """This is a proposal in flight since `at_ms`: a tick, or a lease renewal if it has no keeper."""
 
     at_ms: int
     keeper: int = 0
@@ -118,36 +118,38 @@ class Said:
 
 @dataclass
 class Keeper:
-    """One who measures time, as `raft_store.py` does. from_ms: since when. waiting: for this tick to be applied."""
+    """A `Keeper` measures time since `from_ms`, as `raft_store.py` does. `waiting` is its tick that is not yet
+    applied.
+    """
 
     id: int
     number: int = 0
     from_ms: int | None = None
-    waiting: Said | None = None
+    waiting: Proposal | None = None
 
-    def say(self, now_ms: int) -> Said:
-        """The next tick."""
+    def say(self, now_ms: int) -> Proposal:
+        """Propose the next tick."""
         elapsed_ms = 0
         if self.from_ms is None:
             self.id, self.number = self.id + 1, 0
         else:
             elapsed_ms, self.number = now_ms - self.from_ms, self.number + 1
-        self.waiting = Said(now_ms, self.id, self.number, elapsed_ms)
+        self.waiting = Proposal(now_ms, self.id, self.number, elapsed_ms)
         return self.waiting
 
-    def applied(self, said: Said, now_ms: int) -> None:
-        """A tick was applied."""
+    def applied(self, said: Proposal, now_ms: int) -> None:
+        """Handle an applied tick."""
         if self.waiting is said:
             self.waiting, self.from_ms = None, now_ms
 
 
 @pytest.mark.parametrize("seed", range(100))
-def test_no_lease_ends_before_its_time_however_late_anything_comes(seed: int) -> None:
-    """Of two keepers both believe that they lead. What is said comes late, or twice, or both."""
+def test_no_lease_expires_early_despite_delays(seed: int) -> None:
+    """Two keepers both believe that they lead. Proposals are delayed, duplicated, or both."""
     rng = random.Random(seed)
     leases, keepers = Leases(), [Keeper(0), Keeper(1000)]
     lease, renewed_ms, ended = leases.grant(TTL_MS), 0, 0
-    on_its_way: list[Said] = []
+    on_its_way: list[Proposal] = []
     for now_ms in range(0, 4000, 5):
         if rng.random() < 0.01:
             keepers = [keepers[1], Keeper(keepers[1].id + 1000)]
@@ -157,7 +159,7 @@ def test_no_lease_ends_before_its_time_however_late_anything_comes(seed: int) ->
             if not keeper.waiting and rng.random() < 0.5:
                 on_its_way.append(keeper.say(now_ms))
         if rng.random() < 0.02:
-            on_its_way.append(Said(now_ms))
+            on_its_way.append(Proposal(now_ms))
         for said in [each for each in on_its_way if rng.random() < 0.2]:
             if rng.random() < 0.9:
                 on_its_way.remove(said)

@@ -1,4 +1,4 @@
-"""The store in memory with a clock that the test turns."""
+"""These tests run the in-memory store with a fake clock."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from duckraft.engine.errors import InterfaceError, LeaseExpiredError
 from tests.engine.consensus.coordination.subjects import Clock
 
 
-def test_a_lease_lives_for_its_time_after_it_was_kept_alive() -> None:
+def test_a_lease_lives_for_its_ttl_after_renewal() -> None:
     clock = Clock()
     store = LocalStore(clock)
     lease = store.grant(10)
@@ -24,7 +24,7 @@ def test_a_lease_lives_for_its_time_after_it_was_kept_alive() -> None:
         store.put(b"k", b"", lease.id)
 
 
-def test_a_watch_notices_the_end_of_a_lease_though_nobody_else_does_anything() -> None:
+def test_a_watch_sees_lease_expiry_on_an_idle_store() -> None:
     clock = Clock()
     store = LocalStore(clock)
     last = store.put(b"k", b"", store.grant(10).id)
@@ -36,7 +36,7 @@ def test_a_watch_notices_the_end_of_a_lease_though_nobody_else_does_anything() -
     assert change.events[0].deleted
 
 
-def test_a_store_that_is_closed_says_so() -> None:
+def test_a_closed_store_raises_an_error() -> None:
     store = LocalStore()
     watch = store.watch(b"", 1)
     store.close()

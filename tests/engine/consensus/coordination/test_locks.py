@@ -1,4 +1,4 @@
-"""Locks with a time to live over every store."""
+"""Locks with a TTL work on every store."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ TTL_S = 60
 
 @pytest.fixture
 def name(prefix: bytes) -> str:
-    """The name of a lock that no other test uses."""
+    """Return a lock name that no other test uses."""
     return prefix.decode()
 
 
@@ -37,7 +37,7 @@ def test_a_lock_has_one_owner_at_a_time_and_its_token_grows(subject: Subject, na
 
 
 @pytest.mark.slow
-def test_a_lock_lives_for_its_time_from_when_it_was_renewed(subject: Subject, name: str) -> None:
+def test_a_lock_lives_for_its_ttl_after_renewal(subject: Subject, name: str) -> None:
     held = take(subject.store, name, "ada", subject.ttl_s, time.time())
     assert held is not None
     renewed = renew(subject.other, name, held.token, TTL_S)

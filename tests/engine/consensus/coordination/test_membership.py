@@ -1,4 +1,4 @@
-"""Who belongs to the cluster, and who is there."""
+"""Membership tracks which nodes belong to the cluster, and which are live."""
 
 from __future__ import annotations
 
@@ -21,27 +21,25 @@ N2 = Member("n2", "id-2", "127.0.0.1:7002", number=2)
 
 @pytest.fixture
 def store() -> Iterator[Store]:
-    """One of its own: the members of a store are one cluster."""
+    """Provide a private store, since all members in a store form one cluster."""
     with LocalStore() as store:
         yield store
 
 
 @pytest.fixture
 def cluster(store: Store) -> Membership:
-    """A cluster without members."""
+    """Provide a cluster without members."""
     return Membership(store)
 
 
 @pytest.fixture
 def lease(store: Store) -> Iterator[RenewedLease]:
-    """A node's lease."""
+    """Provide a node's lease."""
     with RenewedLease(store, 60) as lease:
         yield lease
 
 
-def test_members_are_listed_by_name_whether_they_are_there_or_not(
-    cluster: Membership, lease: RenewedLease
-) -> None:
+def test_members_are_listed_by_name_whether_live_or_not(cluster: Membership, lease: RenewedLease) -> None:
     assert cluster.members() == ()
     assert cluster.join(replace(N1, number=0)) == N1
     assert cluster.join(replace(N2, number=0)) == N2
@@ -62,7 +60,7 @@ def test_a_member_that_is_gone_still_belongs_to_the_cluster(
         assert cluster.members() == (Presence(N1, True, second),)
 
 
-def test_a_member_that_comes_back_before_its_old_lease_is_over_stays(
+def test_a_member_that_returns_before_its_old_lease_expires_stays_live(
     store: Store, cluster: Membership, lease: RenewedLease
 ) -> None:
     cluster.join(N1)
@@ -73,7 +71,7 @@ def test_a_member_that_comes_back_before_its_old_lease_is_over_stays(
     assert cluster.members() == (Presence(N1, True, incarnation),)
 
 
-def test_a_member_may_move_but_not_change_what_it_is_to_do(cluster: Membership) -> None:
+def test_a_member_may_change_its_address_but_not_its_assigned_state(cluster: Membership) -> None:
     cluster.join(N1)
     drained = cluster.set_state("n1", MemberState.DRAINING)
     assert drained == replace(N1, state=MemberState.DRAINING)
@@ -115,7 +113,7 @@ def test_no_two_nodes_ever_have_the_same_number(cluster: Membership) -> None:
     assert cluster.join(N1).number == 9
 
 
-def test_what_is_no_member_cannot_be_changed(cluster: Membership) -> None:
+def test_an_unknown_member_cannot_be_changed(cluster: Membership) -> None:
     for attempt in (
         lambda: cluster.remove("n9"),
         lambda: cluster.set_state("n9", MemberState.DRAINING),
@@ -124,7 +122,7 @@ def test_what_is_no_member_cannot_be_changed(cluster: Membership) -> None:
             attempt()
 
 
-def test_the_members_can_be_followed(cluster: Membership, lease: RenewedLease) -> None:
+def test_membership_can_be_watched(cluster: Membership, lease: RenewedLease) -> None:
     with cluster.follow() as following:
         cluster.join(N1)
         incarnation = cluster.announce(N1, lease)

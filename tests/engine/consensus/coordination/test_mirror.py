@@ -1,4 +1,4 @@
-"""A mirror follows the store, also over what the store has forgotten."""
+"""A mirror follows the store, even across compacted history."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from tests.engine.consensus.coordination.wait import WAIT_TIMEOUT_S
 
 
 def values(entries: Iterable[KeyValue]) -> dict[bytes, bytes]:
-    """Keys and values."""
+    """Return the keys and their values."""
     return {entry.key: entry.value for entry in entries}
 
 
@@ -34,7 +34,7 @@ def test_it_follows_each_change(store: Store, prefix: bytes) -> None:
         assert not mirror.poll(0.01)
 
 
-def test_it_lists_again_what_it_cannot_follow(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_mirror_relists_after_missing_changes(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(keyspace, "HISTORY_CHANGES", 1)
     store = FaultyStore(LocalStore())
     store.put(b"a", b"1")

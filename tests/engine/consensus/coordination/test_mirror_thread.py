@@ -1,4 +1,4 @@
-"""Somebody is told of what changes in a store, whatever happens to that."""
+"""A callback is notified of a store's changes, despite failures."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from tests.engine.consensus.coordination.wait import until
 from .test_mirror import values
 
 
-def test_the_latest_value_is_told_however_often_that_fails(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_latest_value_is_delivered_despite_repeated_failures(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("duckraft.engine.consensus.coordination.mirror_thread._PAUSE_S", 0.001)
     store, told = FaultyStore(LocalStore()), list[dict[bytes, bytes]]()
 

@@ -1,4 +1,4 @@
-"""Whose keys they are."""
+"""A store's keys belong to one cluster."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from duckraft.engine.consensus.coordination.ownership import claim, owner
 from duckraft.engine.errors import ProgrammingError
 
 
-def test_who_founds_a_cluster_may_begin_again_and_nobody_else() -> None:
+def test_only_the_founder_can_claim_a_store_again() -> None:
     with LocalStore() as store:
         assert owner(store) is None
         cluster = claim(store, "one")

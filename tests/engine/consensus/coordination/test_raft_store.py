@@ -1,4 +1,4 @@
-"""What only our own cluster can show: lost proposals, lost leaders, lost quorums."""
+"""These Raft-specific tests cover the loss of proposals, leaders and quorums."""
 
 from __future__ import annotations
 
@@ -21,9 +21,9 @@ from tests.engine.consensus.raft.in_process import Nodes
 
 
 class OneNode:
-    """A node that applies what is proposed at once, unless the test says otherwise.
+    """This fake node applies proposals immediately, unless the test injects a fault.
 
-    faults: what becomes of the next proposals, one after the other. late: proposals that are still on their way.
+    `faults` has the outcomes of the next proposals, in order. `late` has the proposals still in flight.
     """
 
     def __init__(self) -> None:
@@ -53,14 +53,14 @@ class OneNode:
 
 
 def done(result: bytes) -> Future[bytes]:
-    """An answer that is there."""
+    """Return a completed future."""
     future: Future[bytes] = Future()
     future.set_result(result)
     return future
 
 
 def failed(*, outcome_known: bool) -> Future[bytes]:
-    """No answer."""
+    """Return a failed future."""
     future: Future[bytes] = Future()
     future.set_exception(StoreUnavailableError("nothing", outcome_known=outcome_known))
     return future
@@ -68,13 +68,13 @@ def failed(*, outcome_known: bool) -> Future[bytes]:
 
 @pytest.fixture
 def node() -> OneNode:
-    """A node whose faults the test decides."""
+    """Provide a node whose faults the test controls."""
     return OneNode()
 
 
 @pytest.fixture
 def store(node: OneNode) -> Iterator[RaftStore]:
-    """The store at that node."""
+    """Provide the store on the fake node."""
     with RaftStore(node, node.key_space) as store:
         assert isinstance(store, RaftStore)
         store.put(b"first", b"")
@@ -97,7 +97,7 @@ def test_a_change_is_made_once_however_often_it_is_proposed(
     assert store.list(b"").revision == revision
 
 
-def test_a_change_that_was_given_up_is_not_made_after_the_next_one(store: RaftStore, node: OneNode) -> None:
+def test_an_abandoned_write_is_not_applied_after_the_next_one(store: RaftStore, node: OneNode) -> None:
     node.faults = ["late"] * 10_000
     with pytest.raises(StoreUnavailableError) as caught:
         store.put(b"k", b"old", timeout_s=0.05)
@@ -112,7 +112,7 @@ def test_a_change_that_was_given_up_is_not_made_after_the_next_one(store: RaftSt
     assert entry.value == b"new"
 
 
-def test_what_was_never_proposed_has_a_known_outcome(store: RaftStore, node: OneNode) -> None:
+def test_a_write_that_was_never_proposed_has_a_known_outcome(store: RaftStore, node: OneNode) -> None:
     node.leader = None
     for attempt in (lambda: store.put(b"k", b"", timeout_s=0.05), lambda: store.get(b"k", timeout_s=0.05)):
         with pytest.raises(StoreUnavailableError) as caught:
@@ -123,7 +123,7 @@ def test_what_was_never_proposed_has_a_known_outcome(store: RaftStore, node: One
     assert store.get(b"first", serializable=True) is not None
 
 
-def test_without_a_leader_for_long_nobody_waits(
+def test_calls_fail_fast_after_a_long_time_without_a_leader(
     store: RaftStore, node: OneNode, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(raft_store, "NO_LEADER_S", 0.0)
@@ -134,10 +134,10 @@ def test_without_a_leader_for_long_nobody_waits(
     assert store.put(b"k", b"", timeout_s=1e9)
 
 
-def test_who_has_a_leader_asks_again_though_it_was_held_up(
+def test_a_stalled_node_retries_if_it_has_a_leader(
     store: RaftStore, node: OneNode, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Its disk may have hung for so long that it could not notice who leads."""
+    """Its disk may have hung for so long that it could not learn of the leader."""
     monkeypatch.setattr(raft_store, "NO_LEADER_S", 0.0)
     node.faults = ["no answer", "lost"]
     assert store.put(b"k", b"")
@@ -155,7 +155,7 @@ def test_a_session_that_was_forgotten_is_replaced(
     assert store.put(b"k", b"")
 
 
-def test_a_store_that_is_closed_says_so(store: RaftStore) -> None:
+def test_a_closed_store_raises_an_error(store: RaftStore) -> None:
     watch = store.watch(b"", 1)
     store.close()
     with pytest.raises(InterfaceError):
@@ -166,7 +166,7 @@ def test_a_store_that_is_closed_says_so(store: RaftStore) -> None:
 
 
 @pytest.mark.slow
-def test_time_that_cannot_be_told_is_not_counted(
+def test_the_lease_clock_does_not_advance_without_ticks(
     store: RaftStore, node: OneNode, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     node.leader = 2  # Another node leads, and has not told any time.
@@ -184,14 +184,14 @@ def test_time_that_cannot_be_told_is_not_counted(
 
 @pytest.fixture
 def nodes(tmp_path: Path) -> Iterator[Nodes]:
-    """Three nodes."""
+    """Provide three Raft nodes."""
     with Nodes(tmp_path, 3, machine=WatchableKeySpace, compact_entries=20) as nodes:
         yield nodes
 
 
 @pytest.fixture
 def at(nodes: Nodes) -> Iterator[Callable[[int], RaftStore]]:
-    """The store at a node, until the end of the test."""
+    """Yield a function that opens the store on a node, until the end of the test."""
     with ExitStack() as stores:
 
         def at(number: int) -> RaftStore:
@@ -206,7 +206,7 @@ At = Callable[[int], RaftStore]
 
 
 @pytest.mark.slow
-def test_the_loss_of_a_leader_loses_and_doubles_nothing(nodes: Nodes, at: At) -> None:
+def test_leader_loss_neither_loses_nor_duplicates_writes(nodes: Nodes, at: At) -> None:
     leader = nodes.leader().id
     store = at(leader % 3 + 1)
     with store.watch(b"k", 1) as watch:
@@ -220,7 +220,7 @@ def test_the_loss_of_a_leader_loses_and_doubles_nothing(nodes: Nodes, at: At) ->
 
 
 @pytest.mark.slow
-def test_without_a_quorum_only_what_may_be_stale_is_read(nodes: Nodes, at: At) -> None:
+def test_only_stale_reads_work_without_a_quorum(nodes: Nodes, at: At) -> None:
     leader = nodes.leader().id
     store = at(leader)
     store.put(b"k", b"1", timeout_s=WAIT_TIMEOUT_S)

@@ -1,4 +1,4 @@
-"""A command that comes again is not done again."""
+"""A retried command is not executed twice."""
 
 from __future__ import annotations
 
@@ -9,8 +9,8 @@ from duckraft.engine.consensus.coordination.commands import Refused, Retry, enco
 from duckraft.engine.consensus.coordination.sessions import Sessions
 
 
-class Doing:
-    """Counts how often it is done; its result is the count."""
+class CountingCommand:
+    """This command counts its executions, and returns the count."""
 
     def __init__(self) -> None:
         self.count = 0
@@ -20,8 +20,8 @@ class Doing:
         return b"%d" % self.count
 
 
-def test_a_retry_gets_the_result_of_the_first_time() -> None:
-    table, do = Sessions(), Doing()
+def test_a_retry_gets_the_original_result() -> None:
+    table, do = Sessions(), CountingCommand()
     session = table.open()
     assert [table.once(Retry(session, number, 0), do) for number in (0, 1, 0, 1, 2)] == [
         b"1",
@@ -33,14 +33,14 @@ def test_a_retry_gets_the_result_of_the_first_time() -> None:
 
 
 def test_sessions_do_not_share_their_numbers() -> None:
-    table, do = Sessions(), Doing()
+    table, do = Sessions(), CountingCommand()
     first, second = table.open(), table.open()
     assert table.once(Retry(first, 0, 0), do) == b"1"
     assert table.once(Retry(second, 0, 0), do) == b"2"
 
 
 def test_a_straggler_is_refused() -> None:
-    table, do = Sessions(), Doing()
+    table, do = Sessions(), CountingCommand()
     session = table.open()
     table.once(Retry(session, 0, 0), do)
     table.once(Retry(session, 1, 1), do)
@@ -48,9 +48,9 @@ def test_a_straggler_is_refused() -> None:
     assert do.count == 2
 
 
-def test_the_session_that_was_not_used_for_longest_is_forgotten(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_least_recently_used_session_is_evicted(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(sessions, "SESSIONS_MAX", 2)
-    table, do = Sessions(), Doing()
+    table, do = Sessions(), CountingCommand()
     first, second = table.open(), table.open()
     table.once(Retry(first, 0, 0), do)
     table.open()
@@ -60,8 +60,8 @@ def test_the_session_that_was_not_used_for_longest_is_forgotten(monkeypatch: pyt
     assert do.count == 1
 
 
-def test_what_is_remembered_survives_a_snapshot() -> None:
-    table, do = Sessions(), Doing()
+def test_session_state_survives_a_snapshot() -> None:
+    table, do = Sessions(), CountingCommand()
     session = table.open()
     table.once(Retry(session, 4, 3), do)
     again = Sessions.from_fields(table.fields())

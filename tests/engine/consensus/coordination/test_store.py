@@ -1,4 +1,4 @@
-"""The contract of `store.py`, which every store keeps."""
+"""Every store satisfies the contract of `store.py`."""
 
 from __future__ import annotations
 
@@ -34,18 +34,18 @@ ALL_BYTES = bytes(range(256))
 
 
 def present(store: Store, key: bytes) -> KeyValue:
-    """A key that must exist."""
+    """Return the entry of a key that must exist."""
     entry = store.get(key)
     assert entry is not None
     return entry
 
 
 def revision(store: Store) -> int:
-    """The store's revision now."""
+    """Return the store's current revision."""
     return store.list(b"").revision
 
 
-def test_a_key_tells_when_it_was_created_and_changed(store: Store, prefix: bytes) -> None:
+def test_a_key_reports_its_creation_and_modification_revisions(store: Store, prefix: bytes) -> None:
     assert store.get(prefix) is None
     first = store.put(prefix, b"1")
     assert store.get(prefix) == KeyValue(prefix, b"1", first, first, 1)
@@ -54,7 +54,7 @@ def test_a_key_tells_when_it_was_created_and_changed(store: Store, prefix: bytes
     assert store.get(prefix) == KeyValue(prefix, b"2", first, second, 2)
 
 
-def test_a_key_that_is_created_again_begins_again(store: Store, prefix: bytes) -> None:
+def test_a_recreated_key_starts_over(store: Store, prefix: bytes) -> None:
     store.put(prefix, b"1")
     assert delete(store, prefix)
     assert store.get(prefix) is None
@@ -62,7 +62,7 @@ def test_a_key_that_is_created_again_begins_again(store: Store, prefix: bytes) -
     assert store.get(prefix) == KeyValue(prefix, b"2", again, again, 1)
 
 
-def test_what_changes_nothing_makes_no_revision(store: Store, prefix: bytes) -> None:
+def test_a_no_op_creates_no_revision(store: Store, prefix: bytes) -> None:
     before = store.put(prefix, b"")
     assert not delete(store, prefix + b"none")
     outcome = store.commit(Transaction((absent(prefix),), then=(Put(prefix, b"x"),)))
@@ -97,7 +97,7 @@ def test_keys_and_values_are_any_bytes(store: Store, prefix: bytes) -> None:
     assert store.list(prefix).entries[0].key == prefix + ALL_BYTES
 
 
-def test_a_read_may_ask_for_less(store: Store, prefix: bytes) -> None:
+def test_a_read_may_allow_stale_results(store: Store, prefix: bytes) -> None:
     store.put(prefix, b"1")
     assert store.list(prefix, serializable=True).entries[:1] in [(), store.list(prefix).entries]
     assert store.get(prefix, serializable=True) in [None, store.get(prefix)]
@@ -157,15 +157,13 @@ def test_values_are_compared_as_bytes(
 
 
 @pytest.mark.parametrize("relation", Relation)
-def test_no_comparison_of_a_value_holds_for_a_key_that_is_not_there(
-    store: Store, prefix: bytes, relation: Relation
-) -> None:
+def test_value_comparisons_fail_for_a_missing_key(store: Store, prefix: bytes, relation: Relation) -> None:
     compare = Compare(prefix, Aspect.VALUE, relation, b"x")
     assert not store.commit(Transaction((compare,))).succeeded
 
 
 @pytest.mark.parametrize("aspect", [Aspect.CREATE_REVISION, Aspect.MOD_REVISION, Aspect.VERSION])
-def test_a_key_that_is_not_there_has_zeros(store: Store, prefix: bytes, aspect: Aspect) -> None:
+def test_a_missing_key_compares_as_zero(store: Store, prefix: bytes, aspect: Aspect) -> None:
     assert store.commit(Transaction((Compare(prefix, aspect, Relation.EQUAL, 0),))).succeeded
 
 
@@ -177,7 +175,7 @@ def test_all_comparisons_must_hold(store: Store, prefix: bytes) -> None:
     assert [entry.key for entry in store.list(prefix).entries] == [prefix, prefix + b"b"]
 
 
-def test_operations_see_what_those_before_them_did(store: Store, prefix: bytes) -> None:
+def test_operations_see_the_effects_of_earlier_ones(store: Store, prefix: bytes) -> None:
     a, b, c = (prefix + name for name in (b"a", b"b", b"c"))
     store.put(a, b"old")
     store.put(b, b"old")
@@ -201,7 +199,7 @@ def test_a_prefix_is_deleted_as_a_whole(store: Store, prefix: bytes) -> None:
     assert [entry.key for entry in store.list(prefix).entries] == [prefix + b"b"]
 
 
-def test_of_many_that_count_at_once_none_is_lost(subject: Subject, prefix: bytes) -> None:
+def test_no_concurrent_increment_is_lost(subject: Subject, prefix: bytes) -> None:
     def count(store: Store) -> None:
         for _ in range(5):
             while True:
@@ -217,13 +215,13 @@ def test_of_many_that_count_at_once_none_is_lost(subject: Subject, prefix: bytes
     assert present(subject.store, prefix).value == b"20"
 
 
-def test_what_one_has_written_another_reads(subject: Subject, prefix: bytes) -> None:
+def test_one_client_reads_anothers_writes(subject: Subject, prefix: bytes) -> None:
     for number in range(20):
         subject.store.put(prefix, b"%d" % number)
         assert present(subject.other, prefix).value == b"%d" % number
 
 
-def test_with_its_lease_a_key_is_gone(store: Store, prefix: bytes) -> None:
+def test_a_key_is_deleted_with_its_lease(store: Store, prefix: bytes) -> None:
     lease = store.grant(60)
     assert lease.ttl_s >= 60
     for name in (b"a", b"b"):
@@ -256,7 +254,7 @@ def test_a_key_that_is_put_without_its_lease_survives_it(store: Store, prefix: b
     assert [entry.key for entry in store.list(prefix).entries] == names[:2]
 
 
-def test_nothing_is_put_under_a_lease_that_is_over(store: Store, prefix: bytes) -> None:
+def test_a_put_with_an_expired_lease_fails(store: Store, prefix: bytes) -> None:
     lease = store.grant(60)
     store.revoke(lease.id)
     with pytest.raises(LeaseExpiredError):
@@ -267,7 +265,7 @@ def test_nothing_is_put_under_a_lease_that_is_over(store: Store, prefix: bytes) 
 
 
 @pytest.mark.slow
-def test_a_lease_ends_when_nobody_keeps_it_alive(subject: Subject, prefix: bytes) -> None:
+def test_a_lease_expires_without_renewal(subject: Subject, prefix: bytes) -> None:
     def only_the_other_ends() -> bool:
         try:
             return _outlives_another(subject.store, subject.ttl_s, prefix)
@@ -278,7 +276,7 @@ def test_a_lease_ends_when_nobody_keeps_it_alive(subject: Subject, prefix: bytes
 
 
 def _outlives_another(store: Store, ttl_s: float, prefix: bytes) -> bool:
-    """Whether a lease that is kept alive is there still when one that is not has ended."""
+    """Return whether a renewed lease still exists after an unrenewed one has expired."""
     kept, left = store.grant(ttl_s), store.grant(ttl_s)
     store.put(prefix + b"kept", b"", kept.id)
     last = store.put(prefix + b"left", b"", left.id)
@@ -295,7 +293,7 @@ def _outlives_another(store: Store, ttl_s: float, prefix: bytes) -> bool:
     return is_there
 
 
-def test_a_watch_tells_what_was_and_what_will_be(subject: Subject, prefix: bytes) -> None:
+def test_a_watch_reports_past_and_future_changes(subject: Subject, prefix: bytes) -> None:
     store = subject.store
     first = store.put(prefix + b"a", b"1")
     store.put(b"elsewhere", b"")
@@ -312,7 +310,7 @@ def test_a_watch_tells_what_was_and_what_will_be(subject: Subject, prefix: bytes
         assert next_change(watch).revision == third
 
 
-def test_a_watch_tells_a_transaction_at_once(store: Store, prefix: bytes) -> None:
+def test_a_watch_reports_a_transaction_atomically(store: Store, prefix: bytes) -> None:
     a, b, c = (prefix + name for name in (b"a", b"b", b"c"))
     last = store.put(c, b"")
     with store.watch(prefix, last + 1) as watch:
@@ -326,7 +324,7 @@ def test_a_watch_tells_a_transaction_at_once(store: Store, prefix: bytes) -> Non
     ]
 
 
-def test_a_watch_tells_everything_once_and_in_order_while_many_write(subject: Subject, prefix: bytes) -> None:
+def test_a_watch_reports_concurrent_writes_once_and_in_order(subject: Subject, prefix: bytes) -> None:
     start = revision(subject.store)
 
     def write(number: int) -> list[int]:
@@ -341,14 +339,14 @@ def test_a_watch_tells_everything_once_and_in_order_while_many_write(subject: Su
     assert told == sorted(made)
 
 
-def test_a_watch_may_wait_for_a_revision_to_come(store: Store, prefix: bytes) -> None:
+def test_a_watch_may_start_at_a_future_revision(store: Store, prefix: bytes) -> None:
     last = store.put(prefix, b"")
     with store.watch(prefix, last + 2) as watch:
         store.put(prefix, b"one more")
         assert store.put(prefix, b"the one") == next_change(watch).revision
 
 
-def test_a_watch_that_is_closed_lets_its_thread_go(store: Store, prefix: bytes) -> None:
+def test_closing_a_watch_unblocks_its_thread(store: Store, prefix: bytes) -> None:
     watch = store.watch(prefix, revision(store) + 1)
     with ThreadPoolExecutor(1) as threads:
         started = threading.Event()
@@ -365,7 +363,7 @@ def test_a_watch_that_is_closed_lets_its_thread_go(store: Store, prefix: bytes) 
     watch.close()
 
 
-def test_a_watch_says_when_it_cannot_tell_everything(subject: Subject, prefix: bytes) -> None:
+def test_a_watch_reports_compacted_history(subject: Subject, prefix: bytes) -> None:
     first = subject.store.put(prefix, b"")
     subject.store.put(prefix, b"")
     subject.forget()
@@ -377,7 +375,7 @@ def test_a_watch_says_when_it_cannot_tell_everything(subject: Subject, prefix: b
         assert next_change(watch).revision == after
 
 
-def test_what_is_large_but_within_the_limits_is_kept(store: Store, prefix: bytes) -> None:
+def test_large_data_within_the_limits_is_stored(store: Store, prefix: bytes) -> None:
     value = ALL_BYTES * ((TRANSACTION_BYTES_MAX - len(prefix)) // 256)
     store.put(prefix, value)
     assert present(store, prefix).value == value
@@ -417,7 +415,7 @@ def test_what_is_large_but_within_the_limits_is_kept(store: Store, prefix: bytes
         "number with value",
     ],
 )
-def test_what_no_store_takes_is_refused(store: Store, transaction: Transaction, sqlstate: str) -> None:
+def test_invalid_requests_are_rejected(store: Store, transaction: Transaction, sqlstate: str) -> None:
     before = revision(store)
     with pytest.raises(ProgrammingError) as caught:
         store.commit(transaction)
@@ -426,7 +424,7 @@ def test_what_no_store_takes_is_refused(store: Store, transaction: Transaction, 
 
 
 @pytest.mark.parametrize("ttl_s", [0, -1, 1e9, float("nan")])
-def test_no_lease_lives_for_no_time_or_for_ever(store: Store, ttl_s: float) -> None:
+def test_a_lease_ttl_must_be_positive_and_bounded(store: Store, ttl_s: float) -> None:
     with pytest.raises(ProgrammingError):
         store.grant(ttl_s)
 

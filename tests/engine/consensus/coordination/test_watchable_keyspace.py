@@ -1,4 +1,4 @@
-"""Watches of a key space that is replaced by a snapshot."""
+"""Watches handle the replacement of their keyspace by a snapshot."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ def put(key_space: WatchableKeySpace, key: bytes) -> None:
     key_space.apply(encode_command(Commit(Transaction(then=(Put(key, b""),)))))
 
 
-def test_a_watch_goes_on_over_a_snapshot() -> None:
+def test_a_watch_continues_across_a_snapshot() -> None:
     ahead, behind = WatchableKeySpace(), WatchableKeySpace()
     put(ahead, b"a")
     put(behind, b"a")
@@ -30,7 +30,7 @@ def test_a_watch_goes_on_over_a_snapshot() -> None:
     assert watch.poll(0) is None
 
 
-def test_a_watch_that_missed_something_in_a_snapshot_says_so(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_watch_reports_changes_missed_in_a_snapshot(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(keyspace, "HISTORY_CHANGES", 1)
     ahead, behind = WatchableKeySpace(), WatchableKeySpace()
     watch = behind.watch(b"", 1)
@@ -41,7 +41,7 @@ def test_a_watch_that_missed_something_in_a_snapshot_says_so(monkeypatch: pytest
         watch.poll(0)
 
 
-def test_what_other_keys_went_through_does_not_put_a_watch_behind(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_changes_to_other_keys_do_not_make_a_watch_lag(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(keyspace, "HISTORY_CHANGES", 2)
     key_space = WatchableKeySpace()
     watch = key_space.watch(b"quiet", 1)

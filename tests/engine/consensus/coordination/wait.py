@@ -1,4 +1,4 @@
-"""This module waits for conditions that other threads or processes make true."""
+"""Tests poll for conditions that other threads or processes make true."""
 
 from __future__ import annotations
 

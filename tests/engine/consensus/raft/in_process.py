@@ -1,4 +1,4 @@
-"""This module runs Raft nodes in one process, over an in-memory network that can be partitioned."""
+"""These Raft nodes run in one process, over an in-memory network that can be partitioned."""
 
 from __future__ import annotations
 

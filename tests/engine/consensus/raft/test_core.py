@@ -1,4 +1,4 @@
-"""What the simulation of the core (`tests/simulation/raft.py`) has found, each in its shortest form."""
+"""These are minimal regression tests for bugs that the Raft simulation (`tests/simulation/raft.py`) found."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ NEW = tuple(Entry(index, 2, EntryKind.COMMAND, b"new") for index in (1, 2))
     [Append(2, 1, 2, 0, 0, 2, NEW), InstallSnapshot(2, 1, 2, 2, 2, MEMBERS, 0, 3, b"new")],
     ids=["entries", "a snapshot"],
 )
-def test_a_crash_behind_the_hard_state_commits_no_entries_that_were_to_be_replaced(message: Message) -> None:
+def test_a_crash_after_saving_hard_state_commits_no_entries_due_for_replacement(message: Message) -> None:
     def started(hard_state: HardState) -> Raft:
         persisted = Persisted(hard_state, Snapshot(0, 0, MEMBERS, b""), OLD)
         return Raft(1, Settings(), random.Random(1), persisted)
@@ -85,13 +85,13 @@ def test_voters_campaign_in_turn_as_soon_as_they_may_when_the_leader_is_gone() -
     assert [ticks_until_it_campaigns(number, lost=2) for number in (1, 3)] == [101, 105]
 
 
-def test_nobody_hurries_for_another_server_or_a_leader_that_is_back() -> None:
+def test_losing_a_non_leader_or_a_leader_that_returns_triggers_no_early_election() -> None:
     by_chance = ticks_until_it_campaigns(1, lost=3)
     assert by_chance > 105
     assert ticks_until_it_campaigns(1, lost=2, is_heard_again=True) == by_chance
 
 
-def test_a_shorter_patience_holds_from_the_silence_on_that_is_going_on() -> None:
+def test_a_shorter_election_timeout_applies_to_the_running_timer() -> None:
     first = Snapshot(0, 0, Membership(frozenset({1, 2})), b"")
     server = Raft(1, Settings(election_ticks=1000), random.Random(1), Persisted(HardState(), first))
     server.apply_settings(Settings(election_ticks=5))
@@ -100,7 +100,7 @@ def test_a_shorter_patience_holds_from_the_silence_on_that_is_going_on() -> None
     assert isinstance(server.role, Candidate)
 
 
-def test_a_leader_that_is_cut_off_steps_down_after_the_shorter_time_that_it_was_told_of() -> None:
+def test_a_partitioned_leader_steps_down_after_the_shortened_timeout() -> None:
     first = Snapshot(0, 0, Membership(frozenset({1, 2})), b"")
     server = Raft(1, Settings(election_ticks=1000), random.Random(1), Persisted(HardState(), first))
     while not isinstance(server.role, Candidate):
@@ -114,7 +114,7 @@ def test_a_leader_that_is_cut_off_steps_down_after_the_shorter_time_that_it_was_
     assert not server.is_leader
 
 
-def test_a_follower_that_says_nothing_gets_no_more_than_a_window_of_bytes() -> None:
+def test_a_silent_follower_gets_at_most_one_window_of_bytes() -> None:
     settings = Settings(append_bytes_max=100, inflight_bytes_max=1000)
     leader = elected(settings)
     for _ in range(50):
@@ -125,7 +125,7 @@ def test_a_follower_that_says_nothing_gets_no_more_than_a_window_of_bytes() -> N
     assert len(appended(leader)) == 5
 
 
-def test_where_the_logs_part_is_asked_without_entries() -> None:
+def test_log_divergence_is_probed_without_entries() -> None:
     leader = elected(Settings())
     leader.propose(bytes(100))
     last = appended(leader)[-1].entries[-1].index
@@ -134,7 +134,7 @@ def test_where_the_logs_part_is_asked_without_entries() -> None:
 
 
 def elected(settings: Settings) -> Raft:
-    """Server 1, which leads, and a follower that has the log so far."""
+    """Return server 1 as the leader, with a follower whose log is up to date."""
     first = Snapshot(0, 0, Membership(frozenset({1, 2})), b"")
     leader = Raft(1, settings, random.Random(1), Persisted(HardState(), first))
     while not isinstance(leader.role, Candidate):
@@ -151,7 +151,7 @@ def elected(settings: Settings) -> Raft:
 
 
 def appended(leader: Raft) -> list[Append]:
-    """Do what is ready; the messages with entries, or that ask for the logs."""
+    """Process all ready work, and return the `Append` messages, including probes."""
     found: list[Append] = []
     while (ready := leader.ready()) is not None:
         found += [message for message in ready.messages if isinstance(message, Append)]
@@ -159,7 +159,7 @@ def appended(leader: Raft) -> list[Append]:
     return found
 
 
-def test_a_server_whose_files_are_an_older_copy_says_so_when_the_leader_counts_on_more() -> None:
+def test_a_server_restored_from_an_older_copy_reports_its_missing_entries() -> None:
     persisted = Persisted(HardState(1), Snapshot(0, 0, MEMBERS, b""), OLD)
     follower = Raft(1, Settings(), random.Random(1), persisted)
     follower.step(Heartbeat(2, 1, 1, commit=2, round=1))

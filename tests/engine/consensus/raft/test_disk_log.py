@@ -1,4 +1,4 @@
-"""What a Raft server keeps on its disk."""
+"""A Raft server's state is durable on disk."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ NEW = Persisted(HardState(), Snapshot(0, 0, MEMBERS, b""))
 
 
 def opened(path: Path, segment_bytes: int = 1) -> DiskLog:
-    """The log, with a segment for each record or for some of them."""
+    """Open the log, with one or a few records per segment."""
     return DiskLog.open(
         path,
         cluster="test",
@@ -33,11 +33,11 @@ def opened(path: Path, segment_bytes: int = 1) -> DiskLog:
 
 
 def entries(first: int, last: int, term: int = 1) -> tuple[Entry, ...]:
-    """Entries of one term."""
+    """Return entries of one term."""
     return tuple(Entry(index, term, EntryKind.COMMAND, b"%d" % index) for index in range(first, last + 1))
 
 
-def test_entries_behind_a_snapshot_are_found_wherever_a_segment_begins(tmp_path: Path) -> None:
+def test_entries_after_a_snapshot_are_found_wherever_a_segment_begins(tmp_path: Path) -> None:
     log = opened(tmp_path / "log")
     log.save(HardState(1, 1, 0), None, entries(1, 5), sync=True)
     log.save(None, Snapshot(3, 1, MEMBERS, b""), (), sync=True)
@@ -48,7 +48,7 @@ def test_entries_behind_a_snapshot_are_found_wherever_a_segment_begins(tmp_path:
     log.close()
 
 
-def test_entries_behind_two_snapshots_are_found(tmp_path: Path) -> None:
+def test_entries_after_two_snapshots_are_found(tmp_path: Path) -> None:
     log = opened(tmp_path / "log")
     log.save(HardState(1, 1, 0), None, entries(1, 8), sync=True)
     for index in (3, 6):
@@ -60,7 +60,7 @@ def test_entries_behind_two_snapshots_are_found(tmp_path: Path) -> None:
 
 
 class Server:
-    """Writes what a server of Raft could write, by chance, and looks after each crash what is there."""
+    """This model makes random writes like a Raft server, and checks the log after each crash."""
 
     def __init__(self, path: Path, seed: int, share: float) -> None:
         self.rng = Random(seed)
@@ -84,7 +84,7 @@ class Server:
             self.log.close()
 
     def look(self, copy: Path) -> None:
-        """A crash: nothing that was durable is missing, and the log can be used as before."""
+        """Simulate a crash, and assert that no durable data is missing and that the log is still usable."""
         self.crashes += 1
         log = opened(copy, self.segment_bytes)
         found = log.read()
@@ -107,7 +107,7 @@ class Server:
     def save(
         self, state: HardState | None, snapshot: Snapshot | None, new: tuple[Entry, ...], *, sync: bool = True
     ) -> None:
-        """Have all this kept, and try it again while the disk is full."""
+        """Save this state, retrying while the disk is full."""
         writes = [write for write in (state, snapshot, *new) if write is not None]
         full = self.rng.choice((0.0, 0.0, 0.3))
         self.disk.is_full = lambda: self.rng.random() < full
@@ -134,7 +134,7 @@ class Server:
         )
 
     def replace(self) -> None:
-        """Another leader has other entries."""
+        """Replace entries with those of another leader."""
         self.term += 1
         first = self.rng.randint(self.committed + 1, self.last_index + 1)
         state = HardState(self.term, self.rng.choice((None, 1)), self.committed)
@@ -152,7 +152,7 @@ class Server:
             self.save(None, Snapshot(index, term, MEMBERS, b"%d" % index), ())
 
     def install(self) -> None:
-        """The leader has compacted what this server lacks."""
+        """Install a snapshot, as if the leader had compacted the entries that this server lacks."""
         self.term += 1
         index = self.committed + self.rng.randint(1, 8)
         state = HardState(self.term, None, self.committed)
@@ -170,6 +170,6 @@ class Server:
 
 # Each seed is another life of a server, and of its crashes.
 @pytest.mark.parametrize("seed", [0, 3, 13])
-def test_no_crash_costs_what_was_durable(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, seed: int) -> None:
+def test_no_crash_loses_durable_data(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, seed: int) -> None:
     monkeypatch.setattr(shard_log, "_PREALLOCATED_BYTES", 100)
     Server(tmp_path / "log", seed, share=0.03).run(50)

@@ -1,4 +1,4 @@
-"""What keeps a server's thread from its other work, and what does not."""
+"""Requests and disk writes do not starve the other work of a server's thread."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ from tests.engine.consensus.coordination.wait import WAIT_TIMEOUT_S, until
 
 
 class _Disk:
-    """Of a new server, lone by default. on_save: called while it writes."""
+    """This fakes the disk of a new server, by default the only member. `on_save` is called during each write."""
 
     def __init__(self, *members: int) -> None:
         self.on_save: Callable[[], object] = lambda: None
@@ -66,7 +66,7 @@ def _started(disk: _Disk, transport: object = None, handing_over: Callable[[], o
     return driver
 
 
-def test_time_passes_for_who_is_always_asked_for_something() -> None:
+def test_constant_requests_do_not_starve_ticks() -> None:
     driver = _started(_Disk())
 
     def ask_again(_: object) -> None:
@@ -79,7 +79,7 @@ def test_time_passes_for_who_is_always_asked_for_something() -> None:
         driver.close()
 
 
-def test_who_always_has_something_to_write_still_hears_the_others() -> None:
+def test_constant_writes_do_not_starve_incoming_messages() -> None:
     disk = _Disk()
     driver = _started(disk)
     try:
@@ -98,8 +98,8 @@ def test_who_always_has_something_to_write_still_hears_the_others() -> None:
         driver.close()
 
 
-class _Willing:
-    """The other servers vote for whoever asks, and are there for whoever leads. heartbeats: how many came."""
+class _FakePeers:
+    """These peers grant every vote and acknowledge every leader. `heartbeats` counts the heartbeats received."""
 
     def __init__(self) -> None:
         self.driver: Driver | None = None
@@ -116,8 +116,8 @@ class _Willing:
             self.driver.receive(encode_message(HeartbeatReply(to, 1, asked.term, asked.round)))
 
 
-def test_the_others_hear_of_a_leader_whose_disk_is_slow() -> None:
-    others, disk = _Willing(), _Disk(1, 2, 3)
+def test_a_leader_with_a_slow_disk_still_sends_heartbeats() -> None:
+    others, disk = _FakePeers(), _Disk(1, 2, 3)
     driver = others.driver = _started(disk, others)
     heard = Event()
 
@@ -138,8 +138,8 @@ def test_the_others_hear_of_a_leader_whose_disk_is_slow() -> None:
         driver.close()
 
 
-def test_a_leader_that_may_vote_for_another_says_so_before_it_is_on_its_disk() -> None:
-    others, said, seen = _Willing(), Event(), []
+def test_a_leader_reports_stepping_down_before_persisting_the_new_term() -> None:
+    others, said, seen = _FakePeers(), Event(), []
     disk = _Disk(1, 2, 3)
     driver = others.driver = _started(disk, others, said.set)
     try:

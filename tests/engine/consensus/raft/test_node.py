@@ -1,4 +1,4 @@
-"""Nodes with their threads and disks: commands, reads, restarts, a leader that is lost, members that come and go."""
+"""Nodes with real threads and disks handle commands, reads, restarts, leader loss and membership changes."""
 
 from __future__ import annotations
 
@@ -21,13 +21,13 @@ TIMEOUT_S = 20.0
 
 @pytest.fixture
 def nodes(tmp_path: Path) -> Iterator[Nodes]:
-    """Three nodes."""
+    """Provide three Raft nodes."""
     with Nodes(tmp_path, 3) as nodes:
         yield nodes
 
 
 def add(node: Node, number: int) -> bytes:
-    """Propose until it is committed. A busy machine may cost a leader its office, and the answer with it."""
+    """Propose a command until it commits. On a busy machine, the leader may be deposed and its response lost."""
     command = f"{number} {uuid4()}".encode()
     while True:
         try:
@@ -37,7 +37,7 @@ def add(node: Node, number: int) -> bytes:
 
 
 def read(nodes: Nodes, number: int) -> int:
-    """The sum that a read on this node sees."""
+    """Return the sum that a read on this node sees."""
     node = nodes.network.nodes[number]
     while True:
         try:
@@ -56,7 +56,7 @@ def test_a_command_proposed_on_any_node_is_answered_there_and_read_everywhere(no
     assert [read(nodes, number) for number in (1, 2, 3)] == [1110, 1110, 1110]
 
 
-def test_what_was_committed_survives_a_restart_of_all(tmp_path: Path) -> None:
+def test_commits_survive_a_restart_of_all_nodes(tmp_path: Path) -> None:
     for expected in (b"1", b"2", b"3"):
         with Nodes(tmp_path, 3, compact_entries=2) as nodes:
             assert add(nodes.leader(), 1) == expected
@@ -115,7 +115,7 @@ def test_a_node_does_not_remove_itself(nodes: Nodes) -> None:
         leader.change_membership(Change(ChangeKind.REMOVE, leader.id), TIMEOUT_S)
 
 
-def test_leadership_moves_when_it_is_told_to(nodes: Nodes) -> None:
+def test_leadership_is_transferred_on_request(nodes: Nodes) -> None:
     leader = nodes.leader()
     add(leader, 1)
     successor = next(number for number in nodes.network.nodes if number != leader.id)
@@ -127,7 +127,7 @@ def test_leadership_moves_when_it_is_told_to(nodes: Nodes) -> None:
     wait_for(moved)
 
 
-def test_callers_of_a_closed_node_are_told_so(nodes: Nodes) -> None:
+def test_calls_to_a_closed_node_fail(nodes: Nodes) -> None:
     nodes.leader()
     nodes.bear_silence(60.0)
     leader = nodes.leader()
@@ -140,7 +140,7 @@ def test_callers_of_a_closed_node_are_told_so(nodes: Nodes) -> None:
         assert error.value.outcome_known is outcome_known
 
 
-def test_a_leader_whose_disk_is_full_gives_way_and_follows_when_there_is_room(
+def test_a_leader_with_a_full_disk_steps_down_and_follows_once_there_is_space(
     nodes: Nodes, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     old = nodes.leader()
@@ -186,7 +186,7 @@ def test_a_node_whose_disk_fails_stops(nodes: Nodes, monkeypatch: pytest.MonkeyP
     assert add(nodes.leader(), 1) in (b"1", b"2")
 
 
-def test_bytes_that_no_server_sends_are_refused(nodes: Nodes) -> None:
+def test_malformed_messages_are_rejected(nodes: Nodes) -> None:
     leader = nodes.leader()
     with pytest.raises(Malformed):
         leader.receive(b"GET / HTTP/1.1\r\n\r\n")

@@ -1,4 +1,4 @@
-"""Large loads stream into their groups, already cut into the groups' own shards."""
+"""Large loads stream into their groups, already partitioned by the groups' own shards."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Which nodes of a group read, and what becomes of a query whose node is lost."""
+"""Reads are routed among a group's nodes, and handle the loss of a node."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ JOIN = "SELECT count(*) FROM t a JOIN t b ON a.v = b.id"
 
 
 class Watched:
-    """What the sessions in groups are sent, as (node, text); the node is empty at a primary."""
+    """This records the requests to group sessions as (node, text). The node is empty for a primary."""
 
     def __init__(self, groups: InProcess, monkeypatch: pytest.MonkeyPatch) -> None:
         self.sent: list[tuple[str, str]] = []
@@ -47,7 +47,7 @@ class Watched:
         return watched
 
     def nodes(self, word: str) -> list[str]:
-        """Who was sent this word since the last call."""
+        """Return the nodes that were sent this word since the last call."""
         sent, self.sent = self.sent, []
         return [node for node, sql in sent if word in sql]
 
@@ -63,7 +63,7 @@ def large(monkeypatch) -> None:
     monkeypatch.setattr(replicas, "LARGE_BYTES", 1)
 
 
-def test_small_queries_are_read_where_commits_are_held_anyway(session, watched) -> None:
+def test_small_queries_run_where_commits_are_paused_anyway(session, watched) -> None:
     for _ in range(3):
         assert session.execute(SUM).fetchall() == [(4500,)]
     assert set(watched.nodes(PARTIAL_SUM)) == {""}
@@ -81,7 +81,7 @@ def test_the_nodes_of_each_group_take_turns_at_large_queries(session, watched) -
 
 
 @pytest.mark.usefixtures("large")
-def test_a_replica_sees_the_moment_at_which_commits_are_held(session, home, watched) -> None:
+def test_a_replica_reads_the_snapshot_taken_during_the_commit_pause(session, home, watched) -> None:
     other = home.session()
     session.execute(SUM).fetchall()  # That was the primaries' turn.
 
@@ -101,7 +101,7 @@ def test_a_replica_sees_the_moment_at_which_commits_are_held(session, home, watc
 @pytest.mark.quick
 @pytest.mark.usefixtures("large")
 @pytest.mark.parametrize("sqlstate", ["08006", "57P03", "53100"])
-def test_the_primary_reads_for_a_replica_that_cannot(session, watched, sqlstate) -> None:
+def test_reads_fall_back_from_a_failing_replica_to_the_primary(session, watched, sqlstate) -> None:
     watched.sqlstate = sqlstate
     session.execute(SUM).fetchall()
     watched.fails = lambda node, _sql: node == "west2"
@@ -111,7 +111,7 @@ def test_the_primary_reads_for_a_replica_that_cannot(session, watched, sqlstate)
 
 
 @pytest.mark.parametrize(("sql", "word"), [(SUM, PARTIAL_SUM), (JOIN, "TEMP TABLE"), (JOIN, "count_star()")])
-def test_a_query_begins_again_if_a_node_is_lost_before_there_are_rows(
+def test_a_query_is_retried_if_a_node_is_lost_before_the_first_row(
     session, plain, watched, sql, word
 ) -> None:
     lost = iter([True])
@@ -120,7 +120,7 @@ def test_a_query_begins_again_if_a_node_is_lost_before_there_are_rows(
     assert next(lost, None) is None
 
 
-def test_a_transaction_that_has_changed_something_is_told_of_the_loss(session, watched) -> None:
+def test_node_loss_is_reported_to_a_transaction_that_has_written(session, watched) -> None:
     session.execute("BEGIN")
     session.execute("UPDATE t SET v = 0")
     watched.fails = lambda _node, sql: PARTIAL_SUM in sql
@@ -129,7 +129,7 @@ def test_a_transaction_that_has_changed_something_is_told_of_the_loss(session, w
     assert session.transaction_state == "failed"
 
 
-def test_a_loss_that_nobody_was_told_of_ends_the_commit(session, watched) -> None:
+def test_an_unreported_node_loss_fails_the_commit(session, watched) -> None:
     session.execute("BEGIN")
     session.execute("UPDATE t SET v = v + 1")
     lost = iter([True])
@@ -144,7 +144,7 @@ def test_a_loss_that_nobody_was_told_of_ends_the_commit(session, watched) -> Non
 
 
 @pytest.mark.parametrize(("begin", "sqlstate"), [("SELECT 1", "40003"), ("BEGIN", "40001")])
-def test_a_loss_while_rows_are_sent_is_not_told_as_that_of_the_client(
+def test_node_loss_mid_result_is_not_reported_as_a_lost_client_connection(
     session, home, monkeypatch, begin, sqlstate
 ):
     def lose(*_: object) -> None:
@@ -157,7 +157,7 @@ def test_a_loss_while_rows_are_sent_is_not_told_as_that_of_the_client(
     assert caught.value.sqlstate == sqlstate
 
 
-def test_a_cut_that_takes_long_asks_for_longer_holds(session, watched, monkeypatch) -> None:
+def test_a_slow_snapshot_requests_longer_commit_pauses(session, watched, monkeypatch) -> None:
     monkeypatch.setattr("duckraft.engine.transactions.commit_pauses._BUSY_S", float("inf"))
     monkeypatch.setattr(
         consistent_snapshots, "time", SimpleNamespace(monotonic=itertools.count(0, 0.25).__next__)
@@ -167,7 +167,7 @@ def test_a_cut_that_takes_long_asks_for_longer_holds(session, watched, monkeypat
     assert held == [1, 1, 1, 0, 0, 0, 2350, 2350, 2350, 0, 0, 0]
 
 
-def test_one_group_is_read_at_its_primary_unless_the_session_needs_less(session, watched) -> None:
+def test_a_single_group_read_uses_the_primary_unless_consistency_is_relaxed(session, watched) -> None:
     assert session.execute(ONE).fetchall() == [(7,)]
     assert watched.nodes(ONE) == [""]
     session.execute("SET consistency = 'eventual'")
@@ -184,7 +184,7 @@ def test_one_group_is_read_at_its_primary_unless_the_session_needs_less(session,
     ("level", "told"),
     [("eventual", ["strong", "eventual"]), ("bounded", ["strong", "bounded"]), ("weak", ["weak"])],
 )
-def test_a_replica_catches_up_once_with_what_the_session_has_changed(session, watched, level, told) -> None:
+def test_a_replica_catches_up_once_with_the_sessions_writes(session, watched, level, told) -> None:
     session.execute(f"SET consistency = '{level}'")
     session.execute("UPDATE t SET v = 70 WHERE id = 7")
     for _ in range(3):
@@ -194,7 +194,7 @@ def test_a_replica_catches_up_once_with_what_the_session_has_changed(session, wa
 
 
 @pytest.mark.quick
-def test_weak_reads_go_on_without_a_primary_and_say_what_they_lack(session, home, monkeypatch) -> None:
+def test_weak_reads_work_without_a_primary_and_report_what_is_missing(session, home, monkeypatch) -> None:
     def refuse(*_: object) -> None:
         raise OperationalError("the group has no primary", sqlstate="57P03")
 
@@ -208,13 +208,13 @@ def test_weak_reads_go_on_without_a_primary_and_say_what_they_lack(session, home
 
 
 def _in_zones(home, **zones: str) -> None:
-    """Have the database be at a node in the zone `east`, and others in these."""
+    """Place the database's node in the zone `east`, and other nodes in the given zones."""
     cluster = home.gateway.cluster = FakeCluster()
     for name, zone in zones.items():
         cluster.members[name] = replace(cluster.members["n1"], name=name, zone=zone, is_primary=False)
 
 
-def test_one_group_is_read_in_the_own_zone(session, home, watched) -> None:
+def test_a_single_group_read_stays_in_the_local_zone(session, home, watched) -> None:
     _in_zones(home, east3="east", west3="east", north3="east", east2="west")
     for _ in range(8):
         with home.session() as other:
@@ -224,7 +224,9 @@ def test_one_group_is_read_in_the_own_zone(session, home, watched) -> None:
 
 
 @pytest.mark.usefixtures("large")
-def test_large_queries_leave_the_own_zone_only_for_groups_that_are_not_there(session, home, watched) -> None:
+def test_large_queries_leave_the_local_zone_only_for_groups_without_a_node_there(
+    session, home, watched
+) -> None:
     _in_zones(home, east2="east", west1="east", west2="west")
     for _ in range(6):
         assert session.execute(SUM).fetchall() == [(4500,)]

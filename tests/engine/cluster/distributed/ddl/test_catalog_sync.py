@@ -1,4 +1,4 @@
-"""What tells of tables over groups tells what it does of ordinary ones."""
+"""Catalog views describe distributed tables as they do local ones."""
 
 from __future__ import annotations
 
@@ -67,7 +67,7 @@ def test_a_distributed_table_is_described_as_an_ordinary_one(
     assert session.execute(query).fetchall() == ordinary.execute(query).fetchall()
 
 
-def test_definitions_are_there_again_when_the_database_opens(
+def test_definitions_survive_reopening(
     home: Database, session: Session, ordinary: Session, tmp_path: Path
 ) -> None:
     session.close()
@@ -78,13 +78,13 @@ def test_definitions_are_there_again_when_the_database_opens(
             assert reopened.execute(query).fetchall() == ordinary.execute(query).fetchall()
 
 
-def test_a_dropped_table_is_listed_no_more(session: Session) -> None:
+def test_a_dropped_table_is_no_longer_listed(session: Session) -> None:
     session.execute("DROP TABLE t")
     assert session.execute("SHOW ALL TABLES").fetchall() == []
     assert session.execute("FROM duckdb_tables()").fetchall() == []
 
 
-def test_each_group_is_a_shard_with_the_rows_that_it_tells(session: Session) -> None:
+def test_each_group_is_listed_as_a_shard_with_its_row_count(session: Session) -> None:
     session.execute("INSERT INTO t SELECT range, 1, 'x' FROM range(100)")
     shards = "SELECT shard, holds, rows, node FROM duckraft.shards ORDER BY shard"
     first, second = session.execute(shards).fetchall()
@@ -112,7 +112,7 @@ def test_a_group_that_does_not_answer_has_null_for_its_rows(
     assert session.execute("SELECT rows FROM duckraft.tables").fetchall() == [(None,)]
 
 
-def test_the_group_of_a_key_is_told(session: Session, groups: dict[str, Database]) -> None:
+def test_the_group_of_a_key_is_reported(session: Session, groups: dict[str, Database]) -> None:
     session.execute("INSERT INTO t SELECT range, 1, 'x' FROM range(10)")
     for key in range(10):
         (found,) = session.execute(f"SHOW SHARD OF t FOR VALUES ({key})").fetchall()
@@ -120,7 +120,7 @@ def test_the_group_of_a_key_is_told(session: Session, groups: dict[str, Database
         assert there.execute("SELECT count(*) FROM t WHERE id = ?", [key]).fetchall() == [(1,)]
 
 
-def test_definitions_make_the_table_again_over_the_same_groups(session: Session) -> None:
+def test_generated_ddl_recreates_the_table_on_the_same_groups(session: Session) -> None:
     ((sql,),) = session.execute("SELECT sql FROM duckraft.definitions").fetchall()
     session.execute("DROP TABLE t")
     session.execute(sql)
@@ -143,7 +143,7 @@ def test_transactions_and_locks_of_groups_are_listed_with_their_group(
     there.execute("ROLLBACK PREPARED 'in doubt'")
 
 
-def test_a_table_of_that_name_in_an_attached_database_is_another_one(session: Session) -> None:
+def test_a_table_of_the_same_name_in_an_attached_database_is_distinct(session: Session) -> None:
     session.execute("INSERT INTO t VALUES (1, 1, 'x')")
     session.execute("ATTACH ':memory:' AS other")
     session.execute("CREATE TABLE other.main.t (a INTEGER)")
@@ -153,7 +153,7 @@ def test_a_table_of_that_name_in_an_attached_database_is_another_one(session: Se
     assert session.execute("SELECT count(*) FROM t").fetchall() == [(1,)]
 
 
-def test_nobody_changes_what_only_describes_the_table(session: Session) -> None:
+def test_the_metadata_placeholder_of_a_table_cannot_be_modified(session: Session) -> None:
     for statement in (
         "INSERT INTO {} VALUES (1, 1, 'x')",
         "DROP TABLE {}",

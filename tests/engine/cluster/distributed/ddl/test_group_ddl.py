@@ -18,7 +18,7 @@ ON = "ON GROUPS (east, west, north)"
 @pytest.mark.parametrize(
     "action", ["ALTER v TYPE TINYINT USING v + 1", "ADD CHECK (v < 1000)", "ADD w INT CHECK (v < 1000)"]
 )
-def test_a_refusal_of_the_last_group_changes_no_other(session, groups, action):
+def test_a_rejection_by_the_last_group_changes_no_other_group(session, groups, action):
     ((last,),) = rows(groups["west"].session(), "SELECT min(id) FROM t")
     run(session, f"UPDATE t SET v = 1000 WHERE id = {last}")
     before = definitions(groups), rows(session, "SELECT sum(v) FROM t")
@@ -45,7 +45,7 @@ def test_constraints_keep_their_names(session, home):
     assert names() == {"pk": "PRIMARY KEY"}
 
 
-def test_an_index_has_a_comment_and_a_name_that_no_other_has(session):
+def test_an_index_has_a_comment_and_a_unique_name(session):
     run(session, "CREATE TABLE here (a INT)", "CREATE INDEX i ON here (a)", "CREATE INDEX j ON t (v)")
     assert error_of(session, "CREATE INDEX i ON t (s)").sqlstate == "42P07"
     assert error_of(session, "CREATE INDEX j ON here (a)").sqlstate == "42P07"
@@ -53,7 +53,7 @@ def test_an_index_has_a_comment_and_a_name_that_no_other_has(session):
     assert rows(session, "SELECT comment FROM duckdb_indexes() WHERE index_name = 'j'") == [("by v",)]
 
 
-def test_a_sequence_takes_its_tables_along_unless_rolled_back(session, groups):
+def test_dropping_a_sequence_cascades_to_its_tables_unless_rolled_back(session, groups):
     run(session, "CREATE SCHEMA s", "CREATE SEQUENCE s.q", "ALTER TABLE t ALTER v SET DEFAULT nextval('s.q')")
     run(session, "BEGIN", "DROP SEQUENCE s.q CASCADE", "ROLLBACK")
     assert rows(session, "SELECT count(*) FROM t") == [(1000,)]

@@ -29,7 +29,7 @@ def test_a_nested_macro_follows_replacement_and_rollback(session):
     assert rows(session, "SELECT sum(g) FROM u") == [(135,)]
 
 
-def test_a_copy_that_no_table_called_is_renewed(session):
+def test_an_unused_macro_copy_is_refreshed(session):
     run(session, "CREATE MACRO f() AS 1", "ALTER TABLE t ADD x INT DEFAULT f()", "ALTER TABLE t DROP x")
     run(session, "CREATE OR REPLACE MACRO f() AS 2", "ALTER TABLE t ADD x INT DEFAULT f()")
     assert rows(session, "SELECT DISTINCT x FROM t") == [(2,)]

@@ -1,4 +1,4 @@
-"""Where a table goes whose CREATE TABLE names nodes, or nothing at all."""
+"""CREATE TABLE chooses a placement when it names nodes, or no placement at all."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from tests.engine.cluster.distributed.in_process import InProcess
 
 
 class Groups(FakeGroups):
-    """Each has a database in this process, made when somebody needs it."""
+    """Each group has an in-process database, created on first use."""
 
     def __init__(self, cluster: FakeCluster) -> None:
         super().__init__(cluster)
@@ -50,7 +50,7 @@ def session(home: Database) -> Session:
 
 
 def placed(session: Session, clause: str) -> tuple[str, ...]:
-    """The groups of a new table; none if it is one of the home database."""
+    """Return the groups of a new table, or none if it is stored in the metadata group."""
     session.execute(f"CREATE TABLE t (id BIGINT PRIMARY KEY) {clause}")
     one = session.database.gateway.catalog.grouped.get(("main", "t"))
     session.execute("DROP TABLE t")
@@ -58,7 +58,7 @@ def placed(session: Session, clause: str) -> tuple[str, ...]:
 
 
 @pytest.mark.slow
-def test_named_nodes_have_the_table_in_their_groups(session: Session) -> None:
+def test_a_table_is_placed_in_the_groups_of_the_named_nodes(session: Session) -> None:
     session.execute("CREATE REPLICATION GROUP east ON NODES (n1, n2, n3)")
     session.execute("CREATE REPLICATION GROUP west ON NODES (n3, n4)")
     assert placed(session, "SHARD BY HASH (id) ON NODES (n1, n2)") == ("east",)
@@ -77,7 +77,9 @@ def test_nodes_without_a_group_get_one(session: Session) -> None:
 
 @pytest.mark.slow
 @pytest.mark.timed  # A group that a slow machine keeps busy is avoided.
-def test_tables_are_spread_where_a_shard_is_kept_by_some_nodes_only(home: Database, session: Session) -> None:
+def test_tables_are_distributed_when_shards_are_replicated_to_only_some_nodes(
+    home: Database, session: Session
+) -> None:
     session.execute("SET CLUSTER replicas = 2")
     assert placed(session, "SHARD BY HASH (id)") == ()
     session.execute("CREATE REPLICATION GROUP g1 ON NODES (n1, n2)")
@@ -93,7 +95,7 @@ def test_tables_are_spread_where_a_shard_is_kept_by_some_nodes_only(home: Databa
 
 @pytest.fixture
 def three(session: Session) -> Session:
-    """With three groups that take tables by themselves."""
+    """Add three groups that receive tables automatically."""
     session.execute("SET CLUSTER replicas = 2")
     for number in (1, 2, 3):
         session.execute(f"CREATE REPLICATION GROUP g{number} ON NODES (n{2 * number - 1}, n{2 * number})")
@@ -101,7 +103,7 @@ def three(session: Session) -> Session:
 
 
 @pytest.mark.slow
-def test_few_shards_go_to_the_groups_that_hold_least(three: Session) -> None:
+def test_few_shards_go_to_the_emptiest_groups(three: Session) -> None:
     three.execute("CREATE TABLE large (id BIGINT) SHARD BY HASH (id) SHARDS 1")
     assert placed(three, "SHARD BY HASH (id) SHARDS 1") == ("g2",)  # It has fewer tables.
     three.execute("INSERT INTO large FROM range(200000)")
@@ -112,7 +114,7 @@ def test_few_shards_go_to_the_groups_that_hold_least(three: Session) -> None:
 
 
 @pytest.mark.slow
-def test_few_shards_keep_away_from_groups_that_are_busy_or_silent(
+def test_few_shards_avoid_busy_or_unresponsive_groups(
     three: Session, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(
@@ -122,7 +124,7 @@ def test_few_shards_keep_away_from_groups_that_are_busy_or_silent(
     assert placed(three, "SHARD BY HASH (id) SHARDS 2") == ("g2", "g3")
 
 
-def test_a_table_goes_where_the_one_is_that_it_is_colocated_with(home: Database, three: Session) -> None:
+def test_a_table_is_placed_with_its_colocated_table(home: Database, three: Session) -> None:
     three.execute("CREATE TABLE here (id BIGINT PRIMARY KEY)")
     three.execute("CREATE TABLE away (id BIGINT PRIMARY KEY) SHARD BY HASH (id) ON GROUPS (g3, g1)")
     assert placed(three, "SHARD BY HASH (id) COLOCATE WITH here") == ()
@@ -167,7 +169,7 @@ def test_an_import_spreads_the_tables_of_a_database_without_groups(
     assert three.execute("SELECT id FROM plain JOIN other USING (id)").fetchall() == [(1,)]
 
 
-def test_a_cluster_of_few_nodes_has_the_table_on_all(home: Database, session: Session) -> None:
+def test_a_small_cluster_stores_the_table_on_all_nodes(home: Database, session: Session) -> None:
     cluster = home.gateway.cluster
     assert isinstance(cluster, FakeCluster)
     for name in ("n4", "n5", "n6"):
@@ -186,21 +188,19 @@ def test_a_cluster_of_few_nodes_has_the_table_on_all(home: Database, session: Se
         ("ON NODES ()", "42601"),
     ],
 )
-def test_what_cannot_be_placed_says_why(session: Session, clause: str, sqlstate: str) -> None:
+def test_an_impossible_placement_reports_the_reason(session: Session, clause: str, sqlstate: str) -> None:
     with pytest.raises(Error) as caught:
         session.execute(f"CREATE TABLE t (id BIGINT) {clause}")
     assert caught.value.sqlstate == sqlstate
 
 
-def test_a_database_without_nodes_says_so() -> None:
+def test_placement_without_a_cluster_reports_an_error() -> None:
     with Database.open(None) as database, pytest.raises(Error, match="is not part of a cluster"):
         database.sharding.create_table("t", {"id": "BIGINT"}, Hash("id", nodes=["n1"]))
 
 
 @pytest.mark.slow
-def test_the_definition_of_a_table_on_all_nodes_makes_one_there_again(
-    home: Database, session: Session
-) -> None:
+def test_generated_ddl_preserves_placement_on_all_nodes(home: Database, session: Session) -> None:
     definitions = "SELECT sql FROM duckraft.definitions WHERE kind = 'table' ORDER BY position"
     session.execute("CREATE TABLE a (id BIGINT PRIMARY KEY)")
     session.execute("CREATE TABLE b (id BIGINT) REFERENCE")

@@ -1,4 +1,4 @@
-"""CREATE OR REPLACE TABLE where the old table or the new one is over groups."""
+"""CREATE OR REPLACE TABLE works when the old or the new table is distributed."""
 
 from __future__ import annotations
 
@@ -17,8 +17,8 @@ OLD, NEW = [(i,) for i in range(10)], [(i, "new") for i in range(10, 20)]
 QUERY = "SELECT id + 10 AS id, 'new' AS s FROM t"
 
 
-class Died(BaseException):
-    """Nothing more is done by whoever ran the statement."""
+class NodeCrash(BaseException):
+    """This simulates a crash of the node that runs the statement."""
 
 
 @pytest.fixture
@@ -65,7 +65,7 @@ def test_a_table_is_replaced_by_its_own_rows_or_stays_whole(both: Both, old: str
 
 
 @pytest.mark.slow
-def test_whenever_the_node_dies_there_is_the_old_table_or_the_new(
+def test_a_crash_at_any_step_leaves_the_old_or_the_new_table(
     both: Both, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     submit, left, seen = GroupSessions.submit, [-1], []
@@ -74,7 +74,7 @@ def test_whenever_the_node_dies_there_is_the_old_table_or_the_new(
         if request.sql.startswith(('CREATE TABLE "', "INSERT", "DROP", "ALTER")):
             left[0] -= 1
             if left[0] == 0:
-                raise Died
+                raise NodeCrash
         return submit(self, group, request, *more, **named)
 
     monkeypatch.setattr(GroupSessions, "submit", dying)
@@ -85,7 +85,7 @@ def test_whenever_the_node_dies_there_is_the_old_table_or_the_new(
         try:
             with both.home.session() as session:
                 session.execute(f"CREATE OR REPLACE TABLE t {BOTH} AS {QUERY}")
-        except Died:
+        except NodeCrash:
             seen.append(rows(both))
         else:
             break

@@ -1,4 +1,4 @@
-"""Definitions of tables over groups: the same in all groups, whoever is lost while they change."""
+"""A distributed table has the same schema in all groups, even if a node is lost during DDL."""
 
 from __future__ import annotations
 
@@ -22,26 +22,26 @@ from duckraft.engine.transactions.distributed.steps import HOME
 pytestmark = pytest.mark.slow
 
 
-class Gone(BaseException):
-    """The coordinating node ends here."""
+class CoordinatorCrash(BaseException):
+    """This simulates a crash of the coordinator."""
 
 
 def definitions(groups: dict[str, Database]) -> list[Any]:
-    """What each group has besides its own list of commits."""
+    """Return each group's objects, except its own list of commits."""
     query = "SELECT sql FROM duckdb_tables() WHERE table_name <> 'group_decisions' ORDER BY ALL"
     return [group.session().execute(query).fetchall() for group in groups.values()]
 
 
 @contextmanager
 def lost_after(steps: int, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
-    """Whoever runs the block ends when so many statements of groups and versions of the catalog have come about."""
+    """Crash the coordinator in the block, after the given number of group statements and catalog versions."""
     taken = count(1)
 
     def counted(run: Any) -> Any:
         def step(*arguments: Any, **named: Any) -> Any:
             result = run(*arguments, **named)
             if next(taken) == steps:
-                raise Gone
+                raise CoordinatorCrash
             return result
 
         return step
@@ -53,13 +53,13 @@ def lost_after(steps: int, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
 
 
 def lose_at_each_step(sql: str, home: Database, monkeypatch: pytest.MonkeyPatch) -> Iterator[int]:
-    """Run a statement that is lost after its first step, its second, and so on, until it gets through."""
+    """Crash a statement after its first step, then its second, and so on, until it completes."""
     home.gateway.shard_files.ensure([])  # Only a restart would attach a shard whose creation was cut off.
     for steps in count(1):
         with home.session() as session, lost_after(steps, monkeypatch):
             try:
                 session.execute(sql.format(steps)).close()
-            except Gone:
+            except CoordinatorCrash:
                 pass
             except Error:
                 return
@@ -83,7 +83,7 @@ def lose_at_each_step(sql: str, home: Database, monkeypatch: pytest.MonkeyPatch)
         "ALTER TABLE t ALTER v SET NOT NULL",
     ],
 )
-def test_a_change_that_was_left_is_finished_or_undone(
+def test_interrupted_ddl_is_completed_or_rolled_back(
     session: Session, home: Database, groups: dict[str, Database], monkeypatch: pytest.MonkeyPatch, sql: str
 ) -> None:
     if "NOT NULL" in sql:  # The last group that is asked refuses.
@@ -101,7 +101,7 @@ def test_a_change_that_was_left_is_finished_or_undone(
 
 
 @pytest.mark.parametrize("sql", ["CREATE TABLE u{} (a INTEGER) ON GROUPS (east, west)", "DROP TABLE t"])
-def test_what_was_half_made_or_dropped_is_swept_away(
+def test_partially_created_or_dropped_objects_are_cleaned_up(
     session: Session, home: Database, groups: dict[str, Database], monkeypatch: pytest.MonkeyPatch, sql: str
 ) -> None:
     taken = 0
@@ -117,7 +117,7 @@ def test_what_was_half_made_or_dropped_is_swept_away(
 
 
 @pytest.mark.quick
-def test_a_group_that_is_lost_gets_the_change_when_it_is_back(
+def test_a_lost_group_applies_the_ddl_when_it_returns(
     session: Session, home: Database, groups: dict[str, Database], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     execute = GroupSessions.execute
@@ -141,7 +141,7 @@ def test_a_group_that_is_lost_gets_the_change_when_it_is_back(
 
 
 @pytest.mark.quick
-def test_rows_that_one_group_refuses_leave_all_as_they_were(
+def test_ddl_that_fails_on_one_groups_rows_changes_no_group(
     session: Session, groups: dict[str, Database]
 ) -> None:
     before = definitions(groups)
@@ -162,7 +162,7 @@ def test_rows_that_one_group_refuses_leave_all_as_they_were(
     session.execute("INSERT INTO t (id, s) VALUES (2000, 'text')")
 
 
-def test_names_change_everywhere(session: Session, home: Database, groups: dict[str, Database]) -> None:
+def test_renames_apply_to_all_groups(session: Session, home: Database, groups: dict[str, Database]) -> None:
     session.execute("ALTER TABLE t RENAME COLUMN id TO key")
     session.execute("ALTER TABLE t RENAME TO u")
     session.execute("INSERT INTO u (key) VALUES (2000)")

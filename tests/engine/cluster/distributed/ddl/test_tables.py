@@ -1,4 +1,4 @@
-"""CREATE TABLE … AS for tables over groups."""
+"""CREATE TABLE … AS creates distributed tables."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ def both() -> Iterator[Both]:
 
 
 def make(both: Both, name: str, clause: str, query: str, parameters: Any = None) -> None:
-    """Make a table on both, and see that it is the same."""
+    """Create a table in both databases, and assert that the two are equal."""
     result = both.session.execute(f"CREATE TABLE {name} {clause} AS {query}", parameters)
     ((count,),) = both.plain.execute(f"CREATE TABLE {name} AS {query}", parameters).fetchall()
     assert (result.tag, result.rowcount) == (f"SELECT {count}", count)
@@ -41,20 +41,20 @@ def make(both: Both, name: str, clause: str, query: str, parameters: Any = None)
 
 
 def names_in(both: Both) -> set[str]:
-    """The user's tables that some group has."""
+    """Return the user tables that exist in any group."""
     found = {table.name for group in both.groups.values() for table in group.catalog.ready_tables()}
     return found - {"group_decisions"}
 
 
 @pytest.mark.parametrize("clause", [BY_ID, f"REFERENCE {ON}", f"SHARD BY EVENLY {ON}"])
-def test_a_table_is_made_of_the_rows_of_a_query(both: Both, clause: str) -> None:
+def test_a_table_is_created_from_a_query(both: Both, clause: str) -> None:
     make(both, "t", clause, ROWS)
     both.check("FROM t WHERE id = 7")
     assert all(one.session().execute("FROM t LIMIT 1").fetchall() for one in both.groups.values())
     assert not both.home.catalog.strays
 
 
-def test_columns_are_as_duckdb_gives_them(both: Both) -> None:
+def test_columns_match_duckdb(both: Both) -> None:
     query = (
         "SELECT i, ? AS p, NULL AS n, 'a'::ENUM('a', 'b') AS e, [{'x': i / 2}] AS l, 'Ab' COLLATE NOCASE AS c,"
         " union_value(k := NULL::INT)::UNION(j TEXT, k INT) AS u FROM range(?) r(i)"
@@ -80,7 +80,7 @@ def test_the_query_reads_files_and_tables_of_all_kinds(both: Both, tmp_path: Pat
 
 @pytest.mark.parametrize("first", ["", BY_ID])
 @pytest.mark.parametrize("second", ["", BY_ID])
-def test_a_name_is_taken_by_a_table_of_either_kind(both: Both, first: str, second: str) -> None:
+def test_local_and_distributed_tables_share_a_namespace(both: Both, first: str, second: str) -> None:
     both.session.execute(f"CREATE TABLE t {first} AS SELECT 1 AS id")
     both.session.execute(f"CREATE TABLE IF NOT EXISTS t {second} AS {ROWS}")
     with pytest.raises(Error, match="already exists"):
@@ -96,7 +96,7 @@ def test_a_query_that_fails_leaves_nothing(both: Both) -> None:
     make(both, "t", BY_ID, ROWS)
 
 
-def test_rows_that_one_group_has_committed_go_when_the_next_fails(
+def test_rows_committed_by_one_group_are_removed_when_the_next_fails(
     both: Both, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     submit = GroupSessions.submit
@@ -113,20 +113,20 @@ def test_rows_that_one_group_has_committed_go_when_the_next_fails(
     assert (both.home.catalog.grouped, both.home.catalog.strays, names_in(both)) == ({}, set(), set())
 
 
-def test_a_query_without_end_can_be_stopped(both: Both) -> None:
+def test_an_endless_query_can_be_cancelled(both: Both) -> None:
     both.session.execute("SET statement_timeout = '1s'")
     with pytest.raises(QueryCanceledError):
         both.session.execute(f"CREATE TABLE t {BY_ID} AS FROM range(1e15::BIGINT) r(id) WHERE hash(id) = 0")
     assert (both.home.catalog.grouped, both.home.catalog.strays, names_in(both)) == ({}, set(), set())
 
 
-def test_a_table_belongs_to_who_made_it(both: Both) -> None:
+def test_a_table_belongs_to_its_creator(both: Both) -> None:
     both.session.execute("CREATE USER ann")
     both.home.session(Client(user="ann")).execute(f"CREATE TABLE t {BY_ID} AS {ROWS}")
     assert both.home.catalog.access.owners == {(RELATION, "main", "t"): "ann"}
 
 
-def test_a_node_that_is_not_the_primary_brings_its_file(both: Both, tmp_path: Path) -> None:
+def test_a_replica_uploads_its_local_file(both: Both, tmp_path: Path) -> None:
     file = tmp_path / "rows.csv"
     file.write_text("id\n1\n2\n3\n")
     with two_nodes() as node:

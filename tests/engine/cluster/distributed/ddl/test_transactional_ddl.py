@@ -1,4 +1,4 @@
-"""Definitions of tables over groups are part of transactions, in the groups as in the catalog."""
+"""DDL on distributed tables is transactional, both in the groups and in the catalog."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ def in_groups(groups: dict[str, Database]) -> dict[str, list[str]]:
 
 
 @pytest.mark.parametrize("level", ["READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"])
-def test_all_of_it_or_nothing(session: Session, groups: dict[str, Database], level: str) -> None:
+def test_ddl_is_atomic(session: Session, groups: dict[str, Database], level: str) -> None:
     before, states = (seen(session, groups), in_groups(groups)), []
     run(session, f"BEGIN ISOLATION LEVEL {level}")
     for at, sql in enumerate(CHANGES):
@@ -54,7 +54,7 @@ def test_all_of_it_or_nothing(session: Session, groups: dict[str, Database], lev
     assert in_groups(groups)["west"] == ["group_decisions", "u"]
 
 
-def test_what_one_group_refuses_none_has(session: Session, groups: dict[str, Database]) -> None:
+def test_ddl_rejected_by_one_group_applies_to_none(session: Session, groups: dict[str, Database]) -> None:
     run(session, "UPDATE t SET s = NULL WHERE id = 7")
     before = seen(session, groups)
     run(session, "BEGIN", *CHANGES[:4])
@@ -63,7 +63,7 @@ def test_what_one_group_refuses_none_has(session: Session, groups: dict[str, Dat
     assert seen(session, groups) == before
 
 
-def test_others_wait_or_miss_it(home: Database, session: Session) -> None:
+def test_uncommitted_ddl_blocks_or_is_invisible_to_other_sessions(home: Database, session: Session) -> None:
     other = home.session()
     run(other, "SET lock_timeout = '20ms'")
     run(session, "BEGIN", CHANGES[1])
@@ -103,7 +103,7 @@ def test_groups_get_their_first_table_at_repeatable_read(home: Database) -> None
 
 
 @pytest.mark.parametrize("is_decided", [False, True])
-def test_a_coordinator_that_is_gone_leaves_it_to_the_deciding_group(
+def test_the_deciding_group_determines_the_outcome_after_a_coordinator_crash(
     home: Database,
     session: Session,
     groups: dict[str, Database],
@@ -132,7 +132,7 @@ def test_a_coordinator_that_is_gone_leaves_it_to_the_deciding_group(
 
 
 @pytest.mark.quick
-def test_a_default_draws_from_its_sequence_as_before(session: Session) -> None:
+def test_a_default_still_uses_its_sequence(session: Session) -> None:
     columns = "(id INTEGER PRIMARY KEY DEFAULT nextval('s'), m INTEGER)"
     run(session, "CREATE SEQUENCE s", f"CREATE TABLE a {columns} SHARD BY HASH (id) ON GROUPS (east, west)")
     run(session, "BEGIN", "ALTER TABLE a DROP COLUMN m", "ROLLBACK", "INSERT INTO a (m) VALUES (7)")

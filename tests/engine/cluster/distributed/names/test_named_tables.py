@@ -1,4 +1,4 @@
-"""Views over tables over groups give what they give in one DuckDB."""
+"""Views on distributed tables return the same results as in plain DuckDB."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ VIEWS = (
         ("SELECT column_name FROM (DESCRIBE later)", None),
     ],
 )
-def test_queries_read_them(
+def test_queries_read_views_of_distributed_tables(
     session: Session, plain: duckdb.DuckDBPyConnection, sql: str, parameters: Any
 ) -> None:
     for view in VIEWS:
@@ -39,7 +39,7 @@ def test_queries_read_them(
     assert session.execute(sql, parameters).fetchall() == plain.execute(sql, parameters).fetchall()
 
 
-def test_other_tables_are_filled_from_them(session: Session) -> None:
+def test_tables_are_filled_from_views_of_distributed_tables(session: Session) -> None:
     session.execute(VIEWS[0])
     session.execute("CREATE TABLE here AS FROM w")
     session.execute("INSERT INTO here SELECT v + 10, n FROM w")

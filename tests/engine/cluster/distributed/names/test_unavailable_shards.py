@@ -1,4 +1,4 @@
-"""What a statement is told that needs a group without a primary."""
+"""A statement that needs a group without a primary reports the unavailable shards."""
 
 from __future__ import annotations
 

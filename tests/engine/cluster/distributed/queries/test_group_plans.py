@@ -173,7 +173,7 @@ def test_the_fallback_filters_and_projects_inside_views_macros_and_stars(with_ma
         assert analyzed(with_macros, sql)["bytes"] < FEW_BYTES
 
 
-def test_the_fallback_keeps_what_is_used_without_being_named(events: Both) -> None:
+def test_the_fallback_keeps_implicitly_used_columns(events: Both) -> None:
     define(events, "CREATE VIEW few AS FROM events WHERE id < 3")
     define(events, "CREATE MACRO below(n) AS TABLE FROM events WHERE id < n")
     define(events, "CREATE MACRO longest(c) AS TABLE SELECT max(length(c)) AS n FROM events")

@@ -1,4 +1,4 @@
-"""Queries over groups give what one DuckDB gives; a reference table has the same rows in each of them."""
+"""Distributed queries match plain DuckDB, and a reference table has the same rows in every group."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ def copies(both: Both, table: str) -> list[list[object]]:
 
 
 @pytest.mark.quick
-def test_every_change_is_made_in_all_copies(both: Both) -> None:
+def test_every_write_applies_to_all_copies(both: Both) -> None:
     both.change("UPDATE nation SET name = upper(name) WHERE n > ?", [5])
     both.change("DELETE FROM nation WHERE n = 4")
     both.change("INSERT INTO nation (n) VALUES (3), (20) ON CONFLICT DO UPDATE SET name = 'twice'")
@@ -57,7 +57,7 @@ def test_every_change_is_made_in_all_copies(both: Both) -> None:
     assert copies(both, "nation") == [[], [], []]
 
 
-def test_one_copy_that_refuses_undoes_all(both: Both) -> None:
+def test_a_failure_in_one_copy_rolls_back_all_copies(both: Both) -> None:
     with both.groups["west"].session() as west:
         west.execute("INSERT INTO nation VALUES (50, 'only here')")
     with pytest.raises(IntegrityError):
@@ -66,7 +66,7 @@ def test_one_copy_that_refuses_undoes_all(both: Both) -> None:
 
 
 @pytest.mark.quick
-def test_they_are_read_as_in_one_duckdb(both: Both) -> None:
+def test_reference_table_reads_match_duckdb(both: Both) -> None:
     for sql, tier in (
         ("SELECT * FROM nation ORDER BY n", Tier.ROUTE),
         ("SELECT count(*) FROM nation, few", Tier.ROUTE),
@@ -83,7 +83,7 @@ def test_they_are_read_as_in_one_duckdb(both: Both) -> None:
 
 @pytest.fixture
 def joined(both: Both) -> Both:
-    """With tables that are not together: a and c by other keys than those by which they are joined."""
+    """Add tables that are not co-located: `a` and `c` are not sharded by their join keys."""
     both.create("a", "(k INTEGER, x INTEGER, s VARCHAR)", "SHARD BY HASH (k) ON GROUPS (east, west, north)")
     both.create("b", "(k BIGINT, x INTEGER, e DECIMAL(9, 2))", "SHARD BY HASH (k) ON GROUPS (west, east)")
     both.create("c", "(x INTEGER, d DATE)", "ON GROUPS (north)")
@@ -108,7 +108,7 @@ GATHERED = [
 ]
 
 
-def test_rows_are_moved_to_the_groups_that_join_them(joined: Both) -> None:
+def test_rows_are_shuffled_to_the_groups_that_join_them(joined: Both) -> None:
     for sql in MOVING:
         joined.check(sql)
         plan = joined.session.context.execution.plan
@@ -118,7 +118,7 @@ def test_rows_are_moved_to_the_groups_that_join_them(joined: Both) -> None:
 
 
 @pytest.mark.parametrize("negation", ["", "NOT"])
-def test_keys_that_are_only_asked_for_move_once(
+def test_semi_join_keys_are_deduplicated_before_the_shuffle(
     joined: Both, negation: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(sampling, "_WORTH_SAMPLING_ROWS", 0)
@@ -128,7 +128,7 @@ def test_keys_that_are_only_asked_for_move_once(
     assert move.source.reason.endswith("partial distinct")
 
 
-def test_rows_stay_where_another_wording_finds_their_partners(joined: Both) -> None:
+def test_a_rewrite_to_a_colocated_join_avoids_the_shuffle(joined: Both) -> None:
     joined.create("u", "(uid BIGINT, w INTEGER)", "SHARD BY HASH (uid) ON GROUPS (east, west, north)")
     joined.change("INSERT INTO u SELECT i // 2, i % 7 FROM range(40) r(i)")
     joined.check(
@@ -138,7 +138,7 @@ def test_rows_stay_where_another_wording_finds_their_partners(joined: Both) -> N
     assert (plan.tier, plan.moved_bytes) == (Tier.SPLIT, 0)
 
 
-def test_rows_are_moved_within_a_transaction_that_has_changed_them(joined: Both) -> None:
+def test_a_shuffle_includes_the_transactions_own_writes(joined: Both) -> None:
     joined.session.execute("BEGIN")
     joined.change("UPDATE a SET x = 5 WHERE k < 100")
     joined.change("DELETE FROM b WHERE k = 6")
@@ -150,7 +150,7 @@ def test_rows_are_moved_within_a_transaction_that_has_changed_them(joined: Both)
 
 
 @pytest.mark.parametrize("begin", ["SELECT 1", "BEGIN"])
-def test_nothing_is_left_of_a_query_that_fails(joined: Both, begin: str) -> None:
+def test_a_failed_query_is_cleaned_up(joined: Both, begin: str) -> None:
     joined.session.execute(begin)
     with pytest.raises(DataError):
         joined.session.execute(
@@ -162,7 +162,7 @@ def test_nothing_is_left_of_a_query_that_fails(joined: Both, begin: str) -> None
     joined.check(MOVING[0])
 
 
-def test_nothing_is_left_of_a_query_that_is_cancelled_while_rows_move(
+def test_a_query_cancelled_during_a_shuffle_is_cleaned_up(
     joined: Both, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     joined.check(MOVING[0])
@@ -181,7 +181,7 @@ def test_nothing_is_left_of_a_query_that_is_cancelled_while_rows_move(
     joined.check(MOVING[0])
 
 
-def test_nothing_is_left_of_a_query_whose_rows_nobody_wants(joined: Both) -> None:
+def test_an_abandoned_query_is_cleaned_up(joined: Both) -> None:
     result = joined.session.execute("SELECT a.s, b.e FROM a JOIN b USING (x)")
     assert len(result.fetchmany(3)) == 3
     result.close()
@@ -197,12 +197,12 @@ def test_nothing_is_left_of_a_query_whose_rows_nobody_wants(joined: Both) -> Non
         "UPDATE t SET n = k FROM (SELECT 5 AS id, 77 AS k) AS s WHERE s.id = t.id",
     ],
 )
-def test_changes_read_what_each_group_has(both: Both, sql: str) -> None:
+def test_writes_read_each_groups_own_data(both: Both, sql: str) -> None:
     both.change(sql)
     both.check("FROM t")
 
 
-def test_other_tables_are_read_here(joined: Both, tmp_path: Path) -> None:
+def test_local_tables_are_read_on_the_coordinator(joined: Both, tmp_path: Path) -> None:
     joined.create("home", "(k BIGINT, x INTEGER, e DECIMAL(9, 2))", "SHARD BY HASH (k)")
     joined.create("days", "(x INTEGER, d DATE)", "REFERENCE")
     joined.change("INSERT INTO home SELECT i, i % 70, i / 4 FROM range(200) r(i)")
@@ -232,7 +232,7 @@ def test_other_tables_are_read_here(joined: Both, tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("begin", ["SELECT 1", "BEGIN"])
-def test_collations_hold_over_groups(both: Both, begin: str) -> None:
+def test_collations_apply_across_groups(both: Both, begin: str) -> None:
     both.create(
         "c", "(id INTEGER, s VARCHAR COLLATE nocase, p VARCHAR)", "SHARD BY HASH (id) ON GROUPS (east, west)"
     )
@@ -249,7 +249,7 @@ def test_collations_hold_over_groups(both: Both, begin: str) -> None:
 
 
 @pytest.mark.parametrize("clause", ["", "SHARD BY HASH (id) ON GROUPS (west, north)"])
-def test_a_table_that_is_made_of_a_query_keeps_its_collations(both: Both, clause: str) -> None:
+def test_create_table_as_keeps_collations(both: Both, clause: str) -> None:
     columns = "(id INTEGER, s VARCHAR COLLATE nocase DEFAULT 'x', p VARCHAR CHECK (p COLLATE nocase <> 'z'))"
     both.create("c", columns, "SHARD BY HASH (id) ON GROUPS (east, west)")
     both.change("INSERT INTO c SELECT i, ['a', 'A', 'b', 'B'][i % 4 + 1] AS s, s FROM range(40) r(i)")
@@ -259,7 +259,7 @@ def test_a_table_that_is_made_of_a_query_keeps_its_collations(both: Both, clause
     both.check("SELECT count(DISTINCT s), count(DISTINCT p), count(DISTINCT q) FROM made")
 
 
-def test_random_queries_give_what_duckdb_gives() -> None:
+def test_random_queries_match_duckdb() -> None:
     with opened("east", "west", "north") as both:
         fill(both)
         queries = Queries(seed=7)

@@ -1,4 +1,4 @@
-"""The rows of tables over groups in tables and files of this database."""
+"""Rows of distributed tables can be written to local tables and files."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ ALL = "SELECT * FROM t ORDER BY ALL"
         "CREATE TABLE copied AS SELECT * FROM t WHERE false; INSERT INTO copied SELECT * FROM t",
     ],
 )
-def test_a_table_of_this_database_takes_them(
+def test_results_are_written_to_a_local_table(
     session: Session, plain: duckdb.DuckDBPyConnection, sql: str
 ) -> None:
     for text in sql.split(";"):
@@ -43,7 +43,7 @@ def test_few_and_many_rows_with_parameters(session: Session) -> None:
 
 @pytest.mark.parametrize("kind", ["csv", "parquet"])
 @pytest.mark.parametrize("source", ["t", "t (id, s)", "(SELECT id, s FROM t WHERE v = 3)"])
-def test_files_get_them(
+def test_results_are_written_to_files(
     session: Session, plain: duckdb.DuckDBPyConnection, tmp_path: Path, source: str, kind: str
 ) -> None:
     ours, theirs = tmp_path / f"a.{kind}", tmp_path / f"b.{kind}"
@@ -54,7 +54,7 @@ def test_files_get_them(
     assert result.tag == f"COPY {len(expected)}"
 
 
-def test_a_transaction_fills_a_table_here_with_what_it_has_changed_in_groups(session: Session) -> None:
+def test_a_transaction_copies_its_own_distributed_writes_to_a_local_table(session: Session) -> None:
     session.execute("CREATE TABLE here (a BIGINT)")
     session.execute("BEGIN")
     session.execute("DELETE FROM t WHERE id >= 3")

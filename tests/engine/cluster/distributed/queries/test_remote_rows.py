@@ -1,4 +1,4 @@
-"""UPDATE and DELETE over groups with queries about other rows do what they do in one DuckDB."""
+"""Distributed UPDATE and DELETE with subqueries on other rows match plain DuckDB."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ LEFT = "SELECT count(*) FROM duckdb_tables() WHERE temporary"
         ("UPDATE t SET v = 0 WHERE id > (SELECT avg(id) FROM t) AND v = (SELECT min(a) FROM here)", None),
     ],
 )
-def test_queries_are_answered_first(
+def test_subqueries_are_evaluated_before_the_write(
     session: Session, plain: duckdb.DuckDBPyConnection, sql: str, parameters: Any
 ) -> None:
     for run in (session.execute, plain.execute):
@@ -52,7 +52,7 @@ def test_no_rows_are_left_in_the_groups(session: Session, groups: dict[str, Data
 
 
 @pytest.mark.parametrize("begin", [False, True])
-def test_changes_read_tables_of_either_kind_by_the_changed_row(begin: bool) -> None:
+def test_correlated_writes_read_local_and_distributed_tables(begin: bool) -> None:
     with opened("east", "west") as both:
         both.create("t", "(id BIGINT PRIMARY KEY, v INTEGER)", "ON GROUPS (east, west)")
         both.create("here", "(a BIGINT PRIMARY KEY, w INTEGER)", "SHARD BY HASH (a)")

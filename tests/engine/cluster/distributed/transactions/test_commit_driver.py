@@ -1,4 +1,4 @@
-"""Commits over groups whose coordinator goes away in the middle."""
+"""Distributed commits stay atomic if the coordinator crashes partway."""
 
 from __future__ import annotations
 
@@ -27,8 +27,8 @@ pytestmark = pytest.mark.slow
 GROUPS = ("east", "north", "west")
 
 
-class Gone(BaseException):
-    """The coordinator ends here."""
+class CoordinatorCrash(BaseException):
+    """This simulates a crash of the coordinator."""
 
 
 @pytest.fixture
@@ -63,7 +63,7 @@ def count(session: Session) -> int:
         ("COMMIT", 100, "on"),
     ],
 )
-def test_what_it_has_left_is_settled_as_the_deciding_group_says(
+def test_in_doubt_transactions_are_resolved_by_the_deciding_group(
     home: Database, monkeypatch: pytest.MonkeyPatch, last: str, rows: int, fast_path: str
 ) -> None:
     (writer := home.session()).execute(f"SET {FAST_PATH} = {fast_path}")
@@ -75,7 +75,7 @@ def test_what_it_has_left_is_settled_as_the_deciding_group_says(
             sql = "PREPARE TRANSACTION" if isinstance(request, StageBatch) and not request.decides else sql
             if sql == last or (last != "COMMIT" and sql.startswith(last)):
                 sessions.close()
-                raise Gone
+                raise CoordinatorCrash
             return result
 
         return step
@@ -83,7 +83,7 @@ def test_what_it_has_left_is_settled_as_the_deciding_group_says(
     with monkeypatch.context() as patched:
         patched.setattr(GroupSessions, "submit", and_then_goes(submit))
         patched.setattr(GroupSessions, "end", and_then_goes(end))
-        with pytest.raises(Gone):
+        with pytest.raises(CoordinatorCrash):
             writer.execute("INSERT INTO t SELECT * FROM range(100)")
     session = home.session()
     settle(session)
@@ -94,7 +94,7 @@ def test_what_it_has_left_is_settled_as_the_deciding_group_says(
     assert settle(session) == 0
 
 
-def test_a_commit_that_the_deciding_group_cannot_show_is_one(
+def test_a_commit_stands_even_if_the_deciding_group_cannot_make_it_visible(
     home: Database, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     end = GroupSessions.end
@@ -115,7 +115,7 @@ def test_a_commit_that_the_deciding_group_cannot_show_is_one(
     assert count(session) == 100
 
 
-def test_a_commit_that_was_stopped_leaves_nothing_to_the_next_statement(
+def test_an_interrupted_commit_does_not_affect_the_next_statement(
     home: Database, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def stop(*_: object) -> None:
@@ -132,7 +132,7 @@ def test_a_commit_that_was_stopped_leaves_nothing_to_the_next_statement(
     assert count(session) == 1
 
 
-def test_a_transaction_that_is_ended_from_outside_gives_up_its_locks(home: Database) -> None:
+def test_a_killed_transaction_releases_its_locks(home: Database) -> None:
     session, other = home.session(), home.session()
     session.execute("BEGIN")
     session.execute("INSERT INTO t VALUES (1), (2), (3)")
@@ -146,7 +146,7 @@ def test_a_transaction_that_is_ended_from_outside_gives_up_its_locks(home: Datab
 
 
 @pytest.mark.parametrize("group", GROUPS)
-def test_a_group_in_which_it_has_failed_undoes_all(home: Database, group: str) -> None:
+def test_a_failure_in_one_group_rolls_back_all_groups(home: Database, group: str) -> None:
     session = home.session()
     session.execute("BEGIN")
     session.execute("INSERT INTO t SELECT * FROM range(100)")
@@ -161,7 +161,7 @@ def test_a_group_in_which_it_has_failed_undoes_all(home: Database, group: str) -
 @pytest.mark.quick
 @pytest.mark.parametrize("writes", [True, False])
 @pytest.mark.parametrize("is_noticed", [True, False])
-def test_serializable_fails_if_a_group_that_it_has_only_read_has_another_primary(
+def test_serializable_fails_after_a_failover_in_a_group_that_it_only_read(
     home: Database, writes: bool, is_noticed: bool
 ) -> None:
     session, west = home.session(), home.gateway.groups.databases["west"]
@@ -196,7 +196,7 @@ def test_a_primary_that_is_in_doubt_answers_no_constraint_check(home: Database) 
     assert session.execute("FROM child").fetchall() == []
 
 
-def test_decisions_are_forgotten_when_they_were_seen_before_whatever_clocks_say(home: Database) -> None:
+def test_decisions_are_purged_on_the_second_pass_regardless_of_clocks(home: Database) -> None:
     session, east = home.session(), home.gateway.groups.databases["east"].session()
     session.execute("INSERT INTO t SELECT * FROM range(100)")
     known = forget_decisions(session.context.nodes.in_groups(), GROUPS, {})

@@ -1,4 +1,4 @@
-"""What a session sees of several groups belongs to one moment."""
+"""A session reads several groups from one consistent snapshot."""
 
 from __future__ import annotations
 
@@ -98,7 +98,7 @@ def test_an_attempt_ends_when_its_pause_has_been_overtaken(home):
         complete(reader.submit([Snapshot(1)]))
 
 
-def test_a_query_outlasts_a_commit_that_is_too_slow_for_a_hold(
+def test_a_query_survives_a_commit_that_outlasts_the_commit_pause(
     home: Database, busy, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     hold, calls = CommitPauses.hold, itertools.count()
@@ -171,11 +171,11 @@ def test_a_cancel_after_a_group_has_committed_does_not_fail_the_write(
     assert session.execute("SELECT sum(balance) FROM accounts").fetchall() == [(100 * ACCOUNTS + added,)]
 
 
-def test_nobody_sees_half_of_a_transaction(home: Database) -> None:
+def test_no_reader_sees_a_partial_transaction(home: Database) -> None:
     is_over = threading.Event()
 
     def transfer(first: int) -> int:
-        """Take from one account, give to the next, until it is over; how often."""
+        """Transfer from one account to the next until stopped, and return the number of transfers."""
         session, count = home.session(), 0
         while not is_over.is_set():
             source = (first + count) % ACCOUNTS
@@ -229,7 +229,7 @@ def test_repeatable_read_sees_all_groups_as_of_its_first_statement(home: Databas
     assert total(session) == 100
 
 
-def test_read_committed_sees_what_others_have_committed_and_its_own(home: Database) -> None:
+def test_read_committed_sees_committed_and_own_writes(home: Database) -> None:
     session, other = home.session(), home.session()
     session.execute("BEGIN")
     assert total(session) == 100 * ACCOUNTS
@@ -242,7 +242,7 @@ def test_read_committed_sees_what_others_have_committed_and_its_own(home: Databa
     assert total(session) == 100 * (ACCOUNTS - 2)
 
 
-def test_read_committed_sees_one_moment_also_when_it_has_changed_groups(
+def test_read_committed_has_a_consistent_snapshot_after_writing_to_groups(
     bank: Database, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     session, other = bank.session(), bank.session()

@@ -1,4 +1,4 @@
-"""Sessions that wait for each other in different groups are parted."""
+"""Deadlocks across groups are detected and resolved."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ WAIT_S = 60.0
 
 @pytest.mark.slow
 @pytest.mark.parametrize("count", [2, 3])
-def test_the_youngest_of_a_circle_gives_way(count: int) -> None:
+def test_the_youngest_transaction_in_a_cycle_is_aborted(count: int) -> None:
     with ExitStack() as opened:
         groups = {name: opened.enter_context(Database.open(None, shards=1)) for name in GROUPS}
         home = opened.enter_context(Database.open(None, shards=1))
@@ -43,7 +43,7 @@ def test_the_youngest_of_a_circle_gives_way(count: int) -> None:
             one.execute("UPDATE t SET v = ? WHERE place = ?", [number, place])
 
         def take_next(number: int) -> str:
-            """Change what the next one has changed."""
+            """Write the row that the next session has written."""
             try:
                 sessions[number].execute("UPDATE t SET v = 9 WHERE place = ?", [places[(number + 1) % count]])
             except Error as error:
@@ -62,7 +62,7 @@ def test_the_youngest_of_a_circle_gives_way(count: int) -> None:
             assert ended == 1
 
 
-def test_a_circle_through_a_table_that_is_not_over_groups_is_found(bank: Database) -> None:
+def test_a_cycle_through_a_local_table_is_detected(bank: Database) -> None:
     older, younger, watching = bank.session(), bank.session(), bank.session()
     for session, place in ((older, "till"), (younger, "e")):
         session.execute("BEGIN")

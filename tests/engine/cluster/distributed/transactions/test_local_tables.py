@@ -1,4 +1,4 @@
-"""Queries see tables over groups and others as of one moment."""
+"""Queries read distributed and local tables from one consistent snapshot."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ pytestmark = pytest.mark.slow
         ["INSERT INTO till VALUES (2, 0), (3, 0), (4, 0)", "INSERT INTO accounts VALUES ('w2', 3, 0)"],
     ],
 )
-def test_a_query_sees_nothing_of_what_commits_while_it_runs(
+def test_a_query_does_not_see_concurrent_commits(
     bank: Database, monkeypatch: pytest.MonkeyPatch, changes: list[str]
 ) -> None:
     session, other = bank.session(), bank.session()
@@ -34,7 +34,7 @@ def test_a_query_sees_nothing_of_what_commits_while_it_runs(
     assert rows(session, "SELECT sum(cash) FROM till") == [(80,)]
 
 
-def test_own_changes_are_seen_by_whatever_name(bank: Database) -> None:
+def test_own_writes_are_visible_under_any_table_name(bank: Database) -> None:
     session = bank.session()
     session.execute("CREATE VIEW drawer AS FROM till")
     session.execute("CREATE TEMP VIEW mine AS FROM till")
@@ -60,7 +60,7 @@ def test_repeatable_read_sees_both_as_of_its_first_statement(bank: Database, fir
 
 
 @pytest.mark.quick
-def test_repeatable_read_goes_on_without_a_group_that_it_does_not_need(
+def test_repeatable_read_tolerates_the_loss_of_an_unneeded_group(
     bank: Database, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     session, open_session = bank.session(), bank.gateway.groups.open_session
@@ -78,7 +78,7 @@ def test_repeatable_read_goes_on_without_a_group_that_it_does_not_need(
     assert error_of(session, "FROM accounts WHERE place = 'w'").sqlstate == "40001"
 
 
-def test_serializable_locks_what_it_reads_here(bank: Database) -> None:
+def test_serializable_locks_its_local_reads(bank: Database) -> None:
     session, other = bank.session(), bank.session()
     session.execute("BEGIN ISOLATION LEVEL SERIALIZABLE")
     assert balances(session) == (100, 100, 100)
@@ -92,7 +92,7 @@ def test_serializable_locks_what_it_reads_here(bank: Database) -> None:
 
 
 @pytest.mark.parametrize("level", ["READ COMMITTED", "REPEATABLE READ"])
-def test_the_error_of_a_query_is_told_as_it_is(bank: Database, level: str) -> None:
+def test_a_query_error_is_reported_unchanged(bank: Database, level: str) -> None:
     session = bank.session()
     session.execute(f"BEGIN ISOLATION LEVEL {level}")
     add(session, "till", 1)

@@ -1,4 +1,4 @@
-"""Transactions that use tables over groups and others end as one."""
+"""Transactions across distributed and local tables are atomic."""
 
 from __future__ import annotations
 
@@ -17,13 +17,13 @@ from tests.engine.consensus.coordination.wait import until
 from tests.engine.gateway.support import error_of, rows
 
 
-class Gone(BaseException):
-    """The coordinator ends here."""
+class CoordinatorCrash(BaseException):
+    """This simulates a crash of the coordinator."""
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("level", ["READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"])
-def test_both_kinds_are_changed_or_neither(bank: Database, level: str) -> None:
+def test_local_and_distributed_writes_commit_atomically(bank: Database, level: str) -> None:
     session, other = bank.session(), bank.session()
     session.execute(f"BEGIN ISOLATION LEVEL {level}")
     for places, end, found in [
@@ -43,7 +43,7 @@ def test_both_kinds_are_changed_or_neither(bank: Database, level: str) -> None:
     assert not bank.gateway.transactions.active
 
 
-def test_savepoints_go_back_everywhere(bank: Database) -> None:
+def test_savepoints_roll_back_local_and_distributed_writes(bank: Database) -> None:
     session = bank.session()
     session.execute("BEGIN")
     add(session, "e", 1)
@@ -59,7 +59,7 @@ def test_savepoints_go_back_everywhere(bank: Database) -> None:
 
 
 @pytest.mark.slow
-def test_a_failure_here_frees_the_locks_in_groups(bank: Database) -> None:
+def test_a_local_failure_releases_the_locks_in_groups(bank: Database) -> None:
     session, other = bank.session(), bank.session()
     session.execute("BEGIN")
     add(session, "e", 1)
@@ -70,7 +70,7 @@ def test_a_failure_here_frees_the_locks_in_groups(bank: Database) -> None:
     assert balances(session) == (100, 102, 100)
 
 
-def test_a_key_that_is_checked_by_commit_undoes_the_groups(bank: Database) -> None:
+def test_a_deferred_key_violation_rolls_back_the_groups(bank: Database) -> None:
     session = bank.session()
     session.execute("CREATE TABLE up (id INTEGER PRIMARY KEY) REFERENCE")
     session.execute("CREATE TABLE down (id INTEGER REFERENCES up DEFERRABLE) REFERENCE")
@@ -86,7 +86,7 @@ def test_a_key_that_is_checked_by_commit_undoes_the_groups(bank: Database) -> No
 
 @pytest.mark.quick_cases(1)
 @pytest.mark.parametrize(("steps", "is_committed"), [(1, False), (2, False), (3, True), (4, True)])
-def test_what_a_coordinator_has_left_here_is_settled(
+def test_a_local_in_doubt_transaction_is_resolved_after_a_coordinator_crash(
     bank: Database, monkeypatch: pytest.MonkeyPatch, steps: int, is_committed: bool
 ) -> None:
     asking, asked = commit_driver._perform_commit_step, []
@@ -95,12 +95,12 @@ def test_what_a_coordinator_has_left_here_is_settled(
         answer = yield from asking(context, sessions, wanted)
         asked.append(wanted)
         if len(asked) == steps:
-            raise Gone
+            raise CoordinatorCrash
         return answer
 
     with monkeypatch.context() as patched, bank.session() as gone:
         patched.setattr(commit_driver, "_perform_commit_step", and_then_goes)
-        with pytest.raises(Gone):
+        with pytest.raises(CoordinatorCrash):
             transfer(gone, "till", "e")
     session, expected = bank.session(), (90, 110, 100) if is_committed else (100, 100, 100)
     sessions = session.context.nodes.in_groups()
@@ -113,7 +113,7 @@ def test_what_a_coordinator_has_left_here_is_settled(
     assert not bank.gateway.transactions.active
 
 
-def test_users_prepare_what_has_changed_no_group(bank: Database) -> None:
+def test_a_transaction_without_distributed_writes_can_be_prepared(bank: Database) -> None:
     session = bank.session()
     session.execute("BEGIN")
     assert error_of(session, "PREPARE TRANSACTION 'duckraft.mine'").sqlstate == "42939"
@@ -170,11 +170,11 @@ def test_an_interrupted_prepare_commits_only_if_it_was_complete(
     def and_then_goes(*arguments):
         asked.append((yield from asking(*arguments)))
         if len(asked) == steps:
-            raise Gone
+            raise CoordinatorCrash
 
     with monkeypatch.context() as patched, bank.session() as gone:
         patched.setattr(commit_driver, "_perform_commit_step", and_then_goes)
-        with pytest.raises(Gone):
+        with pytest.raises(CoordinatorCrash):
             prepare(gone, "x", "till e w")
     session, is_complete = bank.session(), steps == 4
     if is_complete:
@@ -245,7 +245,7 @@ def test_savepoints_at_repeatable_read(bank: Database) -> None:
 
 @pytest.mark.quick_cases(1)
 @pytest.mark.parametrize("query", [SHUFFLED, "FROM accounts", "FROM accounts WHERE place = 'e'"])
-def test_going_back_at_repeatable_read_shows_no_later_commit(bank: Database, query: str) -> None:
+def test_savepoint_rollback_at_repeatable_read_shows_no_later_commit(bank: Database, query: str) -> None:
     session = bank.session()
     session.execute("BEGIN ISOLATION LEVEL REPEATABLE READ")
     session.execute("SAVEPOINT s")

@@ -1,4 +1,4 @@
-"""A write to distributed tables gives the rows of one DuckDB, or is refused with 0A000."""
+"""A write to distributed tables matches plain DuckDB, or is rejected with 0A000."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ def fill(session: Session) -> None:
 
 @pytest.fixture
 def session(database_with: Callable[..., Database]) -> Session:
-    """In a transaction, so that the next test finds the same rows."""
+    """Provide a session in a transaction, so that the next test finds the same rows."""
     session = database_with(fill).session()
     session.execute("BEGIN")
     return session
@@ -79,7 +79,7 @@ def session(database_with: Callable[..., Database]) -> Session:
         ("t", "UPDATE here SET v = id; UPDATE t SET v = here.v FROM here WHERE here.id = t.id + 1"),
     ],
 )  # fmt: skip
-def test_the_rows_are_those_of_one_duckdb(session: Session, table: str, script: str) -> None:
+def test_writes_match_duckdb(session: Session, table: str, script: str) -> None:
     with duckdb.connect() as plain:
         for sql in SETUP:
             plain.execute(re.sub(r"SHARD BY HASH \(\w+\)|ON ALL NODES|REFERENCE", "", sql))
@@ -96,7 +96,7 @@ def test_the_rows_are_those_of_one_duckdb(session: Session, table: str, script: 
         "CREATE TEMP TABLE texts (k INT); TRUNCATE texts, t",
     ],
 )
-def test_what_a_group_cannot_decide_is_refused(session: Session, script: str) -> None:
+def test_a_write_that_a_group_cannot_evaluate_is_rejected(session: Session, script: str) -> None:
     *before, sql = script.split(";")
     for one in before:
         session.execute(one)

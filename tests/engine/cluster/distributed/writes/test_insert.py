@@ -1,4 +1,4 @@
-"""Rows into tables over groups: as DuckDB inserts them, all or none."""
+"""Inserts into distributed tables are atomic and match DuckDB."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ ALL = "SELECT * FROM t ORDER BY ALL"
         ("INSERT OR REPLACE INTO t (id, v) VALUES (5, 1), (6, 2)", None),
     ],
 )
-def test_rows_are_those_that_duckdb_inserts(
+def test_inserted_rows_match_duckdb(
     session: Session, plain: duckdb.DuckDBPyConnection, sql: str, parameters: Any
 ) -> None:
     count = session.execute(sql, parameters).rowcount
@@ -49,7 +49,7 @@ def test_rows_are_those_that_duckdb_inserts(
         "INSERT INTO t (id, v) SELECT 2000, 1 WHERE false",
     ],
 )
-def test_returning_tells_what_was_inserted(session: Session, sql: str) -> None:
+def test_returning_returns_the_inserted_rows(session: Session, sql: str) -> None:
     result = session.execute(f"{sql} RETURNING id, v + 1 AS more")
     assert [column.name for column in result.columns] == ["id", "more"]
     assert sorted(result.fetchall()) == ([] if "false" in sql else [(2000, 2), (2001, 3)])
@@ -66,7 +66,7 @@ def test_returning_tells_what_was_inserted(session: Session, sql: str) -> None:
         ),
     ],
 )
-def test_one_row_that_is_refused_keeps_all_others_out(session: Session, sql: str, error: type[Error]) -> None:
+def test_one_rejected_row_fails_the_whole_insert(session: Session, sql: str, error: type[Error]) -> None:
     with pytest.raises(error):
         session.execute(sql)
     assert session.execute("SELECT count(*) FROM t").fetchall() == [(1000,)]
@@ -74,7 +74,7 @@ def test_one_row_that_is_refused_keeps_all_others_out(session: Session, sql: str
     assert session.execute("SELECT count(*) FROM t").fetchall() == [(1004,)]
 
 
-def test_a_default_decides_on_the_group(session: Session) -> None:
+def test_a_default_value_determines_the_group(session: Session) -> None:
     session.execute(
         "CREATE TABLE u (k VARCHAR DEFAULT 'x', v INTEGER) SHARD BY HASH (k) ON GROUPS (east, west)"
     )
@@ -83,7 +83,7 @@ def test_a_default_decides_on_the_group(session: Session) -> None:
     assert session.execute("SELECT v FROM u WHERE k = 'x' ORDER BY v").fetchall() == [(1,), (2,)]
 
 
-def test_a_key_without_a_group_is_told(session: Session) -> None:
+def test_a_key_without_a_group_is_reported(session: Session) -> None:
     session.execute(
         "CREATE TABLE u (k INTEGER) SHARD BY RANGE (k) (VALUES LESS THAN (10), VALUES LESS THAN (20))"
         " ON GROUPS (east, west)"
@@ -138,7 +138,7 @@ def test_a_transaction_can_feed_a_table_with_its_own_rows(session: Session) -> N
     assert session.execute("SELECT count(*) FROM t").fetchall() == [(1000,)]
 
 
-def test_types_that_arrow_changes_arrive_as_they_were(session: Session) -> None:
+def test_types_that_arrow_would_alter_are_preserved(session: Session) -> None:
     columns = (
         "id INTEGER, e ENUM('a', 'b'), u UNION(n INTEGER, s VARCHAR), h HUGEINT, i INTERVAL, l ENUM('a')[]"
     )

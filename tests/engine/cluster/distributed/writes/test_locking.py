@@ -1,4 +1,4 @@
-"""Locks over groups keep others out, and savepoints go back in each of them."""
+"""Locks on distributed tables block other sessions, and savepoints roll back in every group."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from duckraft.engine.session import Session
 
 @pytest.fixture
 def other(home: Database, session: Session) -> Iterator[Session]:
-    """Does not wait for the locks of `session`, which has a transaction."""
+    """Provide a second session that does not wait for the locks of the transaction in `session`."""
     session.execute("BEGIN")
     with home.session() as other:
         other.execute("SET lock_timeout = '50ms'")
@@ -34,7 +34,7 @@ def other(home: Database, session: Session) -> Iterator[Session]:
         ("LOCK TABLE t", 0),
     ],
 )
-def test_rows_that_are_locked_wait_for_the_end(
+def test_rows_stay_locked_until_the_transaction_ends(
     session: Session, other: Session, sql: str, count: int
 ) -> None:
     result = session.execute(sql)
@@ -45,13 +45,13 @@ def test_rows_that_are_locked_wait_for_the_end(
     assert other.execute("UPDATE t SET v = 0 WHERE id = 7").rowcount == 1
 
 
-def test_what_cannot_be_locked_is_refused(session: Session) -> None:
+def test_unsupported_locking_is_rejected(session: Session) -> None:
     with pytest.raises(ProgrammingError, match="transaction blocks"):
         session.execute("LOCK TABLE t")
 
 
 @pytest.mark.slow
-def test_savepoints_go_back_in_all_groups(session: Session) -> None:
+def test_savepoints_roll_back_in_all_groups(session: Session) -> None:
     count = "SELECT count(*) FROM t"
     session.execute("BEGIN")
     session.execute("SAVEPOINT a")  # No group has a transaction yet.

@@ -1,4 +1,4 @@
-"""MERGE over groups does what it does in one DuckDB."""
+"""Distributed MERGE matches plain DuckDB."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ UPSERT = "WHEN MATCHED THEN UPDATE SET v = n.v WHEN NOT MATCHED THEN INSERT"
         " WHEN MATCHED THEN UPDATE SET v = n.v * 2 WHEN NOT MATCHED THEN INSERT (id, v) VALUES (n.k, -1)",
     ],
 )
-def test_rows_meet_their_partners(session: Session, plain: duckdb.DuckDBPyConnection, sql: str) -> None:
+def test_merge_matches_duckdb(session: Session, plain: duckdb.DuckDBPyConnection, sql: str) -> None:
     count = session.execute(sql).rowcount
     assert [(count,)] == plain.execute(sql).fetchall()
     query = "SELECT * FROM t ORDER BY id"

@@ -1,4 +1,4 @@
-"""Rows of tables over groups get values from sequences."""
+"""Rows of distributed tables get values from sequences."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ def both():
         yield both
 
 
-def test_rows_get_what_duckdb_gives_them(both: Both, tmp_path: Path) -> None:
+def test_sequence_values_match_duckdb(both: Both, tmp_path: Path) -> None:
     (tmp_path / "v.csv").write_text("1\n2\n3\n")
     for sql, parameters in [
         ("INSERT INTO t (v) VALUES (1)", None),
@@ -46,7 +46,7 @@ def test_rows_get_what_duckdb_gives_them(both: Both, tmp_path: Path) -> None:
     assert error_of(both.session, "INSERT INTO t (v) VALUES (1, 2)").sqlstate[:2] == "42"
 
 
-def test_a_sequence_stays_while_a_table_draws_from_it(both: Both) -> None:
+def test_a_sequence_cannot_be_dropped_while_a_table_uses_it(both: Both) -> None:
     for sql in ("DROP SEQUENCE s", "CREATE OR REPLACE SEQUENCE s"):
         assert error_of(both.session, sql).sqlstate == "2BP01"
     both.session.execute("ALTER TABLE t ADD COLUMN more INTEGER")

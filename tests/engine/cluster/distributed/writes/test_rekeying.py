@@ -32,7 +32,7 @@ def test_rows_are_found_by_their_new_keys(both: Both, sharding: str) -> None:
         both.check("FROM t WHERE id = ?", [key])
 
 
-def test_a_key_that_is_taken_or_has_no_group_undoes_all(both: Both) -> None:
+def test_a_duplicate_or_unroutable_key_rolls_back_the_update(both: Both) -> None:
     both.create("t", COLUMNS, "SHARD BY RANGE (id) ((10), (20)) ON GROUPS (east, west)")
     both.change("INSERT INTO t (id) VALUES (1), (11)")
     assert error_of(both.session, "UPDATE t SET id = 11 WHERE id = 1").sqlstate == "23505"

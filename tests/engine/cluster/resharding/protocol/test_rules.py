@@ -1,4 +1,4 @@
-"""What the rules of resharding ask, and in which order. That this keeps all rows is shown by their simulation."""
+"""Resharding issues its requests in the expected order. The simulation shows that this preserves all rows."""
 
 from __future__ import annotations
 
@@ -33,8 +33,8 @@ LOST = OperationalError("the connection was lost")
 _USUAL: dict[type, Any] = {Take: {}, Compare: {}, Read: ["piece"], Fence: True}
 
 
-def asked(steps: Steps[Any], answers: dict[Ask, Iterable[Any]] | None = None) -> list[Any]:
-    """All that is asked, and last the error if one is raised. answers: the first ones, if not the usual."""
+def issued_requests(steps: Steps[Any], answers: dict[Ask, Iterable[Any]] | None = None) -> list[Any]:
+    """Return all requests, followed by the error if one is raised. `answers` overrides the first responses."""
     left = {wanted: iter(some) for wanted, some in (answers or {}).items()}
     found: list[Any] = []
     go_on: Callable[[Any], Ask] = steps.send
@@ -56,63 +56,77 @@ def keys(count: int) -> dict[int, frozenset[int]]:
     return {0: frozenset(range(count))}
 
 
-def test_a_site_that_is_lost_keeps_no_other_from_being_claimed() -> None:
-    assert asked(rules.claim(MOVE), {Claim("a"): [LOST]}) == [Claim(HOME), Claim("a"), Claim("b"), LOST]
+def test_a_lost_site_does_not_prevent_claiming_the_others() -> None:
+    assert issued_requests(rules.claim(MOVE), {Claim("a"): [LOST]}) == [
+        Claim(HOME),
+        Claim("a"),
+        Claim("b"),
+        LOST,
+    ]
 
 
 def test_catching_up_compares_though_nothing_was_written() -> None:
-    assert asked(rules.catch_up(MOVE)) == [Take("a"), Compare(Scope(0), 4)]
+    assert issued_requests(rules.catch_up(MOVE)) == [Take("a"), Compare(Scope(0), 4)]
 
 
 def test_many_keys_are_copied_in_parts() -> None:
-    found = asked(rules.copy_recent_writes(MOVE), {Take("a"): [keys(rules.KEYS_PER_BATCH + 1)]})
+    found = issued_requests(rules.copy_recent_writes(MOVE), {Take("a"): [keys(rules.KEYS_PER_BATCH + 1)]})
     assert [len(one.scope.keys) for one in found if isinstance(one, Write)] == [rules.KEYS_PER_BATCH, 1]
 
 
 def test_a_key_with_many_rows_is_compared() -> None:
     scope = Scope(0, (0,))
-    found = asked(rules.copy_recent_writes(MOVE), {Take("a"): [keys(1)], Read("a", scope, 10): [None]})
+    found = issued_requests(
+        rules.copy_recent_writes(MOVE), {Take("a"): [keys(1)], Read("a", scope, 10): [None]}
+    )
     assert found == [Take("a"), Read("a", scope, 10), Compare(scope, 4)]
 
 
-def test_of_large_buckets_only_the_rows_that_differ_travel() -> None:
+def test_only_the_differing_rows_of_large_buckets_are_transferred() -> None:
     answers = {Compare(Scope(0), 4): [{3: 50}], Compare(Scope(0, None, 4, (3,)), 64): [{19: 1}]}
-    assert asked(rules.catch_up(MOVE), answers)[-1] == Write("b", Scope(0, None, 64, (19,)), ["piece"])
+    assert issued_requests(rules.catch_up(MOVE), answers)[-1] == Write(
+        "b", Scope(0, None, 64, (19,)), ["piece"]
+    )
 
 
 def test_the_last_keys_are_copied_between_the_fences_and_the_decision() -> None:
     scope = Scope(0, (0,))
     last = [Take("a"), Read("a", scope, 10), Write("b", scope, ["piece"])]
-    assert asked(rules.switch(MOVE), {Take("a"): [{}, keys(1)]}) == [Take("a"), *FENCES, *last, Decide()]
+    assert issued_requests(rules.switch(MOVE), {Take("a"): [{}, keys(1)]}) == [
+        Take("a"),
+        *FENCES,
+        *last,
+        Decide(),
+    ]
 
 
-def test_it_follows_for_as_long_as_less_is_left() -> None:
-    found = asked(rules.switch(MOVE), {Take("a"): map(keys, (900, 300, 290))})
+def test_catch_up_continues_while_the_backlog_shrinks() -> None:
+    found = issued_requests(rules.switch(MOVE), {Take("a"): map(keys, (900, 300, 290))})
     assert found[: found.index(Fence(HOME))].count(Take("a")) == 3
 
 
 def test_a_fence_that_times_out_lifts_the_others() -> None:
-    found = asked(rules.switch(MOVE), {Fence("b"): [False]})
+    found = issued_requests(rules.switch(MOVE), {Fence("b"): [False]})
     assert found[1:7] == [*FENCES, *UNFENCES[:2], BackOff()]
     assert found[-1] == Decide()
 
 
 def test_a_fence_whose_answer_is_lost_is_lifted_too() -> None:
-    assert asked(rules.switch(MOVE), {Fence("b"): [LOST]})[1:] == [*FENCES, *UNFENCES, LOST]
+    assert issued_requests(rules.switch(MOVE), {Fence("b"): [LOST]})[1:] == [*FENCES, *UNFENCES, LOST]
 
 
-def test_a_large_change_is_made_good_outside_the_fences_unless_there_always_is_one() -> None:
-    found = asked(rules.switch(MOVE), {Take("a"): [{}, {0: None}] * 4})
+def test_a_large_write_is_reconciled_outside_the_fences_unless_it_keeps_recurring() -> None:
+    found = issued_requests(rules.switch(MOVE), {Take("a"): [{}, {0: None}] * 4})
     compared = Compare(Scope(0), 4)
     fenced = [Take("a"), *FENCES, Take("a")]
     assert found == [*fenced, *UNFENCES, compared, BackOff()] * 3 + [*fenced, compared, Decide()]
 
 
 def test_the_fences_stay_when_the_decision_fails() -> None:
-    assert asked(rules.switch(MOVE), {Decide(): [LOST]})[-2:] == [Decide(), LOST]
+    assert issued_requests(rules.switch(MOVE), {Decide(): [LOST]})[-2:] == [Decide(), LOST]
 
 
 def test_nothing_is_concluded_until_all_have_swapped() -> None:
     swaps = [Swap(HOME), Swap("a"), Swap("b")]
-    assert asked(rules.finish(MOVE.groups), {Swap("a"): [LOST]}) == [*swaps, LOST]
-    assert asked(rules.finish(MOVE.groups)) == [*swaps, Conclude()]
+    assert issued_requests(rules.finish(MOVE.groups), {Swap("a"): [LOST]}) == [*swaps, LOST]
+    assert issued_requests(rules.finish(MOVE.groups)) == [*swaps, Conclude()]

@@ -1,6 +1,6 @@
-"""This module has a sample schema, a migration that changes it, and helpers to compare database states.
+"""These helpers provide a sample schema and a migration that changes it, and compare database states.
 
-As a program, it takes a data directory and COMMIT or ROLLBACK, and runs the migration there in one transaction.
+As a program, this file takes a data directory and COMMIT or ROLLBACK, and runs the migration there in one transaction.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Rows are copied only of tables that are about to lose some, and tables are made again only if they have changed."""
+"""Rows are saved only for tables that are about to lose some, and only changed tables are recreated."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ from tests.engine.gateway.support import error_of, rows
         (["DELETE FROM shop.items WHERE id = 1", "CREATE VIEW v AS FROM notes"], {"items"}),
     ],
 )
-def test_what_is_copied(
+def test_rows_are_copied_only_when_needed(
     database: Database, session: Session, statements: list[str], copied: set[str]
 ) -> None:
     run(session, "BEGIN", *statements)
@@ -68,7 +68,7 @@ AT_NINE = ("CREATE TABLE t (a TIMESTAMPTZ CHECK (hour(a) = 9))", "INSERT INTO t 
     ],
 )
 @LOCAL_TABLES
-def test_a_table_that_could_not_be_filled_again_is_not_changed(
+def test_a_table_that_could_not_be_restored_is_not_changed(
     database: Database, statements: tuple[str]
 ) -> None:
     session = database.session()
@@ -84,7 +84,9 @@ def test_a_table_that_could_not_be_filled_again_is_not_changed(
 
 
 @LOCAL_TABLES
-def test_rows_come_back_if_it_turns_out_later(database: Database, caplog: pytest.LogCaptureFixture) -> None:
+def test_rollback_restores_rows_even_if_a_check_now_rejects_them(
+    database: Database, caplog: pytest.LogCaptureFixture
+) -> None:
     session = database.session()
     run(session, "SET GLOBAL TimeZone = 'UTC'", *AT_NINE, "BEGIN", "DROP TABLE t")
     run(database.session(), "SET GLOBAL TimeZone = 'Asia/Tokyo'")

@@ -1,4 +1,4 @@
-"""Whatever stops a transaction that has changed definitions, or stops its end, it is all there or none of it."""
+"""A transaction with DDL is atomic, whatever interrupts it or its commit or rollback."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ pytestmark = pytest.mark.slow
 
 @pytest.fixture(scope="module")
 def made(tmp_path_factory: pytest.TempPathFactory) -> tuple[Path, dict, dict]:
-    """A directory with the database, what there is to see of it, and what once the changes have run."""
+    """Return a database directory, and the database's visible state before and after the migration."""
     path = tmp_path_factory.mktemp("made") / "db"
     with Database.open(path, shards=2) as database:
         run(database.session(), *SETUP)
@@ -45,7 +45,9 @@ def made(tmp_path_factory: pytest.TempPathFactory) -> tuple[Path, dict, dict]:
 
 
 @pytest.mark.parametrize("point", DEADLY)
-def test_a_crash_at_its_end(made: tuple[Path, dict, dict], tmp_path: Path, point: str) -> None:
+def test_a_crash_during_commit_or_rollback_is_atomic(
+    made: tuple[Path, dict, dict], tmp_path: Path, point: str
+) -> None:
     path = shutil.copytree(made[0], tmp_path / "db")
     environment = {**os.environ, crashpoints.VARIABLE: point, "PYTHONPATH": os.pathsep.join(sys.path)}
     command = [sys.executable, "-m", migration.__name__, str(path), DEADLY[point]]
@@ -58,7 +60,7 @@ def test_a_crash_at_its_end(made: tuple[Path, dict, dict], tmp_path: Path, point
 def test_a_crash_whenever_the_catalog_is_saved(
     made: tuple[Path, dict, dict], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Copies of the directory are what a crash would leave: before and behind each save, a sample of them."""
+    """Copies of the directory simulate crashes before and after each save. A sample of them is checked."""
     path, save, copies = shutil.copytree(made[0], tmp_path / "db"), CatalogStore.save, []
     step = 1 if "DUCKRAFT_EVERY_CRASH" in os.environ else 13
 
@@ -88,7 +90,7 @@ def test_a_crash_whenever_the_catalog_is_saved(
             assert (seen(database.session()), orphaned_objects(database)) == (made[1], []), copy.name
 
 
-def test_a_rollback_that_fails_is_finished_by_whoever_comes_next(
+def test_a_failed_rollback_is_completed_by_the_next_caller(
     made: tuple[Path, dict, dict], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def full(*_: object) -> None:
@@ -109,16 +111,14 @@ def test_a_rollback_that_fails_is_finished_by_whoever_comes_next(
         assert seen(other) == made[1]
 
 
-def test_a_session_that_ends_takes_its_definitions_along(database: Database, session: Session) -> None:
+def test_closing_a_session_rolls_back_its_ddl(database: Database, session: Session) -> None:
     before = seen(session)
     run(session, "BEGIN", *CHANGES[:7])
     session.close()
     assert (orphaned_objects(database), seen(database.session())) == ([], before)
 
 
-def test_a_transaction_that_is_ended_from_outside_is_undone_at_once(
-    database: Database, session: Session
-) -> None:
+def test_a_killed_transaction_is_rolled_back_immediately(database: Database, session: Session) -> None:
     before = seen(session)
     run(session, "BEGIN", *CHANGES[:7], "SET idle_in_transaction_session_timeout = '10ms'")
     until(lambda: database.catalog.uncommitted is None)
@@ -127,9 +127,7 @@ def test_a_transaction_that_is_ended_from_outside_is_undone_at_once(
 
 
 @pytest.mark.parametrize("end", ["COMMIT", "ROLLBACK"])
-def test_prepared_by_name_it_outlives_the_process(
-    made: tuple[Path, dict, dict], tmp_path: Path, end: str
-) -> None:
+def test_prepared_ddl_survives_a_restart(made: tuple[Path, dict, dict], tmp_path: Path, end: str) -> None:
     path = shutil.copytree(made[0], tmp_path / "db")
     with Database.open(path) as database:
         session = database.session()

@@ -1,4 +1,4 @@
-"""Definitions are part of transactions: ROLLBACK leaves what was, COMMIT what each of them leaves alone."""
+"""DDL is transactional: ROLLBACK restores the old state, and COMMIT gives the same state as autocommit."""
 
 from __future__ import annotations
 
@@ -19,8 +19,8 @@ LEVELS = ["READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"]
 
 
 @cache
-def alone(count: int) -> dict[str, object]:
-    """What there is to see when so many of the changes have run, each by itself."""
+def autocommit_state(count: int) -> dict[str, object]:
+    """Return the visible state after the first `count` changes have run in autocommit mode."""
     with Database.open(shards=3, threads=2) as database:
         session = database.session()
         run(session, *SETUP, *CHANGES[:count])
@@ -79,20 +79,20 @@ def test_rollback_undoes_each_kind_of_change(database: Database, session: Sessio
 @pytest.mark.slow
 @pytest.mark.internals
 @pytest.mark.parametrize("level", LEVELS)
-def test_a_transaction_sees_what_it_does_and_ends_as_a_whole(
+def test_a_transaction_sees_its_own_ddl_and_is_atomic(
     database: Database, session: Session, level: str
 ) -> None:
     for end, count in [("ROLLBACK", 0), ("COMMIT", len(CHANGES))]:
         run(session, f"BEGIN ISOLATION LEVEL {level}", "SELECT count(*) FROM people", *CHANGES)
-        assert seen(session) == alone(len(CHANGES))
+        assert seen(session) == autocommit_state(len(CHANGES))
         run(session, end)
-        assert (seen(session), orphaned_objects(database)) == (alone(count), [])
+        assert (seen(session), orphaned_objects(database)) == (autocommit_state(count), [])
 
 
 @pytest.mark.slow
 @pytest.mark.internals
 @pytest.mark.parametrize("level", LEVELS)
-def test_it_goes_back_to_savepoints_and_on_from_there(
+def test_a_transaction_continues_after_rolling_back_to_savepoints(
     database: Database, session: Session, level: str
 ) -> None:
     run(session, f"BEGIN ISOLATION LEVEL {level}")
@@ -100,9 +100,9 @@ def test_it_goes_back_to_savepoints_and_on_from_there(
         run(session, f"SAVEPOINT s{at}", sql)
     for at in (17, 11, 6, 3, 2):
         run(session, f"ROLLBACK TO s{at}")
-        assert seen(session) == alone(at), at
+        assert seen(session) == autocommit_state(at), at
     run(session, *CHANGES[2:6], "COMMIT")
-    assert (seen(session), orphaned_objects(database)) == (alone(6), [])
+    assert (seen(session), orphaned_objects(database)) == (autocommit_state(6), [])
 
 
 @pytest.mark.slow
@@ -110,22 +110,22 @@ def test_it_goes_back_to_savepoints_and_on_from_there(
 def test_a_migration_that_fails_leaves_nothing(database: Database, session: Session) -> None:
     run(session, "BEGIN", *CHANGES[:7])
     assert error_of(session, "ALTER TABLE fresh ALTER v TYPE INTEGER").sqlstate == "22P02"
-    assert (seen(database.session()), orphaned_objects(database)) == (alone(0), [])
+    assert (seen(database.session()), orphaned_objects(database)) == (autocommit_state(0), [])
     assert error_of(session, "CREATE TABLE more (a INTEGER)").sqlstate == "25P02"
     assert session.execute("COMMIT").tag == "ROLLBACK"
 
 
 @pytest.mark.slow
 @pytest.mark.internals
-def test_behind_a_savepoint_it_goes_on_when_a_definition_has_failed(session: Session) -> None:
+def test_a_savepoint_recovers_from_failed_ddl(session: Session) -> None:
     run(session, "BEGIN", *CHANGES[:3], "SAVEPOINT s")
     assert error_of(session, CHANGES[0]).sqlstate == "42P07"
     run(session, "ROLLBACK TO s", "COMMIT")
-    assert seen(session) == alone(3)
+    assert seen(session) == autocommit_state(3)
 
 
 @pytest.mark.slow
-def test_rows_too_many_for_memory_come_back_with_their_savepoint(tmp_path: Path) -> None:
+def test_savepoint_rollback_restores_rows_that_exceed_memory(tmp_path: Path) -> None:
     with Database.open(tmp_path, shards=2) as database:
         session = database.session()
         run(session, "CREATE TABLE t (id INTEGER PRIMARY KEY, v VARCHAR)", "BEGIN")
@@ -167,7 +167,7 @@ def test_sequences_give_no_value_twice(session: Session) -> None:
 
 @pytest.mark.slow
 @pytest.mark.internals
-def test_owners_and_grants_come_back_and_roles_stay(database: Database, session: Session) -> None:
+def test_rollback_restores_owners_and_grants_and_leaves_roles(database: Database, session: Session) -> None:
     run(session, "CREATE ROLE ada", "CREATE ROLE bob", "GRANT SELECT ON notes TO ada, bob")
     run(
         session, "ALTER TABLE notes OWNER TO ada", "BEGIN", "GRANT INSERT ON kinds TO ada", "DROP TABLE notes"
@@ -182,7 +182,7 @@ def test_owners_and_grants_come_back_and_roles_stay(database: Database, session:
 
 
 @pytest.mark.parametrize("count", [1, 3000])
-def test_deferred_keys_wait_beyond_definitions_that_leave_them(session: Session, count: int) -> None:
+def test_keys_stay_deferred_across_ddl_that_does_not_affect_them(session: Session, count: int) -> None:
     run(session, "CREATE TABLE late (item INTEGER REFERENCES shop.items DEFERRABLE INITIALLY DEFERRED)")
     begin = ["BEGIN", f"INSERT INTO late SELECT 100 + i FROM range({count}) t(i)"]
     defining = ["DROP TABLE things", "ALTER TABLE late ADD x INTEGER", "CREATE INDEX i ON late (x)"]
@@ -198,13 +198,13 @@ def test_deferred_keys_wait_beyond_definitions_that_leave_them(session: Session,
 @pytest.mark.internals
 def test_export_has_what_the_transaction_sees(session: Session, tmp_path: Path) -> None:
     run(session, "BEGIN", *CHANGES[:2], f"EXPORT DATABASE '{tmp_path}/out'", "ROLLBACK")
-    assert seen(session) == alone(0)
+    assert seen(session) == autocommit_state(0)
     with Database.open() as other:
         run(other.session(), f"IMPORT DATABASE '{tmp_path}/out'")
         assert rows(other.session(), "SELECT count(*) FROM fresh") == [(10,)]
 
 
-def test_what_cannot_be_undone_is_refused(session: Session) -> None:
+def test_statements_that_cannot_be_rolled_back_are_rejected(session: Session) -> None:
     run(session, "BEGIN READ ONLY")
     assert error_of(session, CHANGES[0]).sqlstate == "25006"
     with legacy_tables():
@@ -217,7 +217,7 @@ def test_what_cannot_be_undone_is_refused(session: Session) -> None:
 @pytest.mark.slow
 @pytest.mark.internals
 @pytest.mark.parametrize("level", LEVELS[::2])
-def test_what_it_has_made_beside_the_database_goes_with_it(session: Session, level: str) -> None:
+def test_rollback_drops_objects_created_outside_the_database(session: Session, level: str) -> None:
     listed = "SELECT table_name FROM information_schema.tables WHERE table_catalog <> 'memory' ORDER BY 1"
     run(
         session,
@@ -265,7 +265,7 @@ def test_temporary_tables_get_their_rows_back(database: Database, level: str) ->
     assert rows(session, "SELECT table_name FROM system.main.duckdb_tables() WHERE temporary") == [("t",)]
 
 
-def test_rollback_tells_that_attached_rows_stay(database: Database) -> None:
+def test_rollback_reports_that_rows_in_attached_databases_remain(database: Database) -> None:
     session = database.session()
     run(session, "ATTACH ':memory:' AS side", "CREATE TABLE side.t (a INTEGER)")
     run(session, "BEGIN", "INSERT INTO side.t VALUES (1)", "ROLLBACK")
