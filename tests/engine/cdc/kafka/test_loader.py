@@ -51,7 +51,7 @@ def test_bad_messages_are_rejected_and_their_neighbours_are_loaded(feed):
     feed.wait_for_status(state="streaming", lag=0, rejects=len(outcomes) - 2)
 
 
-def test_the_last_good_message_of_a_key_decides(feed):
+def test_the_last_valid_message_of_a_key_wins(feed):
     feed.topic.send(*[f'{{"id": {id_}, "v": 1}}' for id_ in (1, 2, 3, 4)])
     feed.create("id INT PRIMARY KEY, v INT DEFAULT 7 CHECK (v > 0)", "FORMAT JSON ENVELOPE UPSERT")
     feed.rows_at(4)
