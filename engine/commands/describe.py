@@ -19,7 +19,6 @@ from ..cache import BoundedCache
 from ..errors import Error, ProgrammingError, QueryCanceledError
 from ..executor.context import Context
 from ..executor.dml.keys.bindable_sql import bindable
-from ..executor.prepared_statements import shard_of_target
 from ..executor.privileges import permission
 from ..executor.queries.row_numbers import with_rowids
 from ..gateway.derived import per_catalog_version
@@ -37,6 +36,7 @@ from ..parser.writable_ctes import as_queries, find_writable_ctes, prepend_ctes
 from ..storage import duck
 from ..types import Column
 from .locks import TOKEN
+from .prepared_statements import shard_of_target
 
 QUERIES = frozenset({StatementKind.QUERY, StatementKind.ROW_LOCKS})
 _KINDS_WITHOUT_ROWS = frozenset(StatementKind) - {

@@ -16,7 +16,6 @@ from typing import TYPE_CHECKING
 
 from ..admin.system_tables.population import fill_system_tables
 from ..errors import DataError, IntegrityError, NotSupportedError, ProgrammingError
-from ..executor import prepared_statements
 from ..executor.context import Context
 from ..executor.queries.cardinality_feedback import learn_from_costs
 from ..executor.queries.index_scans import run_index_scan
@@ -34,6 +33,7 @@ from ..parser.locks import without_row_locks
 from ..parser.statement import Statement
 from ..storage import duck
 from ..types import Column, Parameters, Row
+from . import prepared_statements
 
 if TYPE_CHECKING:
     from ..executor.queries.replica_scan import ReplicaScan

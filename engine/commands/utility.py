@@ -7,7 +7,6 @@ from collections.abc import Collection
 from ..admin.system_tables.population import fill_system_table, fill_system_tables
 from ..errors import Notice, ProgrammingError
 from ..executor.context import Context
-from ..executor.prepared_statements import deallocate, prepare, run_prepared
 from ..executor.queries.memory import single_stream_scans_for
 from ..executor.queries.row_numbers import with_rowids
 from ..executor.settings import paths
@@ -23,6 +22,7 @@ from ..storage import duck
 from ..storage_engine.compaction.service import Request
 from ..types import Parameters
 from . import profiling
+from .prepared_statements import deallocate, prepare, run_prepared
 
 
 def gateway_statement(context: Context, statement: Statement, parameters: Parameters) -> Result:

@@ -10,7 +10,8 @@ from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING, Protocol
 
-from ..executor import last_value, prepared_statements
+from ..commands import prepared_statements
+from ..executor import last_value
 from ..executor.context import Context
 from ..executor.dml.uploaded_rows import with_received_rows
 from ..executor.queries import fragments

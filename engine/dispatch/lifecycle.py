@@ -12,9 +12,8 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, cast
 
 from .. import interruption
-from ..commands import profiling
+from ..commands import prepared_statements, profiling
 from ..errors import Error, InterfaceError, QueryCanceledError, as_error, is_bug
-from ..executor import prepared_statements
 from ..executor.context import Context, parsed_statement
 from ..executor.handles import CachedPlan, Handle
 from ..executor.layout_changes import MovedError

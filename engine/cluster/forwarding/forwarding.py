@@ -21,11 +21,10 @@ from ... import interruption
 from ...access.passwords import with_verifiers
 from ...admin.system_tables.population import fill_system_tables
 from ...catalog.uncommitted import changed_distributed_tables
-from ...commands import locks
+from ...commands import locks, prepared_statements
 from ...commands.files.input_files import reading_files
 from ...commands.row_security.enforcement import apply_policies
 from ...errors import NotSupportedError, OperationalError
-from ...executor import prepared_statements
 from ...executor.catalog_names import catalog_names
 from ...executor.context import Context, Handler
 from ...executor.dml.listed_rows import unless_optional

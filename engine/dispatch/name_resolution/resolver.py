@@ -11,9 +11,9 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 
 from ...cache import BoundedCache
+from ...commands.prepared_statements import executed_by
 from ...errors import Error
 from ...executor.context import Context
-from ...executor.prepared_statements import executed_by
 from ...executor.settings import emulated_settings
 from ...gateway.home import HOME
 from ...lazy import dataclass

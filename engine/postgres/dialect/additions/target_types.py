@@ -15,9 +15,9 @@ from itertools import count
 from operator import attrgetter
 
 from ....commands.describe import bound_plans, infer_parameter_types
+from ....commands.prepared_statements import executed_by
 from ....errors import Error, NotSupportedError, ProgrammingError, QueryCanceledError
 from ....executor.context import Context
-from ....executor.prepared_statements import executed_by
 from ....parser.brackets import arguments, outermost
 from ....parser.classify import classify
 from ....parser.declared_types import typed_columns

@@ -15,6 +15,11 @@ from typing import Any
 from ..admin.system_tables.population import fill_system_tables
 from ..catalog.model import Catalog
 from ..errors import ProgrammingError
+from ..executor.context import Context
+from ..executor.dml.keys.bindable_sql import bindable
+from ..executor.queries.row_numbers import with_rowids
+from ..executor.session_state import Prepared
+from ..executor.translations import has_same_definitions
 from ..gateway.composed import ComposedSql, at_position, execute
 from ..gateway.results.result import Result
 from ..parser.classify import StatementKind
@@ -27,11 +32,6 @@ from ..parser.target import name_of_target
 from ..parser.writable_ctes import as_queries
 from ..storage import duck
 from ..types import Parameters, fold, quote_string
-from .context import Context
-from .dml.keys.bindable_sql import bindable
-from .queries.row_numbers import with_rowids
-from .session_state import Prepared
-from .translations import has_same_definitions
 
 VARIABLE = "duckraft_prepared"
 """`duckdb_prepared_statements()` reads this variable of the session's gateway connection."""
