@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from .access.login import check_exposure, is_loopback
     from .access.masking import masked
     from .access.privileges import Privilege
-    from .access.roles import DATABASE_OBJECT
+    from .access.roles import DATABASE_OBJECT, NO_USER
     from .access.verifiers import ITERATIONS, Verifier
     from .admin import console, registry
     from .admin.activity import SessionInfo, TransactionInfo

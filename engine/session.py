@@ -100,7 +100,7 @@ class Session:
         self,
         sql: str,
         parameters: Parameters = None,
-        rows: pa.RecordBatchReader | None = None,
+        rows: pa.RecordBatchReader | pa.RecordBatch | None = None,
         *,
         arrow: WantsArrow | None = None,
         written: str | None = None,
@@ -129,7 +129,7 @@ class Session:
         self,
         handle: Handle,
         parameters: Parameters = None,
-        rows: pa.RecordBatchReader | None = None,
+        rows: pa.RecordBatchReader | pa.RecordBatch | None = None,
         *,
         arrow: WantsArrow | None = None,
     ) -> Result:

@@ -1,3 +1,3 @@
 """duckraft's version is used by packaging, the shell and the node handshake."""
 
-__version__ = "0.1.0"
+__version__ = "0.2.0"

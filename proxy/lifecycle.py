@@ -23,6 +23,7 @@ from duckraft.engine.errors import Error, ProgrammingError
 from duckraft.engine.lazy import dataclass
 from duckraft.engine.parser.api import Dialect
 
+from .first_user import create_first_user
 from .limits import Limits
 from .tracing import tracing
 
@@ -70,6 +71,8 @@ class ClientOptions:
     quack: tuple[str, ...] = ()
     shared_postgres: str | None = None
     api: tuple[str, ...] = ()
+    superuser: str | None = None
+    superuser_password_file: Path | None = None
 
 
 def prepare_process(options: ClientOptions) -> None:
@@ -165,6 +168,8 @@ async def _serve(
     shared = None if options.shared_postgres is None else Address.parse(options.shared_postgres)
     addresses = [*(address for _, address in listeners), *filter(None, (http, shared))]
     hosts = ["localhost" if address.path else address.host for address in addresses]
+    if options.postgres or options.lines or shared:  # The process of a replication group has no users.
+        create_first_user(database, options.superuser, options.superuser_password_file)
     check_exposure(hosts, access.has_users, options.allow_anyone)
     hashed = None if options.certificate is None else certificate_hash(options.certificate)
     server = Server(

@@ -43,6 +43,14 @@ class Spool:
             return
         self._write(batch)
 
+    def rows(self) -> pa.RecordBatch | pa.RecordBatchReader:
+        """Return rows that are in memory as one batch, with which a statement can be retried, and else `reader()`."""
+        import pyarrow as pa
+
+        if not self.is_in_memory:
+            return self.reader()
+        return pa.concat_batches(self._batches) if self._batches[1:] else self._batches[0]
+
     def reader(self) -> pa.RecordBatchReader:
         """Return a reader over all rows. No rows may be added afterwards. Raises OperationalError."""
         import pyarrow as pa

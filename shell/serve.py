@@ -19,7 +19,7 @@ from duckraft.engine.parser.api import Dialect
 
 from . import exit_codes
 from .cluster.log_lines import PlainFormatter, log_to_standard_error
-from .cluster.settings import ADDRESS
+from .cluster.settings import ADDRESS, SETTINGS
 from .messages import describe
 from .runtime import no_garbage_collection
 
@@ -156,6 +156,14 @@ def _fail(error: Error, code: int) -> int:
     metavar="FILE",
     help="CA certificate for verifying client certificates.",
 )
+@click.option("--superuser", envvar="DUCKRAFT_SUPERUSER", metavar="NAME", help=SETTINGS["superuser"].help)
+@click.option(
+    "--superuser-password-file",
+    envvar="DUCKRAFT_SUPERUSER_PASSWORD_FILE",
+    type=click.Path(path_type=Path),
+    metavar="FILE",
+    help=SETTINGS["superuser_password_file"].help,
+)
 @click.option("--require-tls", is_flag=True, help="Reject TCP connections that do not use TLS.")
 @click.option(
     "--allow-anyone", is_flag=True, help="Allow listening on non-local addresses when no users exist."
@@ -178,6 +186,8 @@ def serve_command(
     tls_certificate: Path | None,
     tls_key: Path | None,
     tls_client_ca: Path | None,
+    superuser: str | None,
+    superuser_password_file: Path | None,
     require_tls: bool,
     allow_anyone: bool,
     allow_files: bool,
@@ -210,5 +220,7 @@ def serve_command(
         dialect,
         quack,
         api=api,
+        superuser=superuser,
+        superuser_password_file=superuser_password_file,
     )
     return run_server(ServeOptions(path, clients, shards, threads, memory_limit))

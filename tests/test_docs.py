@@ -11,7 +11,10 @@ from __future__ import annotations
 
 import os
 import re
+import subprocess
+import sys
 from collections.abc import Iterator
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -20,6 +23,7 @@ from duckraft.engine import errors
 from duckraft.engine.database import Database
 from duckraft.engine.parser.split import split_script
 from duckraft.engine.settings import SESSION_SETTINGS
+from duckraft.proxy.client import connect_remote
 from duckraft.shell.commands import run_command
 from duckraft.shell.exceptions import StopScript
 from duckraft.shell.interpreter import Interpreter
@@ -114,6 +118,28 @@ def test_sql_examples_produce_the_documented_output(
     if os.environ.get(REWRITE):
         page.write_text(runs)
     assert runs.splitlines() == written.splitlines()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", WITH_SQL)
+def test_the_sql_of_a_page_runs_on_the_server_of_the_index(name, tmp_path, monkeypatch, capsys):
+    variable, password, url = re.search(
+        r"(\w+)=(\w+) duckraft serve shop &\nduckraft (\S+@)", PAGES["README.md"].read_text()
+    ).groups()
+    monkeypatch.setenv(variable, password)
+    monkeypatch.chdir(tmp_path)
+    arguments = ["-m", "duckraft.shell", "serve", "shop", "--lines", "127.0.0.1:0"]
+    environment = os.environ | {"PYTHONPATH": str(ROOT / "tests" / "_importroot")}
+    with subprocess.Popen(
+        [sys.executable, *arguments], stdout=subprocess.PIPE, env=environment, text=True
+    ) as server:
+        try:
+            with connect_remote(url + server.stdout.readline().split()[1]) as database:
+                settings = Settings()
+                with closing(Interpreter(database, settings, Output(settings), None, run_command)) as remote:
+                    with_current_output(PAGES[name].read_text(), remote, capsys)
+        finally:
+            server.kill()
 
 
 @pytest.mark.parametrize(

@@ -20,7 +20,7 @@ def check_exposure(hosts: Iterable[str], has_users: bool, is_intended: bool) -> 
             f'"{exposed[0]}" is reachable from other machines, but no users are defined: anyone would have '
             "full access",
             sqlstate="28000",
-            hint="Run CREATE USER … PASSWORD '…' first, listen on 127.0.0.1, or start with --allow-anyone.",
+            hint="Set DUCKRAFT_SUPERUSER_PASSWORD, listen on 127.0.0.1, or start with --allow-anyone.",
         )
 
 

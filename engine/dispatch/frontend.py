@@ -144,7 +144,11 @@ class SqlFrontend:
         return self.resolved(sql if (made := in_duckdb(sql, context.settings.dialect)) is None else made.text)
 
     def resolve_and_run(
-        self, context: Context, sql: str, parameters: Parameters, rows: pa.RecordBatchReader | None
+        self,
+        context: Context,
+        sql: str,
+        parameters: Parameters,
+        rows: pa.RecordBatchReader | pa.RecordBatch | None,
     ) -> tuple[str, Result]:
         """Run a client's statement in DuckDB's dialect, and return its resolved text and its result."""
         if context.temporaries.on_commit:
@@ -165,7 +169,7 @@ class SqlFrontend:
 
 
 def _run_resolved(
-    context: Context, sql: str, parameters: Parameters, rows: pa.RecordBatchReader | None
+    context: Context, sql: str, parameters: Parameters, rows: pa.RecordBatchReader | pa.RecordBatch | None
 ) -> Result:
     """Run resolved SQL through the pipeline, with any uploaded `rows` readable as a table."""
     if rows is None and not context.settings.emulated:

@@ -62,7 +62,11 @@ class Lifecycle:
             self.reconnection.reconnect()
 
     def run(
-        self, handle: Handle, parameters: Parameters, rows: pa.RecordBatchReader | None, call: Call
+        self,
+        handle: Handle,
+        parameters: Parameters,
+        rows: pa.RecordBatchReader | pa.RecordBatch | None,
+        call: Call,
     ) -> Result:
         """Run a statement in this thread, and once more if a restart of DuckDB has aborted it. Raises errors.Error."""
         if self.is_closed:
@@ -78,7 +82,11 @@ class Lifecycle:
         return self._run_once(handle, parameters, rows, call)
 
     def _run_once(
-        self, handle: Handle, parameters: Parameters, rows: pa.RecordBatchReader | None, call: Call
+        self,
+        handle: Handle,
+        parameters: Parameters,
+        rows: pa.RecordBatchReader | pa.RecordBatch | None,
+        call: Call,
     ) -> Result:
         """Run a statement by its cached plan if possible, and otherwise through the pipeline."""
         plan = self._plan_of(handle, parameters, call) if rows is None else None
@@ -145,7 +153,7 @@ class Lifecycle:
         handle: Handle,
         plan: CachedPlan | None,
         parameters: Parameters,
-        rows: pa.RecordBatchReader | None,
+        rows: pa.RecordBatchReader | pa.RecordBatch | None,
         call: Call,
         *,
         may_block: bool,
@@ -240,7 +248,11 @@ class Lifecycle:
             raise
 
     def _run_pipeline(
-        self, context: Context, handle: Handle, parameters: Parameters, rows: pa.RecordBatchReader | None
+        self,
+        context: Context,
+        handle: Handle,
+        parameters: Parameters,
+        rows: pa.RecordBatchReader | pa.RecordBatch | None,
     ) -> tuple[str, Parameters, Result]:
         """Translate a statement and run it, and return its final text and parameters, and its result."""
         sql, stamp, role = handle.sql, self.plans.stamp(), context.client.role

@@ -40,7 +40,9 @@ def may_retry(context: Context, statement: Statement, error: Error) -> bool:
         return False
     if has_more_memory:
         return True
-    has_concurrent = any(
+    # A coordinator does not see what else runs in the groups that get its rows.
+    is_distributed_load = gateway.catalog.grouped and context.connections.uploaded_rows is not None
+    has_concurrent = is_distributed_load or any(
         other is not running and other.is_executing for other in gateway.sessions.statements()
     )
     if not has_concurrent or running.cpu_s > RETRY_CPU_S or time.monotonic() - running.began_s > RETRY_S:

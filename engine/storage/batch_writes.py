@@ -28,7 +28,7 @@ _TARGET = '"duckraft target"'
 class Execute(Protocol[_R_co]):
     """This is the method `execute` of a session."""
 
-    def __call__(self, sql: str, *, rows: pa.RecordBatchReader, written: str) -> _R_co:
+    def __call__(self, sql: str, *, rows: pa.RecordBatchReader | pa.RecordBatch, written: str) -> _R_co:
         """Run a statement in DuckDB's dialect that reads some rows."""
 
 
@@ -61,7 +61,9 @@ class BatchWrite:
     key: Mapping[str, str] = field(default_factory=dict)
     returning: str = ""
 
-    def run(self, execute: Execute[_R_co], rows: pa.RecordBatchReader, written: str = "") -> _R_co:
+    def run(
+        self, execute: Execute[_R_co], rows: pa.RecordBatchReader | pa.RecordBatch, written: str = ""
+    ) -> _R_co:
         """Write rows in a session, and return the result. `written` is the client's text. Raises errors.Error."""
         sql = self.sql()
         return execute(sql, rows=rows, written=written or sql)

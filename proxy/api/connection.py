@@ -21,6 +21,7 @@ from duckraft.engine.api import API, MAIN, Client
 from duckraft.engine.errors import Error, as_error
 
 from ..connection import Connection
+from ..first_user import LOGINS_OFF
 from ..http.authorization import Authorizer, RefusedError
 from ..server import RUN_WHILE_PAUSED
 from ..wire_protocol import ConnectionLost
@@ -46,7 +47,7 @@ class ApiConnection(Connection[bytes]):
     def __init__(self, server: Server) -> None:
         super().__init__(server)
         self._http = h11.Connection(h11.SERVER)
-        self._has_begun = False
+        self._has_begun = self._is_login_ignored = False
         self._user = self._identity = self._database = ""
 
     def parse(self, data: bytes) -> Iterable[bytes]:
@@ -76,7 +77,11 @@ class ApiConnection(Connection[bytes]):
 
     def refuse(self, error: Error) -> None:
         """Send the error that ends the connection, unless no request could take it for its answer."""
-        if self._http.our_state is h11.SEND_RESPONSE or self._http.their_state is h11.ERROR or not self._has_begun:
+        if (
+            self._http.our_state is h11.SEND_RESPONSE
+            or self._http.their_state is h11.ERROR
+            or not self._has_begun
+        ):
             with suppress(h11.LocalProtocolError):
                 self._respond(error_response(error), closes=True)
 
@@ -99,10 +104,14 @@ class ApiConnection(Connection[bytes]):
             raise
         except Exception as error:
             self.listening.errors += 1
-            if self._http.our_state is not h11.SEND_RESPONSE:  # Only a missing last chunk can show the error now.
+            if (
+                self._http.our_state is not h11.SEND_RESPONSE
+            ):  # Only a missing last chunk can show the error now.
                 self._end_from_worker(None)
             is_unread = self._http.they_are_waiting_for_100_continue
-            self._respond(error_response(as_error(error)), closes=is_unread, has_body=request.method != "HEAD")
+            self._respond(
+                error_response(as_error(error)), closes=is_unread, has_body=request.method != "HEAD"
+            )
         if self.in_transaction:
             self._drop_session()
         elif self.has_session:
@@ -150,13 +159,20 @@ class ApiConnection(Connection[bytes]):
         if (name := f"{API} {host}") not in server.shared:
             server.shared[name] = Authorizer(server, host, API)
         try:
-            user = server.shared[name].identify(request.headers, self.address, is_private=self.is_private).user
+            user = (
+                server.shared[name].identify(request.headers, self.address, is_private=self.is_private).user
+            )
         except RefusedError as error:
             self.listening.refused += 1
             sqlstate = "28P01" if error.status == HTTPStatus.UNAUTHORIZED else "28000"
             raise HttpError(error.status, error.message, sqlstate, **error.headers) from None
+        self._is_login_ignored = not user and "authorization" in request.headers
         login = user, access.identity_of(user), request.options.get("database", MAIN)
-        if self.has_session and not self.session.closed and login == (self._user, self._identity, self._database):
+        if (
+            self.has_session
+            and not self.session.closed
+            and login == (self._user, self._identity, self._database)
+        ):
             return
         self._drop_session()
         (self._user, self._identity, self._database), self.served = login, server.databases.main
@@ -189,7 +205,13 @@ class ApiConnection(Connection[bytes]):
     def _respond(self, response: Response, *, closes: bool = False, has_body: bool = True) -> None:
         """Send a response. If its first chunk fails, nothing has been sent."""
         body, status = response.body, HTTPStatus(response.status)
-        headers = [("Content-Type", response.media_type), *response.headers.items(), *[("Connection", "close")] * closes]
+        headers = [
+            ("Content-Type", response.media_type),
+            *response.headers.items(),
+            *[("Connection", "close")] * closes,
+        ]
+        if self._is_login_ignored:
+            headers.append(("Duckraft-Notice", LOGINS_OFF.message))
         if isinstance(body, bytes):
             headers.append(("Content-Length", str(len(body))))
             body = (whole for whole in [body * has_body])

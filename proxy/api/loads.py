@@ -6,8 +6,6 @@ from collections.abc import Iterator
 from contextlib import closing, suppress
 from typing import IO
 
-import pyarrow as pa
-
 from duckraft.engine.api import Presence, Session, formats, screening, writable_target
 from duckraft.engine.errors import DataError, Error, IntegrityError
 from duckraft.engine.storage.api import BatchAction
@@ -64,10 +62,10 @@ class Load:
             spool.add(rows)
         if not spool.count:
             return 0
-        reader: pa.RecordBatchReader = spool.reader()
-        write = target.write(reader.schema, self._presence, self._action)
-        sql = write.sql(target.latest_rows_sql(reader.schema)) if self._overwrites else write.sql()
-        return self._session.execute(sql, rows=reader, written=sql).rowcount
+        staged = spool.rows()
+        write = target.write(staged.schema, self._presence, self._action)
+        sql = write.sql(target.latest_rows_sql(staged.schema)) if self._overwrites else write.sql()
+        return self._session.execute(sql, rows=staged, written=sql).rowcount
 
     def _fields(self, body: IO[bytes], faults: formats.Faults) -> Iterator[formats.Fields]:
         """Decode the body, a part at a time."""

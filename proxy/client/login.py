@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import json
+from functools import lru_cache
 from typing import Any
 
 from duckraft.engine import errors
 from duckraft.engine.errors import Error, OperationalError
+from duckraft.engine.lazy import logger
 
+from ..first_user import LOGINS_OFF
 from ..lines.replies import SCRAM
 from ..lines.requests import VERSION
 from .target import Target
@@ -136,6 +139,12 @@ def _violated(fields: Any) -> errors.Violated | None:
     )
 
 
+@lru_cache(64)
+def _warn_once(user: str) -> None:
+    """Log that a server has ignored a user name."""
+    logger("duckraft.client").warning('connected as "%s", but %s', user, LOGINS_OFF.message)
+
+
 def _authenticate(wire: Wire, target: Target, is_needed: bool) -> None:
     """Send the login request, with a SCRAM exchange if a password `is_needed`. Raises errors.Error."""
     login: dict[str, Any] = {"protocol": VERSION, "user": target.user, "application": target.application}
@@ -144,6 +153,8 @@ def _authenticate(wire: Wire, target: Target, is_needed: bool) -> None:
     if not is_needed:
         _send(wire, {"login": login})
         read(wire)
+        if target.is_user_named:
+            _warn_once(target.user)
         return
     password = target.find_password()
     if password is None:

@@ -67,6 +67,7 @@ class Target:
     others: tuple[tuple[str, int], ...] = ()
     sslcert: str = ""
     sslkey: str = ""
+    is_user_named: bool = field(default=False, compare=False)
 
     @classmethod
     def parse(cls, url: str) -> Target:
@@ -95,6 +96,7 @@ class Target:
         return cls(
             host=unquote(parts.hostname or "127.0.0.1"),
             port=port,
+            is_user_named=bool(parts.username or os.environ.get("DUCKRAFT_USER")),
             user=unquote(parts.username)
             if parts.username
             else os.environ.get("DUCKRAFT_USER") or _system_user(),

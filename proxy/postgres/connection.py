@@ -14,7 +14,7 @@ from contextlib import suppress
 from dataclasses import field
 from typing import TYPE_CHECKING
 
-from duckraft.engine.api import Client, console
+from duckraft.engine.api import NO_USER, Client, console
 from duckraft.engine.errors import Error, NotSupportedError, OperationalError, ProgrammingError
 from duckraft.engine.lazy import dataclass
 from duckraft.engine.postgres.api import backend_pid
@@ -23,6 +23,7 @@ from duckraft.engine.tasks import Task
 from ..connection import Connection
 from ..databases import NAMES_OF_MAIN
 from ..direct import LINGER_S
+from ..first_user import LOGINS_OFF
 from ..logins import is_rate_limited
 from ..tls import ALPN
 from ..wire_protocol import ConnectionLost
@@ -321,6 +322,8 @@ class PostgresConnection(Connection[messages.Message]):
         self._key = os.urandom(self._state_machine.cancel_key_bytes)
         self._registry.connections[self._process_id] = self
         self.send(writer.authentication_ok())
+        if not self._user and dict(message.parameters)["user"] != NO_USER:
+            self.send(writer.notice(LOGINS_OFF))
         for name, value in reported:
             self.send(writer.parameter_status(name, value))
         self.send(writer.backend_key_data(self._process_id, self._key))

@@ -107,6 +107,8 @@ def node_options(given: Mapping[str, Any], file: Path | None) -> NodeOptions:
         lines=values["lines"],
         quack=values["quack"],
         api=values["api"],
+        superuser=values["superuser"],
+        superuser_password_file=values["superuser_password_file"],
         limits=limits,
         certificate=values["tls_certificate"],
         key=values["tls_key"],

@@ -145,7 +145,7 @@ class LocalNode:
             if not self.settings.get("join"):
                 # If the founding node has lost its data, it must join rather than bootstrap a second cluster.
                 command += [f"--join={address}" for address in self._members()]
-            variables = {setting.variable for setting in SETTINGS.values()}
+            variables = {setting.variable for setting in SETTINGS.values() if "superuser" not in setting.name}
             # These variables would override the file, which is what distinguishes the nodes.
             environment = {name: value for name, value in os.environ.items() if name not in variables}
             process = start_process(command, self.log_path, environment)

@@ -278,6 +278,18 @@ GROUPS: dict[str, tuple[Setting, ...]] = {
             unless_given="disabled",
         ),
         Setting(
+            "superuser",
+            TEXT,
+            "Name of the superuser that is created if no user exists.",
+            unless_given="postgres",
+        ),
+        Setting(
+            "superuser_password_file",
+            FILE,
+            "File with that user's password, in place of DUCKRAFT_SUPERUSER_PASSWORD.",
+            unless_given="none",
+        ),
+        Setting(
             "dialect",
             DIALECT,
             "Default SQL dialect for clients.",

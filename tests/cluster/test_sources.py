@@ -29,6 +29,14 @@ def test_nodes_share_partitions_and_keys_and_take_over_from_a_killed_primary():
             ask, "SELECT partitions, lag, rejects FROM duckraft.sources", [(3, 0, len(events.rejects))], 0.3
         )
 
+        ask("CREATE TABLE local (tenant INT, id INT PRIMARY KEY) SHARD BY HASH (id) ON ALL NODES")
+        topic = broker.topic(2)
+        ask(f"CREATE SOURCE l INTO local FROM KAFKA ({topic.options}) FORMAT JSON ENVELOPE UPSERT")
+        for value, count in (('{"tenant": 1}', 2), (None, 0)):
+            for partition in (0, 1):
+                topic.send((str(partition), value), partition=partition)
+            wait_for(ask, "SELECT count(*) FROM local", [(count,)], 0.3)
+
         ask("CREATE USER root SUPERUSER PASSWORD 'p'")
         with closing(Api("127.0.0.1", ports[survivors[0]])) as api:
             api.rows("CREATE USER ann PASSWORD 'a'", "GRANT INSERT ON orders TO ann", login="root:p")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import subprocess
 import sys
+from importlib.util import find_spec
 from pathlib import Path
 
 import pytest
@@ -30,7 +31,11 @@ def run(script: str) -> subprocess.CompletedProcess[str]:
 @pytest.mark.slow
 def test_a_database_without_tables_imports_no_heavy_module() -> None:
     heavy = ["sqlglot", "pyarrow", "numpy", "duckdb"]
-    heavy += [f"duckraft.engine.{name}" for name in ("planner.plan", "sharding", "transactions.protocol")]
+    heavy += [
+        f"duckraft.engine.{name}"
+        for name in ("planner.plan", "sharding", "transactions.distributed.two_phase_commit")
+    ]
+    assert all(map(find_spec, heavy))
     done = run(
         "import sys; from duckraft.engine.database import Database; session = Database.open().session()\n"
         "assert session.execute('SELECT 1').fetchall() == [(1,)]\n"

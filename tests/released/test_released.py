@@ -93,7 +93,7 @@ def test_a_database_opens_intact_and_upgrades_its_format_only_when_a_feature_nee
         session.execute("BEGIN")
         session.execute("UPDATE person SET paid = paid + 1 WHERE id < 9")
         session.execute("PREPARE TRANSACTION 'later'")
-    assert format_of(folder) == FORMAT_WITH_PREPARED, FORMAT_WITH_TASKS
+    assert format_of(folder) == FORMAT_WITH_PREPARED
     with Database.open(folder) as database, Database.open() as group, database.session() as session:
         check(session)
         session.execute("ROLLBACK PREPARED 'later'")

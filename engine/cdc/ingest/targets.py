@@ -13,25 +13,22 @@ from typing import TYPE_CHECKING
 
 import pyarrow as pa
 
+from ...cluster.forwarding.collations import collations_of
+from ...commands.table_names import resolve_table
 from ...errors import DataError, ProgrammingError
 from ...gateway.columns import described_columns
 from ...gateway.derived import per_catalog_version
+from ...gateway.shards.definitions import constraints_of, nullable_columns, table_ddl
 from ...gateway.shards.names import user_table
+from ...parser.constraints import uses_column
+from ...postgres.column_bounds import bound_of
 from ...postgres.values.columns import check_bound, column_sql, normalized_column
 from ...postgres.values.options import options_of
-from ...storage.batch_writes import BatchAction, BatchWrite
 from ...storage.arrow_types import compute
-from ...types import Column, fold
-from .formats import Faults, Fields, texts_of, unknown_column_error
-from ...gateway.shards.definitions import nullable_columns
-from ...gateway.shards.definitions import constraints_of
-from ...gateway.shards.definitions import table_ddl
-from ...parser.constraints import uses_column
-from ...cluster.forwarding.collations import collations_of
-from ...postgres.column_bounds import bound_of
-from ...types import quote_identifier
-from ...commands.table_names import resolve_table
+from ...storage.batch_writes import BatchAction, BatchWrite
 from ...storage.rows import INPUT_ROWS
+from ...types import Column, fold, quote_identifier
+from .formats import Faults, Fields, texts_of, unknown_column_error
 
 if TYPE_CHECKING:
     from ...catalog.objects import Table
@@ -70,7 +67,9 @@ class Target:
             and not any(uses_column(constraint.text, fold(name)) for name in described.generated)
         ]
         listed = ", ".join(quote_identifier(column.name) for column in self.columns)
-        self._collations = collations_of(context, f"SELECT {listed} FROM {user_table(table)}", None) if is_collated else {}
+        self._collations = (
+            collations_of(context, f"SELECT {listed} FROM {user_table(table)}", None) if is_collated else {}
+        )
 
     def check_names(self, names: Collection[str]) -> None:
         """Raise ProgrammingError unless each folded name is that of a column."""
@@ -81,7 +80,9 @@ class Target:
     def check_has_key(self, purpose: str) -> None:
         """Raise ProgrammingError unless the table has a primary key."""
         if not self.key:
-            raise ProgrammingError(f'{purpose} requires a primary key on table "{self.table.name}"', sqlstate="42P10")
+            raise ProgrammingError(
+                f'{purpose} requires a primary key on table "{self.table.name}"', sqlstate="42P10"
+            )
 
     def stage(
         self,
@@ -105,11 +106,15 @@ class Target:
             column, is_given = self.columns[at], name in fields.columns
             values = fields.columns[name] if is_given else pa.nulls(count, pa.string())
             if deleted and at not in self.key:
-                values = values.filter(compute.if_else(is_deleted, None, True), null_selection_behavior="emit_null")
+                values = values.filter(
+                    compute.if_else(is_deleted, None, True), null_selection_behavior="emit_null"
+                )
             report = partial(_report, faults, fields.numbers, column)
             if at in self.defaults:
                 is_json = name in fields.json
-                staged[f"m{at}"] = compute.equal(values, "").fill_null(False) if is_json else pa.repeat(not is_given, count)
+                staged[f"m{at}"] = (
+                    compute.equal(values, "").fill_null(False) if is_json else pa.repeat(not is_given, count)
+                )
                 presence.omitted.update([at] if staged[f"m{at}"].true_count else ())
             if name in fields.json:
                 for row in _numeric_times(values, column):
@@ -176,12 +181,9 @@ def without_records(rows: pa.RecordBatch, numbers: Collection[int]) -> pa.Record
     """Return staged rows without those of some records."""
     if not numbers:
         return rows
-    return rows.filter(compute.invert(compute.is_in(rows.column(NUMBER), pa.array(list(numbers), pa.int64()))))
-
-
-def reader_of(rows: pa.RecordBatch) -> pa.RecordBatchReader:
-    """Return rows in the form that a statement reads."""
-    return pa.RecordBatchReader.from_batches(rows.schema, [rows])
+    return rows.filter(
+        compute.invert(compute.is_in(rows.column(NUMBER), pa.array(list(numbers), pa.int64())))
+    )
 
 
 @per_catalog_version

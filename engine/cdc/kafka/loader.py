@@ -16,13 +16,13 @@ import pyarrow as pa
 
 from ... import crashpoints
 from ...catalog.sources import KafkaSource
-from ...errors import Error, SerializationError
+from ...errors import Error, SerializationError, invariant
 from ...storage.arrow_types import compute
 from ...storage.batch_writes import BatchAction, BatchWrite
 from ..ingest.formats import Faults
 from ..ingest.screening import KEY_VIOLATIONS, find_bad_keys, find_bad_values
 from ..ingest.state import transaction
-from ..ingest.targets import IS_DELETED, Presence, Target, reader_of, target_of, without_records
+from ..ingest.targets import IS_DELETED, Presence, Target, target_of, without_records
 from ..sessions import LocalSession
 from . import offsets
 from .envelopes import Decoder
@@ -171,7 +171,7 @@ class Loader:
         with transaction(self._session):
             offsets.advance(self._session, self._source.name, self.positions, new)
             for write, rows in writes:
-                write.run(self._session.execute, reader_of(rows))
+                invariant(write.run(self._session.execute, rows).rowcount >= 0, "a batch is written or fails")
             crashpoints.reach("source-applied")
         crashpoints.reach("source-committed")
         self.positions |= new

@@ -306,7 +306,9 @@ def _forward_write(
 ) -> Result:
     """Run a write on the primary, sending along any rows that it reads from local sources such as files."""
     if (uploaded := context.connections.uploaded_rows) is not None and uploaded.in_memory is not None:
-        return _forward_batch(context, cluster, statement, parameters, uploaded)
+        result = _forward_batch(context, cluster, statement, parameters, uploaded)
+        if result.tag != NO_BATCH or uploaded.is_optional or statement.kind is not StatementKind.INSERT:
+            return result
     if statement.kind is StatementKind.COPY_FROM:
         context.nodes.reads.wait(cluster)  # The table's definition determines which columns the file fills.
     fed: Result | None = None

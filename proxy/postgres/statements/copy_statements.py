@@ -106,7 +106,7 @@ class CopyIn(Statement):
                 count = self._insert_where(spool, self._text.condition)
             else:
                 write = BatchWrite(self._table_sql(), self._values())
-                count = write.run(self._state.session.execute, spool.reader()).rowcount
+                count = write.run(self._state.session.execute, spool.rows()).rowcount
             self._warn_of_column_order()
             return count
         except DataError as error:

@@ -99,8 +99,8 @@ def test_keys_and_values_are_any_bytes(store: Store, prefix: bytes) -> None:
 
 def test_a_read_may_allow_stale_results(store: Store, prefix: bytes) -> None:
     store.put(prefix, b"1")
-    assert store.list(prefix, serializable=True).entries[:1] in [(), store.list(prefix).entries]
-    assert store.get(prefix, serializable=True) in [None, store.get(prefix)]
+    entries = store.list(prefix).entries  # This brings the replica up to date.
+    assert store.list(prefix, serializable=True).entries == entries == (store.get(prefix, serializable=True),)
 
 
 @pytest.mark.parametrize("aspect", [Aspect.CREATE_REVISION, Aspect.MOD_REVISION, Aspect.VERSION])
