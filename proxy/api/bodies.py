@@ -22,10 +22,14 @@ _IN_MEMORY_BYTES, _BLOCK_BYTES = 4 << 20, 1 << 20
 
 
 @contextmanager
-def received(request: Request, chunks: Iterable[bytes], limit_bytes: int, directory: Path) -> Iterator[IO[bytes]]:
+def received(
+    request: Request, chunks: Iterable[bytes], limit_bytes: int, directory: Path
+) -> Iterator[IO[bytes]]:
     """Yield a file with the decompressed body. Raises errors.Error if it exceeds a limit in either form."""
     if (encoding := request.headers.get("content-encoding", "identity").lower()) not in ENCODINGS:
-        raise HttpError(HTTPStatus.UNSUPPORTED_MEDIA_TYPE, f"Content-Encoding must be one of: {', '.join(ENCODINGS)}")
+        raise HttpError(
+            HTTPStatus.UNSUPPORTED_MEDIA_TYPE, f"Content-Encoding must be one of: {', '.join(ENCODINGS)}"
+        )
     if int(request.headers.get("content-length", 0)) > limit_bytes:
         raise too_large_error("the body", limit_bytes)
 
@@ -43,12 +47,16 @@ def received(request: Request, chunks: Iterable[bytes], limit_bytes: int, direct
 
     with ExitStack() as files:
         body = stored(chunks, "the body")
-        yield body if encoding == "identity" else stored(_decompressed(body, encoding), "the decompressed body")
+        yield (
+            body if encoding == "identity" else stored(_decompressed(body, encoding), "the decompressed body")
+        )
 
 
 def _decompressed(file: IO[bytes], encoding: str) -> Iterator[bytes]:
     """Yield blocks of bounded size. Raises DataError."""
     try:
-        yield from iter(partial(pa.CompressedInputStream(pa.PythonFile(file, "r"), encoding).read, _BLOCK_BYTES), b"")
+        yield from iter(
+            partial(pa.CompressedInputStream(pa.PythonFile(file, "r"), encoding).read, _BLOCK_BYTES), b""
+        )
     except (OSError, pa.ArrowException) as error:
         raise DataError(f"the body is not valid {encoding}: {error}", sqlstate="22P03") from None

@@ -26,7 +26,9 @@ _BATCH_ROWS = 32_768
 _conversions = threading.Semaphore(2)
 
 
-def columnar_fields(body: IO[bytes], target: Target, limit_bytes: int, directory: Path) -> Iterator[formats.Fields]:
+def columnar_fields(
+    body: IO[bytes], target: Target, limit_bytes: int, directory: Path
+) -> Iterator[formats.Fields]:
     """Yield the fields of each batch of rows. Raises errors.Error."""
     if not body.seek(0, os.SEEK_END):
         raise DataError("the body is empty", sqlstate="22P03")
@@ -39,7 +41,9 @@ def columnar_fields(body: IO[bytes], target: Target, limit_bytes: int, directory
             raise too_large_error("the decoded body", limit_bytes)  # Columns can share their buffers.
         for start in range(0, len(batch), _BATCH_ROWS):
             part = batch.slice(start, _BATCH_ROWS)
-            yield formats.Fields(range(count + 1, count + 1 + len(part)), dict(zip(names, part.columns, strict=True)))
+            yield formats.Fields(
+                range(count + 1, count + 1 + len(part)), dict(zip(names, part.columns, strict=True))
+            )
             count += len(part)
 
 
@@ -62,7 +66,9 @@ def _converted(body: IO[bytes], limit_bytes: int, directory: Path) -> memoryview
     command = [sys.executable, "-P", conversion.__file__, str(limit_bytes)]
     environment = os.environ | {"ARROW_DEFAULT_MEMORY_POOL": "system", "OPENBLAS_NUM_THREADS": "1"}
     with _conversions, TemporaryFile(dir=directory) as output:
-        done = subprocess.run(command, stdin=body, stdout=output, stderr=subprocess.PIPE, env=environment, check=False)
+        done = subprocess.run(
+            command, stdin=body, stdout=output, stderr=subprocess.PIPE, env=environment, check=False
+        )
         if done.returncode == 0:
             return _mapped(output)
     if done.returncode == conversion.TOO_LARGE:

@@ -60,7 +60,10 @@ def _convert(limit_bytes: int) -> None:
 
 def main(limit_bytes: int) -> int:
     """Convert within the limits, and return the exit status."""
-    for kind, wanted in ((resource.RLIMIT_DATA, _BASE_BYTES + 2 * limit_bytes), (resource.RLIMIT_CPU, _MAX_CPU_S)):
+    for kind, wanted in (
+        (resource.RLIMIT_DATA, _BASE_BYTES + 2 * limit_bytes),
+        (resource.RLIMIT_CPU, _MAX_CPU_S),
+    ):
         hard = resource.getrlimit(kind)[1]
         resource.setrlimit(kind, (wanted if hard == resource.RLIM_INFINITY else min(wanted, hard), hard))
     try:

@@ -29,7 +29,12 @@ _ERRORS = {
 
 def description(limit_bytes: int) -> dict[str, Any]:
     """Return the OpenAPI document of a server with this limit on bodies."""
-    error = _object(["sqlstate", "message"], **dict.fromkeys(("sqlstate", "message", "detail", "hint"), _TEXT), position=_INTEGER, line=_INTEGER)
+    error = _object(
+        ["sqlstate", "message"],
+        **dict.fromkeys(("sqlstate", "message", "detail", "hint"), _TEXT),
+        position=_INTEGER,
+        line=_INTEGER,
+    )
     load = _operation(
         "load",
         f"Load rows atomically. The decompressed body may have {limit_bytes} bytes.",
@@ -52,7 +57,9 @@ def description(limit_bytes: int) -> dict[str, Any]:
         f"Run one statement. The decompressed body may have {min(limit_bytes, MAX_RECORD_BYTES)} bytes.",
         {JSON: {"schema": statement, "example": {"sql": "SELECT $1 AS answer", "parameters": [42]}}},
         {JSON: {"schema": rows}, CSV: _BYTES, ARROW: _BYTES},
-        _parameter("format", "query", "The format of the rows. The default follows Accept.", enum=list(FORMATS)),
+        _parameter(
+            "format", "query", "The format of the rows. The default follows Accept.", enum=list(FORMATS)
+        ),
     )
     return {
         "openapi": "3.1.0",

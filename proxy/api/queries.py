@@ -12,8 +12,8 @@ import pyarrow as pa
 
 from duckraft.engine.api import Result, Session, always
 from duckraft.engine.errors import Error, NotSupportedError, ProgrammingError
-from duckraft.engine.storage.api import texts
 from duckraft.engine.parser.api import ROW_WRITES, Statement, StatementKind
+from duckraft.engine.storage.api import texts
 
 from ..lines.rows import decode_tagged, row_encoder
 from .messages import ARROW, CSV, JSON, Request, Response, encoded, error_fields
@@ -35,7 +35,11 @@ class Query:
         request.check_options("format")
         request.media_type(JSON)
         accepted = sorted(FORMATS, key=lambda name: FORMATS[name] not in request.headers.get("accept", ""))
-        self._request, self._body, self._media_type = request, body, FORMATS[request.choice("format", accepted)]
+        self._request, self._body, self._media_type = (
+            request,
+            body,
+            FORMATS[request.choice("format", accepted)],
+        )
         try:
             self._given = msgspec.json.decode(body.read(), type=_Body)
         except (ValueError, msgspec.DecodeError) as error:
@@ -50,7 +54,9 @@ class Query:
     def may_change_session(self) -> bool:
         """Return whether the statement may leave something in its session that the next request would notice."""
         is_plain = self.kind in ROW_WRITES or self._statement.verb in ("SELECT", "FROM", "WITH")
-        return not is_plain or any(word in self._given.sql.lower() for word in ("set_config", "setseed", "advisory"))
+        return not is_plain or any(
+            word in self._given.sql.lower() for word in ("set_config", "setseed", "advisory")
+        )
 
     def run(self, session: Session) -> Response:
         """Start the statement. Raises errors.Error."""
@@ -62,7 +68,9 @@ class Query:
         )
         if self._request.idempotency_key is not None:
             if self.kind not in ROW_WRITES or "RETURNING" in self._statement.keywords:
-                raise NotSupportedError("an Idempotency-Key requires INSERT, UPDATE, DELETE or MERGE without RETURNING")
+                raise NotSupportedError(
+                    "an Idempotency-Key requires INSERT, UPDATE, DELETE or MERGE without RETURNING"
+                )
             return self._request.write(session, self._body, lambda: session.execute(sql, parameters).rowcount)
         result = session.execute(sql, parameters, arrow=always if self._media_type == ARROW else texts)
         if not result.columns:

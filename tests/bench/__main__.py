@@ -68,6 +68,7 @@ from .report import run as report_run
 from .report.rows import ROWS
 from .snowflake import data as snowflake_data
 from .snowflake import run as snowflake_run
+from .soak.run import soak
 from .tpch import clustered as tpch_clustered
 from .tpch import data
 from .tpch import grouped as tpch_grouped
@@ -94,6 +95,7 @@ main.add_command(mirror.mirror)
 main.add_command(retention.retention)
 main.add_command(rollups.rollups)
 main.add_command(scale.scale)
+main.add_command(soak)
 main.add_command(sources.sources)
 main.add_command(subscribe.subscribe)
 main.add_command(views.views)
@@ -397,11 +399,11 @@ def overhead_command(
     context.exit(0 if overhead.run(scale, shards, threads, runs, turns) else 1)
 
 
-@main.command("soak")
+@main.command("statement-stats")
 @click.option("--statements", default=2_000_000, show_default=True, type=click.IntRange(min=10))
 @click.option("--shapes", default=100_000, show_default=True, type=click.IntRange(min=1))
 @click.pass_context
-def soak_command(context: click.Context, statements: int, shapes: int) -> None:
+def statement_stats_command(context: click.Context, statements: int, shapes: int) -> None:
     """Check that the monitor's memory stays flat over a simulated day of statements."""
     context.exit(0 if overhead.soak(statements, shapes) else 1)
 

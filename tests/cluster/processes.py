@@ -88,7 +88,7 @@ class NodeConfig:
 
     def url_for(self, timeout_s: float) -> str:
         """Return the node's URL for `connect_remote`, with the given connect timeout."""
-        return f"duckraft://test@{self.lines}?sslmode=disable&connect_timeout={timeout_s:g}"
+        return f"duckraft://{self.lines}?sslmode=disable&connect_timeout={timeout_s:g}"
 
 
 Program: TypeAlias = Callable[[NodeConfig], Sequence[str]]

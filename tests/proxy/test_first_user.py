@@ -1,6 +1,6 @@
 """The first superuser comes from an option or the environment, and clients are told while there is none."""
 
-import psycopg
+import pg8000.native
 import pytest
 
 from duckraft.engine.errors import ProgrammingError
@@ -24,10 +24,10 @@ def test_only_a_database_without_users_gets_the_superuser(database, tmp_path, mo
     assert (role.name, role.superuser, role.verifier.accepts("it's long")) == ("ada", True, True)
 
 
-def test_a_client_that_names_a_user_is_told_that_logins_are_off(database, caplog, capfd):
+def test_a_client_that_names_a_user_is_told_that_logins_are_off(database, caplog):
     with serving(database, PostgresConnection) as server:
-        psycopg.connect(f"host=127.0.0.1 port={server.port} user=ada").close()
-    assert LOGINS_OFF.message in capfd.readouterr().err
+        with pg8000.native.Connection("ada", host="127.0.0.1", port=server.port) as connection:
+            assert [notice[b"M"].decode() for notice in connection.notices] == [LOGINS_OFF.message]
     with serving(database, LinesConnection) as server:
         for user in ("", "first_user@"):
             connect_remote(f"duckraft://{user}{server.address}").close()

@@ -24,7 +24,7 @@ PREFIX = "all_"
 PER_NODE_TABLES = (
     *("version", "databases", "state", "stats", "pools", "sessions", "transactions", "locks", "deadlocks"),
     *("statements", "statements_window", "slow_queries", "metrics", "audit"),
-    *("events", "alerts", "alert_history", "archive", "certificates"),
+    *("events", "alerts", "alert_history", "archive", "certificates", "source_partitions"),
 )
 """The contents of these tables differ between nodes."""
 

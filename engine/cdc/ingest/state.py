@@ -23,7 +23,8 @@ _DEFINITIONS = {
     " PRIMARY KEY (source, partition)) SHARD BY HASH (source)",
     "rejects": f'({_PARTITION}, "offset" BIGINT, sqlstate VARCHAR, reason VARCHAR, key BLOB, value BLOB,'
     " rejected_at TIMESTAMPTZ, slot BIGINT, PRIMARY KEY (source, partition, slot)) SHARD BY HASH (source)",
-    "requests": "(id UUID PRIMARY KEY, digest UUID, count BIGINT, created TIMESTAMPTZ DEFAULT now()) SHARD BY HASH (id)",
+    "requests": "(id UUID PRIMARY KEY, digest UUID, count BIGINT, created TIMESTAMPTZ DEFAULT now())"
+    " SHARD BY HASH (id)",
 }
 
 
@@ -34,9 +35,13 @@ def create_table(gateway: Gateway, name: str) -> None:
         return
     with closing(gateway.services.open_session(Client(application="ingestion"))) as session:
         session.execute(f"CREATE SCHEMA IF NOT EXISTS {INGEST_SCHEMA}")
-        session.execute(f"CREATE TABLE IF NOT EXISTS {INGEST_SCHEMA}.{name} {_DEFINITIONS[name]} SHARDS 1 ON ALL NODES")
+        session.execute(
+            f"CREATE TABLE IF NOT EXISTS {INGEST_SCHEMA}.{name} {_DEFINITIONS[name]} SHARDS 1 ON ALL NODES"
+        )
         if needs_ttl:
-            session.execute(f"ALTER TABLE {INGEST_SCHEMA}.{name} SET (ttl = '24 hours', ttl_column = 'created')")
+            session.execute(
+                f"ALTER TABLE {INGEST_SCHEMA}.{name} SET (ttl = '24 hours', ttl_column = 'created')"
+            )
 
 
 @contextmanager

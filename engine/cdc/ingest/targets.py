@@ -1,7 +1,7 @@
 """A `Target` arranges decoded fields as *staged rows* of a table, and describes the batch write that casts them.
 
-Staged rows have their record's `number`, `is_deleted`, a column `c<i>` for column i of the table, and `m<i>`, which says
-that the record lacks it, if that column has a default. Text stays text, so their schema does not depend on the records.
+Staged rows have their record's `number`, `is_deleted`, and `c<i>` for column i of the table. If that has a default,
+`m<i>` says that the record lacks it. Text stays text, so their schema does not depend on the records.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ NUMBER, IS_DELETED = "number", "is_deleted"
 
 @dataclass(slots=True)
 class Presence:
-    """A `Presence` has the positions of the columns that some record has `given`, and of those that some has `omitted`."""
+    """A `Presence` has the positions of the columns that any record has `given`, or has `omitted`."""
 
     given: set[int] = field(default_factory=set)
     omitted: set[int] = field(default_factory=set)

@@ -34,7 +34,9 @@ class AvroDecoder:
         self._schemas: BoundedCache[int, Any] = BoundedCache(_MAX_SCHEMAS)
         for name, convert in CONVERTERS.items():
             for kind in ("int", "long", "record"):
-                self._avro.read.LOGICAL_READERS[f"{kind}-{name}"] = lambda datum, *_, convert=convert: convert(datum)
+                self._avro.read.LOGICAL_READERS[f"{kind}-{name}"] = lambda datum, *_, convert=convert: (
+                    convert(datum)
+                )
 
     def json_of(self, data: bytes) -> bytes:
         """Decode a message. Raises DataError if it is bad, and OperationalError if the registry fails."""
@@ -58,7 +60,9 @@ class AvroDecoder:
         entry = self._fetch(path)
         for reference in entry.get("references") or ():
             if reference["name"] not in named:
-                self._schema_at(f"subjects/{quote(reference['subject'], '')}/versions/{reference['version']}", named)
+                self._schema_at(
+                    f"subjects/{quote(reference['subject'], '')}/versions/{reference['version']}", named
+                )
         return self._avro.parse_schema(json.loads(entry["schema"], object_hook=_with_logical_type), named)
 
     def _fetch(self, path: str) -> dict[str, Any]:
@@ -84,7 +88,11 @@ class AvroDecoder:
 
 def _with_logical_type(schema: dict[str, Any]) -> dict[str, Any]:
     """Give a type of Kafka Connect the logical type under which its conversion is registered."""
-    return {"logicalType": schema["connect.name"]} | schema if schema.get("connect.name") in CONVERTERS else schema
+    return (
+        {"logicalType": schema["connect.name"]} | schema
+        if schema.get("connect.name") in CONVERTERS
+        else schema
+    )
 
 
 def _encodable(datum: Any) -> Any:

@@ -36,10 +36,19 @@ def change_of(event: Record) -> tuple[Record, bool]:
         for name, convert in _converters(schema).items():
             if name in row and (value := msgspec.json.decode(row[name])) is not None:
                 row[name] = msgspec.json.encode(convert(value))
-    except (ArithmeticError, AttributeError, LookupError, TypeError, ValueError, msgspec.DecodeError) as error:
+    except (
+        ArithmeticError,
+        AttributeError,
+        LookupError,
+        TypeError,
+        ValueError,
+        msgspec.DecodeError,
+    ) as error:
         raise DataError(f"the event does not match its schema: {error}", sqlstate="22P04") from None
     if side == "after" and any(map(b"".join(row.values()).__contains__, _UNAVAILABLE_FORMS)):
-        raise DataError("the event lacks an unchanged large value; set REPLICA IDENTITY FULL", sqlstate="22P04")
+        raise DataError(
+            "the event lacks an unchanged large value; set REPLICA IDENTITY FULL", sqlstate="22P04"
+        )
     return row, side == "before"
 
 
@@ -70,7 +79,9 @@ def _converter(field: Mapping[str, Any]) -> Callable[[Any], Any] | None:
 
 def _decimal(number: Mapping[str, Any]) -> str:
     """Return the text of a scale and the bytes of an unscaled value."""
-    data = number["value"] if isinstance(number["value"], bytes) else b64decode(number["value"], validate=True)
+    data = (
+        number["value"] if isinstance(number["value"], bytes) else b64decode(number["value"], validate=True)
+    )
     return str(Decimal(f"{int.from_bytes(data, signed=True)}e{-number['scale']}"))
 
 

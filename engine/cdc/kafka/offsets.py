@@ -31,7 +31,9 @@ class FencedError(SerializationError):
 
 def claim(session: LocalSession, source: str, partitions: Collection[int]) -> dict[int, Position]:
     """Fence the readers of some partitions, and return their positions. A new partition starts at its first offset."""
-    epoch = 1 + secrets.randbits(62)  # A counter could repeat after a restore, or for a new source of this name.
+    epoch = 1 + secrets.randbits(
+        62
+    )  # A counter could repeat after a restore, or for a new source of this name.
     sql = f"{_INSERT} {_ON_CONFLICT} RETURNING next_offset, epoch, rejects"
     with transaction(session):
         return {
@@ -46,14 +48,18 @@ def read(session: LocalSession, source: str) -> dict[int, Position]:
     return {row[0]: Position(*row[1:]) for row in session.execute(sql, [source]).fetchall()}
 
 
-def advance(session: LocalSession, source: str, old: Mapping[int, Position], new: Mapping[int, Position]) -> None:
+def advance(
+    session: LocalSession, source: str, old: Mapping[int, Position], new: Mapping[int, Position]
+) -> None:
     """Move positions in the open transaction. Raises FencedError unless they have their old values."""
     sql = (
         f"UPDATE {OFFSETS} SET next_offset = $5, rejects = $6"
         " WHERE source = $1 AND partition = $2 AND epoch = $3 AND next_offset = $4"
     )
     for partition, (next_offset, epoch, rejects) in sorted(new.items()):
-        if not session.execute(sql, [source, partition, epoch, old[partition].next_offset, next_offset, rejects]).rowcount:
+        if not session.execute(
+            sql, [source, partition, epoch, old[partition].next_offset, next_offset, rejects]
+        ).rowcount:
             raise FencedError(f"another reader has taken partition {partition}")
 
 

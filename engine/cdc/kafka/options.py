@@ -20,7 +20,15 @@ _FORMS = {
     "max_rejects": (r"[1-9]\d{0,6}", "a number from 1 to 9999999"),
     "schema_registry": (r"https?://[^@\s?]+", "an HTTP URL without credentials"),
 }
-_KNOWN = (*_FORMS, "start", "columns", "delimiter", "schema_registry_username", "schema_registry_password", *_PASSED)
+_KNOWN = (
+    *_FORMS,
+    "start",
+    "columns",
+    "delimiter",
+    "schema_registry_username",
+    "schema_registry_password",
+    *_PASSED,
+)
 
 
 def check_options(source: KafkaSource) -> None:
@@ -44,7 +52,9 @@ def check_options(source: KafkaSource) -> None:
 def csv_names(source: KafkaSource) -> list[str]:
     """Return the names of the fields of a CSV message. Raises ProgrammingError."""
     if not source.option("columns"):
-        raise ProgrammingError("FORMAT CSV requires the names of its fields, as in columns = 'id, name'", sqlstate="22023")
+        raise ProgrammingError(
+            "FORMAT CSV requires the names of its fields, as in columns = 'id, name'", sqlstate="22023"
+        )
     return distinct_names(map(str.strip, source.option("columns").split(",")))
 
 

@@ -38,8 +38,15 @@ _RETRY_MIN_S, _RETRY_MAX_S, _PAUSED_S = 0.05, 2.0, 0.25
 class Reader:
     """A reader starts immediately. Any thread may call its public methods."""
 
-    def __init__(self, gateway: Gateway, open_session: OpenSession, name: str, is_needed: Callable[[], bool]) -> None:
-        self._gateway, self._open_session, self._name, self._is_needed = gateway, open_session, name, is_needed
+    def __init__(
+        self, gateway: Gateway, open_session: OpenSession, name: str, is_needed: Callable[[], bool]
+    ) -> None:
+        self._gateway, self._open_session, self._name, self._is_needed = (
+            gateway,
+            open_session,
+            name,
+            is_needed,
+        )
         self._stopping = threading.Event()
         self._session: LocalSession | None = None
         self._progress: dict[int, Progress] = {}
@@ -70,7 +77,9 @@ class Reader:
             except Exception as cause:  # A bug must show in the status, rather than end the thread.
                 error = as_error(cause)
                 if self._error is None and not self._stopping.is_set():
-                    log.warning("source %s: %s", self._name, error.message, exc_info=not isinstance(cause, Error))
+                    log.warning(
+                        "source %s: %s", self._name, error.message, exc_info=not isinstance(cause, Error)
+                    )
                 delay_s = min(2 * delay_s, _RETRY_MAX_S) if self._error else _RETRY_MIN_S
                 self._error, self._batch_size = error.message, max(self._batch_size // 2, _MIN_MESSAGES)
                 self._stopping.wait(delay_s)
@@ -88,7 +97,10 @@ class Reader:
                 self._stream(source, topic, loader)
             except StopError as error:
                 session.context.nodes.catch_up()
-                if self._is_current(source) and loader.positions.items() <= offsets.read(session, source.name).items():
+                if (
+                    self._is_current(source)
+                    and loader.positions.items() <= offsets.read(session, source.name).items()
+                ):
                     log.error("source %s has stopped: %s", source.name, error.message)
                     reason = quote_string(error.message.replace("\0", ""))
                     session.execute(f"ALTER SOURCE {quote_identifier(source.name)} PAUSE {reason}")
@@ -120,7 +132,9 @@ class Reader:
                     return
                 surveyed_s = time.monotonic()
 
-    def _watch(self, session: LocalSession, source: KafkaSource, topic: Topic, partitions: Sequence[int]) -> None:
+    def _watch(
+        self, session: LocalSession, source: KafkaSource, topic: Topic, partitions: Sequence[int]
+    ) -> None:
         """Measure the lag of partitions that are not read."""
         while self._is_current(source) and self._share(topic.partitions()) == partitions:
             stored = offsets.read(session, source.name) if partitions else {}

@@ -58,7 +58,8 @@ def import_extra(name: str) -> Any:
         return import_module(name)
     except ImportError:
         raise NotSupportedError(
-            f"sources require the package {name}", hint="Install duckraft with the extra `kafka`, on every node."
+            f"sources require the package {name}",
+            hint="Install duckraft with the extra `kafka`, on every node.",
         ) from None
 
 
@@ -66,10 +67,16 @@ class Topic:
     """One thread uses a `Topic`, and must close it."""
 
     def __init__(self, source: KafkaSource) -> None:
-        self._kafka, self._name, self._source = import_extra("confluent_kafka"), source.option("topic"), source
+        self._kafka, self._name, self._source = (
+            import_extra("confluent_kafka"),
+            source.option("topic"),
+            source,
+        )
         self._cause = ""
         with self._errors():
-            self._consumer = self._kafka.Consumer(consumer_properties(source) | {"error_cb": self._note, "logger": log})
+            self._consumer = self._kafka.Consumer(
+                consumer_properties(source) | {"error_cb": self._note, "logger": log}
+            )
 
     def partitions(self) -> list[int]:
         """Return the numbers of the topic's partitions."""
@@ -88,7 +95,9 @@ class Topic:
         # The ends come first, or a message that arrives in between would be skipped.
         ends = self._offsets_for(_LATEST, partitions) if time_ms >= 0 else {}
         found = self._offsets_for(time_ms, partitions)
-        return {partition: ends.get(partition, 0) if offset < 0 else offset for partition, offset in found.items()}
+        return {
+            partition: ends.get(partition, 0) if offset < 0 else offset for partition, offset in found.items()
+        }
 
     def assign(self, offsets: Mapping[int, int]) -> None:
         """Start to read some partitions at these offsets."""
@@ -170,6 +179,7 @@ def _milliseconds(text: str) -> int:
         time = datetime.fromisoformat(text)
     except ValueError:
         raise ProgrammingError(
-            "a position must be 'earliest', 'latest', an offset, or a time such as '2026-01-31 23:00Z'", sqlstate="22023"
+            "a position must be 'earliest', 'latest', an offset, or a time such as '2026-01-31 23:00Z'",
+            sqlstate="22023",
         ) from None
     return max(round(1000 * time.replace(tzinfo=time.tzinfo or UTC).timestamp()), 0)

@@ -5,12 +5,15 @@ from __future__ import annotations
 from types import SimpleNamespace
 from unittest.mock import Mock
 
+import pyarrow as pa
 import pytest
 
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, QueryCanceledError
 from duckraft.engine.gateway.results.query_start import always
 from duckraft.engine.storage import duck
+from duckraft.engine.storage.batch_writes import BatchWrite
+from duckraft.proxy.spool import Spool
 from tests.engine.damage import error_of
 from tests.engine.duckdb_faults import Injection, call_filter, is_statement_thread, out_of_memory
 
@@ -99,3 +102,17 @@ def test_a_query_that_fails_while_it_is_bound_does_not_run_again_in_its_aborted_
     monkeypatch.setattr(duck, "relation", fail)
     error = error_of(lambda: session.execute("FROM t ORDER BY n", arrow=always))
     assert error.sqlstate == "53200"
+
+
+def test_the_spooled_rows_of_a_copy_are_written_again(session, monkeypatch, tmp_path):
+    with_concurrent_statement(session, monkeypatch)
+    spool, injection = (
+        Spool(tmp_path),
+        Injection("memory", set(), None, call_filter(is_statement_thread, "INSERT")),
+    )
+    for id_ in (1, 2):
+        spool.add(pa.record_batch({"id": [id_]}))
+    with injection.active():
+        BatchWrite("t").run(session.execute, spool.rows())
+    assert injection.call
+    assert session.execute("SELECT id FROM t ORDER BY id").fetchall() == [(1,), (2,)]

@@ -16,7 +16,9 @@ class Answer(NamedTuple):
     @property
     def error(self):
         """Return the status, the SQLSTATE and any line."""
-        return self.status, *(self.body["error"][name] for name in ("sqlstate", "line") if name in self.body["error"])
+        return self.status, *(
+            self.body["error"][name] for name in ("sqlstate", "line") if name in self.body["error"]
+        )
 
 
 class Api(HTTPConnection):
@@ -25,7 +27,12 @@ class Api(HTTPConnection):
     def post(self, path, body, content_type=NDJSON, login=None, **headers):
         headers |= {"authorization": f"Basic {b64encode(login.encode()).decode()}"} if login else {}
         named = {name.replace("_", "-"): value for name, value in headers.items()}
-        self.request("POST", f"/v1/{path}", body.encode() if isinstance(body, str) else body, named | {"content-type": content_type})
+        self.request(
+            "POST",
+            f"/v1/{path}",
+            body.encode() if isinstance(body, str) else body,
+            named | {"content-type": content_type},
+        )
         response = self.getresponse()
         body = json.load(response) if response.headers["content-type"] == JSON else response.read()
         return Answer(response.status, body, response.headers)

@@ -20,15 +20,21 @@ from .client import Api
 
 
 def test_each_request_has_the_privileges_and_policies_of_its_own_user(api, session):
-    for sql in (
-        "CREATE USER root SUPERUSER PASSWORD 'p'; CREATE USER ann PASSWORD 'a' CONNECTION LIMIT 1;"
-        "CREATE USER bob PASSWORD 'b'; CREATE TABLE t (owner TEXT); CREATE TABLE hidden (v INT);"
-        "GRANT SELECT, INSERT ON t TO ann, bob; ALTER TABLE t ENABLE ROW LEVEL SECURITY;"
-        "CREATE POLICY own ON t USING (owner = current_user)"
-    ).split(";"):
+    for sql in [
+        "CREATE USER root SUPERUSER PASSWORD 'p'",
+        " CREATE USER ann PASSWORD 'a' CONNECTION LIMIT 1",
+        "CREATE USER bob PASSWORD 'b'",
+        " CREATE TABLE t (owner TEXT)",
+        " CREATE TABLE hidden (v INT)",
+        "GRANT SELECT, INSERT ON t TO ann, bob",
+        " ALTER TABLE t ENABLE ROW LEVEL SECURITY",
+        "CREATE POLICY own ON t USING (owner = current_user)",
+    ]:
         session.execute(sql)
     for name in ("ann", "bob"):
-        assert api.post("tables/t", f'{{"owner": "{name}"}}', login=f"{name}:{name[0]}", idempotency_key="k").body == {"count": 1}
+        assert api.post(
+            "tables/t", f'{{"owner": "{name}"}}', login=f"{name}:{name[0]}", idempotency_key="k"
+        ).body == {"count": 1}
     assert api.rows("FROM t", login="ann:a") == [["ann"]]
     assert api.query("FROM t").error == api.query("FROM t", login="ann:b").error == (401, "28P01")
     for refused in (
@@ -46,7 +52,14 @@ def test_web_pages_and_invalid_requests_are_refused(api):
     assert api.query("SELECT 1", origin="null").status == 403
     assert api.query("SELECT 1", host="rebound.example").status == 421
     assert api.post("tables/t", "v=1", "text/plain").status == 415
-    statuses = {"tables/u": 404, "tables/t?database=u": 404, "tables/t?x=1": 400, "tables/t;": 400, "x": 404, "openapi.json": 405}
+    statuses = {
+        "tables/u": 404,
+        "tables/t?database=u": 404,
+        "tables/t?x=1": 400,
+        "tables/t;": 400,
+        "x": 404,
+        "openapi.json": 405,
+    }
     assert {path: api.post(path, "").status for path in statuses} == statuses
     api.request("GET", "/v1/openapi.json")
     assert list(json.load(api.getresponse())["paths"]) == ["/v1/tables/{name}", "/v1/query"]
@@ -62,7 +75,9 @@ def test_a_server_can_require_tls(database, tmp_path):
             assert api.query("SELECT 1").error == (403, "28000")
         with closing(api):
             api.connect()
-            api.sock = ssl.create_default_context(cafile=certificate).wrap_socket(api.sock, server_hostname=api.host)
+            api.sock = ssl.create_default_context(cafile=certificate).wrap_socket(
+                api.sock, server_hostname=api.host
+            )
             assert api.rows("SELECT 1") == [[1]]
 
 

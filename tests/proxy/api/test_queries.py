@@ -20,8 +20,8 @@ def test_a_query_takes_parameters(api):
 def test_a_result_loads_as_the_same_rows(api, media_type):
     api.rows(
         "CREATE TABLE t AS SELECT '' a, NULL::TEXT b, e',\"\\n' c, 12345678901234567.89 d, 'nan'::DOUBLE e, now() f,"
-        " '\\xFF'::BLOB g, [1, NULL] h, {x: 'y'} i, uuid() j, true k, INTERVAL '1 month -2 days' l, '{\"a\":1}'::JSON m,"
-        " 'infinity'::DATE n, '2026-01-01 00:00:00.123456789'::TIMESTAMP_NS o"
+        " '\\xFF'::BLOB g, [1, NULL] h, {x: 'y'} i, uuid() j, true k, INTERVAL '1 month -2 days' l,"
+        " '{\"a\":1}'::JSON m, 'infinity'::DATE n, '2026-01-01 00:00:00.123456789'::TIMESTAMP_NS o"
     )
     assert api.post("tables/t", api.query("FROM t", accept=media_type).body, media_type).body == {"count": 1}
     first, second = api.rows("SELECT COLUMNS(*)::TEXT FROM t")
