@@ -146,22 +146,10 @@ async def _serve(
     from .address import Address
     from .authentication import certificate_hash
     from .control import Control
-    from .lines.connection import LinesConnection
     from .postgres.connection import PostgresConnection
     from .server import Server
 
-    listeners: list[tuple[type[ClientProtocol], Address]] = [
-        *((PostgresConnection, Address.parse(text)) for text in options.postgres),
-        *((LinesConnection, Address.parse(text)) for text in options.lines),
-    ]
-    if options.quack:
-        from .quack.connection import QuackConnection  # Imported lazily: it loads Arrow.
-
-        listeners += [(QuackConnection, Address.parse(text)) for text in options.quack]
-    if options.api:
-        from .api.connection import ApiConnection  # Imported lazily: it loads Arrow.
-
-        listeners += [(ApiConnection, Address.parse(text)) for text in options.api]
+    listeners = _listeners(options)
     access = database.gateway.access
     access.allow_files = options.allow_files
     http = None if options.http is None else Address.parse(options.http)
@@ -213,6 +201,27 @@ async def _serve(
         await server.stop(wait_for_clients=waits)
         if http_server is not None:
             await server.run_blocking(http_server.close)
+
+
+def _listeners(options: ClientOptions) -> list[tuple[type[ClientProtocol], Address]]:
+    """Return the protocol and the address of each listener that this process has to itself."""
+    from .address import Address
+    from .lines.connection import LinesConnection
+    from .postgres.connection import PostgresConnection
+
+    listeners: list[tuple[type[ClientProtocol], Address]] = [
+        *((PostgresConnection, Address.parse(text)) for text in options.postgres),
+        *((LinesConnection, Address.parse(text)) for text in options.lines),
+    ]
+    if options.quack:
+        from .quack.connection import QuackConnection  # Imported lazily: it loads Arrow.
+
+        listeners += [(QuackConnection, Address.parse(text)) for text in options.quack]
+    if options.api:
+        from .api.connection import ApiConnection  # Imported lazily: it loads Arrow.
+
+        listeners += [(ApiConnection, Address.parse(text)) for text in options.api]
+    return listeners
 
 
 def _warm_up(database: Database, *, for_postgres: bool = False) -> None:

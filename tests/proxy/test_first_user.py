@@ -25,9 +25,11 @@ def test_only_a_database_without_users_gets_the_superuser(database, tmp_path, mo
 
 
 def test_a_client_that_names_a_user_is_told_that_logins_are_off(database, caplog):
-    with serving(database, PostgresConnection) as server:
-        with pg8000.native.Connection("ada", host="127.0.0.1", port=server.port) as connection:
-            assert [notice[b"M"].decode() for notice in connection.notices] == [LOGINS_OFF.message]
+    with (
+        serving(database, PostgresConnection) as server,
+        pg8000.native.Connection("ada", host="127.0.0.1", port=server.port) as connection,
+    ):
+        assert [notice[b"M"].decode() for notice in connection.notices] == [LOGINS_OFF.message]
     with serving(database, LinesConnection) as server:
         for user in ("", "first_user@"):
             connect_remote(f"duckraft://{user}{server.address}").close()

@@ -8,6 +8,7 @@ import shlex
 import signal
 import subprocess
 import sys
+from importlib.util import find_spec
 from pathlib import Path
 from pkgutil import iter_modules
 
@@ -208,9 +209,10 @@ def test_a_small_query_loads_only_what_it_needs() -> None:
         "postgres",
         "planner.plan",
         "consensus.raft",
-        "replication",
+        "cluster.replication",
     )
     unneeded += [f"duckraft.engine.{name}" for name in parts]
+    assert all(map(find_spec, unneeded))
     program = (
         "import sys\n"
         "from duckraft.shell import cli\n"

@@ -113,7 +113,10 @@ def test_many_viewers_do_not_block_health_probes(node: Dashboard, monkeypatch: p
 
 def test_sessions_cannot_be_stopped_without_users(node: Dashboard) -> None:
     origin = f"http://{node.page.address}"
-    assert "operates" not in node.ask("/").text
+    with node.database.session() as session:
+        session.execute("BEGIN")
+        page = node.ask("/").text
+    assert ("idle in transaction" in page, "<button" in page) == (True, False)
     refused = node.ask("/sessions/s1/end", "POST", Origin=origin)
     assert (refused.status, refused.text) == (
         403,

@@ -211,7 +211,7 @@ def test_the_bucket_is_in_the_path_or_in_the_host_name(hooks: dict[str, Any], op
 def test_a_large_object_uses_multipart_upload(
     s3: Seaweed, hooks: dict[str, Any], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(s3_store, "PART_BYTES", 5 << 20, raising=False)
+    monkeypatch.setattr(s3_store, "PART_BYTES", 5 << 20)
     prefix, data = uuid.uuid4().hex, os.urandom(6 << 20)
     objects = Objects.open(s3.location(prefix))
     hooks["before-send.s3.PutObject"] = lambda **_: answer(400, "EntityTooLarge")
