@@ -111,9 +111,9 @@ def test_many_viewers_do_not_block_health_probes(node: Dashboard, monkeypatch: p
         assert (refused.status, refused.text) == (503, "Too many dashboard connections to this node.\n")
 
 
-def test_sessions_cannot_be_stopped_without_users(node: Dashboard) -> None:
+def test_sessions_cannot_be_stopped_without_users(database, node: Dashboard) -> None:
     origin = f"http://{node.page.address}"
-    with node.database.session() as session:
+    with database.session() as session:
         session.execute("BEGIN")
         page = node.ask("/").text
     assert ("idle in transaction" in page, "<button" in page) == (True, False)
