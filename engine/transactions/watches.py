@@ -31,6 +31,10 @@ class Watch:
         self._written: dict[int, set[Hashable] | None] = {}
         self._lock = threading.Lock()
         self.is_whole = True
+        self.throttles_writes = False
+        """Before a cutover, writes leave their fast paths, with which the copy could not catch up."""
+        self.backlog = 0
+        """This counts the writes, each of a row or more, since the keys were last taken."""
 
     def note(self, locked: Iterable[LockTarget]) -> None:
         """Record the shard keys that a finished transaction locked for writing, in the tables being resharded."""
@@ -39,6 +43,7 @@ class Watch:
             if number is None:
                 continue
             with self._lock:
+                self.backlog += 1
                 keys = self._written.setdefault(number, set())
                 if keys is None or key is None or len(keys) >= MAX_KEYS:
                     self._written[number] = None
@@ -48,7 +53,7 @@ class Watch:
     def take(self) -> Mapping[int, set[Hashable] | None]:
         """Return and clear the shard keys written since the last call, by table number. None means any key."""
         with self._lock:
-            written, self._written = self._written, {}
+            written, self._written, self.backlog = self._written, {}, 0
         return written
 
 
@@ -69,6 +74,13 @@ class Watches:
     def covers(self, table: tuple[str, str]) -> bool:
         """Return whether resharding is recording which shard keys of a table are written."""
         return any(table in watch.tables for watch in self.all)
+
+    def throttles(self, table: tuple[str, str], min_backlog: int = 0) -> bool:
+        """Return whether resharding slows the writes of a table, and is behind by at least so many."""
+        return any(
+            watch.throttles_writes and watch.backlog >= min_backlog and table in watch.tables
+            for watch in self.all
+        )
 
     @contextmanager
     def unchanged(self) -> Iterator[list[Collection[tuple[str, str]]]]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Any
 
 import numpy as np
@@ -82,15 +83,24 @@ def _lock_hashes(transactions: SessionTransactions, target: BatchTable, values: 
         )
     if not shared.locks.acquire_batch(transaction.id, wanted, timeout_s):
         raise UnsupportedError("other transactions keep locking its rows")
-    note_writes(transactions, target, values.by_shard)
+    # Without the shard key values, resharding would compare the whole table, even while it blocks writes.
+    named = _named_rows(target, values) if table.shard_key and shared.watches.covers(table.key) else None
+    note_writes(transactions, target, values.by_shard, named or ())
 
 
-def note_writes(transactions: SessionTransactions, target: BatchTable, numbers: dict[int, list[int]]) -> None:
-    """Record that the transaction may write any row on these shards, whose intention locks it holds."""
+def note_writes(
+    transactions: SessionTransactions,
+    target: BatchTable,
+    numbers: dict[int, list[int]],
+    rows: Sequence[PinnedRow] = (),
+) -> None:
+    """Record that the transaction may write `rows`, or else any row, on shards whose intention locks it holds."""
     transaction = transactions.open()
     for number in numbers:
         transactions.shared.stores[number].check()
-        note_append(transaction, target.table, number)
+        if not rows:
+            note_append(transaction, target.table, number)
+    transaction.locked += [(rows_of(target.table, number), key) for number, key, _ in rows]
     transaction.modes.add(target.table.replication)
     transactions.check_layout()
     if transaction.writers and target.keys:

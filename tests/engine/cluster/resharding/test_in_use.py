@@ -12,6 +12,7 @@ from duckraft.engine.cluster.resharding.site import routes
 from duckraft.engine.cluster.resharding.sites import Sites
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, OperationalError
+from duckraft.engine.executor.dml import batch_routing
 from duckraft.engine.executor.queries import queries
 from duckraft.engine.monitoring.alerts.builtin import BUILT_IN
 from tests.engine.cluster.resharding.support import (
@@ -72,6 +73,44 @@ def test_a_write_at_any_stage_survives_the_switch_and_its_reversal(
 
     assert (rows(session), shards_with_table(database), state(session)) == (expected, {0, 1}, "reversed")
     check_row_placement(database)
+
+
+@pytest.mark.parametrize(
+    ("request_name", "nth", "is_batch"), [("fill", 3, True), ("throttle_writes", 1, True), ("take", 2, False)]
+)
+def test_batches_are_throttled_only_before_the_cutover(database, monkeypatch, request_name, nth, is_batch):
+    session = session_with_table(database)
+    monkeypatch.setattr(batch_routing, "MAX_RESHARDING_BACKLOG", 500)
+
+    def upsert(value):
+        session.execute(
+            f"INSERT OR REPLACE INTO t SELECT unnest($1::INT[]), {value}, 'new'", [[*range(700, 1300)]]
+        )
+        return session.context.execution.is_batch
+
+    with paused_before(monkeypatch, request_name, nth) as reach:
+        session.execute(f"ALTER TABLE t SHARD BY {RANGES} NOWAIT")
+        reach()
+        assert upsert(66)
+        assert upsert(77) == is_batch
+    session.execute("WAIT FOR TASK 1")
+    assert rows(session, "SELECT count(*) FROM t WHERE v = 77") == [(600,)]
+    assert upsert(88)
+    session.execute("REVERSE TASK 1")
+    assert rows(session, "SELECT count(*), count(*) FILTER (v = 88) FROM t") == [(1300, 600)]
+
+
+def test_the_rows_of_a_late_batch_are_copied_by_their_keys(database, monkeypatch):
+    session = session_with_table(database)
+    with paused_before(monkeypatch, "take", 2) as reach:
+        session.execute(f"ALTER TABLE t SHARD BY {RANGES} NOWAIT")
+        reach()
+        session.execute("DELETE FROM t WHERE id = ANY($1::INT[])", [[*range(700, 1000)]])
+        session.execute("INSERT INTO t (id) SELECT unnest($1::INT[])", [[*range(2000, 2300)]])
+        expected = rows(session)
+        assert [watch.backlog for watch in database.gateway.transactions.watches.all] == [600]
+    session.execute("WAIT FOR TASK 1")
+    assert rows(session) == expected
 
 
 KEYS = [
