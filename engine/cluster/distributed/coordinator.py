@@ -16,7 +16,7 @@ from ...commands.ddl.user_types import inline_user_types
 from ...commands.files.input_files import reading_files
 from ...commands.transactions import own_transaction
 from ...commands.utility import database_maintenance
-from ...errors import Error, Notice, Reason, SerializationError
+from ...errors import Error, Notice, ProgrammingError, Reason, SerializationError
 from ...executor.admission import admit, is_scan
 from ...executor.context import Context, Handler
 from ...executor.dml.batch_routing import names_rows_by_value
@@ -228,7 +228,14 @@ def handling_group_errors(
     """
     transactions = context.connections.transactions
     try:
-        yield
+        try:
+            yield
+        except ProgrammingError:
+            if (
+                writes
+            ):  # A group cannot refuse uploaded rows that have waited behind DDL, so they fail to bind.
+                sessions.planned.check()
+            raise
     except BaseException as error:
         if _can_retry(context, sessions, statement, error):
             raise MovedError from None

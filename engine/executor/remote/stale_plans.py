@@ -16,11 +16,14 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from ...errors import SerializationError
+from ...parser.alter import SORT_ACTIONS
+from ...parser.classify import StatementKind
 from ...parser.consistency import Consistency
+from ...parser.statement import Statement
 from .failover_wait import ATTEMPT_WAIT_S, retry_during_failover
 
 if TYPE_CHECKING:
-    from ...catalog.objects import DistributedTable
+    from ...catalog.objects import DistributedDdl, DistributedTable
     from ..session_state import SessionState
 
 
@@ -98,11 +101,25 @@ class PlannedTables:
                     "a table was recreated after the statement was planned",
                     hint="Retry the transaction.",
                 )
-            if self._writes and now.table.version != planned.table.version:
+            # Groups apply a pending change before the table gets its new version.
+            is_changing = now.change and now.change != planned.change and not is_compatible(now.change)
+            if self._writes and (is_changing or now.table.version != planned.table.version):
                 raise MovedPlanError(
                     f'table "{planned.table.name}" was altered after the statement was planned',
                     hint="Retry the transaction.",
                 )
+
+
+def is_compatible(change: DistributedDdl) -> bool:
+    """Return whether a change keeps the meaning of existing statements: it adds a column, or affects none."""
+    statement = Statement(change.sql)
+    if statement.kind is StatementKind.ALTER:
+        alteration = statement.alteration
+        return bool(change.undoing and alteration.item) or alteration.action in SORT_ACTIONS
+    return (
+        statement.kind in (StatementKind.CREATE_INDEX, StatementKind.COMMENT)
+        or statement.object_kind == "INDEX"
+    )
 
 
 def confirm_catalog_version(state: SessionState, group: str, version: int) -> None:

@@ -23,9 +23,10 @@ from ....errors import Error, OperationalError, SerializationError
 from ....executor.context import Context
 from ....executor.layout_changes import MovedError
 from ....executor.remote.group_sessions import GroupSessions
+from ....executor.remote.stale_plans import is_compatible
 from ....gateway.connections.table_locks import DdlScope
 from ....gateway.shards.names import user_table
-from ....parser.alter import CONSTRAINT_ACTIONS, SORT_ACTIONS, Action, parse_alter
+from ....parser.alter import CONSTRAINT_ACTIONS, Action, parse_alter
 from ....parser.classify import StatementKind
 from ....parser.constraints import column_list_offset, without_unique_keys
 from ....parser.declared_types import as_duckdb
@@ -127,7 +128,7 @@ def _first_pending(
     """Return the first table with a pending schema change or an outdated view to wait for, or None."""
 
     def is_changing(one: DistributedTable) -> bool:
-        return one.change is not None and not (has_locks and _is_compatible(one.change))
+        return one.change is not None and not (has_locks and is_compatible(one.change))
 
     return next(
         (
@@ -136,18 +137,6 @@ def _first_pending(
             if is_changing(distributed) or gateway.views.is_behind(distributed.table.key)
         ),
         None,
-    )
-
-
-def _is_compatible(change: DistributedDdl) -> bool:
-    """Return whether a change keeps the meaning of existing statements: it adds a column, or affects none."""
-    statement = Statement(change.sql)
-    if statement.kind is StatementKind.ALTER:
-        alteration = statement.alteration
-        return bool(change.undoing and alteration.item) or alteration.action in SORT_ACTIONS
-    return (
-        statement.kind in (StatementKind.CREATE_INDEX, StatementKind.COMMENT)
-        or statement.object_kind == "INDEX"
     )
 
 

@@ -48,6 +48,21 @@ def test_writes_follow_the_new_layout(lagging, rows) -> None:
     assert node.primary.session().execute("FROM u WHERE id = 1").fetchall() == [(1,)]
 
 
+def test_a_write_is_replanned_if_groups_have_applied_a_pending_change(lagging, monkeypatch) -> None:
+    node, session = lagging
+    primary, refresh, catch_up = node.primary.session(), schema_changes.refresh, node.wait_readable
+    primary.execute("ALTER TABLE u ADD COLUMN note TEXT DEFAULT 'x'")
+    catch_up()
+
+    def write_first(*arguments) -> None:
+        monkeypatch.setattr(schema_changes.Retry, "pause", lambda _: (refresh(*arguments), catch_up()))
+        session.execute("INSERT INTO u (id) FROM range(10, 20)")
+
+    monkeypatch.setattr(schema_changes, "refresh", write_first)
+    primary.execute("ALTER TABLE u DROP COLUMN note")
+    assert session.execute("FROM u ORDER BY id").fetchall() == [(number,) for number in range(20)]
+
+
 def test_reads_follow_the_new_layout(lagging) -> None:
     node, session = lagging
     assert session.execute("FROM u WHERE id = 1").fetchall() == [(1,)]
