@@ -10,7 +10,7 @@ from ..node_requests import Execute, Hint, Request, Ticket
 
 if TYPE_CHECKING:
     from ..catalog.model import Catalog
-    from ..catalog.objects import Table
+    from ..catalog.objects import DistributedTable, Table
     from ..gateway.results.query_start import WantsArrow
     from ..parser.statement import Statement
     from ..storage.row_writes import Filters
@@ -48,6 +48,8 @@ class Call(NamedTuple):
     """The coordinator gives this to DDL that affects distributed tables."""
     routed_as: Statement | None = None
     """The query is a rewrite of this one over co-located tables, so any single group that answers this answers it."""
+    routed_views: tuple[DistributedTable, ...] = ()
+    """These stand for the incremental views that `routed_as` names."""
     filters: Filters = None
     """Only the rows that pass these can change the result of the query, which is not planned."""
     encoding: str = ""

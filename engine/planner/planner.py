@@ -127,6 +127,17 @@ def plan_query(text: str, parameters: Parameters, shards: Shards) -> Planned:
     return planner.finish(plan)
 
 
+def route_query(text: str, parameters: Parameters, shards: Shards) -> RoutedShape | None:
+    """Return the route of a query if its shard keys limit it to one shard. No later stage runs."""
+    planner = _Planner(text, parameters, shards)
+    try:
+        plan = planner.route()
+    except RecursionError:
+        return None
+    shape = None if plan is None else planner.finish(plan).shape
+    return None if shape is None or shape.unique else shape
+
+
 class _Planner:
     """Each stage returns a plan, or leaves its findings and the reason for its failure to the next one."""
 

@@ -81,7 +81,23 @@ def analyze(
         key_names = {fold(column.name): key for column, key in zip(columns, keys, strict=False) if key}
         cores = {core.slot: core for core in finder.cores}
         check_columns(parser, sql, {slot: core.columns for slot, core in cores.items()}, columns)
-        return ViewDefinition(sql, tuple(cores.values()), columns, frozenset(inliner.names), key_names)
+        return ViewDefinition(
+            sql,
+            tuple(cores.values()),
+            columns,
+            frozenset(inliner.names),
+            key_names,
+            bool(keys) and _is_row_wise(tree),
+        )
+
+
+def _is_row_wise(select: Node) -> bool:
+    """Return whether a SELECT has no LIMIT, DISTINCT, subtotal, window function or subquery expression."""
+    return (
+        all(modifier["type"] == "ORDER_MODIFIER" for modifier in select["modifiers"])
+        and len(select["group_sets"]) <= 1
+        and not any(node.get("class") in ("WINDOW", "SUBQUERY") for node in nodes(select))
+    )
 
 
 @contextmanager

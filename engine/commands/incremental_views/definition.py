@@ -5,16 +5,15 @@ from __future__ import annotations
 import uuid
 from collections.abc import Mapping, Sequence
 from dataclasses import field, replace
-from typing import TYPE_CHECKING, ClassVar
+from typing import ClassVar
 
 from ...catalog.capture import digest
+from ...catalog.definition import with_renamed_key
+from ...catalog.objects import Table
 from ...lazy import dataclass
 from ...parser.sort_keys import SortColumn, SortKey, usable_prefix
 from ...types import Column, fold
 from .times.ranges import ZONED, Grid
-
-if TYPE_CHECKING:
-    from ...catalog.objects import Table
 
 _SLOT_PREFIX = f"core_{uuid.uuid4().hex}_"
 """The prefix is random, so that no user can name a core and bypass the privilege checks."""
@@ -187,6 +186,23 @@ class ViewDefinition:
     names: frozenset[str]
     key_names: Mapping[str, str]
     """This maps the folded name of each column that shows a key of the first core unchanged to that key."""
+    is_row_wise: bool
+    """This says whether each row depends on one group of the first core alone, unlike a rank or a subtotal."""
+
+    def as_table(self, schema: str, name: str, source: Table) -> Table | None:
+        """Describe the view as a table that is co-located with its source, or return None if it is not like one."""
+        core, strategy = self.cores[0], source.strategy
+        shown = {stored: column for column, stored in self.key_names.items()}
+        names = {key.column: shown[key.name] for key in core.keys if key.name in shown}
+        if not (self.is_row_wise and core.is_by_shard_key and names.keys() >= set(source.shard_key)):
+            return None
+        for column in source.shard_key:
+            if names[column] in {fold(other) for other in source.shard_key if other != column}:
+                return None
+            strategy = with_renamed_key(strategy, column, names[column])
+        return Table(
+            schema, name, self.columns, (), strategy, source.placements, source.state, source.version
+        )
 
     def state_sort_key(self, key: SortKey) -> SortKey:
         """Translate an incremental view's sort key to the columns of its stored rows, keeping the usable prefix."""

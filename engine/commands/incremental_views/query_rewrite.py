@@ -100,7 +100,7 @@ def _with_shortcuts(
     """Spare a rewritten query its planning, which would take longer than its execution."""
     call = context.call
     if all(storage.groups for storage in substitution.cores.values()):
-        call = call._replace(routed_as=original)
+        call = call._replace(routed_as=original, routed_views=tuple(substitution.colocated_views()))
     if substitution.has_edges:  # It spans shards, and its text is new each time.
         call = call._replace(
             request=Execute("", hints=Hint.PLANNED),

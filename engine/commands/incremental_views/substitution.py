@@ -6,11 +6,13 @@ That is where it reads an incremental view, also through other views, and where 
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from ...access.roles import RELATION
 from ...catalog.capture import Key
+from ...catalog.objects import DistributedTable
 from ...executor.uncommitted_ddl import used_names
 from ...gateway.connections.referenced_names import reachable_tables
 from ...gateway.derived import ShapePart
@@ -80,6 +82,7 @@ class Substitution:
         self.reasons: dict[Key, str] = {}
         self._choice: Choice | None = None
         self.views: set[Key] = set()
+        self._named: dict[Key, ViewDefinition] = {}
         self._context = context
         self._catalog = context.gateway.catalog
         self._shared = incremental_views(context.gateway)
@@ -102,6 +105,13 @@ class Substitution:
             filters.append(RowFilter(read.core.sources[0].table.key, {}, times))
         others = reachable_tables(sql, self._catalog, self._catalog.ready_tables())
         return [*filters, *(RowFilter(table.key, {}) for table in others)]
+
+    def colocated_views(self) -> Iterator[DistributedTable]:
+        """Yield the views that the query names and that can be routed like distributed tables."""
+        for key, definition in self._named.items():
+            source = self._catalog.grouped.get(definition.cores[0].sources[0].table.key)
+            if source is not None and (table := definition.as_table(*key, source.table)) is not None:
+                yield replace(source, table=table)
 
     def filled(self, sql: str, *, may_fail: bool) -> str:
         """Return a rewritten query with SQL in its slots. `may_fail` is as in `CoreStorage.read_sql`."""
@@ -193,6 +203,7 @@ class Substitution:
             if self._is_hidden(stored.definition) or not all(map(self._can_read, stored.cores)):
                 return None
             self._use(key, stored.cores)
+            self._named[key] = stored.definition
             return stored.definition.sql
         self._expansions += 1
         query, objects = view_query(view.sql), self._catalog.objects()

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Hashable, Sequence
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from ....cache import BoundedCache
@@ -20,7 +21,7 @@ from ....executor.queries.plan_cache import GROUP_ROUTE, keep_route
 from ....executor.queries.planner_environment import SessionEnvironment, has_stable_binding
 from ....executor.remote.group_sessions import GroupSessions
 from ....gateway.connections.transport import are_plain
-from ....gateway.derived import per_catalog_version
+from ....gateway.derived import ShapePart, per_catalog_version
 from ....gateway.gateway import Gateway
 from ....gateway.shards.stub_tables import rowid_view_name, with_rowid
 from ....lazy import dataclass
@@ -30,7 +31,7 @@ from ....planner.cache import CAPACITY, MAX_CACHED_LENGTH, plan_key
 from ....planner.distributed.environment import ExchangeContext
 from ....planner.fallback import Source, Sources, plan_fallback
 from ....planner.plan import Plan
-from ....planner.planner import Shards, plan_query
+from ....planner.planner import RoutedShape, Shards, plan_query, route_query
 from ....planner.tier import Tier
 from ....types import Parameters, fold
 from ..names.named_tables import called_macro, calls_sequence, reachable_sql, scans_in
@@ -41,6 +42,9 @@ if TYPE_CHECKING:
 
 _NOT_ROUTED = re.compile("rowid|current_setting", re.IGNORECASE)
 """A group has row numbers and global settings of its own."""
+_VIEW_ROUTE = ShapePart[RoutedShape]()
+"""A group does not know a view's name, so this route holds only for the rewritten query, unlike `GROUP_ROUTE`."""
+_WAS_ANALYZED = ShapePart[bool]()
 
 
 @dataclass(frozen=True, slots=True)
@@ -139,7 +143,6 @@ def _plan(
         context, sessions, groups, [catalog.tables[distributed.table.key] for distributed in tables]
     )
     environment = SessionEnvironment(context, catalog, len(groups), reachable_sql(context, sql))
-    may_route = called_macro(context, sql) is None and not calls_sequence(sql) and not _NOT_ROUTED.search(sql)
 
     def sources() -> Sources:
         if not context.connections.snapshots.is_held:  # An error here would end a held snapshot too early.
@@ -150,7 +153,7 @@ def _plan(
         shards = Shards(
             planner_catalog(current, groups, context.temporaries.names),
             binder,
-            frozenset(Tier) if may_route else frozenset(Tier) - {Tier.ROUTE},
+            frozenset(Tier) if _may_route(context, sql) else frozenset(Tier) - {Tier.ROUTE},
             exchanges=ExchangeContext(environment, samples, with_estimates=is_explained),
             remote_sources=sources,
         )
@@ -167,6 +170,11 @@ def _plan(
     ):
         known[key] = GroupStatistics(context, sessions, groups, _tables_of(plan)).size_classes(), plan
     return _group_plan(context, sessions, plan, groups)
+
+
+def _may_route(context: Context, sql: str) -> bool:
+    """Return whether a query's functions mean the same in a group as on the coordinator."""
+    return called_macro(context, sql) is None and not calls_sequence(sql) and not _NOT_ROUTED.search(sql)
 
 
 def plan_gather(
@@ -244,6 +252,32 @@ def cached_group(
     route, literals = GROUP_ROUTE.find(context.gateway, sql) or (None, ())
     place = None if route is None else route.shard(parameters, literals)
     return None if place is None else groups_for(tables)[0 if place == REFERENCE_SHARD else place]
+
+
+def single_group(
+    context: Context,
+    tables: Sequence[DistributedTable],
+    views: Sequence[DistributedTable],
+    sql: str,
+    parameters: Parameters,
+) -> str | None:
+    """Return the one group that has all rows that a query reads of its tables and co-located views, or None."""
+    gateway, catalog, groups = context.gateway, context.gateway.catalog, groups_for(tables)
+    part = _VIEW_ROUTE if views else GROUP_ROUTE
+    relations = {distributed.table.key: distributed for distributed in (*tables, *views)}
+    if not _may_share_plan(context, tables):
+        return None
+    if not _WAS_ANALYZED.find(gateway, sql):
+        with context.binder.given(parameters) as binder:
+            shards = Shards(planner_catalog(replace(catalog, grouped=relations), groups), binder)
+            if _may_route(context, sql) and (shape := route_query(sql, parameters, shards)):
+                keep_route(gateway, part, sql, shape)
+        _WAS_ANALYZED.keep(gateway, sql, True, catalog.version)
+    route, literals = part.find(gateway, sql) or (None, ())
+    if route is None or any(router.table.key not in relations for router in route.routers):
+        return None
+    place = route.shard(parameters, literals)
+    return None if place is None else groups[0 if place == REFERENCE_SHARD else place]
 
 
 def cached_shard_keys(context: Context, table: Table, sql: str) -> tuple[PinnedRows, Sequence[str]] | None:

@@ -26,7 +26,6 @@ from ....executor.queries.cardinality_feedback import learn_from_run
 from ....executor.remote.failover_wait import is_no_primary_error
 from ....executor.remote.group_sessions import GroupSessions, is_node_unavailable
 from ....gateway.composed import at_position
-from ....gateway.derived import ShapePart
 from ....gateway.results.query_start import AlwaysArrow, always, exact_arrow
 from ....gateway.results.result import Result
 from ....lazy import logger
@@ -43,7 +42,7 @@ from ..names.named_tables import distributed_tables_of
 from ..transactions import consistent_snapshots
 from ..transactions.local_tables import read_with_local_tables
 from .exchanges import GroupExchanges, stand_in
-from .group_plans import GroupPlan, cached_group, plan_distributed, plan_gather
+from .group_plans import GroupPlan, cached_group, plan_distributed, plan_gather, single_group
 from .statistics import GroupStatistics
 
 if TYPE_CHECKING:
@@ -59,7 +58,6 @@ log = logger("duckraft.planner")
 
 _BIND_ERRORS = frozenset({"42601", "42703", "42803", "42804", "42883", "42000"})
 """DuckDB raises these SQLSTATEs for SQL that it cannot parse or bind."""
-_PLANNED_TIER = ShapePart[Tier]()
 _MAX_ATTEMPTS = 4
 _WAITED_S = 2.0
 """A query that is refused after this long has already waited for a group's new primary."""
@@ -201,11 +199,7 @@ def _group_of_original(context: Context, sessions: GroupSessions, parameters: Pa
         return None
     sessions.planned.add(tables := distributed_tables_of(context, original))
     sql = inline_user_types(context.gateway, original.text)
-    # Planning a shape once caches its route, if it has one.
-    _PLANNED_TIER.cached(
-        context.gateway, sql, lambda: plan_distributed(context, sessions, tables, sql, parameters).plan.tier
-    )
-    return cached_group(context, tables, sql, parameters)
+    return single_group(context, tables, context.call.routed_views, sql, parameters)
 
 
 def with_pivot_values(context: Context, sql: str) -> str:

@@ -282,6 +282,33 @@ def test_each_group_stores_and_answers_its_own_part_of_a_view_by_the_shard_key(d
 
 
 @pytest.mark.sql("distributed")
+@pytest.mark.parametrize(
+    ("sql", "is_routed"),
+    [
+        ("SELECT tenant AS k, max(v) FROM orders GROUP BY 1 HAVING count(*) > 1", True),
+        ("SELECT v AS k, tenant, count(*) FROM orders GROUP BY ALL", False),
+        ("SELECT tenant + 1 AS k, count(*) FROM orders GROUP BY tenant", False),
+        ("SELECT tenant AS k, sum(count(*)) OVER () FROM orders GROUP BY 1", False),
+        ("SELECT tenant AS k, count(*) FROM orders GROUP BY 1 ORDER BY 1 LIMIT 2", False),
+    ],
+)
+@pytest.mark.quick_cases(1)
+def test_a_read_of_a_view_by_its_shard_key_goes_to_one_group(session, sql, is_routed):
+    rows(
+        session,
+        "CREATE TABLE orders SHARD BY HASH (tenant) AS SELECT range % 20 AS tenant, range AS v FROM range(99)",
+    )
+    create(session, "totals", sql)
+    rows(session, "DELETE FROM orders WHERE v > 82")
+    expected = rows(session, sql)
+    for key in range(5):
+        assert rows(session, f"FROM totals WHERE k = {key}") == [row for row in expected if row[0] == key]
+        assert bool(session.context.execution.routed_sql) == is_routed
+    rows(session, "BEGIN ISOLATION LEVEL SERIALIZABLE")  # It cannot read the stored rows.
+    assert rows(session, "FROM totals WHERE k = 1") == [row for row in expected if row[0] == 1]
+
+
+@pytest.mark.sql("distributed")
 def test_a_state_from_before_co_location_is_replaced(database, session, monkeypatch):
     sql = "SELECT tenant, count(*) FROM orders GROUP BY 1"
     rows(session, "CREATE TABLE orders SHARD BY HASH (tenant) AS SELECT range % 20 AS tenant FROM range(99)")
