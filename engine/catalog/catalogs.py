@@ -40,7 +40,7 @@ class Catalogs:
 
     def __init__(self, store: CatalogStore | MemoryCatalogStore, catalog: Catalog) -> None:
         self._store = store
-        self.active_rules = catalog
+        self.current = catalog
         """Statements use this catalog. Only this class sets it."""
         self._saved_ahead: Catalog | None = None
         self.on_roles: Callable[[], None] = lambda: None
@@ -91,7 +91,7 @@ class Catalogs:
         """Make a catalog current and try to save it, once all shards have applied its DDL. This never raises."""
         self.adopt(self._with_dependents(catalog))
         with suppress(Error):
-            self._save(self.active_rules)
+            self._save(self.current)
 
     def amend(self, amended: Callable[[Catalog], Catalog]) -> None:
         """Apply a function to both the current catalog and any saved for DDL in progress, and save the result.
@@ -100,15 +100,15 @@ class Catalogs:
         """
         interruption.forbid_cancel()
         saved_ahead = None if self._saved_ahead is None else amended(self._saved_ahead)
-        catalog = amended(self.active_rules)
+        catalog = amended(self.current)
         self._save(saved_ahead or catalog)
-        self.active_rules, self._saved_ahead = catalog, saved_ahead
+        self.current, self._saved_ahead = catalog, saved_ahead
 
     def adopt(self, catalog: Catalog) -> None:
         """Make an already saved catalog current, and notify listeners of changed roles, settings and tables."""
         if catalog.uncommitted is not None:
             self.uncommitted_version = catalog.version
-        before, self.active_rules, self._saved_ahead = self.active_rules, catalog, None
+        before, self.current, self._saved_ahead = self.current, catalog, None
         if before.access is not catalog.access and before.access.roles != catalog.access.roles:
             self.on_roles()
         if before.archive != catalog.archive:
@@ -129,7 +129,7 @@ class Catalogs:
 
     def _save(self, catalog: Catalog) -> None:
         """Write a catalog to the store. A standby rejects any change but that of the archive settings."""
-        current = self.active_rules
+        current = self.current
         if current.standby is not None and replace(catalog, archive=current.archive) != current:
             raise standby_write_error()
         self.check(catalog)
@@ -141,8 +141,8 @@ class Catalogs:
 
         The result also passes through the hook that `watched` has installed, if any.
         """
-        following = _with_dependents(catalog, self.active_rules, CREATOR_ROLE.get())
-        following = with_rows_versions(following, self.active_rules)
+        following = _with_dependents(catalog, self.current, CREATOR_ROLE.get())
+        following = with_rows_versions(following, self.current)
         return following if self._watch is None else self._watch(following)
 
 

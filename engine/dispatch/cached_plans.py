@@ -44,7 +44,7 @@ class CachedPlans:
         """Return the current stamp. It is the same object until anything that it covers has changed."""
         stamp, gateway, revision = self._stamp, self._context.gateway, self._context.settings.revision
         if (
-            stamp.catalog is not gateway.catalogs.active_rules
+            stamp.catalog is not gateway.catalogs.current
             or stamp.names is not gateway.names_epoch
             or stamp.settings_version != gateway.settings.version
             or stamp.settings_revision != revision

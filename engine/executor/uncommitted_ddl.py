@@ -63,7 +63,7 @@ def wait_for_ddl(proceed: Handler, context: Context, statement: Statement, param
     Raises errors.Error. MovedError restarts a statement that has raced with DDL.
     """
     catalogs, own = context.gateway.catalogs, context.connections.transactions
-    catalog = catalogs.active_rules
+    catalog = catalogs.current
     if catalog.uncommitted is not None:
         catalog = _wait(context, statement)
     own.definitions.admitted_version = catalog.version
@@ -78,7 +78,7 @@ def wait_for_ddl(proceed: Handler, context: Context, statement: Statement, param
         if statement.kind is StatementKind.QUERY and _raced_with_ddl(context, statement, catalog):
             raise MovedError from None
         raise
-    if catalogs.active_rules is not catalog and statement.kind is StatementKind.QUERY:
+    if catalogs.current is not catalog and statement.kind is StatementKind.QUERY:
         try:  # A replica replays DDL without waiting for table locks.
             _check_not_redefined(context, statement)
         except SerializationError:
@@ -252,7 +252,7 @@ def _only_reads(statement: Statement) -> bool:
 def _raced_with_ddl(context: Context, statement: Statement, start_catalog: Catalog) -> bool:
     """Return whether a statement without table locks may have read the effects of uncommitted DDL."""
     catalogs, current = context.gateway.catalogs, context.connections.transactions.current
-    now = catalogs.active_rules
+    now = catalogs.current
     if catalogs.uncommitted_version <= start_catalog.version:
         return False
     if not _only_reads(statement) or (current is not None and not current.isolation.has_statement_snapshots):

@@ -29,7 +29,7 @@ def per_catalog_version(compute: Callable[[Gateway], _T]) -> Callable[[Gateway],
     @wraps(compute)
     def memoized(gateway: Gateway) -> _T:
         known: tuple[object, _T] | None = gateway.derived.get(compute)
-        version = gateway.catalogs.active_rules.version
+        version = gateway.catalogs.current.version
         if known is None or known[0] != version:
             known = gateway.derived[compute] = version, compute(gateway)
         return known[1]

@@ -183,14 +183,14 @@ class Gateway:
     def _set_transaction_callbacks(self) -> None:
         """Give the transaction layer callbacks for the state that it cannot access itself, such as the catalog."""
         self.transactions.locks.retry_cost = self.sessions.retry_cost
-        self.transactions.catalog = lambda: self.catalogs.active_rules
+        self.transactions.catalog = lambda: self.catalogs.current
         self.transactions.scratch = lambda: self.scratch.path
         self.transactions.layout = lambda: self.catalog.resharding.layout
         self.transactions.closed_tables = lambda: closed_tables(self.catalog)
         self.transactions.is_running_ddl = lambda: self.write_lock.is_held_by_me
-        self.transactions.is_standby = lambda: self.catalogs.active_rules.standby is not None
-        self.transactions.has_subscribers = lambda: bool(self.catalogs.active_rules.archive.capture)
-        self.transactions.catalog_version = lambda: self.catalogs.active_rules.version
+        self.transactions.is_standby = lambda: self.catalogs.current.standby is not None
+        self.transactions.has_subscribers = lambda: bool(self.catalogs.current.archive.capture)
+        self.transactions.catalog_version = lambda: self.catalogs.current.version
 
     @classmethod
     def open_with(
@@ -219,7 +219,7 @@ class Gateway:
     @property
     def catalog(self) -> Catalog:
         """Return the current catalog."""
-        return self.catalogs.active_rules
+        return self.catalogs.current
 
     @property
     def placed(self) -> Catalog:

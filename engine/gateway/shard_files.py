@@ -46,17 +46,17 @@ class ShardFiles:
 
         The shard of the reference tables is always included, because every search path names it.
         """
-        known = {known.number for known in self._catalogs.active_rules.shards}
+        known = {known.number for known in self._catalogs.current.shards}
         missing = [number for number in sorted({REFERENCE_SHARD, *numbers}) if number not in known]
         if not missing:
             return
         with self._creating(missing):
             made = tuple(Shard(number, self._file(number)) for number in missing)
-            self._catalogs.publish(self._catalogs.active_rules.with_shards(made))
+            self._catalogs.publish(self._catalogs.current.with_shards(made))
 
     def follow(self, catalog: Catalog) -> None:
         """Create the shards that are new in a catalog from another node. Raises errors.Error."""
-        known = {*(shard.number for shard in self._catalogs.active_rules.shards), *self._transactions.stores}
+        known = {*(shard.number for shard in self._catalogs.current.shards), *self._transactions.stores}
         missing = sorted(shard.number for shard in catalog.shards if shard.number not in known)
         if missing:
             with self._creating(missing):
@@ -64,7 +64,7 @@ class ShardFiles:
 
     def attach(self, number: int, path: Path) -> None:
         """Attach a shard's existing file to DuckDB, and register it with the transaction layer. Raises errors.Error."""
-        shard.attach(self._instance, number, path, self._catalogs.active_rules.database_id)
+        shard.attach(self._instance, number, path, self._catalogs.current.database_id)
         self._transactions.add_shard(number, self._instance)
 
     def abandon(self) -> None:
@@ -82,7 +82,7 @@ class ShardFiles:
         from ..transactions.local_wal import LocalWal  # Imported lazily: an in-memory database has no WAL.
         from ..transactions.wal_migration import create_wal, install_wal
 
-        database_id = self._catalogs.active_rules.database_id
+        database_id = self._catalogs.current.database_id
         if create:
             create_wal(self._directory, database_id, {})
         install_wal(self._directory)
@@ -117,7 +117,7 @@ class ShardFiles:
 
     def _create(self, numbers: Sequence[int]) -> None:
         """Create and attach shards. Raises errors.Error or OSError."""
-        database_id = self._catalogs.active_rules.database_id
+        database_id = self._catalogs.current.database_id
         # An open transaction that has listed DuckDB's tables blocks writing a file that was empty at that time. If
         # transactions may be open, a separate instance creates the files, and they are attached when complete.
         needs_own_instance = self._directory is not None and bool(self._transactions.stores)

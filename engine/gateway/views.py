@@ -118,7 +118,7 @@ class GatewayViews:
 
     def is_behind(self, key: tuple[str, str]) -> bool:
         """Return whether the empty table that stands for a distributed one is outdated. Any thread may call this."""
-        grouped, shown = self._catalogs.active_rules.grouped.get(key), self._stubs.get(key)
+        grouped, shown = self._catalogs.current.grouped.get(key), self._stubs.get(key)
         if grouped is None or grouped is shown:
             return False
         return shown is None or (grouped.table.version, grouped.made_by) != (
@@ -134,13 +134,13 @@ class GatewayViews:
 
     def refresh_since(self, version: int) -> None:
         """Recreate the views of all tables that have changed since this catalog version."""
-        catalog = self._catalogs.active_rules
+        catalog = self._catalogs.current
         self.create_stubs(grouped for grouped in catalog.grouped.values() if grouped.table.version > version)
         self.show(*(table for table in catalog.ready_tables() if table.version > version))
 
     def publish(self, catalog: Catalog) -> None:
         """Make a catalog current, and recreate the views of the tables that it changes. Raises errors.Error."""
-        before = self._catalogs.active_rules.version
+        before = self._catalogs.current.version
         self._catalogs.publish(catalog)
         self.refresh_since(before)
 
@@ -167,7 +167,7 @@ class GatewayViews:
         self.refresh_triggers()
         if not self._waiting:
             return
-        names = KnownNames.of(self._catalogs.active_rules)
+        names = KnownNames.of(self._catalogs.current)
         count = -1
         while self._waiting and len(self._waiting) != count:
             count = len(self._waiting)
@@ -175,7 +175,7 @@ class GatewayViews:
 
     def refresh_triggers(self) -> None:
         """Update `duckdb_triggers()` to list the triggers of the current catalog."""
-        triggers = triggers_of(self._catalogs.active_rules)
+        triggers = triggers_of(self._catalogs.current)
         if triggers != self._triggers:
             duck.execute(self._instance, trigger_list.view_sql(triggers))
             self._triggers = triggers
@@ -191,6 +191,6 @@ class GatewayViews:
         # If DuckDB accepts only the original, unqualified text, that is better than losing the object.
         for text in (known, replace(known, places=(), mentions=())):
             with suppress(Error):
-                make_definition(self._instance, names, text, self._catalogs.active_rules.comments)
+                make_definition(self._instance, names, text, self._catalogs.current.comments)
                 return True
         return False

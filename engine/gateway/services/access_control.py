@@ -123,12 +123,12 @@ class AccessControl:
         with self._gateway.write_lock:
             changed = self.rules.with_roles_of(self.role_source.rules)
             if self in self.role_source._followers and changed != self.rules:
-                self._gateway.catalogs.conclude(_with_access(self._gateway.catalogs.active_rules, changed))
+                self._gateway.catalogs.conclude(_with_access(self._gateway.catalogs.current, changed))
 
     @property
     def rules(self) -> Access:
         """Return the current roles and grants."""
-        return self._gateway.catalogs.active_rules.access
+        return self._gateway.catalogs.current.access
 
     @property
     def has_users(self) -> bool:
@@ -338,7 +338,7 @@ class AccessControl:
     def change(self, change: Callable[[Access], Access]) -> None:
         """Apply `change` to the current roles and grants, and publish the result. Raises errors.Error."""
         with self._gateway.write_lock:
-            catalog = self._gateway.catalogs.active_rules
+            catalog = self._gateway.catalogs.current
             changed = change(catalog.access)
             if changed != catalog.access:
                 self._gateway.catalogs.publish(_with_access(catalog, changed))

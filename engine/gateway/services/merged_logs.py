@@ -85,7 +85,7 @@ class MergedLogs:
 
         Nothing happens if the database is a copy, or has no archive spool. Raises errors.Error.
         """
-        spool = Spool(directory, gateway.catalogs.active_rules.archive.timeline)
+        spool = Spool(directory, gateway.catalogs.current.archive.timeline)
         if not spool.is_copy and spool.newest is not None:
             merged = cls(gateway, directory)
             merged._clock.advance_to(spool.newest.last)

@@ -44,14 +44,14 @@ def with_six_shards(catalog: Catalog) -> Catalog:
 
 def test_a_published_catalog_is_saved_and_active(catalogs: Catalogs, store: FailingStore) -> None:
     catalogs.publish(NEW)
-    assert (catalogs.active_rules, store.load()) == (NEW, NEW)
+    assert (catalogs.current, store.load()) == (NEW, NEW)
 
 
 def test_a_recorded_change_becomes_active_once_concluded(catalogs: Catalogs, store: FailingStore) -> None:
     catalogs.note(NEW)
-    assert (catalogs.active_rules, store.load()) == (OLD, NEW)
+    assert (catalogs.current, store.load()) == (OLD, NEW)
     catalogs.conclude(NEW)
-    assert (catalogs.active_rules, store.load()) == (NEW, NEW)
+    assert (catalogs.current, store.load()) == (NEW, NEW)
 
 
 def test_an_amendment_survives_either_outcome_of_a_recorded_change(
@@ -59,8 +59,8 @@ def test_an_amendment_survives_either_outcome_of_a_recorded_change(
 ) -> None:
     catalogs.note(NEW)
     catalogs.amend(with_six_shards)
-    assert (catalogs.active_rules, store.load()) == (with_six_shards(OLD), with_six_shards(NEW))
-    catalogs.publish(catalogs.active_rules)
+    assert (catalogs.current, store.load()) == (with_six_shards(OLD), with_six_shards(NEW))
+    catalogs.publish(catalogs.current)
     catalogs.amend(with_six_shards)
     assert store.load() == with_six_shards(OLD)
 
@@ -74,6 +74,6 @@ def test_a_catalog_that_cannot_be_saved_does_not_become_active(
             change(NEW)
     with pytest.raises(Error, match="disk full"):
         catalogs.amend(with_six_shards)
-    assert catalogs.active_rules == OLD
+    assert catalogs.current == OLD
     catalogs.conclude(NEW)
-    assert (catalogs.active_rules, store.load()) == (NEW, OLD)
+    assert (catalogs.current, store.load()) == (NEW, OLD)
