@@ -40,7 +40,7 @@ if TYPE_CHECKING:
     from .executor.dml.repeated_writes import MAX_SETS, MIN_SETS
     from .executor.handles import CachedPlan, Handle
     from .executor.settings import on_commit
-    from .gateway.columns import Insertable, insertable_columns
+    from .gateway.columns import Insertable, current_columns
     from .gateway.connections import unions
     from .gateway.derived import ShapePart
     from .gateway.gateway import Gateway

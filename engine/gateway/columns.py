@@ -15,6 +15,7 @@ from ..errors import ProgrammingError
 from ..lazy import dataclass
 from ..parser.constraints import uses_column
 from ..parser.sequences import may_use_sequence, unmask_nextval
+from ..retry import Retry
 from ..storage import duck
 from ..storage.table_info import generated_columns, unstable_columns
 from ..types import Column, fold, quote_identifier
@@ -29,6 +30,8 @@ _EQUAL_IS_SAME = re.compile(
     r"|TIMESTAMP(?:_S|_MS|_NS)?|TIMESTAMP WITH TIME ZONE|ENUM\(.*\)",
     re.DOTALL,
 )
+
+_DDL_WAIT_S = 10.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,6 +65,22 @@ def without_generated_columns(gateway: Gateway, table: Table) -> Table:
 def insertable_columns(gateway: Gateway, table: Table) -> list[Insertable]:
     """Return the columns of a table in order, except for the generated ones."""
     return list(described_columns(gateway, table).insertable)
+
+
+def current_columns(gateway: Gateway, table: Table) -> TableColumns:
+    """Return the latest columns of a table that the caller has not locked. Raises errors.Error.
+
+    DDL changes DuckDB's definition and the catalog one after the other, so this waits until they agree.
+    """
+    retry = Retry(_DDL_WAIT_S)
+    while True:
+        try:
+            return described_columns(gateway, table)
+        except ProgrammingError as error:
+            if error.sqlstate != "42703" or retry.is_over:
+                raise
+        retry.pause()
+        table = gateway.placed.table(*table.key) or table
 
 
 def described_columns(gateway: Gateway, table: Table) -> TableColumns:

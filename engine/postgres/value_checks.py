@@ -390,9 +390,9 @@ class _CheckBuilder:
         """Return the columns that an INSERT without a column list fills."""
         table = self._target.table
         if table is not None and count != len(table.columns):
-            from ..gateway.columns import insertable_columns
+            from ..gateway.columns import current_columns
 
-            insertable = insertable_columns(self._session.context.gateway, table)
+            insertable = current_columns(self._session.context.gateway, table).insertable
             return tuple(entry.column.name for entry in insertable)
         return tuple(column.name for column in self._target.columns)
 

@@ -16,7 +16,7 @@ import pyarrow as pa
 from ...cluster.forwarding.collations import collations_of
 from ...commands.table_names import resolve_table
 from ...errors import DataError, ProgrammingError
-from ...gateway.columns import described_columns
+from ...gateway.columns import current_columns
 from ...gateway.derived import per_catalog_version
 from ...gateway.shards.definitions import constraints_of, nullable_columns, table_ddl
 from ...gateway.shards.names import user_table
@@ -50,7 +50,7 @@ class Target:
     """A `Target` describes a table in one catalog. `positions` are by folded name, and `key` is the primary key."""
 
     def __init__(self, context: Context, table: Table) -> None:
-        described = described_columns(context.gateway, table)
+        described = current_columns(context.gateway, table)
         self.table = table
         self.columns = [known.column for known in described.insertable]
         self.defaults = {at: known.default for at, known in enumerate(described.insertable) if known.default}

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 from ...executor.catalog_names import catalog_names
 from ...executor.dml.generated_keys import MAX_SQL_CHARS, omitted_serial_columns, serial_key_rows
-from ...gateway.columns import described_columns
+from ...gateway.columns import current_columns
 from ...parser.classify import DML, StatementKind
 from ...parser.clauses import parse_create_table
 from ...parser.declared_types import as_duckdb
@@ -157,5 +157,5 @@ def _uses_sequence(context: Context, statement: Statement) -> bool:
                 if isinstance(item, str) and item.upper() != "DEFAULT"
             )
             text = " ".join([*rest, parts.tail])
-    described = described_columns(context.gateway, table)
+    described = current_columns(context.gateway, table)
     return draws(text) or bool(omitted_serial_columns(described, () if "DEFAULT" in text.upper() else listed))

@@ -12,7 +12,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import closing
 from typing import TYPE_CHECKING
 
-from duckraft.engine.api import Insertable, Result, insertable_columns, with_defaults
+from duckraft.engine.api import Insertable, Result, current_columns, with_defaults
 from duckraft.engine.errors import DataError, Error, IntegrityError, ProgrammingError
 from duckraft.engine.parser.api import significant
 from duckraft.engine.postgres.api import Statement, engine_name_of, translated
@@ -310,7 +310,7 @@ def _insertable(
     is_temporary = len(name) == 1 and fold(name[0]) in context.temporaries.names
     table = None if is_temporary else context.gateway.find_placed(name)
     if table is not None:
-        return insertable_columns(context.gateway, table)
+        return current_columns(context.gateway, table).insertable
     listed = ".".join(map(quote_identifier, name))
     with closing(state.session.execute(f"SELECT * FROM {listed} LIMIT 0")) as result:
         columns = result.columns

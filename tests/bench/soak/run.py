@@ -114,6 +114,7 @@ class Soak:
             timing for timing in self.timings[count:] if event not in HARMS_NODE or timing.node != name
         ]
         report.print_waits(f"  {began} {event} at {name}", timings)
+        click.echo(f"    {dict(self.samples[-1])}")
         return timings
 
     def _sample(self):

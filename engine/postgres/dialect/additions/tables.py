@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from ....catalog.objects import Sequence, Table
 from ....executor.context import Context
-from ....gateway.columns import insertable_columns
+from ....gateway.columns import current_columns
 from ....gateway.home import HOME as HOME_DATABASE
 from ....parser.lexer import Lexeme
 from ....parser.names import name_at
@@ -47,7 +47,11 @@ def writable_columns(context: Context, name: tuple[str, ...]) -> list[Column]:
         described = duck.rows(context.connections.gateway, f"DESCRIBE temp.{quote_identifier(name[-1])}")
         return [Column(row[0], row[1]) for row in described]
     table = table_named(context, name)
-    return [] if table is None else [known.column for known in insertable_columns(context.gateway, table)]
+    return (
+        []
+        if table is None
+        else [known.column for known in current_columns(context.gateway, table).insertable]
+    )
 
 
 def column_types(columns: list[Column], names: tuple[str, ...] | None) -> list[str]:
