@@ -22,7 +22,7 @@ from .debezium import CONVERTERS, bytes_text
 from .topic import TIMEOUT_S, import_extra
 
 _HEADER_BYTES, _MAX_SCHEMAS = 5, 256
-_UNKNOWN_SCHEMA = b"40403"
+_UNKNOWN_SCHEMA = 40403
 """Only this code of the registry blames the message. Any other 404 may come from a wrong URL."""
 
 
@@ -79,7 +79,7 @@ class AvroDecoder:
                     return {"schema": entry["schema"], "references": entry.get("references")}
             except HTTPError as error:
                 with error:
-                    if error.code != HTTPStatus.NOT_FOUND or _UNKNOWN_SCHEMA not in error.read():
+                    if error.code != HTTPStatus.NOT_FOUND or b"%d" % _UNKNOWN_SCHEMA not in error.read():
                         raise
         except (OSError, HTTPException, KeyError, TypeError, ValueError) as error:
             raise OperationalError(f"cannot read {request.full_url}: {error}", sqlstate="08001") from None

@@ -8,7 +8,7 @@ schema is retried if it has had no effect, and fails otherwise.
 from __future__ import annotations
 
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 
 from ...commands.ddl import ddl
 from ...commands.ddl.column_backfill import backfill_steps
@@ -228,14 +228,8 @@ def handling_group_errors(
     """
     transactions = context.connections.transactions
     try:
-        try:
+        with _blaming_ddl(sessions) if writes else nullcontext():
             yield
-        except ProgrammingError:
-            if (
-                writes
-            ):  # A group cannot refuse uploaded rows that have waited behind DDL, so they fail to bind.
-                sessions.planned.check()
-            raise
     except BaseException as error:
         if _can_retry(context, sessions, statement, error):
             raise MovedError from None
@@ -252,6 +246,27 @@ def handling_group_errors(
         ):
             sessions.planned.forget()
             raise MovedError from None
+        raise
+
+
+@contextmanager
+def _blaming_ddl(sessions: GroupSessions) -> Iterator[None]:
+    """Report a write's bind error as a serialization failure if DDL has changed its table in the meantime.
+
+    A group cannot refuse uploaded rows that have waited behind DDL. The error aborts its part of the transaction, so
+    the statement can be replanned only if no earlier one has used a group.
+    """
+    is_first = not sessions.begun
+    try:
+        yield
+    except ProgrammingError:
+        try:
+            sessions.planned.check()
+        except OutdatedPlanError as outdated:
+            if not is_first:
+                raise SerializationError(outdated.message, hint=outdated.hint) from None
+            sessions.roll_back()
+            raise
         raise
 
 

@@ -6,6 +6,7 @@ import pytest
 
 from duckraft.engine.database import Database
 from duckraft.engine.gateway.columns import (
+    current_columns,
     described_columns,
     insertable_columns,
     stand_in,
@@ -15,6 +16,14 @@ from duckraft.engine.storage import duck
 from tests.engine.gateway.support import error_of
 
 pytestmark = pytest.mark.slow
+
+
+def test_an_unlocked_table_may_lose_a_column_before_it_is_described(database, session):
+    session.execute("CREATE TABLE t (id INT DEFAULT 7, note TEXT)")
+    table = database.catalog.table("main", "t")
+    session.execute("ALTER TABLE t DROP COLUMN note")
+    (only,) = current_columns(database.gateway, table).insertable
+    assert (only.column.name, only.default) == ("id", "7")
 
 
 def test_generated_columns_are_not_inserted_into(database: Database, session: Session) -> None:

@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
+from contextlib import nullcontext
+
 import pytest
 
 from duckraft.engine.cluster.distributed.ddl import schema_changes
 from duckraft.engine.errors import SerializationError
+from duckraft.engine.executor.remote.stale_plans import MovedPlanError
+from duckraft.engine.node_requests import Execute
 from tests.engine.cluster.distributed.in_process import InProcess
 from tests.engine.two_nodes import two_nodes
 
@@ -61,6 +65,35 @@ def test_a_write_is_replanned_if_groups_have_applied_a_pending_change(lagging, m
     monkeypatch.setattr(schema_changes, "refresh", write_first)
     primary.execute("ALTER TABLE u DROP COLUMN note")
     assert session.execute("FROM u ORDER BY id").fetchall() == [(number,) for number in range(20)]
+
+
+@pytest.mark.parametrize("has_written", [False, True])
+def test_a_bind_error_that_ddl_has_caused_is_retryable(lagging, has_written) -> None:
+    _, session = lagging
+    session.execute("BEGIN")
+    if has_written:
+        session.execute("INSERT INTO u VALUES (10)")
+    sessions = session.context.nodes.in_groups()
+    submit = sessions.submit
+
+    def moved():
+        del sessions.planned.check
+        raise MovedPlanError("altered")
+
+    def failing(group, request, **options):
+        if not request.sql.startswith("INSERT"):
+            return (yield from submit(group, request, **options))
+        del sessions.submit
+        try:
+            return (yield from submit(group, Execute("INSERT INTO u (gone) VALUES (1)"), **options))
+        finally:
+            sessions.planned.check = moved
+
+    sessions.submit = failing
+    with pytest.raises(SerializationError) if has_written else nullcontext():
+        session.execute("INSERT INTO u VALUES (10)")
+    session.execute("COMMIT")
+    assert session.execute("SELECT count(*) FROM u").fetchall() == [(10 if has_written else 11,)]
 
 
 def test_reads_follow_the_new_layout(lagging) -> None:
