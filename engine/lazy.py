@@ -137,6 +137,11 @@ class _Blueprint:
             options = {"init": False, "frozen": self._frozen, "eq": self._eq, "slots": True}
             twin = dataclasses.dataclass(**options)(self._class(self._body))
             found = {name: vars(twin)[name] for name in self._added if name != "__init__"}
+            # Newer versions of Python bind the methods of a frozen class to its slotted copy.
+            for name in found.keys() & {"__setattr__", "__delattr__"}:
+                for cell in vars(twin)[name].__closure__:
+                    if cell.cell_contents is twin:
+                        cell.cell_contents = self.made
         for name, value in found.items():
             if isinstance(vars(self.made)[name], _Placeholder):
                 setattr(self.made, name, value)
