@@ -41,6 +41,7 @@ from .connections.metadata_group import is_primary
 from .ddl import schema_changes
 from .ddl.fence import fenced, fenced_tables
 from .ddl.group_ddl import DistributedDdl, affected_tables
+from .ddl.pacing import paced
 from .explain import explain
 from .footprint import Footprint, footprint_of
 from .names.named_tables import EXPLAINS, distributed_tables_of
@@ -312,14 +313,17 @@ def _run_ddl(
     context.connections.transactions.check_usable()
     context.nodes.in_groups().planned.forget()
     steps = backfill_steps(context, statement) if statement.kind is StatementKind.ALTER else None
-    if context.connections.transactions.explicit is None and (
-        to_fence or steps or schema_changes.needs_transaction(found[0].table, statement.text)
-    ):
-        if steps is None:
-            ddl.check(context, statement, parameters)
-        return _run_in_block(context, statement, parameters)
-    if steps is not None:
-        return steps()
-    with fenced(context, statement, to_fence):
-        in_groups = DistributedDdl(context, statement, found, is_fenced=bool(to_fence)) if found else None
-        return run_here(context.with_group_ddl(in_groups), statement, parameters)
+    is_autocommit = context.connections.transactions.explicit is None
+    keys = [distributed.table.key for distributed in (*found, *to_fence)]
+    with paced(context.gateway.coordinator, keys) if is_autocommit else nullcontext():
+        if is_autocommit and (
+            to_fence or steps or schema_changes.needs_transaction(found[0].table, statement.text)
+        ):
+            if steps is None:
+                ddl.check(context, statement, parameters)
+            return _run_in_block(context, statement, parameters)
+        if steps is not None:
+            return steps()
+        with fenced(context, statement, to_fence):
+            in_groups = DistributedDdl(context, statement, found, is_fenced=bool(to_fence)) if found else None
+            return run_here(context.with_group_ddl(in_groups), statement, parameters)

@@ -16,6 +16,8 @@ class CoordinatorState:
         """This node was last up to date with each group at this version of the group's catalog."""
         self.in_cycle_since_s: dict[Running, float] = {}
         """The deadlock detector first saw each of these statements in a cycle at this time (`time.monotonic`)."""
+        self.ddl_pause: tuple[frozenset[tuple[str, str]], float] = frozenset(), 0.0
+        """DDL on these tables waits until this time (`time.monotonic`)."""
         self._read_turns: dict[str, itertools.count[int]] = defaultdict(itertools.count)
 
     def next_reader(self, group: str, count: int) -> int:

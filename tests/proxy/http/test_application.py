@@ -115,8 +115,9 @@ def test_sessions_cannot_be_stopped_without_users(database, node: Dashboard) -> 
     origin = f"http://{node.page.address}"
     with database.session() as session:
         session.execute("BEGIN")
-        page = node.ask("/").text
-    assert ("idle in transaction" in page, "<button" in page) == (True, False)
+        with node.changes() as changes:
+            running = next(parts["running"] for parts in changes if "BEGIN" in parts.get("running", ""))
+    assert "<button" not in running
     refused = node.ask("/sessions/s1/end", "POST", Origin=origin)
     assert (refused.status, refused.text) == (
         403,
