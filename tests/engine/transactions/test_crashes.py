@@ -28,10 +28,14 @@ from tests.engine.transactions.crash_child import PARTS, SHARDS, TABLES, write_r
 NTH = {"decision-applied": 5, "checkpoint-begun": 6, "log-truncated": 6}
 """Which time a crash point is deadly, where it is not the third."""
 
+IN_INGESTION = ("source-applied", "source-committed", "request-committed")
+"""`cdc/kafka/test_loader.py` and `proxy/api/test_loads.py` inject failures at these."""
+
 IN_TRANSACTIONS = [
     name
     for name in crashpoints.NAMES
-    if not name.startswith(("recovery", "definitions", "standby", "migration", "ddl", "subscription"))
+    if name not in IN_INGESTION
+    and not name.startswith(("recovery", "definitions", "standby", "migration", "ddl", "subscription"))
 ]
 
 IN_MIGRATION = ("migration-copied", "migration-deleting")
@@ -171,9 +175,14 @@ def test_a_prepared_transaction_outlives_a_kill_with_its_locks_until_it_is_ended
 
 def test_every_crash_point_is_covered_by_a_test() -> None:
     deadly = {armed.partition(":")[0] for kills in CRASHES for armed in kills}
-    assert deadly | {*DEADLY, *pair.CRASH_POINTS, *IN_MIGRATION, *DDL_STEPS, *CRASH_POINTS} == set(
-        crashpoints.NAMES
-    )
+    assert deadly | {
+        *DEADLY,
+        *pair.CRASH_POINTS,
+        *IN_MIGRATION,
+        *IN_INGESTION,
+        *DDL_STEPS,
+        *CRASH_POINTS,
+    } == set(crashpoints.NAMES)
 
 
 @pytest.mark.slow

@@ -9,6 +9,8 @@ import pyarrow as pa
 import pyarrow.parquet
 import pytest
 
+from duckraft.engine import crashpoints
+from duckraft.engine.errors import OperationalError
 from duckraft.proxy.api.messages import ARROW, CSV, PARQUET
 
 from .client import Api
@@ -102,6 +104,17 @@ def test_concurrent_repetitions_of_a_request_take_effect_once(api):
     assert api.post("tables/t", '{"id": 2}', idempotency_key="k").error == (409, "23505")
     api.rows(*["UPDATE t SET n = n + 1"] * 2, idempotency_key="other")
     assert api.rows("SELECT id, n FROM t") == [[1, 2]]
+
+
+def test_a_request_whose_answer_is_lost_takes_effect_once(api, monkeypatch):
+    def fail(point):
+        if point == "request-committed":
+            raise OperationalError("lost", sqlstate="40003", outcome_known=False)
+
+    monkeypatch.setattr(crashpoints, "reach", fail)
+    assert api.post("tables/t", '{"id": 1}', idempotency_key="lost").error == (503, "40003")
+    assert api.post("tables/t", '{"id": 1}', idempotency_key="lost").body == {"count": 1}
+    assert api.rows("SELECT id FROM t") == [[1]]
 
 
 @pytest.mark.slow

@@ -79,7 +79,7 @@ def test_a_line_is_read(line: bytes, expected: Request | None) -> None:
         (b'{"login":{"protocol":2}}', "0A000", None),
         (b'{"response":1}', "08P01", None),
         (b'{"a":' * 100_000, "08P01", None),
-        (b'{"sql":"x","params":[' + b"[" * 900 + b"]" * 900 + b"]}", "08P01", None),
+        (b'{"sql":"x","params":[' + b"[" * 1100 + b"]" * 1100 + b"]}", "08P01", None),
         (b'{"sql":"x","params":[' + b"9" * 5000 + b"]}", "08P01", None),
     ],
 )

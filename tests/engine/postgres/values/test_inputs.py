@@ -100,8 +100,9 @@ def test_the_date_style_orders_the_fields(plain_cursor, order: str, day: str) ->
 def test_an_iso_column_is_not_copied_and_does_not_vouch_for_its_last_row(last: str) -> None:
     texts = pa.array(["2026-01-01 10:00:00"] * 200 + [last])
     assert normalized_column(plain := texts[:-1], "TIMESTAMP", DEFAULT_OPTIONS) is plain
-    with pytest.raises(DataError, match="row 200"):
-        normalized_column(texts, "TIMESTAMP", DEFAULT_OPTIONS, lambda _, row: DataError(f"row {row}"))
+    invalid = []
+    normalized_column(texts, "TIMESTAMP", DEFAULT_OPTIONS, lambda _, row: invalid.append(row))
+    assert invalid == [200]
 
 
 @pytest.mark.parametrize(("kind", "text", "value"), [("JSON", "[NaN]", "[NaN]"), ("INTEGER", "0x10", "16")])
