@@ -26,6 +26,7 @@ def test_every_query_finds_rows() -> None:
     assert (len(small.queries), empty) == (30, [])
 
 
+@pytest.mark.slow
 def test_answers_agree_and_a_second_run_reuses_the_databases_and_survives_a_failing_query(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:

@@ -66,6 +66,7 @@ def test_a_database_is_filled_again_only_after_a_change(configuration: Configura
             assert len(fills) == before + is_change, statements
 
 
+@pytest.mark.slow
 def test_round_robin_placement_restarts_in_a_recycled_database() -> None:
     placements = []
     with closing(Deployment(Configuration.DISTRIBUTED)) as deployment:

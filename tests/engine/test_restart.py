@@ -75,6 +75,7 @@ def test_the_scenarios_find_a_commit_that_is_dropped(tmp_path, monkeypatch):
         duckdb_faults.embedded(tmp_path, "commit", "memory", only="COMMIT")
 
 
+@pytest.mark.slow
 def test_sessions_settings_sequences_and_schema_survive(database):
     session = database.session()
     for sql in (
@@ -111,6 +112,7 @@ def test_remote_users_still_cannot_read_files(database, tmp_path):
     assert rows(database.session(), "SELECT current_setting('autoload_known_extensions')") == [(False,)]
 
 
+@pytest.mark.slow
 def test_an_open_transaction_is_aborted_and_a_prepared_one_keeps_its_locks(database):
     open_one, prepared = database.session(), database.session()
     for sql in ("BEGIN", "UPDATE t SET v = 1 WHERE k < 100", "PREPARE TRANSACTION 'p'"):
@@ -126,6 +128,7 @@ def test_an_open_transaction_is_aborted_and_a_prepared_one_keeps_its_locks(datab
     assert values(open_one) == {1: 1, 2: 1, 101: 0, 102: 0}
 
 
+@pytest.mark.slow
 def test_ddl_that_is_being_prepared_survives(database, monkeypatch):
     session, keep = database.session(), PreparedTransactions.keep
 
@@ -283,6 +286,7 @@ def transfer_while_failing(home, victims, restarts, on=""):
     assert len(done) <= moves <= len(done) + len(unknown)
 
 
+@pytest.mark.slow
 def test_concurrent_transfers_stay_atomic(database):
     transfer_while_failing(database, [database], 4)
 

@@ -113,6 +113,7 @@ def test_a_user_prepared_distributed_transaction_stays_prepared(
     )
 
 
+@pytest.mark.slow
 def test_the_latest_restore_point_is_the_last_that_all_groups_reached(
     fake_cluster: FakeCluster, tmp_path: Path
 ) -> None:

@@ -170,6 +170,7 @@ def test_a_running_query_can_be_cancelled_from_another_thread(session: Session) 
     assert rows(session, "SELECT 42") == [(42,)]
 
 
+@pytest.mark.slow
 def test_readers_see_whole_statements_while_a_writer_loads(database: Database, session: Session) -> None:
     session.execute("CREATE TABLE e (a INT) SHARD BY HASH (a) SHARDS 1")
     done = threading.Event()

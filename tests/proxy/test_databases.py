@@ -145,6 +145,7 @@ def test_a_corrupt_database_affects_no_other_and_can_be_dropped(tmp_path: Path) 
     assert list((tmp_path / "databases").iterdir()) == []
 
 
+@pytest.mark.slow
 def test_roles_are_per_server_and_grants_per_database(tmp_path: Path) -> None:
     with Database.open(tmp_path) as database, database.session() as session:
         for user in ("root SUPERUSER", "ada", "bob"):

@@ -101,6 +101,7 @@ def test_repeated_statements_and_their_commits_need_neither_dispatch_nor_a_threa
         assert count < 50, slow
 
 
+@pytest.mark.slow
 def test_contending_clients_lose_no_update(connect):
     def work(client):
         for _ in range(15):
@@ -131,6 +132,7 @@ def test_a_wait_for_a_lock_ends_by_a_cancel_or_a_timeout(site, connect, setting,
     assert values(client) == [1, 6]
 
 
+@pytest.mark.slow
 def test_a_client_that_leaves_while_it_waits_keeps_no_lock(site, connect):
     client, holder = connect(), connect()
     with holder.transaction():

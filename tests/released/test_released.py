@@ -82,6 +82,7 @@ def check(session: Session) -> None:
     assert rows("SELECT index_name FROM duckdb_indexes()") == [("by_name",)]
 
 
+@pytest.mark.slow
 def test_a_database_opens_intact_and_upgrades_its_format_only_when_a_feature_needs_it(tmp_path: Path) -> None:
     unpack("database", tmp_path)
     folder = tmp_path / "database"
@@ -105,6 +106,7 @@ def test_a_database_opens_intact_and_upgrades_its_format_only_when_a_feature_nee
         check(session)
 
 
+@pytest.mark.slow
 @pytest.mark.timed
 def test_a_node_restarts_with_its_data(tmp_path: Path) -> None:
     unpack("node", tmp_path)
@@ -118,6 +120,7 @@ def test_a_node_restarts_with_its_data(tmp_path: Path) -> None:
         assert cluster.bugs() == []
 
 
+@pytest.mark.slow
 def test_a_distributed_table_opens_and_moves(tmp_path: Path) -> None:
     unpack("groups", tmp_path)
     with Database.open(tmp_path / "east") as east, Database.open(tmp_path / "west") as west:
@@ -146,6 +149,7 @@ def test_foreign_keys_of_format_9_are_enforced_and_can_be_recreated(tmp_path: Pa
         assert rows(session, "FROM pet") == [(2, "b")]
 
 
+@pytest.mark.slow
 def test_a_database_of_format_10_is_archived_and_restored(tmp_path: Path) -> None:
     unpack("triggers", tmp_path)
     with Database.open(tmp_path / "triggers") as database, database.session() as session:
@@ -159,6 +163,7 @@ def test_a_database_of_format_10_is_archived_and_restored(tmp_path: Path) -> Non
         assert error_of(session, "INSERT INTO t VALUES (6, 'a')").sqlstate == "23505"
 
 
+@pytest.mark.slow
 def test_prepared_transactions_of_head_version_1_keep_their_locks_and_commit(tmp_path: Path) -> None:
     unpack("prepared", tmp_path)
     with (
@@ -178,6 +183,7 @@ def test_prepared_transactions_of_head_version_1_keep_their_locks_and_commit(tmp
         assert rows(session, "SELECT s, count(*) FROM local GROUP BY s") == [("xy", 1000)]
 
 
+@pytest.mark.slow
 def test_upserts_are_replayed_on_duckdbs_indexes_and_survive_a_rewrite(tmp_path: Path) -> None:
     unpack("indexes", tmp_path)
     for statement, expected in [("SELECT 1", FORMAT), ("REWRITE", FORMAT_WITH_BARE_SHARDS)]:
@@ -208,6 +214,7 @@ def test_pickled_partitions_are_read(tmp_path, monkeypatch):
     ]
 
 
+@pytest.mark.slow
 def test_an_incremental_view_of_4ef8a8df_is_right_at_once_and_gets_new_tables(tmp_path):
     unpack("views", tmp_path)
     with Database.open(tmp_path / "views") as database, database.session() as session:

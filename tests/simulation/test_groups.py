@@ -10,6 +10,7 @@ from .events import Violation
 from .groups import Bug, Simulation
 
 
+@pytest.mark.slow
 def test_invariants_hold_under_all_kinds_of_faults() -> None:
     counts: Counter[str] = Counter()
     for seed in range(1, 101):

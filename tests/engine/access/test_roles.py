@@ -352,6 +352,7 @@ def granted(session: Session) -> list[tuple[object, ...]]:
     ).fetchall()
 
 
+@pytest.mark.slow
 def test_default_privileges_apply_to_objects_created_later(tmp_path: Path) -> None:
     with Database.open(tmp_path) as database, database.session() as session:
         for sql in ("CREATE USER ada", "CREATE USER bob", "GRANT DEFINE ON SYSTEM TO ada", "CREATE SCHEMA s"):

@@ -183,6 +183,7 @@ def test_a_restore_that_fails_leaves_nothing(three: ThreeCommits, tmp_path: Path
     assert list(tmp_path.iterdir()) == []
 
 
+@pytest.mark.slow
 def test_a_shared_archive_requires_naming_the_database(tmp_path: Path) -> None:
     with open_archived(tmp_path, TABLE) as first, Database.open(tmp_path / "other", threads=1) as second:
         archiver_of(second).configure(location=str(tmp_path / "archive"))

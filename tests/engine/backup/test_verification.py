@@ -86,6 +86,7 @@ def test_a_damaged_or_missing_object_is_named(db: Archived, folder: str) -> None
     assert error_of(db.session, "VERIFY BACKUP '../x'").sqlstate == "42704"
 
 
+@pytest.mark.slow
 def test_a_generated_column_that_fails_for_a_row_is_no_difference(tmp_path: Path) -> None:
     with archived_in(tmp_path) as db:
         db.run("CREATE TABLE t (s VARCHAR, n AS (CAST(s AS INTEGER)))", "INSERT INTO t VALUES ('1')")

@@ -50,6 +50,7 @@ def test_expired_rows_are_deleted_and_no_others(session, kind):
     assert rows(session, "ALTER TABLE u RESET (ttl)", "SHOW JOBS") == []
 
 
+@pytest.mark.slow
 @pytest.mark.internals
 def test_batches_grow_while_a_ttl_is_behind(session, monkeypatch):
     deleted, expire = [], jobs.expire
@@ -77,6 +78,7 @@ def test_another_time_zone_makes_no_row_expire_early(tmp_path, zones):
                 assert rows(session, "SELECT count(*) FROM t") == [(zones.index(zone) + 1,)]
 
 
+@pytest.mark.slow
 def test_an_uncommitted_ttl_deletes_nothing(database, session):
     watcher = database.session()
     rows(session, TABLE.format("DATE"), ROWS, "CREATE TABLE other (created DATE)")
@@ -159,6 +161,7 @@ def test_a_view_is_refreshed_on_schedule(session):
     assert rows(session, "ALTER MATERIALIZED VIEW m RESET (refresh_interval)", "SHOW JOBS") == []
 
 
+@pytest.mark.slow
 @pytest.mark.internals
 def test_a_job_has_its_owners_privileges_and_resumes_after_reopening(tmp_path):
     with Database.open(tmp_path) as database:

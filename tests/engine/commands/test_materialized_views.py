@@ -77,6 +77,7 @@ def test_a_refresh_that_fails_leaves_the_rows(session):
     assert rows(session, "SELECT sum(total) FROM m") == [(16,)]
 
 
+@pytest.mark.slow
 def test_without_data_it_cannot_be_read(database, session):
     rows(session, f"CREATE MATERIALIZED VIEW later AS {TOTALS} WITH NO DATA", "CREATE VIEW v AS FROM later")
     for sql in (
@@ -206,6 +207,7 @@ def test_privileges(database, session):
     assert refusal(session, "REFRESH MATERIALIZED VIEW mine").sqlstate == "42501"
 
 
+@pytest.mark.slow
 @pytest.mark.internals
 def test_it_survives_reopening_resharding_a_restore_and_a_dump(tmp_path):
     with Database.open(tmp_path / "db") as database:

@@ -52,6 +52,7 @@ def test_a_routed_query_has_the_report_of_its_group(coordinator):
     assert found == (400, [("A.b", 20_000, 400, HINT.format('"tenant", "k"'))])
 
 
+@pytest.mark.slow
 def test_shuffled_fragments_count_too(coordinator):
     sql = 'SELECT count(*) FROM "A.b" x FULL JOIN "A.b" y ON x.id = y.k'
     assert analyzed(coordinator, sql) == (1, [("A.b", 80_000, 80_000, None)])

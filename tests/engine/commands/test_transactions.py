@@ -196,6 +196,7 @@ def test_a_transaction_is_not_idle_while_rows_are_read(session: Session) -> None
     assert session.execute("COMMIT").tag == "COMMIT"
 
 
+@pytest.mark.slow
 def test_a_transaction_is_not_idle_while_a_statement_runs(database: Database, session: Session) -> None:
     database.session().execute("LOCK RESOURCE 'a'")
     session.execute("SET idle_in_transaction_session_timeout = '300ms'")

@@ -93,6 +93,7 @@ def test_a_scan_passes_admission_once_at_its_coordinator(database, session, tmp_
         assert {one.gateway.admission.counts() for one in with_groups(database)} == {(0, 0)}, sql
 
 
+@pytest.mark.slow
 def test_short_and_administrative_statements_bypass_admission(database, session, tmp_path):
     (tmp_path / "t.csv").write_text("22,1\n")
     before = admissions(database)

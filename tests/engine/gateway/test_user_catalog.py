@@ -101,6 +101,7 @@ def defined(session: Session) -> None:
         session.execute(sql)
 
 
+@pytest.mark.slow
 def test_every_catalog_listing_matches_plain_duckdb(
     session: Session, plain: duckdb.DuckDBPyConnection
 ) -> None:

@@ -34,6 +34,7 @@ STEPS = (
 )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("placement", ["REFERENCE", "SHARD BY HASH (a) SHARDS 1"])
 def test_rowid_matches_duckdb_on_one_shard(session: Session, placement: str) -> None:
     with duckdb.connect() as plain:

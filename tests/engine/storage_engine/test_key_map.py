@@ -54,6 +54,7 @@ def check_like_duckdb(session, statements):
             assert outcome(session, sql) == outcome(reference, sql) or sql in SETUP, sql
 
 
+@pytest.mark.slow
 @pytest.mark.sql
 def test_lookups_follow_updates_of_keys_and_ddl(session):
     reads = ["SELECT * FROM t WHERE tag = '7'", "SELECT id, v + 1 FROM t WHERE id IN (14, 1014, 15)"]

@@ -94,6 +94,7 @@ def test_a_paused_shard_delays_only_its_own_commits(database: Database) -> None:
     assert sum(values(session).values()) == 7
 
 
+@pytest.mark.slow
 def test_a_commit_that_is_interrupted_after_logging_is_replayed_before_the_next(
     database: Database, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

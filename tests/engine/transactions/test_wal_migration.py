@@ -110,6 +110,7 @@ def test_a_reader_of_per_shard_logs_is_told_to_upgrade(tmp_path: Path) -> None:
     Database.open(tmp_path).close()
 
 
+@pytest.mark.slow
 def test_the_archive_continues_with_the_records_that_it_lacked(path: Path) -> None:
     folder = path.with_name("archived")
     store = CatalogStore(folder / "database")

@@ -37,6 +37,7 @@ def parquet(columns):
     return sink.getvalue()
 
 
+@pytest.mark.slow
 def test_every_format_and_compression_loads(api):
     answers = [
         api.post("tables/t", '\ufeff{"id": 1}\r\n\n{"ID": 2, "v": null}'),

@@ -23,6 +23,7 @@ def node(database: Database) -> Iterator[Dashboard]:
         yield node
 
 
+@pytest.mark.slow
 def test_a_node_is_live_and_ready_until_paused(node: Dashboard) -> None:
     assert (node.ask("/healthz").status, node.ask("/readyz").status) == (200, 200)
     node.serving.server.may_run.clear()
@@ -47,6 +48,7 @@ def test_the_dashboard_shows_the_node_and_loads_no_external_resources(node: Dash
         assert node.ask(f"/{name}").status == 200
 
 
+@pytest.mark.slow
 def test_updates_are_streamed_incrementally(node: Dashboard) -> None:
     with node.changes() as changes:
         first = next(changes)
@@ -82,6 +84,7 @@ def test_a_real_parser_reads_the_metrics(node: Dashboard) -> None:
     assert found["duckraft_statement_duration_seconds"].type == "histogram"
 
 
+@pytest.mark.slow
 def test_statement_text_is_escaped(database: Database, node: Dashboard) -> None:
     with database.session() as session, node.changes() as changes:
         session.execute("BEGIN")
@@ -125,6 +128,7 @@ def test_sessions_cannot_be_stopped_without_users(database, node: Dashboard) -> 
     )
 
 
+@pytest.mark.slow
 def test_alert_notifications_appear_in_the_events(database: Database, node: Dashboard) -> None:
     with database.session() as session:
         session.execute("CREATE ALERT full WHEN false MESSAGE 'no room for <b>'")
@@ -135,6 +139,7 @@ def test_alert_notifications_appear_in_the_events(database: Database, node: Dash
         assert "<b>full</b>" in shown["alerts"]
 
 
+@pytest.mark.slow
 def test_a_slow_statement_is_shown_with_its_plan(database: Database, node: Dashboard) -> None:
     with database.session() as session:
         session.execute("CREATE TABLE IF NOT EXISTS t (a INTEGER) SHARD BY HASH (a)")

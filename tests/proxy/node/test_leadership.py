@@ -113,6 +113,7 @@ def test_the_successor_catches_up_before_any_transaction_waits():
     assert not node.transactions.quiescer
 
 
+@pytest.mark.slow
 def test_an_open_transaction_ends_first_and_new_ones_go_on_between_the_attempts():
     node = FakeNode()
     _steps_down(node)

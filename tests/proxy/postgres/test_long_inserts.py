@@ -176,6 +176,7 @@ def test_a_numeric_of_a_relation_keeps_its_digits(typed: Client) -> None:
     assert typed.session.execute("SELECT w::text FROM u").fetchall() == [("0.123456789012000",)]
 
 
+@pytest.mark.slow
 def test_now_must_fit_its_column(typed: Client) -> None:
     rows = ", ".join(f"({number}, now())" for number in range(300))
     assert typed.say(messages.Query(f"INSERT INTO u (id, n) VALUES {rows}")).startswith("E(22")

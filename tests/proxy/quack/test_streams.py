@@ -56,6 +56,7 @@ def test_a_stream_can_be_used_wherever_a_table_can(client: Client) -> None:
     assert client("SELECT count(*) FROM duckdb_tables() WHERE temporary") == [(0,)]
 
 
+@pytest.mark.slow
 def test_an_insert_is_retried_after_losing_the_primary(
     client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:

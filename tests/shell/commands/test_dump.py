@@ -65,6 +65,7 @@ def test_a_dump_recreates_the_database(database: Database, capsys: Capture) -> N
     assert sorted(again.splitlines()) == sorted(script.splitlines())
 
 
+@pytest.mark.slow
 def test_a_dump_preserves_values_whose_text_is_ambiguous(database: Database, capsys: Capture) -> None:
     script = dump(
         database,
@@ -86,6 +87,7 @@ def test_a_dump_preserves_values_whose_text_is_ambiguous(database: Database, cap
         ]
 
 
+@pytest.mark.slow
 def test_line_endings_in_values_survive_a_dump_file(
     database: Database, shell: Interpreter, capsys: Capture, tmp_path: Path
 ) -> None:
@@ -150,6 +152,7 @@ def test_a_dump_includes_distributed_tables(database: Database, capsys: Capture)
     assert '"here" ("id") VALUES\n(2);' in script
 
 
+@pytest.mark.slow
 def test_materialized_views_and_ttls_are_restored(capsys: Capture) -> None:
     script = """
         CREATE TABLE t AS SELECT DATE '2999-01-01' AS day;

@@ -63,6 +63,7 @@ def test_a_key_file_is_stored_as_an_absolute_path(tmp_path: Path, monkeypatch: p
         assert (settings.key_file, settings.retention_s) == (str(tmp_path / "key"), 30 * 86_400)
 
 
+@pytest.mark.slow
 def test_invalid_settings_are_rejected(tmp_path: Path) -> None:
     with archived_in(tmp_path) as db:
         before = db.database.catalog.archive

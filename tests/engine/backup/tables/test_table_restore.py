@@ -37,6 +37,7 @@ def names(db: Archived) -> list[Row]:
     return sorted(db.database.catalog.objects())
 
 
+@pytest.mark.slow
 def test_a_dropped_table_is_restored_with_its_full_definition(db: Archived, tmp_path: Path) -> None:
     db.run(
         "CREATE TABLE parents (p INTEGER PRIMARY KEY) REFERENCE",
@@ -133,6 +134,7 @@ def test_sequences_do_not_reuse_values(db: Archived) -> None:
     assert db.database.catalog.sequence("main", "t_id_seq").identity == "BY DEFAULT"
 
 
+@pytest.mark.slow
 def test_unrestorable_parts_are_reported_without_leaking_values(db: Archived) -> None:
     db.run(
         "CREATE TABLE gone (k INTEGER PRIMARY KEY)",
@@ -158,6 +160,7 @@ def test_unrestorable_parts_are_reported_without_leaking_values(db: Archived) ->
     assert db.run("FROM t") == [(1, None, 4711)]
 
 
+@pytest.mark.slow
 def test_the_built_in_role_restores_for_others_and_gains_nothing(db: Archived) -> None:
     db.run(
         *(f"CREATE USER {name}" for name in ("owner", "reader", "again")),
@@ -223,6 +226,7 @@ def test_a_trigger_whose_owner_is_gone_does_not_become_a_superusers(db: Archived
     ]
 
 
+@pytest.mark.slow
 def test_a_rejected_or_cancelled_restore_leaves_nothing(
     db: Archived, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -259,6 +263,7 @@ def test_a_rejected_or_cancelled_restore_leaves_nothing(
     assert names(db) == before
 
 
+@pytest.mark.slow
 def test_names_and_timestamps_are_resolved_in_the_session(db: Archived) -> None:
     db.run("CREATE SCHEMA s", "USE s", "CREATE TABLE t AS SELECT 1 AS k", "SET TimeZone = 'Asia/Tokyo'")
     local = datetime.now(ZoneInfo("Asia/Tokyo")).replace(tzinfo=None)

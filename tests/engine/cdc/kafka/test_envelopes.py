@@ -51,6 +51,7 @@ def registry():
         server.shutdown()
 
 
+@pytest.mark.slow
 def test_avro_waits_for_its_registry_and_rejects_only_bad_messages(feed, registry):
     fastavro.schemaless_writer(datum := BytesIO(), _SCHEMA, _PLAIN | {"price": _ROW[1], "data": b"\xff"})
     good = b"\0\0\0\0\1" + datum.getvalue()
@@ -114,6 +115,7 @@ def test_a_query_reshapes_filters_and_looks_up_each_message(feed):
     assert feed.rejects() == {2: "22P02"}
 
 
+@pytest.mark.slow
 def test_a_query_keeps_digits_and_defaults_and_survives_a_bad_zone(feed):
     feed.topic.send('{"id": 12345678901234567.89}', '{"id": 1, "v": null}', '{"id": 2, "zone": "Foo/Bar"}')
     feed.create(

@@ -16,6 +16,7 @@ from .order_events import OrderEvents
 pytestmark = pytest.mark.sql
 
 
+@pytest.mark.slow
 def test_bad_messages_are_rejected_and_their_neighbours_are_loaded(feed):
     feed.ask("CREATE TABLE p (id INT PRIMARY KEY) REFERENCE", "INSERT INTO p VALUES (1)")
     outcomes = {
@@ -51,6 +52,7 @@ def test_bad_messages_are_rejected_and_their_neighbours_are_loaded(feed):
     feed.wait_for_status(state="streaming", lag=0, rejects=len(outcomes) - 2)
 
 
+@pytest.mark.slow
 def test_the_last_valid_message_of_a_key_wins(feed):
     feed.topic.send(*[f'{{"id": {id_}, "v": 1}}' for id_ in (1, 2, 3, 4)])
     feed.create("id INT PRIMARY KEY, v INT DEFAULT 7 CHECK (v > 0)", "FORMAT JSON ENVELOPE UPSERT")
@@ -72,6 +74,7 @@ def test_only_the_latest_rejects_are_kept(feed):
     assert feed.rejects().keys() == {3, 4}
 
 
+@pytest.mark.slow
 def test_on_error_stop_halts_exactly_before_the_bad_message(feed):
     feed.topic.send('{"id": 1}', '{"id": "x"}', '{"id": 3}')
     feed.create("id INT", options=", on_error = 'stop'")

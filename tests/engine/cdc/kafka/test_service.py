@@ -35,6 +35,7 @@ def _frequent_surveys(monkeypatch):
     monkeypatch.setattr(reader, "SURVEY_S", 0.1)
 
 
+@pytest.mark.slow
 @pytest.mark.sql
 def test_a_source_can_start_late_pause_seek_and_follow_new_columns(feed):
     feed.topic.send(*ids(0))
@@ -54,6 +55,7 @@ def test_a_source_can_start_late_pause_seek_and_follow_new_columns(feed):
     )
 
 
+@pytest.mark.slow
 def test_invalid_statements_change_nothing(feed, database):
     feed.create("id INT")
     create = f"CREATE SOURCE other INTO t FROM KAFKA ({feed.topic.options}"
@@ -81,6 +83,7 @@ def test_invalid_statements_change_nothing(feed, database):
     assert database.catalog.sources == before
 
 
+@pytest.mark.slow
 def test_deleted_offsets_stop_the_source(feed, broker):
     feed.create("id INT")
     feed.ask("ALTER SOURCE s PAUSE")

@@ -52,6 +52,7 @@ def random_change(chance, source):
     return Change(1, False, None if new_key == key else (*key, None, None), (*new_key, *sent))
 
 
+@pytest.mark.slow
 def test_changes_of_rows_with_keys():
     for seed in range(2000):
         chance, source, mirror, changes = random.Random(seed), {}, {}, KeyedChanges([0])

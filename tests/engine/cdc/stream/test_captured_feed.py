@@ -36,6 +36,7 @@ def test_a_disconnected_subscriber_sees_each_table_state_once(tmp_path, is_captu
     assert model.check(2, tmp_path, steps=40, is_captured=is_captured) > 10
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("without_scans")
 def test_each_kind_of_write_is_captured_without_a_full_scan(tmp_path, begin):
     steps = {

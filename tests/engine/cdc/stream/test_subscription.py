@@ -164,6 +164,7 @@ def test_copies_are_limited_and_the_next_statement_releases_one(connection, monk
     assert len(second.execute("SUBSCRIBE TO t WITH SNAPSHOT UNTIL NOW").fetchall()) == 3
 
 
+@pytest.mark.slow
 def test_the_select_privilege_is_required_throughout_the_stream(connection):
     before = current_position(connection)
     run(connection, "CREATE USER ada PASSWORD 'secret of ada'")
@@ -194,6 +195,7 @@ def test_a_position_survives_a_restart_and_names_resolve_in_the_session(tmp_path
         assert changes_since(connection, start, "t") == [[("insert", (1,))], [("insert", (2,))]]
 
 
+@pytest.mark.slow
 def test_a_long_transaction_delays_capture_but_no_writer_and_the_copy_is_given_up_later(
     connection, monkeypatch
 ):

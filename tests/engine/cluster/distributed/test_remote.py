@@ -23,6 +23,7 @@ def test_a_point_write_of_a_known_shape_is_one_request(session, monkeypatch):
     assert [rows(session, f"SELECT v FROM t WHERE id = {key}") for key in range(2000, 2006)] == [[(1,)]] * 6
 
 
+@pytest.mark.slow
 def test_a_join_sends_only_the_rows_that_change(session, monkeypatch):
     counts, send = [], loads.send_ahead
 

@@ -80,6 +80,7 @@ def test_a_timed_out_statement_waits_for_no_replica(tmp_path: Path) -> None:
         assert primary.run("FROM t") == [(1,)]
 
 
+@pytest.mark.slow
 def test_only_async_tables_commit_without_the_replicas(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

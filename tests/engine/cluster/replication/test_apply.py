@@ -137,6 +137,7 @@ def test_no_node_logs_a_row_that_an_index_rejects(members: Members) -> None:
         assert other.run("SELECT id FROM t WHERE CAST(v AS INTEGER) = 1") == [(1,)]
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("legacy")
 def test_a_row_logged_by_an_earlier_version_is_applied_even_if_an_index_rejects_it(
     tmp_path: Path,

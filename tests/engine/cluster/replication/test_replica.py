@@ -171,6 +171,7 @@ def test_a_replica_rejects_writes(members: Members) -> None:
     assert other.run("SELECT count(*) FROM t") == [(0,)]
 
 
+@pytest.mark.slow
 def test_acknowledged_commits_survive_the_loss_of_the_primary(members: Members) -> None:
     primary = members.primary()
     primary.run(TABLE)
@@ -230,6 +231,7 @@ def test_a_failover_aborts_an_open_transaction_but_not_its_session(members: Memb
         assert primary.run("SELECT pg_try_advisory_lock(7)") == [(True,)]
 
 
+@pytest.mark.slow
 def test_a_prepared_transaction_keeps_its_locks_across_failovers(members: Members) -> None:
     primary = members.primary()
     primary.run(TABLE)
@@ -283,6 +285,7 @@ def test_an_open_transaction_does_not_block_the_next_primary(members: Members) -
         assert primary.run("SELECT v FROM t") == [("kept",)]
 
 
+@pytest.mark.slow
 def test_ddl_interrupted_by_a_failover_is_eventually_completed(
     members: Members, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -336,6 +339,7 @@ def test_a_node_that_was_away_catches_up(members: Members) -> None:
     assert back.run("SELECT count(*) FROM t") == [(2000,)]
 
 
+@pytest.mark.slow
 def test_replication_continues_after_compaction_and_a_node_too_far_behind_reports_it(
     members: Members,
 ) -> None:
@@ -388,6 +392,7 @@ def test_a_copy_includes_committed_writes_so_they_need_no_replay(tmp_path: Path)
             assert file.execute("SELECT count(*) > 0 FROM t").fetchall() == [(True,)]
 
 
+@pytest.mark.slow
 def test_the_log_stays_bounded_for_a_node_that_never_joins(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -401,6 +406,7 @@ def test_the_log_stays_bounded_for_a_node_that_never_joins(
         wait_for(lambda: primary.replica.journal.size_entries == 0)
 
 
+@pytest.mark.slow
 def test_a_node_deposed_while_finishing_a_change_starts_over(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -138,6 +138,7 @@ def test_a_key_that_is_added_during_the_copy_is_kept(home, monkeypatch, before, 
     assert expect_error(session, "INSERT INTO t VALUES (99, 1)").sqlstate == "23505"
 
 
+@pytest.mark.slow
 def test_a_sequence_stays_with_its_owner(home):
     session = session_with_table(home)
     for sql in (
@@ -162,6 +163,7 @@ def test_an_added_group_gets_its_share_and_no_other_row_moves(home, groups):
     check_row_placement(home)
 
 
+@pytest.mark.slow
 def test_shards_are_added_within_the_groups(home, groups):
     session = session_with_table(home, "SHARD BY HASH (id) SHARDS 2 ON GROUPS (east, west)")
     assert rows(session, "ALTER TABLE t SHARDS 6")[0][3:5] == (1000, 0)
@@ -203,6 +205,7 @@ def test_a_reference_table_is_copied_only_to_groups_that_lack_it(home, groups):
     check_nothing_left(home, groups)
 
 
+@pytest.mark.slow
 def test_rebalance_redistributes_unpinned_data(home, monkeypatch):
     session = session_with_table(home, "SHARD BY HASH (id) ON GROUPS (east)", "pinned")
     for name, clause in (("t", "SHARD BY HASH (id)"), ("r", f"SHARD BY {RANGES}"), ("c", "REFERENCE")):
@@ -223,6 +226,7 @@ def test_rebalance_redistributes_unpinned_data(home, monkeypatch):
     assert rows(session, "REBALANCE CHECK") == []
 
 
+@pytest.mark.slow
 def test_a_fenced_write_is_routed_by_the_new_layout(home, monkeypatch):
     session = session_with_table(home, "SHARD BY HASH (id) ON GROUPS (east)")
     # As on another node: at the primary, the transaction would wait for the catalog and never reach the fence.

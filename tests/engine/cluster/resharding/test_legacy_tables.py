@@ -52,6 +52,7 @@ def test_a_table_loses_only_duckdbs_indexes(home, groups, strategy, place):
     assert rows(session, "REWRITE t") == []
 
 
+@pytest.mark.slow
 def test_writes_go_on_and_tables_stay_colocated(home, monkeypatch):
     with legacy_tables():
         session = session_with_table(home, "ON ALL NODES")

@@ -72,6 +72,7 @@ def test_a_cancelled_replacement_leaves_the_table_unchanged(database, monkeypatc
     assert database.sharding.table("t").primary_key == ("id",)
 
 
+@pytest.mark.slow
 def test_a_blocked_replacement_fails_at_the_lock_timeout(database):
     session, holder = session_with_table(database), database.session()
     holder.execute("BEGIN")

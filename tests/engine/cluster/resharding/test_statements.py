@@ -144,6 +144,7 @@ def test_colocated_tables_move_by_cascade_or_follow_later(database):
     assert rows(session, "SELECT count(*) FROM t JOIN u USING (id, v, s)") == [(1000,)]
 
 
+@pytest.mark.slow
 def test_a_table_can_move_onto_shards_that_it_already_uses(database):
     session = session_with_table(database)
     session_with_table(database, "SHARD BY HASH (id) SHARDS 3", "u")
@@ -155,6 +156,7 @@ def test_a_table_can_move_onto_shards_that_it_already_uses(database):
     assert database.sharding.table("t").colocated_with == ("u",)
 
 
+@pytest.mark.slow
 def test_a_reference_table_is_not_hidden_by_its_shadow(database, monkeypatch):
     session = session_with_table(database, "REFERENCE")
     session_with_table(database, name="u")

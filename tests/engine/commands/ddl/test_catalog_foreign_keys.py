@@ -149,6 +149,7 @@ def test_a_key_is_dropped_with_its_referenced_table(session: Session) -> None:
     session.execute("INSERT INTO c VALUES (2, 2)")
 
 
+@pytest.mark.slow
 def test_tables_that_refer_to_each_other_are_defined_and_exported(session: Session, tmp_path: Path) -> None:
     session.execute("UPDATE p SET a = 1")
     session.execute("ALTER TABLE p ADD CONSTRAINT best FOREIGN KEY (a) REFERENCES c DEFERRABLE")

@@ -65,6 +65,7 @@ _COLUMNS = """k INTEGER PRIMARY KEY, a VARCHAR(5) NOT NULL, b postgresql.numeric
 _DECLARED = {"a": "varchar(5)", "b": "numeric", "c": "jsonb[]", "d": "timestamptz(3)", "f": "bit(1)"}
 
 
+@pytest.mark.slow
 def test_an_export_includes_declared_types(tmp_path: Path) -> None:
     with Database.open(None, shards=2) as database, database.session() as session:
         session.execute(f"CREATE TABLE t ({_COLUMNS})")

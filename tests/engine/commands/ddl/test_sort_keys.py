@@ -46,6 +46,7 @@ def test_optimize_sorts_every_shard(session):
     assert rows(session, "SELECT rows, sorted_rows, runs FROM duckraft.sort_keys") == [(40, 40, 1)]
 
 
+@pytest.mark.slow
 @pytest.mark.sql
 def test_a_materialized_view_is_sorted_like_a_table(session):
     create = "CREATE MATERIALIZED VIEW m SORTED BY (a) AS SELECT a, id FROM t"
@@ -113,6 +114,7 @@ def test_the_key_moves_to_groups_and_back():
         assert key_after(both.session, "ALTER TABLE t ON ALL NODES") == KEY
 
 
+@pytest.mark.slow
 @pytest.mark.sql
 def test_an_incremental_view_is_sorted_by_grouping_columns(session):
     query = "SELECT count(*) AS n, a % 2 AS odd, id // 20 AS half FROM t GROUP BY odd, half"
@@ -133,6 +135,7 @@ def test_an_incremental_view_is_sorted_by_grouping_columns(session):
     assert rows(session, options) == [(dumped,)]
 
 
+@pytest.mark.slow
 @pytest.mark.sql
 def test_triggers_see_an_update_of_the_sort_key_as_an_update_and_nothing_of_optimize(session):
     key_after(session, f"{TABLE} SORTED BY (a)", LOAD, "CREATE TABLE log (event TEXT, a INT)")

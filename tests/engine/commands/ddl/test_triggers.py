@@ -129,6 +129,7 @@ def test_an_import_creates_triggers_after_loading_rows(session: Session, tmp_pat
     ]
 
 
+@pytest.mark.slow
 @pytest.mark.internals
 def test_triggers_survive_resharding(database: Database, session: Session) -> None:
     session.execute("INSERT INTO t VALUES (1, 1)")

@@ -129,6 +129,7 @@ def test_rows_of_files_are_loaded_and_copied_into_tables(session: Session) -> No
     assert rows(session, "SELECT count(*) FROM filed JOIN u USING (k)") == [(60,)]
 
 
+@pytest.mark.slow
 def test_tables_of_an_attached_database_are_read_and_written(session: Session, tmp_path: Path) -> None:
     session.execute("ATTACH 'side.duckdb' AS side")
     session.execute("CREATE SCHEMA side.s")

@@ -155,6 +155,7 @@ def test_a_column_may_be_named_like_a_delimiter_declaration(session: Session) ->
     assert rows(session, "FROM read_csv('t.csv', header = true)") == [("x",), ("y",)]
 
 
+@pytest.mark.slow
 def test_an_encoding_applies_to_all_files(session: Session) -> None:
     Path("1.csv").write_text("id,name\n1,5 €\n", encoding="cp1252")
     Path("2.csv").write_text("id,name\n2,6 €\n", encoding="cp1252")
@@ -274,6 +275,7 @@ def test_header_match_is_enforced_on_request(session: Session) -> None:
     assert rows(session, "FROM t") == [(1, "Ada", "Lovelace")]
 
 
+@pytest.mark.slow
 def test_a_node_reads_its_files_in_the_same_way() -> None:
     Path("t.csv").write_text("n,id\nx,4\ny,5\n", encoding="utf-16")
     with two_nodes() as node, node.database.session() as session:

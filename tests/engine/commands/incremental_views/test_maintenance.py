@@ -44,6 +44,7 @@ def session(database, monkeypatch):
     return session
 
 
+@pytest.mark.slow
 @pytest.mark.sql
 def test_writers_of_one_group_wait_neither_for_each_other_nor_for_a_compaction(database, session):
     other, (delta,) = database.session(), stored(database, "delta")
@@ -130,6 +131,7 @@ def test_a_view_is_correct_immediately_and_its_state_is_rebuilt_soon_after(datab
     assert_current(session, "m", TOTALS)
 
 
+@pytest.mark.slow
 @pytest.mark.sql
 def test_it_is_created_in_a_transaction_renamed_listed_and_dropped_without_a_trace(database, session):
     rows(session, "BEGIN", "CREATE INCREMENTAL MATERIALIZED VIEW n (a) AS SELECT v FROM t WHERE v > 18")
@@ -218,6 +220,7 @@ def test_the_state_outlives_ddl_that_leaves_its_columns_alone(database, session,
         assert rows(session, "FROM m ORDER BY k") == rows(session, f"{TOTALS} ORDER BY k"), sql
 
 
+@pytest.mark.slow
 def test_a_view_that_fails_to_bind_during_ddl_keeps_its_tables(database, monkeypatch):
     session, gateway = fill(database.session()), database.gateway
     views = IncrementalViews(gateway)
@@ -232,6 +235,7 @@ def test_a_view_that_fails_to_bind_during_ddl_keeps_its_tables(database, monkeyp
     assert (maintenance.obsolete_tables(gateway), is_stored(session, "m")) == ([], True)
 
 
+@pytest.mark.slow
 def test_a_second_builder_leaves_the_deltas_to_the_state_of_the_first(database, monkeypatch):
     monkeypatch.setattr(jobs, "_COMPACTION_S", 60)
     session, create_table = fill(database.session()), maintenance._create
@@ -248,6 +252,7 @@ def test_a_second_builder_leaves_the_deltas_to_the_state_of_the_first(database, 
     assert_current(session, "m", TOTALS)
 
 
+@pytest.mark.slow
 @pytest.mark.sql("distributed")
 def test_each_group_stores_and_answers_its_own_part_of_a_view_by_the_shard_key(database, session):
     sql = "SELECT tenant, count(*) AS n, max(v) FROM orders GROUP BY 1"

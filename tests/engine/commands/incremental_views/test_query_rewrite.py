@@ -35,6 +35,7 @@ def session(database):
     return session
 
 
+@pytest.mark.slow
 @pytest.mark.sql
 def test_a_lost_minimum_or_floating_point_term_is_computed_again(session):
     rows(session, "DELETE FROM t WHERE id = 1", "UPDATE t SET f = 2 WHERE id = 3")

@@ -60,6 +60,7 @@ def read_serializable(session, relation):
     pytest.fail("every attempt deadlocked")
 
 
+@pytest.mark.slow
 def test_expired_rows_stay_counted_and_deleted_rows_do_not(database, session):
     create(fill(session), KEPT, TOTALS.format("t"))
     expire(session)

@@ -17,6 +17,7 @@ def execute(session):
     return lambda *query: session.execute(*query).fetchall()
 
 
+@pytest.mark.slow
 def test_generated_queries_are_answered_by_the_view(execute):
     create_sales(execute)
     before = view_reads(execute)
@@ -72,6 +73,7 @@ def test_hours_serve_a_zone_only_while_its_offset_is_whole(session, zone, month,
     assert is_stored(session, f"({sql})") == is_used
 
 
+@pytest.mark.slow
 @pytest.mark.sql("embedded")
 def test_postgresql_functions_use_a_view_that_was_created_in_another_zone(session):
     rows(

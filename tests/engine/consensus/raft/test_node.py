@@ -56,6 +56,7 @@ def test_a_command_proposed_on_any_node_is_answered_there_and_read_everywhere(no
     assert [read(nodes, number) for number in (1, 2, 3)] == [1110, 1110, 1110]
 
 
+@pytest.mark.slow
 def test_commits_survive_a_restart_of_all_nodes(tmp_path: Path) -> None:
     for expected in (b"1", b"2", b"3"):
         with Nodes(tmp_path, 3, compact_entries=2) as nodes:
@@ -74,6 +75,7 @@ def test_a_lost_leader_is_replaced_and_catches_up_when_it_is_back(nodes: Nodes) 
     assert nodes.leader().status().term == new.status().term
 
 
+@pytest.mark.slow
 def test_a_leader_without_a_quorum_refuses(nodes: Nodes) -> None:
     add(nodes.leader(), 1)
     nodes.bear_silence(60.0)
@@ -92,6 +94,7 @@ def test_a_leader_without_a_quorum_refuses(nodes: Nodes) -> None:
     assert refused.value.outcome_known
 
 
+@pytest.mark.slow
 def test_a_fourth_node_joins_by_a_snapshot_and_the_leader_leaves(tmp_path: Path) -> None:
     with Nodes(tmp_path, 3, compact_entries=2) as nodes:
         leader = nodes.leader()
@@ -140,6 +143,7 @@ def test_calls_to_a_closed_node_fail(nodes: Nodes) -> None:
         assert error.value.outcome_known is outcome_known
 
 
+@pytest.mark.slow
 def test_a_leader_with_a_full_disk_steps_down_and_follows_once_there_is_space(
     nodes: Nodes, monkeypatch: pytest.MonkeyPatch
 ) -> None:

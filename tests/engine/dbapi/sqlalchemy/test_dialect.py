@@ -102,6 +102,7 @@ def test_tables_are_sharded_as_their_options_say(engine: sa.Engine) -> None:
     assert inspector.get_table_options("countries") == {"duckraft_reference": True}
 
 
+@pytest.mark.slow
 def test_reflection_finds_created_objects(engine: sa.Engine) -> None:
     Base.metadata.create_all(engine)
     with engine.begin() as connection:
@@ -183,6 +184,7 @@ VALUES: list[tuple[Any, Any]] = [
 ]
 
 
+@pytest.mark.slow
 def test_every_type_round_trips(engine: sa.Engine) -> None:
     columns = [sa.Column(f"c{at}", kind) for at, (kind, _) in enumerate(VALUES)]
     table = sa.Table("t", sa.MetaData(), sa.Column("k", sa.Integer, primary_key=True), *columns)
@@ -196,6 +198,7 @@ def test_every_type_round_trips(engine: sa.Engine) -> None:
         assert connection.execute(sa.select(*reflected.c[1:])).one() == tuple(value for _, value in VALUES)
 
 
+@pytest.mark.slow
 def test_statements_that_differ_in_duckdb(engine: sa.Engine) -> None:
     Base.metadata.create_all(engine)
     t = Base.metadata.tables["customers"]
@@ -219,6 +222,7 @@ def test_several_rows_in_one_insert(engine: sa.Engine) -> None:
         assert connection.execute(sa.select(Customer.name).order_by("name")).scalars().all() == ["a", "b"]
 
 
+@pytest.mark.slow
 def test_elements_of_json_and_lists(engine: sa.Engine) -> None:
     keys = ["a", "a.b", 'q"', "b\\", "*", "", "/", "~1", "$"]
     document = {key: number for number, key in enumerate(keys)} | {"list": [1, {"k": "v"}], "no": None}

@@ -79,6 +79,7 @@ def connection(url: str) -> Iterator[sa.Connection]:
     engine.dispose()
 
 
+@pytest.mark.slow
 def test_migrations_mix_dml_and_ddl(config: Config, url: str) -> None:
     command.upgrade(config, "head")
     engine = sa.create_engine(url)
@@ -108,6 +109,7 @@ def test_migrations_can_be_written_as_a_script(config: Config, capsys: pytest.Ca
     assert script.index('CREATE SEQUENCE IF NOT EXISTS "t_id_seq"') < script.index("CREATE TABLE t")
 
 
+@pytest.mark.slow
 def test_autogenerate_finds_no_changes_in_a_fresh_schema(connection: sa.Connection) -> None:
     metadata = sa.MetaData()
     table = sa.Table(

@@ -78,6 +78,7 @@ def test_executemany_fires_for_each_set() -> None:
         assert connection.execute("SELECT v FROM log ORDER BY v").fetchall() == [(1,), (2,), (3,)]
 
 
+@pytest.mark.slow
 def test_triggers_see_earlier_triggers_in_timing_and_name_order(session: Session) -> None:
     for name, timing in (("b", "AFTER"), ("A", "AFTER"), ("c", "BEFORE")):
         body = f"INSERT INTO log SELECT '{name}', (SELECT count(*) FROM log), count(*) FROM t"
@@ -86,6 +87,7 @@ def test_triggers_see_earlier_triggers_in_timing_and_name_order(session: Session
     assert rows(session, "FROM log ORDER BY id") == [("c", 0, 0), ("A", 1, 2), ("b", 2, 2)]
 
 
+@pytest.mark.slow
 def test_moved_rows_fire_only_update_triggers(session: Session) -> None:
     run(
         session,
@@ -126,6 +128,7 @@ def test_identical_rows_each_fire_a_row_trigger(session: Session) -> None:
     assert rows(session, "FROM t") == [(2, 2)]
 
 
+@pytest.mark.slow
 def test_values_of_every_type_reach_the_body_as_they_are(session: Session) -> None:
     run(
         session,
@@ -169,6 +172,7 @@ def test_a_step_that_fails_leaves_nothing(
     assert rows(session, "SELECT table_name FROM system.main.duckdb_tables() WHERE temporary") == []
 
 
+@pytest.mark.slow
 def test_referential_actions_fire_triggers(session: Session) -> None:
     run(
         session,
@@ -183,6 +187,7 @@ def test_referential_actions_fire_triggers(session: Session) -> None:
     assert rows(session, LOG) == [("gone", 7, 1), ("new", 8, 5)]
 
 
+@pytest.mark.slow
 def test_a_chain_may_come_back_to_a_table_for_another_event(session: Session) -> None:
     run(session, "CREATE TRIGGER g AFTER DELETE ON t INSERT INTO log VALUES ('a', 1, 1)")
     run(session, "CREATE TRIGGER g AFTER INSERT ON log INSERT INTO t VALUES (7, 7)", "DELETE FROM t")
@@ -204,6 +209,7 @@ def test_a_temporary_table_does_not_shadow_a_table_in_a_trigger_body(session: Se
     assert error_of(session, "INSERT INTO t VALUES (1, 1)").sqlstate == "0A000"
 
 
+@pytest.mark.slow
 def test_concurrent_triggers_lose_no_updates(database: Database, session: Session) -> None:
     run(
         session,

@@ -109,6 +109,7 @@ def test_each_write_sees_earlier_writes(
     check_tables(session, plain, "COMMIT")
 
 
+@pytest.mark.slow
 def test_rollback_discards_all_writes(session: Session, plain: duckdb.DuckDBPyConnection) -> None:
     session.execute("BEGIN")
     for sql in CHANGES:
@@ -127,6 +128,7 @@ def test_returning_gives_rows_that_are_the_transactions_own(session: Session) ->
     ]
 
 
+@pytest.mark.slow
 def test_sharded_dml_sees_own_writes_to_reference_tables(session: Session) -> None:
     session.execute("BEGIN")
     session.execute("INSERT INTO names VALUES (40, 'forty')")

@@ -113,6 +113,7 @@ def simulate(seed):
         assert model.run(0.2).now < 20, "a scan starves"
 
 
+@pytest.mark.slow
 def test_random_workloads_keep_the_invariants():
     for seed in range(30):
         simulate(seed)

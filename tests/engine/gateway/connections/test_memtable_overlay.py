@@ -83,6 +83,7 @@ def compare(session, oracle, statements):
         assert session.execute(sql).fetchall() == oracle.execute(sql).fetchall(), sql
 
 
+@pytest.mark.slow
 def test_queries_see_the_writes_that_a_checkpoint_holds_back(database, session, oracle):
     with pinned(database):
         compare(session, oracle, writes(10) + writes(11))
@@ -109,6 +110,7 @@ def test_exports_files_and_temporary_objects_need_no_flush(database, session, or
     compare(session, oracle, writes(11))
 
 
+@pytest.mark.slow
 @pytest.mark.internals
 def test_a_batch_is_overlaid_and_its_open_result_outlasts_the_flush(database, session, oracle):
     load = "INSERT INTO t (tenant, id) SELECT 1, i FROM range({}, {}) AS r(i)".format

@@ -87,6 +87,7 @@ def test_a_later_load_of_a_transaction_meets_what_was_committed_meanwhile(databa
     assert error_of(first, load(0, count)).detail == "Key (id)=(50) already exists."
 
 
+@pytest.mark.slow
 @pytest.mark.sql
 def test_overlapping_upserts_neither_deadlock_nor_lose_an_update(database):
     first, _ = sessions(database)
@@ -160,6 +161,7 @@ def test_a_load_that_reads_its_table_or_has_too_many_keys_locks_the_table(databa
         first.execute("BEGIN")
 
 
+@pytest.mark.slow
 def test_prepared_batches_keep_their_keys_locked_across_a_restart(tmp_path):
     with Database.open(tmp_path) as database:
         session, _ = sessions(database)

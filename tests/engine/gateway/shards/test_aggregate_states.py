@@ -14,6 +14,7 @@ from tests.engine.cluster.distributed.both import Both, opened
 from tests.engine.gateway.support import error_of, rows
 
 
+@pytest.mark.slow
 def test_wal_replay_restores_states_and_export_explains_its_refusal(tmp_path: Path) -> None:
     with Database.open(tmp_path / "db", shards=2, threads=1) as database, database.session() as session:
         session.execute(
@@ -71,6 +72,7 @@ def test_a_distributed_table_of_states_supports_queries_dml_and_alter(both: Both
         both.check(query)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("clause", [GROUPS, ""])
 def test_a_transaction_reads_its_own_states(both: Both, clause: str) -> None:
     create(both, clause, "range(100) r(x)")

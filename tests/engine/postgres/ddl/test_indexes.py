@@ -7,6 +7,7 @@ import pytest
 from tests.proxy.postgres.statements.client import Client
 
 
+@pytest.mark.slow
 def test_an_index_is_named_after_its_table_and_columns(client: Client) -> None:
     client.run("CREATE TABLE a (id INT, n TEXT)")
     for sql in ("INDEX ON a (id, n)", "INDEX ON public.a (id, n)", "UNIQUE INDEX ON a (n) WHERE id > 0"):
@@ -33,6 +34,7 @@ def test_an_unsupported_index_is_skipped_with_a_warning(client: Client, keys: st
     client.error(f"CREATE UNIQUE INDEX i ON a {keys}")
 
 
+@pytest.mark.slow
 def test_order_and_condition_outlast_renaming(client: Client) -> None:
     client.run("CREATE TABLE a (id INT PRIMARY KEY, n TEXT, state INT)")
     client.run(
@@ -46,6 +48,7 @@ def test_order_and_condition_outlast_renaming(client: Client) -> None:
     assert client.value("SELECT obj_description('j'::regclass)") == "live"
 
 
+@pytest.mark.slow
 def test_a_renamed_unique_index_stays_unique(client: Client) -> None:
     client.run("CREATE TABLE a (id INT PRIMARY KEY, n TEXT)")
     client.run("CREATE UNIQUE INDEX i ON a (n) WHERE id > 0")

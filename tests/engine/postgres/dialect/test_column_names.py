@@ -35,6 +35,7 @@ def test_a_function_gives_its_column_its_name(sql: str, names: list[str], expect
     assert column_names(sql, names) == expected
 
 
+@pytest.mark.slow
 @pytest.mark.sql
 def test_returning_names_its_columns_as_select_does(session: Session) -> None:
     session.execute("SET dialect = 'postgresql'")

@@ -30,6 +30,7 @@ def test_a_table_is_renamed_concurrently(empty: Asking, monkeypatch: pytest.Monk
     assert renamed
 
 
+@pytest.mark.slow
 def test_only_a_query_for_bytes_measures_each_table(empty, monkeypatch):
     empty("CREATE TABLE t AS SELECT repeat('x', 1000) AS v FROM range(50)")
     with monkeypatch.context() as patched:

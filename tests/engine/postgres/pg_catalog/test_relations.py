@@ -177,6 +177,7 @@ def test_the_catalog_can_be_queried_in_a_transaction(empty: Asking) -> None:
     empty.session.execute("COMMIT")
 
 
+@pytest.mark.slow
 def test_roles_show_ownership_and_grants(empty: Asking) -> None:
     for sql in (
         "CREATE TABLE t (id INTEGER)",

@@ -313,6 +313,7 @@ def test_set_config_sets_what_it_reports(client: Client) -> None:
     assert client.error("SELECT set_config('a.b', 'd', false), 1").sqlstate == "0A000"
 
 
+@pytest.mark.slow
 def test_a_computed_name_is_never_taken_for_its_first_part(client: Client) -> None:
     client.run("SET my.a = 'one'")
     assert client.error("SELECT 1, current_setting('my.a' || 'b')").sqlstate == "22023"
@@ -330,6 +331,7 @@ def test_the_isolation_level_can_be_set_to_its_default(client: Client) -> None:
     assert client.value("SHOW transaction_isolation") == "read committed"
 
 
+@pytest.mark.slow
 def test_pg_settings_agrees_with_show(client: Client) -> None:
     listed = dict(client.rows("SELECT name, setting FROM pg_settings"))
     for name in ("data_checksums", "default_table_access_method", "max_prepared_transactions"):

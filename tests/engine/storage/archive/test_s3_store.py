@@ -125,6 +125,7 @@ def test_a_token_that_cannot_be_sent_is_not_quoted(s3: Seaweed, monkeypatch: pyt
     assert failure(Objects.open(s3.location("a")))[1].startswith("the request failed")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("listens", "reason"),
     [(False, "the store cannot be reached"), (True, "the request timed out")],

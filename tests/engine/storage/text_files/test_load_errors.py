@@ -33,6 +33,7 @@ def test_blank_lines_are_skipped_with_a_notice(session: Session, tmp_path: Path)
     assert rows(session, "FROM t ORDER BY id") == LOADED
 
 
+@pytest.mark.slow
 def test_a_last_row_of_nulls_can_be_kept(session: Session, tmp_path: Path) -> None:
     session.execute("CREATE TABLE sparse AS FROM (VALUES (NULL::INT, NULL::INT)) v(a, b)")
     session.execute(f"EXPORT DATABASE '{tmp_path}/export'")

@@ -48,6 +48,7 @@ def test_a_load_and_a_merge_agree_on_the_order(on_disk, kind, order, expected):
         assert [k for (k,) in rows(session, "SELECT k FROM t ORDER BY rowid ASC")] == expected
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("small_steps")
 @pytest.mark.parametrize("fan_in", [2, 32])
 def test_optimize_sorts_unsorted_row_groups_in_passes_and_shows_its_progress(on_disk, monkeypatch, fan_in):
@@ -147,6 +148,7 @@ def test_an_automatic_round_takes_no_step_once_optimize_has_begun(on_disk, monke
     assert (moved, compactor.moved_rows) == ([50], 200 if is_optimize_first else 250)
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("small_steps")
 def test_scans_are_paused_for_longer_only_while_rounds_keep_yielding(on_disk, monkeypatch):
     monkeypatch.setattr(service, "PERIOD_S", 600)

@@ -148,6 +148,7 @@ def test_rows_whose_check_depends_on_the_writers_time_zone_are_kept(on_disk):
     assert rows(session, "SELECT count(*) FROM t") == [(50,)]
 
 
+@pytest.mark.slow
 def test_space_is_reclaimed_under_continuous_reads(on_disk, monkeypatch):
     monkeypatch.setattr(service, "PERIOD_S", 0.1)
     session, is_over = thin_out(on_disk.session(), count=100_000), threading.Event()
@@ -172,6 +173,7 @@ def test_space_is_reclaimed_under_continuous_reads(on_disk, monkeypatch):
     until(lambda: on_disk.gateway.compactor._thread is None)
 
 
+@pytest.mark.slow
 def test_an_unexpected_error_is_logged_and_compaction_continues(on_disk, monkeypatch, caplog):
     begin_move = steps._begin_move
 
@@ -192,6 +194,7 @@ def test_an_unexpected_error_is_logged_and_compaction_continues(on_disk, monkeyp
     assert rows(session, "SELECT id FROM t") == [(one,) for one in range(0, 100_000, 2)]
 
 
+@pytest.mark.slow
 def test_the_row_groups_of_many_checkpoints_are_merged_in_order(on_disk, monkeypatch):
     monkeypatch.setattr(service, "PERIOD_S", 0.01)
     session = on_disk.session()

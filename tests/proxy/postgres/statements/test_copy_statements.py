@@ -331,6 +331,7 @@ def test_copy_loads_reference_temporary_and_round_robin_tables(client: Client) -
     assert client.value("SELECT count(*) FROM r") == 2
 
 
+@pytest.mark.slow
 @pytest.mark.internals
 def test_copy_larger_than_the_memory_buffer(client: Client) -> None:
     data = b"".join(b"%d\tname of %d\t%d.5\n" % (number, number, number) for number in range(300_000))
@@ -404,6 +405,7 @@ def test_a_lossy_conversion_is_rejected(client: Client, row: bytes, sqlstate: st
     assert client.rows("SELECT n = 0.00001234, v FROM t") == [(True, "five ")]
 
 
+@pytest.mark.slow
 @pytest.mark.internals
 def test_copy_loads_a_distributed_table(client: Client, database: Database) -> None:
     groups = {name: Database.open(None, shards=2) for name in ("a", "b")}

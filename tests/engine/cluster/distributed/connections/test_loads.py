@@ -58,6 +58,7 @@ def test_only_the_coordinator_computes_where_rows_belong(both: Both, clause: str
     check_all_rows_are_found_by_key(both)
 
 
+@pytest.mark.slow
 def test_a_group_with_other_shards_places_the_rows_itself(both: Both) -> None:
     both.create("t", COLUMNS, HASHED)
     both.groups["east"].session().execute("CREATE TABLE other (id BIGINT) SHARD BY HASH (id) SHARDS 3")

@@ -53,6 +53,7 @@ def test_views_and_macros_are_pushed_down(events: Both, temporary: str) -> None:
     assert analyzed(events, sql)["bytes"] < FEW_BYTES
 
 
+@pytest.mark.slow
 def test_a_table_sharded_by_directory_is_joined(events: Both) -> None:
     directory = "DIRECTORY (kind) (SHARD 0 VALUES ('K1', 'K2'), DEFAULT SHARD 1) ON GROUPS (east, west)"
     events.create("kinds", "(kind VARCHAR, weight INTEGER)", f"SHARD BY {directory}")
@@ -79,6 +80,7 @@ def test_the_fallback_moves_only_the_columns_and_rows_that_are_used(events: Both
         assert analyzed(events, sql)["bytes"] < FEW_BYTES
 
 
+@pytest.mark.slow
 def test_the_fallback_pushes_down_filters_that_sqlglot_would_rewrite(events: Both) -> None:
     events.change("UPDATE events SET payload = json_object('a.b', id, 'a', {'b': [id % 99]})")
     with patch.object(SessionEnvironment, "export", side_effect=UnsupportedError("no plan")):
@@ -173,6 +175,7 @@ def test_the_fallback_filters_and_projects_inside_views_macros_and_stars(with_ma
         assert analyzed(with_macros, sql)["bytes"] < FEW_BYTES
 
 
+@pytest.mark.slow
 def test_the_fallback_keeps_implicitly_used_columns(events: Both) -> None:
     define(events, "CREATE VIEW few AS FROM events WHERE id < 3")
     define(events, "CREATE MACRO below(n) AS TABLE FROM events WHERE id < n")

@@ -62,6 +62,7 @@ def test_the_youngest_transaction_in_a_cycle_is_aborted(count: int) -> None:
             assert ended == 1
 
 
+@pytest.mark.slow
 def test_a_cycle_through_a_local_table_is_detected(bank: Database) -> None:
     older, younger, watching = bank.session(), bank.session(), bank.session()
     for session, place in ((older, "till"), (younger, "e")):
@@ -104,6 +105,7 @@ def test_an_autocommit_write_yields_to_a_younger_transaction_and_takes_effect_on
     assert balances(watching) == (100, 91, 111)
 
 
+@pytest.mark.slow
 def test_a_query_in_a_deadlock_with_ddl_is_retried(bank):
     altering, reader, watching = (bank.session() for _ in range(3))
     assert rows(reader, "SELECT sum(balance) FROM accounts") == [(200,)]
@@ -125,6 +127,7 @@ def test_a_query_in_a_deadlock_with_ddl_is_retried(bank):
     assert (query.result(), ddl.exception()) == ([(200,)], None)
 
 
+@pytest.mark.slow
 def test_a_wait_for_the_write_lock_is_part_of_the_graph(bank):
     holder, other = bank.session(), bank.session()
     holder.execute("BEGIN")
@@ -143,6 +146,7 @@ def test_a_wait_for_the_write_lock_is_part_of_the_graph(bank):
     assert (ddl.exception().sqlstate, temporary.exception()) == ("40P01", None)
 
 
+@pytest.mark.slow
 def test_a_query_returns_no_row_while_a_group_may_still_have_it_retried(bank):
     reader, watching = bank.session(), bank.session()
     reader.execute("INSERT INTO accounts SELECT 'e', range, 0 FROM range(300000)")

@@ -57,6 +57,7 @@ def test_a_batch_takes_two_requests_to_each_group(shop, monkeypatch):
     assert (sent.count("StageBatch"), rows(shop, _TOTALS)) == (9, [(40, 40)])
 
 
+@pytest.mark.slow
 def test_a_bad_row_fails_the_whole_batch_with_its_own_error(shop, groups):
     for row, sqlstate in {
         "5, 9, 0": "23514",

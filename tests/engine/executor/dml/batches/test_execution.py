@@ -276,6 +276,7 @@ def test_executemany_has_the_effect_of_single_executions(sql, value):
     assert outcomes[0] == outcomes[1]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["defaults", "view"])
 def test_recovery_replays_batches_among_point_writes(tmp_path, oracle, kind):
     with Database.open(tmp_path / "live", shards=SHARDS, threads=1) as live, live.session() as session:
@@ -352,6 +353,7 @@ def test_a_new_row_waits_for_a_serializable_reader_of_its_tenant(own):
         assert not would_wait(other, lambda: write(other, "unnest", range(0, 500, 5)))
 
 
+@pytest.mark.slow
 def test_concurrent_upserts_of_the_same_rows_lose_no_update(own):
     KINDS["plain"].create(own)
     sql = "INSERT INTO t SELECT i % 5, i, 1, '' FROM unnest($1) r (i) ON CONFLICT DO UPDATE SET amount = t.amount + 1"

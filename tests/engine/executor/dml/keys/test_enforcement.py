@@ -137,6 +137,7 @@ def test_random_dml_matches_sqlite(seed: int, tmp_path: Path, monkeypatch: pytes
         assert contents(session) == expected
 
 
+@pytest.mark.slow
 def test_a_long_cascade_runs_iteratively(session: Session) -> None:
     """Each row cascades to the next without recursion."""
     session.execute("CREATE TABLE chain (id INT PRIMARY KEY, up INT REFERENCES chain ON DELETE CASCADE)")

@@ -64,6 +64,7 @@ def test_value_conversion_matches_duckdb(plain_cursor, session: Session, kind: s
     assert session.execute(asked).fetchall() == plain_cursor.execute(asked).fetchall()
 
 
+@pytest.mark.slow
 def test_literals_are_read_as_duckdb_reads_them(session: Session) -> None:
     session.execute("CREATE TABLE t (id INTEGER PRIMARY KEY, v VARCHAR) SHARD BY HASH (id) SHARDS 2")
     texts = ["'it''s'", "007.50", "12", "1e3", "'7'", "NULL", "upper('a')", "-5"]

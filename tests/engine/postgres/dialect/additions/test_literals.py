@@ -85,6 +85,7 @@ def test_a_question_mark_operator_is_a_statement_error(photos: Asking) -> None:
     assert caught.value.sqlstate == "42601"
 
 
+@pytest.mark.slow
 def test_set_default_reads_a_literal_as_the_column_type(photos: Asking) -> None:
     photos("ALTER TABLE public.photos ALTER COLUMN tags SET DEFAULT '{}'")
     photos(r"ALTER TABLE photos ALTER raw SET DEFAULT '\x4142'")

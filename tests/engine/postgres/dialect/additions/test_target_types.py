@@ -53,6 +53,7 @@ def test_a_write_keeps_pm_and_leaves_text_alone(logs: Session, script: str) -> N
     assert rows(logs, "SELECT at, note FROM logs WHERE at IS NOT NULL") == [(TIME, TEXT)]
 
 
+@pytest.mark.slow
 def test_conditions_and_casts_keep_pm(logs: Session) -> None:
     logs.execute("UPDATE logs SET at = ?, note = ?", [TEXT, TEXT])
     for condition in (

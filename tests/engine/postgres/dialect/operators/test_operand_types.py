@@ -19,6 +19,7 @@ def alerts(session: Session) -> None:
     session.execute("INSERT INTO alerts VALUES (1, 'low'), (2, 'ok'), (3, 'high')")
 
 
+@pytest.mark.slow
 def test_a_parameter_has_the_type_of_its_value(session: Session) -> None:
     sql = """SELECT ('["1", "b"]'::jsonb - ?)::text, id FROM alerts WHERE l > ? ORDER BY id LIMIT ?"""
     assert session.execute(sql, [1, "low", 1]).fetchall() == [('["1"]', 2)]
@@ -62,6 +63,7 @@ def test_an_operand_that_cannot_be_probed_leaves_the_others_typed(session: Sessi
     assert rows(session, f"SELECT count(*) FROM ({sampled}), alerts WHERE l > 'low'") == [(2,)]
 
 
+@pytest.mark.slow
 @pytest.mark.internals
 def test_a_query_may_mix_catalog_and_user_tables(session: Session) -> None:
     assert rows(session, "SELECT count(*) FROM alerts WHERE l > 'low' AND EXISTS (FROM pg_class)") == [(2,)]
