@@ -25,16 +25,16 @@ class PendingConnections(Generic[T]):
     def __len__(self) -> int:
         return len(self._origins)
 
-    def join(self, one: T, address: str) -> None:
+    def join(self, connection: T, address: str) -> None:
         """Register a connection that has not logged in. `address` is `HOST:PORT`, or "" for a Unix socket."""
-        self._origins[one] = client_origin(address)
-        self._by_origin.setdefault(self._origins[one], {})[one] = None
+        self._origins[connection] = client_origin(address)
+        self._by_origin.setdefault(self._origins[connection], {})[connection] = None
 
-    def leave(self, one: T) -> None:
+    def leave(self, connection: T) -> None:
         """Remove a connection that has closed or authenticated, if it is in the set."""
-        origin = self._origins.pop(one, None)
+        origin = self._origins.pop(connection, None)
         if origin is not None:
-            del self._by_origin[origin][one]
+            del self._by_origin[origin][connection]
             if not self._by_origin[origin]:
                 del self._by_origin[origin]
 

@@ -68,27 +68,27 @@ class Scheduler:
         self._loop.remove_reader(self._sockets.fileno())
         self._sockets.close()
 
-    def _step(self, one: Scheduled) -> None:
+    def _step(self, scheduled: Scheduled) -> None:
         """Run a task up to its next wait, and then suspend it, finish it or move it to a thread."""
         try:
-            wait: Any = one.context.run(next, one.task, one)
+            wait: Any = scheduled.context.run(next, scheduled.task, scheduled)
         except Exception as error:
-            one.task = _raising(error)
+            scheduled.task = _raising(error)
             wait = None
-        if wait is one:
-            one.on_end()
+        if wait is scheduled:
+            scheduled.on_end()
         elif wait is None or self._sockets.closed:
-            self._move(one)
+            self._move(scheduled)
         else:
-            self._suspended.add(one)
+            self._suspended.add(scheduled)
             if self._sweeper is None:
                 self._sweeper = self._loop.call_later(SWEEP_INTERVAL_S, self._sweep)
             if type(wait) is int:
-                self._watch(wait, one)
+                self._watch(wait, scheduled)
             else:
-                wait(lambda: self._wake(one))
+                wait(lambda: self._wake(scheduled))
 
-    def _watch(self, descriptor: int, one: Scheduled) -> None:
+    def _watch(self, descriptor: int, scheduled: Scheduled) -> None:
         """Arrange for a task to resume once a socket is readable. A closed socket moves it to a thread."""
         try:
             try:
@@ -96,9 +96,9 @@ class Scheduler:
             except FileNotFoundError:
                 self._sockets.register(descriptor, _ONCE)
         except (OSError, ValueError):  # The socket is closed, as the task will find.
-            self._move(one)
+            self._move(scheduled)
         else:
-            self._readers[descriptor] = one
+            self._readers[descriptor] = scheduled
 
     def _read(self) -> None:
         """Resume the tasks whose sockets have become readable."""
@@ -106,19 +106,19 @@ class Scheduler:
             if (scheduled := self._readers.pop(descriptor, None)) is not None:
                 self._resume(scheduled)
 
-    def _wake(self, one: Scheduled) -> None:
+    def _wake(self, scheduled: Scheduled) -> None:
         """Schedule a suspended task to resume. Any thread may call this."""
         if threading.get_ident() == self._thread:
-            self._loop.call_soon(self._resume, one)
+            self._loop.call_soon(self._resume, scheduled)
         else:
             with suppress(RuntimeError):  # The loop has ended, after the task moved to a thread.
-                self._loop.call_soon_threadsafe(self._resume, one)
+                self._loop.call_soon_threadsafe(self._resume, scheduled)
 
-    def _resume(self, one: Scheduled) -> None:
+    def _resume(self, scheduled: Scheduled) -> None:
         """Continue a suspended task, unless it has already resumed or moved to a thread."""
-        if one in self._suspended:
-            self._suspended.remove(one)
-            self._step(one)
+        if scheduled in self._suspended:
+            self._suspended.remove(scheduled)
+            self._step(scheduled)
 
     def _sweep(self) -> None:
         """Move the tasks that an earlier sweep found waiting to threads, and schedule the next sweep."""
@@ -131,10 +131,10 @@ class Scheduler:
         }
         self._sweeper = self._loop.call_later(SWEEP_INTERVAL_S, self._sweep) if self._suspended else None
 
-    def _move(self, one: Scheduled) -> None:
+    def _move(self, scheduled: Scheduled) -> None:
         """Take a task off the event loop, and have its owner complete it in a worker thread."""
-        self._suspended.discard(one)
-        one.to_thread(lambda: one.context.run(_complete_here, one.task))
+        self._suspended.discard(scheduled)
+        scheduled.to_thread(lambda: scheduled.context.run(_complete_here, scheduled.task))
 
 
 def _complete_here(task: Task[None]) -> None:

@@ -232,29 +232,29 @@ class Sharding:
             self._gateway, [table for table in tables if isinstance(table, DistributedTable)]
         )
 
-    def _placement(self, one: Table | DistributedTable, number: int) -> Placement:
+    def _placement(self, entry: Table | DistributedTable, number: int) -> Placement:
         """Return where a table's shard of this number is stored: in a local file or a replication group."""
-        if isinstance(one, DistributedTable):
-            return _group_placement(self._gateway, one, one.groups[number])
-        database_shard = self._gateway.catalog.shard(one.placements[number])
+        if isinstance(entry, DistributedTable):
+            return _group_placement(self._gateway, entry, entry.groups[number])
+        database_shard = self._gateway.catalog.shard(entry.placements[number])
         return Placement(
-            one.schema,
-            one.name,
+            entry.schema,
+            entry.name,
             number,
-            one.strategy.describe_shard(number),
+            entry.strategy.describe_shard(number),
             self._gateway.node_of(database_shard.number),
-            None if one.is_reference else database_shard.number,
+            None if entry.is_reference else database_shard.number,
             database_shard.file,
         )
 
 
-def _group_placement(gateway: Gateway, one: DistributedTable, group: str) -> Placement:
+def _group_placement(gateway: Gateway, distributed: DistributedTable, group: str) -> Placement:
     """Describe the shard that a replication group has of a table: its number, its keys and its nodes."""
     return Placement(
-        one.table.schema,
-        one.table.name,
-        groups_of(one).index(group),
-        describe_group_keys(one, group),
+        distributed.table.schema,
+        distributed.table.name,
+        groups_of(distributed).index(group),
+        describe_group_keys(distributed, group),
         group_labels(gateway).get(group, group),
         None,
         None,

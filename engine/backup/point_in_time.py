@@ -268,15 +268,15 @@ def _recovery_window(
     return _RecoveryWindow(timeline, base, reach)
 
 
-def _is_superseded(one: _RecoveryWindow, last: _RecoveryWindow, histories: _Histories) -> bool:
+def _is_superseded(window: _RecoveryWindow, last: _RecoveryWindow, histories: _Histories) -> bool:
     """Return whether a recovery window is on a timeline that the same database's latest one has superseded.
 
     `last` is the window on that latest timeline.
     """
-    if one is last or one.base.database_id != last.base.database_id:
+    if window is last or window.base.database_id != last.base.database_id:
         return False
     began_us = next(bases[0].end_us for timeline, bases in histories if timeline is last.timeline)
-    return one.reach.until_us < max(began_us, last.reach.until_us - 2 * IDLE_S * 1e6)
+    return window.reach.until_us < max(began_us, last.reach.until_us - 2 * IDLE_S * 1e6)
 
 
 def _not_covered(objects: Objects, histories: _Histories, target: Target) -> DataError:

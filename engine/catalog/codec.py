@@ -335,14 +335,14 @@ def table_from_json(value: Any) -> Table:
     return table
 
 
-def _distributed_to_json(one: DistributedTable) -> dict[str, Any]:
+def _distributed_to_json(distributed: DistributedTable) -> dict[str, Any]:
     """Encode a distributed table, with its groups and any pending DDL, as a JSON object."""
-    made_by = {"made_by": list(one.made_by)} if one.made_by else {}
-    change = {} if one.change is None else {"change": _to_json(one.change)}
+    made_by = {"made_by": list(distributed.made_by)} if distributed.made_by else {}
+    change = {} if distributed.change is None else {"change": _to_json(distributed.change)}
     # Format 8 does not record whether a user placed a table, so pinned is the default and other tables are marked.
-    pinned = {} if one.table.is_pinned else {"is_free": True}
-    table = table_to_json(replace(one.table, is_pinned=False))
-    return {"table": table, "groups": list(one.groups), **made_by, **change, **pinned}
+    pinned = {} if distributed.table.is_pinned else {"is_free": True}
+    table = table_to_json(replace(distributed.table, is_pinned=False))
+    return {"table": table, "groups": list(distributed.groups), **made_by, **change, **pinned}
 
 
 def _distributed_from_json(value: Any) -> DistributedTable:

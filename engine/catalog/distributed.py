@@ -76,18 +76,20 @@ class ByGroup:
         return {**self.parts.to_json(), "numbers": list(self.numbers)}
 
 
-def executor_table(one: DistributedTable, groups: Sequence[str]) -> Table:
+def executor_table(distributed: DistributedTable, groups: Sequence[str]) -> Table:
     """Return a distributed table as a `Table` with one shard per replication group, for the executor.
 
     All copies of a reference table together are one shard. `groups` is the sorted list of the groups of all tables that
     it will be compared with.
     """
-    if one.table.is_reference:
-        return replace(one.table, placements=(_FIRST_GROUP - 1,), groups=tuple(sorted(one.groups)))
-    table = _planner_table(one, {group: place for place, group in enumerate(groups, _FIRST_GROUP)})
-    if isinstance(one.table.strategy, SpreadStrategy):
+    if distributed.table.is_reference:
+        return replace(
+            distributed.table, placements=(_FIRST_GROUP - 1,), groups=tuple(sorted(distributed.groups))
+        )
+    table = _planner_table(distributed, {group: place for place, group in enumerate(groups, _FIRST_GROUP)})
+    if isinstance(distributed.table.strategy, SpreadStrategy):
         table = replace(table, strategy=SpreadStrategy(len(table.placements)))
-    return replace(table, groups=tuple(dict.fromkeys(one.groups)))
+    return replace(table, groups=tuple(dict.fromkeys(distributed.groups)))
 
 
 def placed_tables(catalog: Catalog) -> dict[tuple[str, str], Table]:
@@ -148,16 +150,16 @@ def planner_catalog(
     return replace(catalog, tables=found, grouped={}, sequences=(), pending=None)
 
 
-def _planner_table(one: DistributedTable, places: Mapping[str, int]) -> Table:
+def _planner_table(distributed: DistributedTable, places: Mapping[str, int]) -> Table:
     """Return a distributed table as the planner sees it: one shard per group, numbered by `places`.
 
     A reference table that some of these groups lack becomes a single shard in one that has it.
     """
-    if one.table.is_reference:
-        if places.keys() <= set(one.groups):
-            return replace(one.table, placements=(REFERENCE_SHARD,))
-        first = next(place for group, place in places.items() if group in one.groups)
-        return replace(one.table, strategy=SpreadStrategy(1), placements=(first,))
-    groups = list(dict.fromkeys(one.groups))
-    strategy = ByGroup(one.table.strategy, tuple(map(groups.index, one.groups)))
-    return replace(one.table, strategy=strategy, placements=tuple(places[group] for group in groups))
+    if distributed.table.is_reference:
+        if places.keys() <= set(distributed.groups):
+            return replace(distributed.table, placements=(REFERENCE_SHARD,))
+        first = next(place for group, place in places.items() if group in distributed.groups)
+        return replace(distributed.table, strategy=SpreadStrategy(1), placements=(first,))
+    groups = list(dict.fromkeys(distributed.groups))
+    strategy = ByGroup(distributed.table.strategy, tuple(map(groups.index, distributed.groups)))
+    return replace(distributed.table, strategy=strategy, placements=tuple(places[group] for group in groups))

@@ -304,13 +304,15 @@ class Catalog:
         """Return whether the catalog has these distributed tables unchanged, so results may be cached for it."""
         return all(self.grouped.get(distributed.table.key) == distributed for distributed in tables)
 
-    def with_distributed(self, one: DistributedTable) -> Catalog:
+    def with_distributed(self, distributed: DistributedTable) -> Catalog:
         """Return the next catalog version with this distributed table added or replaced."""
-        return replace(self, version=self.version + 1, grouped={**self.grouped, one.table.key: one})
+        return replace(
+            self, version=self.version + 1, grouped={**self.grouped, distributed.table.key: distributed}
+        )
 
-    def without_distributed(self, one: DistributedTable) -> Catalog:
+    def without_distributed(self, distributed: DistributedTable) -> Catalog:
         """Return the next catalog version without this distributed table."""
-        left = {key: other for key, other in self.grouped.items() if key != one.table.key}
+        left = {key: other for key, other in self.grouped.items() if key != distributed.table.key}
         return replace(self, version=self.version + 1, grouped=left)
 
     def with_strays(self, strays: Iterable[Stray]) -> Catalog:

@@ -101,12 +101,12 @@ def _run_all(session: Any, statements: Sequence[_Statement]) -> int:
     return count
 
 
-def _run(session: Any, one: _Statement) -> Result:
+def _run(session: Any, statement: _Statement) -> Result:
     """Execute one statement with its parameters and any Arrow input rows, and return the result."""
     result: Result = (
-        session.execute(one.sql, one.parameters)
-        if one.rows is None
-        else session.execute(one.sql, one.parameters, one.rows)
+        session.execute(statement.sql, statement.parameters)
+        if statement.rows is None
+        else session.execute(statement.sql, statement.parameters, statement.rows)
     )
     return result
 

@@ -126,11 +126,11 @@ class GatewayViews:
             shown.made_by,
         )
 
-    def drop_stub(self, one: DistributedTable) -> None:
+    def drop_stub(self, distributed: DistributedTable) -> None:
         """Drop the stub table and the views of a distributed table."""
-        self._stubs.pop(one.table.key, None)
-        self.drop_views(one.table)
-        stub_tables.drop(self._instance, one.table)
+        self._stubs.pop(distributed.table.key, None)
+        self.drop_views(distributed.table)
+        stub_tables.drop(self._instance, distributed.table)
 
     def refresh_since(self, version: int) -> None:
         """Recreate the views of all tables that have changed since this catalog version."""

@@ -95,12 +95,12 @@ class Samples:
         return slot
 
 
-def _add_to_reservoir(slot: _Slot, one: tuple[str, Parameters, float]) -> None:
+def _add_to_reservoir(slot: _Slot, sample: tuple[str, Parameters, float]) -> None:
     """Store a statement in a reservoir sample, and draw how many to skip: the n-th is sampled with probability 40/n."""
     if len(slot.kept) < _SAMPLES_PER_SLOT:
-        slot.kept.append(one)
+        slot.kept.append(sample)
     else:
-        slot.kept[_random.randrange(_SAMPLES_PER_SLOT)] = one
+        slot.kept[_random.randrange(_SAMPLES_PER_SLOT)] = sample
     if slot.count >= _SAMPLES_PER_SLOT:
         beyond = slot.count - _SAMPLES_PER_SLOT / 2 + 0.5
         slot.next = slot.count + math.ceil(beyond * math.expm1(_random.expovariate(_SAMPLES_PER_SLOT)))

@@ -31,9 +31,9 @@ class Tally:
         self._max_shapes = max_shapes
         self._stats: dict[str, StatementStats] = {}
 
-    def add(self, shape: Shape, one: Execution) -> None:
+    def add(self, shape: Shape, execution: Execution) -> None:
         """Add an execution to the statistics of its statement shape."""
-        (self._stats.get(shape.fingerprint) or self._new(shape)).add(one)
+        (self._stats.get(shape.fingerprint) or self._new(shape)).add(execution)
 
     def merge(self, other: Tally) -> None:
         """Add all statistics of another tally."""
@@ -126,11 +126,11 @@ class Tallies:
         self._all = Tally(MAX_SHAPES)
         self._windows = {name: _Window(length_s) for name, length_s in WINDOWS_S.items()}
 
-    def add(self, shape: Shape, one: Execution) -> None:
+    def add(self, shape: Shape, execution: Execution) -> None:
         """Count an execution in the buffer, which is first merged into the totals if it is five seconds old."""
-        if not 0 <= one.finished_at - self._begun_at < _STEP_S:
-            self._flush(one.finished_at)
-        self._latest.add(shape, one)
+        if not 0 <= execution.finished_at - self._begun_at < _STEP_S:
+            self._flush(execution.finished_at)
+        self._latest.add(shape, execution)
 
     def reset(self, now: float) -> None:
         """Reset the statistics, except those by kind, which are Prometheus counters."""

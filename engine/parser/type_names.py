@@ -125,11 +125,11 @@ class _Parser:
         tokens = self._list(self._token)
         return Type(name, texts=tuple(text.replace("''", "'") for kind, text in tokens if kind == "string"))
 
-    def _list(self, one: Callable[[], _One]) -> list[_One]:
+    def _list(self, read_item: Callable[[], _One]) -> list[_One]:
         """Parse comma-separated items through the closing parenthesis."""
-        found = [one()]
+        found = [read_item()]
         while self._accept(","):
-            found.append(one())
+            found.append(read_item())
         self._expect(")")
         return found
 

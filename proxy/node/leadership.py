@@ -246,10 +246,10 @@ class Leadership:
         """
         transactions = self._replica.gateway.transactions
 
-        def is_disturbed(one: Transaction) -> bool:
-            if transactions.is_tied_to_node(one):
-                return not of_writers or one.state is not State.PREPARED
-            return not (of_writers or one.read_only or one.left_out is not None)
+        def is_disturbed(transaction: Transaction) -> bool:
+            if transactions.is_tied_to_node(transaction):
+                return not of_writers or transaction.state is not State.PREPARED
+            return not (of_writers or transaction.read_only or transaction.left_out is not None)
 
         return list(filter(is_disturbed, list(transactions.active.values())))
 

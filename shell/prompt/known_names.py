@@ -115,10 +115,10 @@ class Names:
         is_plain = _PLAIN_NAME.match(name) is not None and self.keywords.get(name.upper()) != "reserved"
         return name if is_plain else quote_identifier(name)
 
-    def _sql_name(self, one: Relation) -> str:
+    def _sql_name(self, relation: Relation) -> str:
         """Return a relation's name as it is typed in SQL: quoted as needed, with its schema unless that is `main`."""
-        schema = "" if one.schema == "main" else f"{self.quoted(one.schema)}."
-        return f"{schema}{self.quoted(one.name)}"
+        schema = "" if relation.schema == "main" else f"{self.quoted(relation.schema)}."
+        return f"{schema}{self.quoted(relation.name)}"
 
 
 def read_version(query: Query) -> int:

@@ -255,19 +255,19 @@ def _select_list(items: Sequence[Lexeme | _Group]) -> Iterator[list[Lexeme | _Gr
     yield entry
 
 
-def _columns_selected(one: Sequence[Lexeme | _Group], sources: Sequence[Source]) -> Iterator[Column]:
+def _columns_selected(item: Sequence[Lexeme | _Group], sources: Sequence[Source]) -> Iterator[Column]:
     """Yield the columns of a select list item: one, several for a star, or none if it has no name."""
-    last = len(one) - 1
-    if _symbol(one, last) == "*" and (last == 0 or _symbol(one, last - 1) == "."):
-        of = fold(_name(one, 0)) if last else ""
+    last = len(item) - 1
+    if _symbol(item, last) == "*" and (last == 0 or _symbol(item, last - 1) == "."):
+        of = fold(_name(item, 0)) if last else ""
         for source in sources:
             if not of or fold(source.name) == of:
                 yield from source.columns
         return
-    name = _name(one, last)
+    name = _name(item, last)
     if not name:
         return
-    is_plain = last == 0 or _symbol(one, last - 1) == "."
+    is_plain = last == 0 or _symbol(item, last - 1) == "."
     types = (
         column.type for source in sources for column in source.columns if fold(column.name) == fold(name)
     )

@@ -199,13 +199,13 @@ def _local_shard_sizes(gateway: Gateway, table: objects.Table) -> list[int]:
         return [0] * table.strategy.shard_count
 
 
-def _table_loads(one: _PlacedTable, uses: Sequence[TableAccess]) -> list[Shard]:
+def _table_loads(placed: _PlacedTable, uses: Sequence[TableAccess]) -> list[Shard]:
     """Return a table's shards, one per group if it is distributed, with their read and write rates."""
-    strategy, groups = one.table.strategy, list(dict.fromkeys(one.groups))
-    if one.table.is_reference and groups:  # Each group has a copy.
+    strategy, groups = placed.table.strategy, list(dict.fromkeys(placed.groups))
+    if placed.table.is_reference and groups:  # Each group has a copy.
         reads, writes = (sum(use.rate for use in uses if use.is_write is kind) for kind in (False, True))
         return [Shard(at, reads=reads / len(groups), writes=writes) for at in range(len(groups))]
-    numbers = [groups.index(group) for group in one.groups] or range(strategy.shard_count)
+    numbers = [groups.index(group) for group in placed.groups] or range(strategy.shard_count)
     return shard_loads(strategy, numbers, uses)
 
 

@@ -46,17 +46,17 @@ def _transaction_rows(gateway: Gateway) -> list[Row]:
     return rows + [_session_row(member, waits.get(member.name)) for member in reading]
 
 
-def _transaction_row(one: Transaction, member: SessionHandle | None, wait: LockInfo | None) -> Row:
+def _transaction_row(transaction: Transaction, member: SessionHandle | None, wait: LockInfo | None) -> Row:
     """Return the `duckraft.transactions` row of an open transaction, with any lock that it awaits."""
-    statement = member.statement if member is not None else one.statement
+    statement = member.statement if member is not None else transaction.statement
     return (
-        one.id,
-        one.session,
-        _state(one, member, wait),
-        one.isolation,
-        one.read_only,
-        time_of(one.started_at),
-        one.changed_shards,
+        transaction.id,
+        transaction.session,
+        _state(transaction, member, wait),
+        transaction.isolation,
+        transaction.read_only,
+        time_of(transaction.started_at),
+        transaction.changed_shards,
         *_wait_columns(wait),
         statement,
     )
@@ -78,10 +78,10 @@ def _session_row(member: SessionHandle, wait: LockInfo | None) -> Row:
     )
 
 
-def _state(one: Transaction | None, member: SessionHandle | None, wait: LockInfo | None) -> str:
+def _state(transaction: Transaction | None, member: SessionHandle | None, wait: LockInfo | None) -> str:
     """Return the state to show for a transaction: its own unless ACTIVE, else waiting, active or idle."""
-    if one is not None and one.state is not State.ACTIVE:
-        return one.state
+    if transaction is not None and transaction.state is not State.ACTIVE:
+        return transaction.state
     if wait is not None:
         return "waiting"
     return "active" if member is not None and member.is_running else "idle"

@@ -32,24 +32,24 @@ _SIZES_SQL = f"""
 _COUNT = re.compile(r" SHARDS \d+$")
 
 
-def groups_of(one: DistributedTable) -> list[str]:
+def groups_of(distributed: DistributedTable) -> list[str]:
     """Return the distinct groups that store a table, in shard order."""
-    return list(dict.fromkeys(one.groups))
+    return list(dict.fromkeys(distributed.groups))
 
 
-def sharding_clause_of(one: DistributedTable) -> str:
+def sharding_clause_of(distributed: DistributedTable) -> str:
     """Return the sharding clause of CREATE TABLE for a distributed table."""
     # The shard count follows from the number of groups, unless the clause lists each shard's contents.
-    clause = one.table.strategy.clause()
-    if one.table.strategy.kind != "directory":
+    clause = distributed.table.strategy.clause()
+    if distributed.table.strategy.kind != "directory":
         clause = _COUNT.sub("", clause)
-    return f"{clause} ON GROUPS ({name_list(groups_of(one))})"
+    return f"{clause} ON GROUPS ({name_list(groups_of(distributed))})"
 
 
-def describe_group_keys(one: DistributedTable, group: str) -> str:
+def describe_group_keys(distributed: DistributedTable, group: str) -> str:
     """Describe which keys of a table a replication group stores, such as `3 of 12 hash parts` or its ranges."""
-    strategy = one.table.strategy
-    parts = [part for part, name in enumerate(one.groups) if name == group]
+    strategy = distributed.table.strategy
+    parts = [part for part, name in enumerate(distributed.groups) if name == group]
     if "hash" in strategy.kind and len(parts) > 1:
         return f"{len(parts)} of {strategy.shard_count} hash parts"
     return ", ".join(map(strategy.describe_shard, parts))
@@ -131,11 +131,11 @@ def refresh_row_counts(gateway: Gateway) -> None:
         duck.execute(connection, row_counts_sql(counts))
 
 
-def colocated_with(catalog: Catalog, one: DistributedTable) -> list[str]:
+def colocated_with(catalog: Catalog, distributed: DistributedTable) -> list[str]:
     """Return the names of the tables co-located with a distributed table: equal keys are in the same group."""
     groups = sorted({group for other in catalog.grouped.values() for group in other.groups})
     tables = planner_catalog(catalog, groups).tables
-    own = tables.get(one.table.key)  # It may have been dropped since it was listed.
+    own = tables.get(distributed.table.key)  # It may have been dropped since it was listed.
     return [other.name for other in tables.values() if own is not None and colocated(own, other)]
 
 
@@ -170,9 +170,11 @@ def rows_in_groups(gateway: Gateway, table: SystemTable) -> list[Row]:
     return found
 
 
-def total_row_count(one: DistributedTable, shards: Sequence[Row]) -> int | None:
+def total_row_count(distributed: DistributedTable, shards: Sequence[Row]) -> int | None:
     """Return a table's row count from its `duckraft.shards` rows, or None if a needed group has not answered."""
-    counts = [row[7] for row in shards if (row[0], row[1]) == (one.table.schema, one.table.name)]
-    if one.table.is_reference:  # Each group has all rows.
+    counts = [
+        row[7] for row in shards if (row[0], row[1]) == (distributed.table.schema, distributed.table.name)
+    ]
+    if distributed.table.is_reference:  # Each group has all rows.
         return max((count for count in counts if count is not None), default=None)
     return None if None in counts else sum(counts)

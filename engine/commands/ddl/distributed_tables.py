@@ -66,8 +66,12 @@ def staging_name(table: Table) -> str:
     return f"duckraft replacement {table.version}"
 
 
-def without_distributed_table(catalog: Catalog, one: DistributedTable) -> Catalog:
+def without_distributed_table(catalog: Catalog, distributed: DistributedTable) -> Catalog:
     """Return the catalog without a distributed table, and with its tables in the groups listed for dropping."""
-    names = [one.table.name] if one.change is None else [one.table.name, staging_name(one.table)]
-    left = {Stray(group, one.table.schema, name) for group in one.groups for name in names}
-    return catalog.without_distributed(one).with_strays(catalog.strays | left)
+    names = (
+        [distributed.table.name]
+        if distributed.change is None
+        else [distributed.table.name, staging_name(distributed.table)]
+    )
+    left = {Stray(group, distributed.table.schema, name) for group in distributed.groups for name in names}
+    return catalog.without_distributed(distributed).with_strays(catalog.strays | left)

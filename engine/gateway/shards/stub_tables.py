@@ -75,27 +75,27 @@ def index_names(made_by: Sequence[str]) -> set[str]:
     return {fold(object_name(sql, "INDEX")[-1]) for sql in made_by if sql.startswith(_CREATE_INDEX)}
 
 
-def has_states(one: DistributedTable) -> bool:
+def has_states(distributed: DistributedTable) -> bool:
     """Return whether a distributed table has aggregate state columns.
 
     This recognizes the DDL from `aggregate_states.create_statements`.
     """
-    return any(sql.startswith("ALTER TABLE") and "to_aggregate_state" in sql for sql in one.made_by)
+    return any(sql.startswith("ALTER TABLE") and "to_aggregate_state" in sql for sql in distributed.made_by)
 
 
-def create(connection: duck.Connection, one: DistributedTable) -> None:
+def create(connection: duck.Connection, distributed: DistributedTable) -> None:
     """Create or replace the empty stub table and the views that represent a distributed table. Raises errors.Error."""
-    table = one.table
+    table = distributed.table
     duck.execute(connection, f"ATTACH IF NOT EXISTS ':memory:' AS {DATABASE}")
     duck.execute(connection, f"CREATE SCHEMA IF NOT EXISTS {_schema(table)}")
     with closing(connection.cursor()) as own:
         duck.execute(own, f"SET search_path = '{DATABASE}.main,memory.main'")
-        if not (one.made_by and _replace(own, table, one.made_by)):
-            _replace_in_part(own, one)
-    nulls = typed_nulls_of(connection, stub_name(table)) if has_states(one) else {}
-    for sql in view_sql(table, _failing_query(one, table, nulls)):
+        if not (distributed.made_by and _replace(own, table, distributed.made_by)):
+            _replace_in_part(own, distributed)
+    nulls = typed_nulls_of(connection, stub_name(table)) if has_states(distributed) else {}
+    for sql in view_sql(table, _failing_query(distributed, table, nulls)):
         duck.execute(connection, sql)
-    numbered = _failing_query(one, with_rowid(table), nulls)
+    numbered = _failing_query(distributed, with_rowid(table), nulls)
     duck.execute(connection, f"CREATE OR REPLACE VIEW memory.{rowid_view(table)} AS {numbered}")
 
 
@@ -154,10 +154,12 @@ def _fallback_ddl(table: Table) -> str:
     return f"CREATE TABLE {stub_name(table)} ({', '.join(columns)})"
 
 
-def _failing_query(one: DistributedTable, table: Table, nulls: Mapping[str, str]) -> str:
+def _failing_query(distributed: DistributedTable, table: Table, nulls: Mapping[str, str]) -> str:
     """Return a query with a distributed table's columns that binds normally but raises an error when executed."""
     select = "*, rowid" if table.columns[-1] is ROWID else "*"
-    collated = {name: f" COLLATE {kind}" for sql in one.made_by[:1] for name, kind in collations_in(sql)}
+    collated = {
+        name: f" COLLATE {kind}" for sql in distributed.made_by[:1] for name, kind in collations_in(sql)
+    }
     why = quote_string(f'this statement cannot read distributed table "{table.name}"')
     # Every column depends on the error, so that DuckDB cannot conclude from a filter that it need not be raised.
     columns = ", ".join(

@@ -82,27 +82,27 @@ def _more(count: int) -> Html | None:
 
 
 def _session(
-    snapshot: Snapshot, node: str, one: SessionInfo, wait: TransactionInfo | None, *, may_operate: bool
+    snapshot: Snapshot, node: str, session: SessionInfo, wait: TransactionInfo | None, *, may_operate: bool
 ) -> Html:
     """Render a session's duration, state, user and SQL, with its plan and buttons if it is on this node."""
-    who = " from ".join(part for part in (one.user_name or one.application, one.address) if part)
-    state = one.state if wait is None else f"waiting for {wait.waits_for}"
-    is_warning = wait is not None or one.state == "queued" or one.state.endswith("in transaction")
+    who = " from ".join(part for part in (session.user_name or session.application, session.address) if part)
+    state = session.state if wait is None else f"waiting for {wait.waits_for}"
+    is_warning = wait is not None or session.state == "queued" or session.state.endswith("in transaction")
     is_here = node == snapshot.node
-    ran_s = 0.0 if one.statement_at is None else since(one.statement_at, snapshot.taken_at)
+    ran_s = 0.0 if session.statement_at is None else since(session.statement_at, snapshot.taken_at)
     return element(
         "li",
         element(
             "p",
             element("b", duration(ran_s)),
             element("span", state, class_="warning" if is_warning else "fine"),
-            element("small", f"{session_label(one.session, node)} · {who or one.protocol}"),
-            _buttons(one.session) if is_here and may_operate else None,
+            element("small", f"{session_label(session.session, node)} · {who or session.protocol}"),
+            _buttons(session.session) if is_here and may_operate else None,
             class_="about",
         ),
-        element("pre", one.statement or ""),
-        element("details", element("summary", "Plan"), data_plan=one.session) if is_here else None,
-        data_key=f"{node} {one.session} {one.statement_at}",
+        element("pre", session.statement or ""),
+        element("details", element("summary", "Plan"), data_plan=session.session) if is_here else None,
+        data_key=f"{node} {session.session} {session.statement_at}",
     )
 
 

@@ -67,13 +67,15 @@ def _findings(snapshot: Snapshot) -> Html:
     )
 
 
-def _finding(one: Finding, now: float) -> Html:
+def _finding(finding: Finding, now: float) -> Html:
     """Render one problem as a list item with its severity, description, duration and advice."""
     return element(
         "li",
-        element("span", _LEVELS[one.level], class_="level"),
-        element("strong", one.what),
-        None if one.since is None else element("span", *duration_since(one.since, now), class_="since"),
-        element("span", one.advice, class_="advice") if one.advice else None,
-        class_=_LEVELS[one.level],
+        element("span", _LEVELS[finding.level], class_="level"),
+        element("strong", finding.what),
+        None
+        if finding.since is None
+        else element("span", *duration_since(finding.since, now), class_="since"),
+        element("span", finding.advice, class_="advice") if finding.advice else None,
+        class_=_LEVELS[finding.level],
     )

@@ -23,22 +23,22 @@ def slow(snapshot: Snapshot) -> Html:
     return element("ul", *map(_slow, snapshot.slow_queries), class_="entries")
 
 
-def _slow(one: SlowQuery) -> Html:
+def _slow(query: SlowQuery) -> Html:
     """Render a slow statement's list entry with its duration, outcome, row count, user, SQL and plan."""
-    ended = "at " if one.error is None else f"failed ({one.error}) at "
-    waited = f", waited {duration(one.wait_ms / 1000)} for locks" if one.wait_ms >= 1 else ""
+    ended = "at " if query.error is None else f"failed ({query.error}) at "
+    waited = f", waited {duration(query.wait_ms / 1000)} for locks" if query.wait_ms >= 1 else ""
     return element(
         "li",
         element(
             "p",
-            element("b", duration(one.duration_ms / 1000)),
-            element("span", ended, time_element(one.finished_at), class_="bad" if one.error else None),
-            element("small", f"{count(one.rows, 'row')}{waited} · {one.user_name or one.session}"),
+            element("b", duration(query.duration_ms / 1000)),
+            element("span", ended, time_element(query.finished_at), class_="bad" if query.error else None),
+            element("small", f"{count(query.rows, 'row')}{waited} · {query.user_name or query.session}"),
             class_="about",
         ),
-        element("pre", one.statement),
-        element("details", element("summary", "Plan"), element("pre", one.plan)) if one.plan else None,
-        data_key=f"{one.session} {one.finished_at}",
+        element("pre", query.statement),
+        element("details", element("summary", "Plan"), element("pre", query.plan)) if query.plan else None,
+        data_key=f"{query.session} {query.finished_at}",
     )
 
 

@@ -199,16 +199,16 @@ class Reader:
         except UnicodeDecodeError:
             raise self.error("a string is not valid UTF-8") from None
 
-    def repeated(self, count: int, one: Callable[[], _T]) -> tuple[_T, ...]:
-        """Read `count` elements by calling `one` for each."""
+    def repeated(self, count: int, read_item: Callable[[], _T]) -> tuple[_T, ...]:
+        """Read `count` elements by calling `read_item` for each."""
         if count > self.left:
             raise self.error(f"expected {count} elements, but {self.left} bytes are left")
         self.charge(count * _ELEMENT_BYTES)
-        return tuple(one() for _ in range(count))
+        return tuple(read_item() for _ in range(count))
 
-    def listed(self, one: Callable[[], _T]) -> tuple[_T, ...]:
-        """Read a length-prefixed list by calling `one` for each element."""
-        return self.repeated(self.unsigned(), one)
+    def listed(self, read_item: Callable[[], _T]) -> tuple[_T, ...]:
+        """Read a length-prefixed list by calling `read_item` for each element."""
+        return self.repeated(self.unsigned(), read_item)
 
     def pair(self, value: Callable[[], _T]) -> tuple[str, _T]:
         """Read a map entry that has a string key."""

@@ -75,33 +75,35 @@ def _call(sessions: GroupSessions, group: str, call: str, table: Table) -> Any:
     return decoded(answer)[0]
 
 
-def refresh(gateway: Gateway, sessions: GroupSessions, one: DistributedTable) -> DistributedTable:
+def refresh(gateway: Gateway, sessions: GroupSessions, distributed: DistributedTable) -> DistributedTable:
     """Copy a table's definition from its first group into the catalog, and return the new entry.
 
     This ends its pending change, which all groups must have applied. The caller holds the write lock. Raises
     errors.Error.
     """
-    sql, group = "" if one.change is None else one.change.sql, one.groups[0]
+    sql, group = "" if distributed.change is None else distributed.change.sql, distributed.groups[0]
     alteration = parse_alter(sql)
     renamed, table = (
         alteration.renamed_column,
-        replace(one.table, name=alteration.renamed_table or one.table.name),
+        replace(distributed.table, name=alteration.renamed_table or distributed.table.name),
     )
     types, primary_key, names = _call(sessions, group, "definition", table)
     columns = with_declared([Column(*pair) for pair in types], table.columns, as_duckdb(sql)[1], renamed)
     table = with_columns(table, columns, tuple(primary_key), renamed)
     if (sort_key := parse_sort_change(sql)) is not None:
         table = replace(table, sort_key=sort_key)
-    after = replace(one, table=table, made_by=fetch_table_ddl(sessions, group, table), change=None)
-    if after != one:
-        catalog = gateway.catalog.without_distributed(one).with_distributed(after).with_table(table)
+    after = replace(distributed, table=table, made_by=fetch_table_ddl(sessions, group, table), change=None)
+    if after != distributed:
+        catalog = gateway.catalog.without_distributed(distributed).with_distributed(after).with_table(table)
         if renamed is not None:
             catalog = with_column_renamed(catalog, table, *renamed)
         gateway.views.publish(
-            with_owner_renamed(with_table_renamed(catalog, one.table, table), one.table, table)
+            with_owner_renamed(
+                with_table_renamed(catalog, distributed.table, table), distributed.table, table
+            )
         )
-    if table.key != one.table.key:
-        gateway.views.drop_stub(one)
+    if table.key != distributed.table.key:
+        gateway.views.drop_stub(distributed)
     if names or table.constraint_names:
         _name_constraints(gateway, gateway.catalog.table_of(table.key), names)
     return gateway.catalog.grouped[table.key]

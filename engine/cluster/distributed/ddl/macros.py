@@ -64,8 +64,8 @@ def _drop_stale(gateway: Gateway, sessions: GroupSessions, group: str) -> None:
 def tables_calling(catalog: Catalog, name: str) -> list[DistributedTable]:
     """Return the distributed tables that call the function `name`, directly or through macros."""
 
-    def calls_it(one: DistributedTable) -> bool:
-        names = _called_functions(*one.made_by)
+    def calls_it(distributed: DistributedTable) -> bool:
+        names = _called_functions(*distributed.made_by)
         return fold(name) in names | _called_functions(*(macro.sql for macro in _macros(catalog, names)))
 
     return list(filter(calls_it, catalog.grouped.values()))
@@ -94,7 +94,7 @@ def is_macro_change(change: DistributedDdl) -> bool:
 
 
 def update_macro(
-    gateway: Gateway, sessions: GroupSessions, one: DistributedTable, change: DistributedDdl
+    gateway: Gateway, sessions: GroupSessions, distributed: DistributedTable, change: DistributedDdl
 ) -> Error | None:
     """Replace or drop a macro in a table's groups to match the catalog, and end the table's pending change.
 
@@ -102,8 +102,10 @@ def update_macro(
     instead of None. This is idempotent. Raises errors.Error.
     """
     schema, name = map(fold, name_of_target(change.sql) or ())
-    groups, macros, failure = sorted(set(one.groups)), _macros(gateway.catalog, {name}), None
-    is_called = any(other.table.key == one.table.key for other in tables_calling(gateway.catalog, name))
+    groups, macros, failure = sorted(set(distributed.groups)), _macros(gateway.catalog, {name}), None
+    is_called = any(
+        other.table.key == distributed.table.key for other in tables_calling(gateway.catalog, name)
+    )
     for group in groups:
         if name in native_names().scalars:
             _drop_stale(gateway, sessions, group)  # Without a copy, even DROP IF EXISTS fails for this name.
@@ -116,13 +118,13 @@ def update_macro(
                 if group in sessions.begun:
                     raise
                 failure = error
-    indexes = {group: index_names(fetch_table_ddl(sessions, group, one.table)) for group in groups}
+    indexes = {group: index_names(fetch_table_ddl(sessions, group, distributed.table)) for group in groups}
     for group, names in indexes.items():
         for index in names - set.intersection(*indexes.values()):
             sessions.execute(
-                group, f"DROP INDEX {quote_identifier(one.table.schema)}.{quote_identifier(index)}"
+                group, f"DROP INDEX {quote_identifier(distributed.table.schema)}.{quote_identifier(index)}"
             ).close()
-    refresh(gateway, sessions, one)
+    refresh(gateway, sessions, distributed)
     return failure
 
 

@@ -28,20 +28,20 @@ def rename_change(table: Table) -> DistributedDdl:
     return DistributedDdl(f"ALTER TABLE {staging} RENAME TO {quote_identifier(table.name)}")
 
 
-def finish_replacement(gateway: Gateway, sessions: GroupSessions, one: DistributedTable) -> None:
+def finish_replacement(gateway: Gateway, sessions: GroupSessions, distributed: DistributedTable) -> None:
     """Finish CREATE OR REPLACE: in each group, drop the old table and rename the new one, if not yet done.
 
     The catalog is then updated. The caller holds the write lock. Raises errors.Error.
     """
-    table = one.table
+    table = distributed.table
     target = ".".join(map(quote_identifier, (table.schema, table.name)))
     sessions.planned.forget()  # The statement may have read the table that it replaces.
     try:
-        for group in sorted(set(one.groups)):
+        for group in sorted(set(distributed.groups)):
             if fetch_table_ddl(sessions, group, replace(table, name=staging_name(table))):
                 sessions.execute(group, f"DROP TABLE IF EXISTS {target}").close()
                 sessions.execute(group, rename_change(table).sql).close()
-        refresh(gateway, sessions, one)
+        refresh(gateway, sessions, distributed)
     except Error as error:
         if gateway.catalog.uncommitted is not None:
             raise  # Nothing is decided before its transaction commits.

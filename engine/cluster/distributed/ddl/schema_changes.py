@@ -53,16 +53,16 @@ _FAILOVER_S = 10.0
 _POLL_S = 0.02
 
 
-def alter(gateway: Gateway, sessions: GroupSessions, one: DistributedTable, sql: str) -> None:
+def alter(gateway: Gateway, sessions: GroupSessions, distributed: DistributedTable, sql: str) -> None:
     """Record a schema change as pending, apply it in all of the table's groups, and update the catalog.
 
     If one group refuses, it is undone in the others. The caller holds the write lock. Raises errors.Error.
     """
-    pending = replace(one, change=DistributedDdl(sql, _inverse(one.table, sql)))
+    pending = replace(distributed, change=DistributedDdl(sql, _inverse(distributed.table, sql)))
     record(gateway, [pending])
     crashpoints.reach("ddl-recorded")
     if gateway.catalog.uncommitted is not None:  # If one group refuses, ROLLBACK undoes the others.
-        for group in sorted(set(one.groups)):
+        for group in sorted(set(distributed.groups)):
             sessions.execute(group, mask_group_nextval(sql)).close()
         refresh(gateway, sessions, pending)
     elif (refusal := _finish(gateway, sessions, pending, is_new=True)) is not None:
@@ -127,8 +127,8 @@ def _first_pending(
 ) -> DistributedTable | None:
     """Return the first table with a pending schema change or an outdated view to wait for, or None."""
 
-    def is_changing(one: DistributedTable) -> bool:
-        return one.change is not None and not (has_locks and is_compatible(one.change))
+    def is_changing(distributed: DistributedTable) -> bool:
+        return distributed.change is not None and not (has_locks and is_compatible(distributed.change))
 
     return next(
         (
@@ -164,42 +164,44 @@ def finish_all(gateway: Gateway, sessions: GroupSessions) -> None:
 
 
 def _finish(
-    gateway: Gateway, sessions: GroupSessions, one: DistributedTable, *, is_new: bool
+    gateway: Gateway, sessions: GroupSessions, distributed: DistributedTable, *, is_new: bool
 ) -> Error | None:
     """Apply a table's pending change in the remaining groups, update the catalog, and return None.
 
     If a group refuses, undo the change and return its error. `is_new` means that no group has applied it yet.
     """
-    change = one.change
+    change = distributed.change
     if change is None:
         return None
-    if change == rename_change(one.table):
-        finish_replacement(gateway, sessions, one)
+    if change == rename_change(distributed.table):
+        finish_replacement(gateway, sessions, distributed)
     elif is_macro_change(change):
-        update_macro(gateway, sessions, one, change)
+        update_macro(gateway, sessions, distributed, change)
     elif change.is_undone:
-        _undo(gateway, sessions, one, change)
+        _undo(gateway, sessions, distributed, change)
     else:
-        for number, group in enumerate(sorted(set(one.groups))):
+        for number, group in enumerate(sorted(set(distributed.groups))):
             try:
-                _apply(sessions, group, one, change.sql, is_new=is_new)
+                _apply(sessions, group, distributed, change.sql, is_new=is_new)
             except Error as error:
                 if _is_unanswered(error) or (number and not change.undoing):
                     raise _unfinished_error(group, error) from None
-                _undo(gateway, sessions, one, change)
+                _undo(gateway, sessions, distributed, change)
                 return error
             crashpoints.reach("ddl-forwarded")
         crashpoints.reach("ddl-concluding")
-        refresh(gateway, sessions, one)
+        refresh(gateway, sessions, distributed)
     return None
 
 
-def _apply(sessions: GroupSessions, group: str, one: DistributedTable, sql: str, *, is_new: bool) -> None:
+def _apply(
+    sessions: GroupSessions, group: str, distributed: DistributedTable, sql: str, *, is_new: bool
+) -> None:
     """Apply a schema change exactly once in a group, retrying after a failover. Raises errors.Error."""
     retry = None
     while True:
         try:
-            if is_new or not _has_changed(sessions, group, one):
+            if is_new or not _has_changed(sessions, group, distributed):
                 sessions.execute(group, mask_group_nextval(sql)).close()
         except Error as error:
             retry = retry or Retry(_FAILOVER_S, _POLL_S)
@@ -211,25 +213,27 @@ def _apply(sessions: GroupSessions, group: str, one: DistributedTable, sql: str,
             return
 
 
-def _undo(gateway: Gateway, sessions: GroupSessions, one: DistributedTable, change: DistributedDdl) -> None:
+def _undo(
+    gateway: Gateway, sessions: GroupSessions, distributed: DistributedTable, change: DistributedDdl
+) -> None:
     """Run a schema change's inverse in the groups that have applied it, and clear it from the catalog."""
-    for group in sorted(set(one.groups)):
+    for group in sorted(set(distributed.groups)):
         try:
-            if _has_changed(sessions, group, one):
+            if _has_changed(sessions, group, distributed):
                 if not change.is_undone:
                     change = replace(change, is_undone=True)
-                    record(gateway, [replace(one, change=change)])
+                    record(gateway, [replace(distributed, change=change)])
                 sessions.execute(group, change.undoing).close()
         except Error as error:
             raise _unfinished_error(group, error) from None
-    record(gateway, [replace(one, change=None)])
+    record(gateway, [replace(distributed, change=None)])
 
 
-def _has_changed(sessions: GroupSessions, group: str, one: DistributedTable) -> bool:
+def _has_changed(sessions: GroupSessions, group: str, distributed: DistributedTable) -> bool:
     """Return whether a group's table definition differs from the catalog's, ignoring idempotent COMMENTs."""
     there, here = (
         {_comparable(sql) for sql in statements if not sql.startswith("COMMENT")}
-        for statements in (fetch_table_ddl(sessions, group, one.table), one.made_by)
+        for statements in (fetch_table_ddl(sessions, group, distributed.table), distributed.made_by)
     )
     return there != here
 
@@ -262,17 +266,17 @@ def _unfinished_error(group: str, error: Error) -> OperationalError:
     )
 
 
-def _blocks_ddl_error(one: DistributedTable) -> SerializationError:
+def _blocks_ddl_error(distributed: DistributedTable) -> SerializationError:
     """Return the serialization error that aborts a transaction for which a schema change is waiting."""
     return SerializationError(
-        f'transaction aborted: a schema change of table "{one.table.name}" is waiting for it',
+        f'transaction aborted: a schema change of table "{distributed.table.name}" is waiting for it',
         hint="Retry the transaction.",
     )
 
 
-def _pending_change_error(one: DistributedTable) -> OperationalError:
+def _pending_change_error(distributed: DistributedTable) -> OperationalError:
     """Return the retryable error for a statement that timed out waiting for a table's schema change."""
-    name = one.table.name
+    name = distributed.table.name
     return OperationalError(
         f'a schema change of table "{name}" has not been applied in all replication groups yet',
         sqlstate="55006",

@@ -152,33 +152,39 @@ def _create(context: Context, creation: Creation, table: Table, groups: tuple[st
 
 
 def _build(
-    context: Context, one: DistributedTable, definition: str, made: CreateTable, parameters: Parameters
+    context: Context,
+    distributed: DistributedTable,
+    definition: str,
+    made: CreateTable,
+    parameters: Parameters,
 ) -> int | None:
     """Create and fill a table in the groups, add it to the catalog, and return its query's row count, if any.
 
     `definition` is the DDL after the table's name.
     """
-    gateway, sessions, table = context.gateway, context.nodes.in_groups(), one.table
+    gateway, sessions, table = context.gateway, context.nodes.in_groups(), distributed.table
     replaces = table.key in gateway.catalog.grouped
     group_table = replace(table, name=staging_name(table)) if replaces else table
-    new = {Stray(group, group_table.schema, group_table.name) for group in one.groups}
+    new = {Stray(group, group_table.schema, group_table.name) for group in distributed.groups}
     gateway.catalogs.publish(gateway.catalog.with_strays(gateway.catalog.strays | new))
     try:
         with shown_as(group_table.name, table.name):
             # One at a time: waiting for the locks of two groups at once could deadlock with writers.
-            for group in dict.fromkeys(one.groups):
+            for group in dict.fromkeys(distributed.groups):
                 _create_in_group(sessions, group, group_table, definition)
-            count = _fill(context, replace(one, table=group_table), made, parameters)
+            count = _fill(context, replace(distributed, table=group_table), made, parameters)
         if replaces:
-            one = replace(one, change=rename_change(table))
+            distributed = replace(distributed, change=rename_change(table))
         else:
-            one = replace(one, made_by=fetch_table_ddl(sessions, one.groups[0], table, is_new=True))
+            distributed = replace(
+                distributed, made_by=fetch_table_ddl(sessions, distributed.groups[0], table, is_new=True)
+            )
     except Error:
         with interruption.uninterruptible(), suppress(Error):
             drop_leftovers(gateway, sessions)
         raise
     # Nothing is swept if this fails: the catalog may have been saved all the same.
-    _publish(gateway, sessions, one, new)
+    _publish(gateway, sessions, distributed, new)
     if table.constraint_names:
         refresh(gateway, sessions, gateway.catalog.grouped[table.key])
     return count
@@ -196,20 +202,22 @@ def _create_in_group(sessions: GroupSessions, group: str, table: Table, definiti
         sessions.execute(group, sql).close()
 
 
-def _fill(context: Context, one: DistributedTable, made: CreateTable, parameters: Parameters) -> int | None:
+def _fill(
+    context: Context, distributed: DistributedTable, made: CreateTable, parameters: Parameters
+) -> int | None:
     """Distribute the query's rows to the groups and return their number, or None if there is no query."""
     if made.query is None:
         return None
     if not made.with_data:
         return 0
     interruption.allow_cancel()
-    names = [quote_identifier(column.name) for column in one.table.columns]
+    names = [quote_identifier(column.name) for column in distributed.table.columns]
     casts = (
         f"CAST({name} AS {column.type}) AS {name}"
-        for name, column in zip(names, one.table.columns, strict=True)
+        for name, column in zip(names, distributed.table.columns, strict=True)
     )
     query = f"SELECT {', '.join(casts)} FROM ({made.query}\n) AS source({', '.join(names)})"
-    table, connections = executor_table(one, sorted(set(one.groups))), context.connections
+    table, connections = executor_table(distributed, sorted(set(distributed.groups))), context.connections
     job = Load(table, tuple(column.name for column in table.columns), query, parameters)
     with at_position(None):
         done = load(connections, participant_of(context.gateway, connections, table), job)
@@ -218,12 +226,14 @@ def _fill(context: Context, one: DistributedTable, made: CreateTable, parameters
     return done.count
 
 
-def _publish(gateway: Gateway, sessions: GroupSessions, one: DistributedTable, made: set[Stray]) -> None:
+def _publish(
+    gateway: Gateway, sessions: GroupSessions, distributed: DistributedTable, made: set[Stray]
+) -> None:
     """Make a new distributed table visible in the catalog, and drop any table that it replaces.
 
     `made` holds its tables in the groups, which are taken off the list of leftovers to drop.
     """
-    catalog, table = gateway.catalog, one.table
+    catalog, table = gateway.catalog, distributed.table
     old_local, old_distributed = catalog.table(table.schema, table.name), catalog.grouped.get(table.key)
     if old_local is not None:
         catalog = catalog.with_table(replace(old_local, state=TableState.DROPPING))
@@ -232,16 +242,16 @@ def _publish(gateway: Gateway, sessions: GroupSessions, one: DistributedTable, m
     left = {
         stray
         for stray in catalog.strays - made
-        if stray.group not in one.groups or (fold(stray.schema), fold(stray.name)) != table.key
+        if stray.group not in distributed.groups or (fold(stray.schema), fold(stray.name)) != table.key
     }
-    gateway.catalogs.publish(catalog.with_distributed(one).with_strays(left))
+    gateway.catalogs.publish(catalog.with_distributed(distributed).with_strays(left))
     if old_local is not None:
         gateway.views.drop_views(old_local)
-    gateway.views.create_stubs([one])
+    gateway.views.create_stubs([distributed])
     if old_local is not None:
         sweep_shards(gateway, [old_local])
     if old_distributed is not None:
-        finish_replacement(gateway, sessions, one)
+        finish_replacement(gateway, sessions, distributed)
         drop_leftovers(gateway, sessions)
 
 

@@ -92,11 +92,13 @@ def as_stored(gateway: Gateway, declared: Sequence[Blueprint], *, keeps_shards: 
     """Return new shadow tables' definitions, with keys and indexes moved from DuckDB to the catalog if possible."""
     parents = {(blueprint.table.key[0], name) for blueprint in declared for name in blueprint.parents}
 
-    def is_bare(one: Blueprint) -> bool:
+    def is_bare(blueprint: Blueprint) -> bool:
         if keeps_shards:
-            return gateway.catalog.tables.get(one.table.key, one.table).has_bare_shards
+            return gateway.catalog.tables.get(blueprint.table.key, blueprint.table).has_bare_shards
         # DuckDB's foreign keys need DuckDB's indexes.
-        return not (one.parents or one.table.key in parents) and table_format.allows_bare_shards(gateway)
+        return not (blueprint.parents or blueprint.table.key in parents) and table_format.allows_bare_shards(
+            gateway
+        )
 
     return [blueprint.for_bare_shards() if is_bare(blueprint) else blueprint for blueprint in declared]
 
