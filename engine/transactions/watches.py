@@ -16,6 +16,10 @@ from .snapshots import LockTarget
 
 MAX_KEYS = 200_000
 """Beyond this many keys, all keys are reported as written, because comparing all rows is then faster."""
+POINT_BACKLOG = 100
+"""Fast point writes rarely release the GIL, so a stream of them would starve the copy."""
+BATCH_BACKLOG = 20_000
+"""Below this many rows, slowing batches would only delay the cutover, which waits for open transactions."""
 
 
 class Watch:
@@ -31,8 +35,8 @@ class Watch:
         self._written: dict[int, set[Hashable] | None] = {}
         self._lock = threading.Lock()
         self.is_whole = True
-        self.throttles_writes = False
-        """Before a cutover, writes leave their fast paths, with which the copy could not catch up."""
+        self.is_following = False
+        """This is false during the backfill, until keys are first taken."""
         self.backlog = 0
         """This counts the writes, each of a row or more, since the keys were last taken."""
 
@@ -54,6 +58,7 @@ class Watch:
         """Return and clear the shard keys written since the last call, by table number. None means any key."""
         with self._lock:
             written, self._written, self.backlog = self._written, {}, 0
+            self.is_following = True
         return written
 
 
@@ -75,11 +80,14 @@ class Watches:
         """Return whether resharding is recording which shard keys of a table are written."""
         return any(table in watch.tables for watch in self.all)
 
-    def throttles(self, table: tuple[str, str], min_backlog: int = 0) -> bool:
-        """Return whether resharding slows the writes of a table, and is behind by at least so many."""
+    def throttles(self, table: tuple[str, str], *, is_batch: bool) -> bool:
+        """Return whether a write must leave its fast path, because resharding has fallen behind."""
         return any(
-            watch.throttles_writes and watch.backlog >= min_backlog and table in watch.tables
+            (watch.is_following and watch.backlog >= BATCH_BACKLOG)
+            if is_batch
+            else watch.backlog >= POINT_BACKLOG
             for watch in self.all
+            if table in watch.tables
         )
 
     @contextmanager

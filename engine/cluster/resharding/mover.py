@@ -119,13 +119,6 @@ class Mover:
         due_at = begun_at + (self._sites.cpu_time_s - worked_s) / SHARE
         self._rest(due_at - time.monotonic() if self._sites.are_busy else 0.0)
 
-    def throttle_writes(self) -> None:
-        """Slow the tables' writes, so that few remain to be copied at the cutover. Raises errors.Error."""
-        for site in self.move.sources:
-            # A node of an earlier release does so during the whole task.
-            if site == HOME or self._sites.context.nodes.in_groups().is_current(site):
-                self._sites.ask(site, "throttle_writes")
-
     def change(self, **fields: Any) -> None:
         """Update fields of the task in the catalog. Raises errors.Error."""
         self.task = tasks.update(self._gateway, self.task, lambda task: replace(task, **fields))

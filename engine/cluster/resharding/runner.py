@@ -162,7 +162,6 @@ class _Runner:
             with mover.throttled():
                 mover.run_steps(rules.copy_recent_writes(mover.move))
             self._failures = self._faults = 0
-        mover.throttle_writes()
         mover.run_steps(rules.switch(mover.move))
 
     def _wait_for_reversal(self, mover: Mover, duration_s: float) -> bool:

@@ -24,8 +24,6 @@ from .point.execution import accept_shape, point_obstacle
 from .point.plans import MAX_SHAPE_LENGTH, is_accepted
 from .shapes import bound_write, learn_write
 
-MAX_RESHARDING_BACKLOG = 20_000
-"""Below this many rows, slowing batches would delay a cutover, which must wait for open transactions."""
 _SEVERAL_ROWS = regex(
     r"(?i)\)\s*,\s*\(|\b(?:select|using|any|merge)\b|\bin\s*\(|\b(?:set|into)\b[\s\S]*\bfrom\b"
 )
@@ -122,7 +120,7 @@ def _obstacle(context: Context, table: Table) -> str:
         return "DDL is in progress"
     if (catalog.subscriptions or catalog.options) and derived_tables.is_write_protected(context, table):
         return "the table is a mirror or a materialized view"
-    if transactions.shared.watches.throttles(table.key, MAX_RESHARDING_BACKLOG):
+    if transactions.shared.watches.throttles(table.key, is_batch=True):
         return "resharding must catch up with the table's writes"
     if transactions.is_remote != table.is_distributed:
         return "it uses both distributed and other tables"

@@ -218,10 +218,6 @@ class Site:
             self._claims[self._task] = _Claim(self._epoch, route, watch, self._versions())
             self._save_shadow(replace(shadow, epoch=self._epoch, is_closed=False))
 
-    def throttle_writes(self) -> None:
-        """Slow the writes of the task's tables until this attempt ends."""
-        self.check().watch.throttles_writes = True
-
     def take(self) -> dict[int, list[Hashable] | None]:
         """Return the shard keys written since the last call, per set of linked tables; None where they are unknown."""
         claim = self.check()

@@ -12,9 +12,9 @@ from duckraft.engine.cluster.resharding.site import routes
 from duckraft.engine.cluster.resharding.sites import Sites
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, OperationalError
-from duckraft.engine.executor.dml import batch_routing
 from duckraft.engine.executor.queries import queries
 from duckraft.engine.monitoring.alerts.builtin import BUILT_IN
+from duckraft.engine.transactions import watches
 from tests.engine.cluster.resharding.support import (
     RANGES,
     check_row_placement,
@@ -75,12 +75,12 @@ def test_a_write_at_any_stage_survives_the_switch_and_its_reversal(
     check_row_placement(database)
 
 
-@pytest.mark.parametrize(
-    ("request_name", "nth", "is_batch"), [("fill", 3, True), ("throttle_writes", 1, True), ("take", 2, False)]
-)
-def test_batches_are_throttled_only_before_the_cutover(database, monkeypatch, request_name, nth, is_batch):
+@pytest.mark.parametrize(("request_name", "nth", "is_batch"), [("fill", 3, True), ("take", 2, False)])
+def test_batches_are_throttled_only_when_the_task_falls_behind_after_its_backfill(
+    database, monkeypatch, request_name, nth, is_batch
+):
     session = session_with_table(database)
-    monkeypatch.setattr(batch_routing, "MAX_RESHARDING_BACKLOG", 500)
+    monkeypatch.setattr(watches, "BATCH_BACKLOG", 500)
 
     def upsert(value):
         session.execute(
