@@ -16,8 +16,6 @@ from .snapshots import LockTarget
 
 MAX_KEYS = 200_000
 """Beyond this many keys, all keys are reported as written, because comparing all rows is then faster."""
-POINT_BACKLOG = 100
-"""Fast point writes rarely release the GIL, so a stream of them would starve the copy."""
 BATCH_BACKLOG = 20_000
 """Below this many rows, slowing batches would only delay the cutover, which waits for open transactions."""
 
@@ -80,14 +78,11 @@ class Watches:
         """Return whether resharding is recording which shard keys of a table are written."""
         return any(table in watch.tables for watch in self.all)
 
-    def throttles(self, table: tuple[str, str], *, is_batch: bool) -> bool:
-        """Return whether a write must leave its fast path, because resharding has fallen behind."""
+    def is_behind(self, table: tuple[str, str]) -> bool:
+        """Return whether resharding, after its backfill, cannot keep up with the batches of a table."""
         return any(
-            (watch.is_following and watch.backlog >= BATCH_BACKLOG)
-            if is_batch
-            else watch.backlog >= POINT_BACKLOG
+            watch.is_following and watch.backlog >= BATCH_BACKLOG and table in watch.tables
             for watch in self.all
-            if table in watch.tables
         )
 
     @contextmanager

@@ -120,7 +120,7 @@ def _obstacle(context: Context, table: Table) -> str:
         return "DDL is in progress"
     if (catalog.subscriptions or catalog.options) and derived_tables.is_write_protected(context, table):
         return "the table is a mirror or a materialized view"
-    if transactions.shared.watches.throttles(table.key, is_batch=True):
+    if transactions.shared.watches.is_behind(table.key):
         return "resharding must catch up with the table's writes"
     if transactions.is_remote != table.is_distributed:
         return "it uses both distributed and other tables"
@@ -141,7 +141,8 @@ def _is_one_off(context: Context, table: Table, sql: str) -> bool:
 
     That does not hold for a table with foreign keys, whose shard key value DuckDB's path would have to lock.
     """
-    if table.is_distributed:
+    # Single rows in the memtable would make each step of resharding flush it, and rarely release the GIL.
+    if table.is_distributed or context.gateway.transactions.watches.covers(table.key):
         return not _SEVERAL_ROWS.search(sql)
     if (
         _SEVERAL_ROWS.search(sql)

@@ -29,7 +29,7 @@ def fallback_reason(context: Context, plan: PointPlan, sql: str) -> str:
         return "the table is a mirror or a materialized view"
     transactions = context.connections.transactions
     watches = transactions.shared.watches
-    if watches.all and plan.verb != "SELECT" and watches.throttles(plan.table.table.key, is_batch=False):
+    if watches.all and plan.verb != "SELECT" and watches.covers(plan.table.table.key):
         return "resharding must catch up with the table's writes"
     if (transaction := transactions.current) is None:
         return ""
