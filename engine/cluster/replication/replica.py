@@ -48,7 +48,9 @@ log = logging.getLogger("duckraft.replica")
 
 COMPACT_BYTES = 64 << 20
 COMPACT_ENTRIES = 5_000
-"""The log is compacted at these sizes, which a killed node replays in a few seconds."""
+"""The log is compacted at these sizes."""
+CHECKPOINT_TIMEOUT_S = 300.0
+"""It is also compacted this often while rows change, since a killed node replays even small statements one by one."""
 _RETENTION_FACTOR = 8
 MAX_RETAINED_BYTES = _RETENTION_FACTOR * COMPACT_BYTES
 """The log retains at most this much for a joining node or the archive, so that neither can exhaust memory."""
@@ -379,13 +381,21 @@ class Replica:
             session.lose_locks()
 
     def _run_compaction(self) -> None:
-        """Checkpoint the shards and compact the log whenever it grows large. This runs in its own thread."""
+        """Checkpoint the shards and compact the log when it is large or old. This runs in its own thread."""
         journal = self.journal
         threshold_bytes = min(COMPACT_BYTES, journal.settings.trailing_bytes_max)
+        compacted_at_s = time.monotonic()
         while not self._closing.wait(_COMPACT_S):
             if time.monotonic() - self.gateway.transactions.supervisor.restarted_at_s < _AFTER_RESTART_S:
                 continue
-            if journal.size_bytes < threshold_bytes and journal.size_entries < COMPACT_ENTRIES:
+            is_overdue = time.monotonic() - compacted_at_s > CHECKPOINT_TIMEOUT_S and any(
+                part.last_sequence > part.covered for part in list(self._log.shards.values())
+            )
+            if (
+                not is_overdue
+                and journal.size_bytes < threshold_bytes
+                and journal.size_entries < COMPACT_ENTRIES
+            ):
                 continue
             if (
                 journal.size_bytes < min(MAX_RETAINED_BYTES, _RETENTION_FACTOR * threshold_bytes)
@@ -405,6 +415,7 @@ class Replica:
             if archived is not None and journal.size_bytes < MAX_RETAINED_BYTES:  # Beyond that, accept a gap.
                 covered = min(covered, archived)
             journal.compact(covered)
+            compacted_at_s = time.monotonic()
 
     def covered(self) -> int:
         """Return the index up to which the files have everything, so that the log can be compacted."""

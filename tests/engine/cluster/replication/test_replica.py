@@ -407,6 +407,17 @@ def test_the_log_stays_bounded_for_a_node_that_never_joins(
 
 
 @pytest.mark.slow
+def test_a_small_log_is_checkpointed_after_a_timeout(tmp_path, monkeypatch):
+    monkeypatch.setattr(replica, "_COMPACT_S", 0.01)
+    with Members(tmp_path, count=1) as members:
+        primary = members.primary()
+        primary.run(TABLE)
+        covered = primary.replica.covered()
+        monkeypatch.setattr(replica, "CHECKPOINT_TIMEOUT_S", 0)
+        wait_for(lambda: primary.replica.covered() > covered and primary.replica.journal.size_entries == 0)
+
+
+@pytest.mark.slow
 def test_a_node_deposed_while_finishing_a_change_starts_over(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
