@@ -17,7 +17,7 @@ from ..storage.error_monitor import OUT_OF_MEMORY
 
 RETRY_S, RETRY_CPU_S = 30.0, 0.5
 """Retries stop after this much elapsed or CPU time, since a statement that has worked longer may be the cause."""
-_PAUSE_S = 0.05
+_PAUSE_S, _MAX_PAUSE_S = 0.05, 1.0
 REPEATABLE = ROW_WRITES | {StatementKind.QUERY}
 
 
@@ -47,7 +47,9 @@ def may_retry(context: Context, statement: Statement, error: Error) -> bool:
     )
     if not has_concurrent or running.cpu_s > RETRY_CPU_S or time.monotonic() - running.began_s > RETRY_S:
         return False
-    time.sleep(_PAUSE_S)
+    # Each attempt of a distributed load is costly, so short pauses would use up its CPU time within two seconds.
+    backoff_s = min(time.monotonic() - running.began_s, _MAX_PAUSE_S) if is_distributed_load else 0
+    time.sleep(max(_PAUSE_S, backoff_s))
     running.check()
     return True
 
