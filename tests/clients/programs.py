@@ -17,6 +17,8 @@ from typing import NoReturn
 
 import pytest
 
+from duckraft.proxy.first_user import LOGINS_OFF
+
 USER = "ada"
 DATABASE = "duckraft"
 
@@ -41,6 +43,11 @@ class Server:
         if not self.lines:
             pytest.skip("this server does not speak the line protocol")
         return f"duckraft://{self.host}:{self.lines}"
+
+    @property
+    def greeting(self) -> str:
+        """Return the notice that psql prints on connecting, since the tests' duckraft server has no users."""
+        return f"NOTICE:  {LOGINS_OFF.message}\nHINT:  {LOGINS_OFF.hint}\n" if self.lines else ""
 
     def beside(self, key: str, other: str) -> str:
         """Return the clause that co-locates a table with another one, or "" if the server is not duckraft."""

@@ -53,7 +53,7 @@ def _tables(server: Server) -> None:
 )
 def test_listing_meta_commands(server: Server, command: str, expected: list[str]) -> None:
     done = server.psql("-A", "-c", command)
-    assert (done.returncode, done.stderr) == (0, "")
+    assert (done.returncode, done.stderr) == (0, server.greeting)
     for text in expected:
         assert text in done.stdout
 
@@ -93,7 +93,7 @@ def test_copy_in_and_out(server: Server, tmp_path: Path) -> None:
     assert server.psql("-c", rf"\copy (SELECT name FROM copied ORDER BY id) TO '{back}'").stdout == "COPY 3\n"
     assert back.read_text() == "Ada\nGrace\nZoë\n"
     done = server.psql("-c", r"\copy copied FROM STDIN", stdin="7\tx\\ty\t\\N\n\\.\n")
-    assert (done.stdout, done.stderr) == ("COPY 1\n", "")
+    assert (done.stdout, done.stderr) == ("COPY 1\n", server.greeting)
     assert server.rows("SELECT name FROM copied WHERE id = 7") == "x\ty\n"
 
 
@@ -107,7 +107,7 @@ def test_rows_have_the_usual_psql_format(server: Server) -> None:
 def test_an_error_shows_its_position_and_stops_the_script(server: Server) -> None:
     done = server.psql("-c", "SELECT nosuch FROM people")
     assert done.returncode == 1
-    assert done.stderr.startswith("ERROR:")
+    assert done.stderr.startswith(f"{server.greeting}ERROR:")
     assert "LINE 1: SELECT nosuch FROM people\n               ^" in done.stderr
     script = "BEGIN;\nINSERT INTO pets VALUES (1, 'cat');\nSELECT 1/nosuch;\nCOMMIT;\n"
     done = server.psql("-f", "-", stdin=script)

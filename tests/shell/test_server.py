@@ -40,8 +40,8 @@ def running(database: Database) -> Iterator[RunningServer]:
         yield running
 
 
-def url(running: RunningServer) -> str:
-    return f"duckraft://ada@127.0.0.1:{running.port}"
+def url(running: RunningServer, login: str = "ada@") -> str:
+    return f"duckraft://{login}127.0.0.1:{running.port}"
 
 
 def shell_on(running: RunningServer, interactive: bool = False) -> Interpreter:
@@ -60,7 +60,7 @@ def hang_up(running: RunningServer) -> None:
 @pytest.mark.slow
 def test_the_program_runs_statements_on_a_server(running: RunningServer) -> None:
     done = run_process(
-        [url(running), "--format", "csv", "-c", "CREATE TABLE t (a INTEGER); INSERT INTO t VALUES (7)"]
+        [url(running, ""), "--format", "csv", "-c", "CREATE TABLE t (a INTEGER); INSERT INTO t VALUES (7)"]
     )
     assert (done.returncode, done.stderr.split()) == (0, ["CREATE", "TABLE", "INSERT", "0", "1"])
     done = run_process([url(running), "--format", "csv"], "SELECT a, 1.50 AS b FROM t;\n\\d t\n")
@@ -70,7 +70,7 @@ def test_the_program_runs_statements_on_a_server(running: RunningServer) -> None
 
 @pytest.mark.slow
 def test_an_error_shows_its_position(running: RunningServer) -> None:
-    done = run_process([url(running), "-c", "SELECT nosuch"])
+    done = run_process([url(running, ""), "-c", "SELECT nosuch"])
     assert done.returncode == 3
     assert done.stderr.startswith("<command>:1:8: 42703: ")
     assert "LINE 1: SELECT nosuch\n               ^" in done.stderr
@@ -107,7 +107,7 @@ def test_a_password_comes_from_the_environment_or_a_file_and_is_never_shown(
     assert run_process([url(running), "-c", "\\conninfo"]).stdout == f"Connected to {url(running)}.\n"
     monkeypatch.setenv("DUCKRAFT_PASSWORD", "wrong")
     assert run_process([url(running), "-c", "SELECT 1"]).stderr.startswith("ERROR 28P01: ")
-    with_password = url(running).replace("ada@", "ada:secret@")
+    with_password = url(running, "ada:secret@")
     done = run_process([with_password, "-c", "\\conninfo"])
     assert done.stdout == f"Connected to {url(running)}.\n"
 

@@ -39,7 +39,7 @@ def test_every_metric_can_be_read_and_parsed(database: Database, session: Sessio
     told = {family.name: family for family in text_string_to_metric_families(text)}
     assert set(told) == {one.name.removesuffix("_total") for one in METRICS}
     unread = {name for name, family in told.items() if not family.samples}
-    # There is no server, directory, group, archive, result cache, job or task, and no statement has failed.
+    # There is no server, directory, group, archive, result cache, source, job or task, and no statement has failed.
     assert unread == {
         *("duckraft_errors", "duckraft_group_has_primary", "duckraft_group_missing_replicas"),
         *("duckraft_group_replica_lag_seconds", "duckraft_group_replica_health_ratio"),
@@ -48,6 +48,8 @@ def test_every_metric_can_be_read_and_parsed(database: Database, session: Sessio
         *("duckraft_standby_lag_seconds", "duckraft_standby_failing"),
         *("duckraft_subscription_failing", "duckraft_subscription_lag_seconds"),
         "duckraft_subscription_retained_bytes",
+        *("duckraft_source_lag", "duckraft_source_lag_seconds"),
+        *("duckraft_source_rejects", "duckraft_source_failing"),
         *("duckraft_job_lag_seconds", "duckraft_job_failing", "duckraft_task_lag_seconds"),
         *("duckraft_result_cache_queries", "duckraft_result_cache_bytes", "duckraft_result_cache_evictions"),
         *("duckraft_disk_size_bytes", "duckraft_disk_free_bytes"),
