@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import codecs
 import csv
-from collections.abc import Iterator
-from functools import partial
+from collections.abc import Iterator, KeysView, Mapping
+from io import BytesIO
+from itertools import chain
 from typing import IO
 
 from duckraft.engine.api import Target, formats
@@ -13,22 +14,28 @@ from duckraft.engine.errors import DataError, Error
 
 from .messages import MAX_RECORD_BYTES, RecordError, too_large_error
 
-_CHUNK_BYTES, _CHUNK_RECORDS = 4 << 20, 16_384
+_BLOCK_BYTES, _CHUNK_BYTES, _CHUNK_RECORDS = 64 << 10, 4 << 20, 16_384
 
 
 def ndjson_fields(
     body: IO[bytes], target: Target, faults: formats.Faults, *, is_uniform: bool
 ) -> Iterator[formats.Fields]:
     """Yield the fields of each chunk of lines, which must all have the same if `is_uniform`. Raises errors.Error."""
-    names = None
-    for lines in _chunks(line for line in _lines(body) if not line[1].isspace()):
+    names: KeysView[str] | None = None
+
+    def decoded(lines: Mapping[int, bytes]) -> dict[int, formats.Record]:
+        nonlocal names
         records = formats.json_records(lines, faults)
         for number, record in records.items() if is_uniform else ():
             if record.keys() != (names := names or record.keys()):
                 faults[number] = DataError(
                     "on_conflict=update requires the fields of the first line", sqlstate="22P04"
                 )
-        yield formats.json_fields(records, target.positions, faults, is_strict=True)
+        return records
+
+    for chunk in _chunks(line for line in _lines(body) if not line[1].isspace()):
+        slices = map(decoded, formats.in_slices(chunk.items()))
+        yield formats.json_fields(slices, target.positions, faults, is_strict=True)
 
 
 def csv_fields(
@@ -53,11 +60,12 @@ def csv_fields(
 
 
 def _lines(body: IO[bytes]) -> Iterator[tuple[int, bytes]]:
-    """Return the numbered lines. One that is too long is cut just beyond the limit."""
+    """Return the numbered lines. One that is too long is cut beyond the limit."""
     body.seek(0)
     if body.read(len(codecs.BOM_UTF8)) != codecs.BOM_UTF8:
         body.seek(0)
-    return enumerate(iter(partial(body.readline, MAX_RECORD_BYTES + 1), b""), 1)
+    blocks = iter(lambda: body.read(_BLOCK_BYTES) + body.readline(MAX_RECORD_BYTES + 1), b"")
+    return enumerate(chain.from_iterable(map(BytesIO, blocks)), 1)
 
 
 def _csv_rows(body: IO[bytes]) -> Iterator[tuple[int, bytes]]:

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from itertools import repeat
-from typing import Any, NamedTuple
+from itertools import islice, repeat
+from typing import Any, NamedTuple, TypeVar
 
 import msgspec
 import numpy as np
@@ -21,10 +21,12 @@ Record = dict[str, Any]
 """A record has the JSON text of each field, as a buffer."""
 Faults = dict[int, Error]
 """This has the first error of each bad record, by its number."""
+SLICE_RECORDS = 512
 
 _decode_object = msgspec.json.Decoder(dict[str, msgspec.Raw]).decode
 _decode_string = msgspec.json.Decoder(str).decode
-_SLICE_RECORDS = 512
+_JSON_ERRORS = ValueError, msgspec.DecodeError, RecursionError
+_T = TypeVar("_T")
 _NO_TEXT = pa.scalar(None, pa.string())
 
 
@@ -43,12 +45,22 @@ def json_record(data: bytes) -> Record:
     """Decode a JSON object, but not its values. Raises DataError."""
     try:
         return _decode_object(data if data.isascii() else data.decode("utf-8-sig"))
-    except (ValueError, msgspec.DecodeError, RecursionError) as error:
+    except _JSON_ERRORS as error:
         raise DataError(f"invalid JSON object: {error}", sqlstate="22P02") from None
+
+
+def in_slices(numbered: Iterable[tuple[int, _T]]) -> Iterator[dict[int, _T]]:
+    """Yield a few numbered items at a time, so that their decoded records fit the processor's cache."""
+    items = iter(numbered)
+    while some := dict(islice(items, SLICE_RECORDS)):
+        yield some
 
 
 def json_records(texts: Mapping[int, bytes], faults: Faults) -> dict[int, Record]:
     """Decode those of some texts that are JSON objects."""
+    with suppress(*_JSON_ERRORS):
+        b"\n".join(texts.values()).decode()  # The decoder does not check the UTF-8 of raw values.
+        return dict(zip(texts, map(_decode_object, texts.values()), strict=True))
     records = {}
     for at, text in texts.items():
         try:
@@ -59,9 +71,22 @@ def json_records(texts: Mapping[int, bytes], faults: Faults) -> dict[int, Record
 
 
 def json_fields(
-    records: Mapping[int, Record], wanted: Collection[str], faults: Faults, *, is_strict: bool
+    slices: Iterable[Mapping[int, Record]], wanted: Collection[str], faults: Faults, *, is_strict: bool
 ) -> Fields:
     """Return the wanted fields of some records. A record must have one of them and, if `is_strict`, no other."""
+    numbers, parts = list[int](), list[tuple[dict[str, bytes], bytes]]()
+    for records in filter(None, slices):
+        numbers += records
+        parts.append((_joined_fields(records, wanted, faults, is_strict=is_strict), bytes(len(records) - 1)))
+    names = {name for joined, _ in parts for name in joined}
+    columns = {name: _split(joined.get(name, missing) for joined, missing in parts) for name in names}
+    return Fields(numbers, columns, names)
+
+
+def _joined_fields(
+    records: Mapping[int, Record], wanted: Collection[str], faults: Faults, *, is_strict: bool
+) -> dict[str, bytes]:
+    """Return the texts of each wanted field that any of these records has, separated by NUL."""
     names = set[str]().union(*records.values())
     if any(name != fold(name) for name in names):
         records = {
@@ -75,14 +100,7 @@ def json_fields(
                 faults.setdefault(at, unknown_column_error(min(record.keys() - known)))
             elif known.isdisjoint(record):
                 faults.setdefault(at, DataError("no field has the name of a column", sqlstate="22P04"))
-    listed = list(records.values())
-    # All fields of a few records are read while these are in the processor's cache.
-    slices = (listed[start : start + _SLICE_RECORDS] for start in range(0, len(listed), _SLICE_RECORDS))
-    joined = [
-        [b"\0".join(map(dict.get, some, repeat(name), repeat(b""))) for name in known] for some in slices
-    ]
-    columns = dict(zip(known, map(_split, zip(*joined, strict=True)), strict=True))
-    return Fields(list(records), columns, known)
+    return {name: b"\0".join(map(dict.get, records.values(), repeat(name), repeat(b""))) for name in known}
 
 
 def _split(pieces: Iterable[bytes]) -> pa.Array:

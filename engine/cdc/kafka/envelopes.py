@@ -24,6 +24,7 @@ from ..ingest.formats import (
     Record,
     csv_fields,
     distinct_names,
+    in_slices,
     json_fields,
     json_record,
     json_records,
@@ -64,18 +65,32 @@ class Decoder:
         self, session: LocalSession, target: Target, messages: Sequence[Message], faults: Faults
     ) -> tuple[Fields, list[int]]:
         """Return the fields of the rows, and the numbers of the messages that delete theirs. Raises errors.Error."""
-        values = {at: value for at, message in enumerate(messages) if (value := message.value()) is not None}
-        records, deleted = self._records(values, faults), list[int]()
-        tombstones = (
-            [at for at in range(len(messages)) if at not in values] if len(values) < len(messages) else []
-        )
+        deleted = list[int]()
+        slices = (self._unwrapped(target, some, deleted, faults) for some in in_slices(enumerate(messages)))
+        if not self._source.query:
+            return json_fields(slices, target.positions, faults, is_strict=False), deleted
+        records = {at: record for some in slices for at, record in some.items()}
+        try:
+            return self._reshaped(session, target, messages, records, set(deleted)), deleted
+        except NotSupportedError as error:
+            # DuckDB reports some bad values so, such as an unknown time zone.
+            self._reshaped(session, target, [], {}, set())
+            raise DataError(error.message, sqlstate="22023") from None
+
+    def _unwrapped(
+        self, target: Target, messages: Mapping[int, Message], deleted: list[int], faults: Faults
+    ) -> dict[int, Record]:
+        """Return the rows in the envelopes of the good messages, and add the deletions among them to `deleted`."""
+        values = {at: value for at, message in messages.items() if (value := message.value()) is not None}
+        records = self._records(values, faults)
+        tombstones = [at for at in messages if at not in values] if len(values) < len(messages) else []
         if self._source.envelope == "INSERT":
             faults |= dict.fromkeys(
                 tombstones, DataError("a null value requires ENVELOPE UPSERT", sqlstate="22004")
             )
         elif self._source.envelope == "UPSERT":
-            deleted = tombstones
-            records = self._with_keys(target, messages, records | {at: {} for at in deleted}, faults)
+            deleted += tombstones
+            records = self._with_keys(target, messages, records | {at: {} for at in tombstones}, faults)
         else:  # A tombstone follows the event of its deletion.
             for at, event in list(records.items()):
                 try:
@@ -83,17 +98,9 @@ class Decoder:
                     deleted += [at] * is_deleted
                 except (DataError, NotSupportedError) as error:
                     faults[at] = error
-        for at in faults:
-            records.pop(at, None)
-        if self._source.query:
-            try:
-                return self._reshaped(session, target, messages, records, set(deleted)), deleted
-            except (
-                NotSupportedError
-            ) as error:  # DuckDB reports some bad values so, such as an unknown time zone.
-                self._reshaped(session, target, [], {}, set())
-                raise DataError(error.message, sqlstate="22023") from None
-        return json_fields(records, target.positions, faults, is_strict=False), deleted
+        for at in faults.keys() & records.keys():
+            del records[at]
+        return records
 
     def _records(self, values: Mapping[int, bytes], faults: Faults) -> dict[int, Record]:
         """Decode the values that are valid in the source's format."""
@@ -120,7 +127,7 @@ class Decoder:
         }
 
     def _with_keys(
-        self, target: Target, messages: Sequence[Message], records: dict[int, Record], faults: Faults
+        self, target: Target, messages: Mapping[int, Message], records: dict[int, Record], faults: Faults
     ) -> dict[int, Record]:
         """Return records in order, with the fields of the message's key where they lack a column of the table's."""
         names = [*map(fold, target.table.primary_key)]
