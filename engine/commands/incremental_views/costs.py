@@ -20,6 +20,7 @@ from ...gateway.derived import while_unchanged
 from ...gateway.services.sessions import Client
 from ...lazy import dataclass
 from ...parser.parameters import named_parameters
+from ...threads import start_thread
 from ...types import Parameters, fold
 from .definition import Core
 from .storage import CoreStorage, full_name
@@ -31,6 +32,8 @@ if TYPE_CHECKING:
 
 FIXED_COST = 400_000
 """DuckDB takes this much longer to plan and start a query that merges state, deltas and edges."""
+GROUPS_WAIT_S = 0.5
+"""A query waits this long for the statistics of a distributed state, if it has no usable ones."""
 _GROUP_COST, _ZONED_ROW_COST, _SKIPPED_ROW_COST = 4, 8, 0.1
 _LARGEST_TENANTS, _PERIODS, _MAX_STATES = 1000, 64, 256
 _MIN_AGE_S, _MAX_AGE_S, _AGE_PER_DURATION = 10.0, 600.0, 500
@@ -96,11 +99,7 @@ def estimate(
     if (statistics := known.get(storage.state)) is None or statistics.expires_s < time.monotonic():
         if not may_block:
             return None
-        # Other sessions go on with the old statistics meanwhile.
-        statistics = known[storage.state] = statistics or Statistics(0)
-        statistics.expires_s = time.monotonic() + _MIN_AGE_S
-        with suppress(Error):
-            statistics = known[storage.state] = _read_statistics(gateway, storage)
+        statistics = _refreshed(gateway, storage, statistics or Statistics(0))
     table, size, scanned = core.sources[0].table, statistics.whole, statistics.table_rows
     if _tenant_key(core) and (tenants := _tenants_in(sql, _tenant_column(core), parameters)):
         size = Size(
@@ -120,6 +119,23 @@ def note_compaction(gateway: Gateway, storage: CoreStorage, deltas: int) -> None
     statistics = _known(gateway).get(storage.state)
     if statistics is not None and deltas > max(statistics.whole.rows, FIXED_COST / _ZONED_ROW_COST) / 4:
         statistics.expires_s = 0
+
+
+def _refreshed(gateway: Gateway, storage: CoreStorage, old: Statistics) -> Statistics:
+    """Read a state's statistics again, and return the latest. Other sessions go on with the old ones meanwhile."""
+    known, is_usable = _known(gateway), bool(old.expires_s)
+    known[storage.state], old.expires_s = old, time.monotonic() + _MIN_AGE_S
+
+    def read() -> None:
+        with suppress(Error):
+            known[storage.state] = _read_statistics(gateway, storage)
+
+    if storage.groups:  # The scan needs every group, but the query may need only one.
+        with suppress(Error):
+            start_thread(read, name="duckraft-view-statistics").join(0 if is_usable else GROUPS_WAIT_S)
+    else:
+        read()
+    return known.get(storage.state) or old
 
 
 def _tenant_column(core: Core) -> str:

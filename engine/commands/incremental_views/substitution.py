@@ -43,7 +43,8 @@ _READ = ShapePart[set[str]]()
 """These are the names of the views' tables that a query may read. They only select the candidates for a match."""
 _QUERY_STARTS = frozenset({"SELECT", "FROM", "WITH", "TABLE", "("})
 _AGGREGATING_WORDS = frozenset({"group", "distinct", "percentile_cont", "percentile_disc", *AGGREGATES})
-_WORD = re.compile(r"[a-z_]\w+")
+_WORD = re.compile(r"nulls\s+(?:first|last)|[a-z_]\w+")
+"""A sort order counts as one word, since `first` and `last` are also aggregates."""
 _MAX_MATCH_CHARS = 10_000
 _MAX_EXPANSIONS = 64
 

@@ -1,6 +1,7 @@
 """A query is matched once, uses the cheapest view or its table, and EXPLAIN says why."""
 
 import json
+import threading
 from datetime import datetime
 
 import pytest
@@ -20,6 +21,7 @@ _START = datetime(2026, 1, 1, 0, 10)
 def views(session, monkeypatch):
     """Give tenant 0 nine tenths of the rows of a week."""
     monkeypatch.setattr(costs, "FIXED_COST", 3000)
+    monkeypatch.setattr(costs, "GROUPS_WAIT_S", 60)
     rows(
         session,
         "CREATE TABLE t SHARD BY HASH (tenant) AS SELECT if(range % 10 = 0, range % 7, 0) AS tenant, range % 5 AS v,"
@@ -45,7 +47,7 @@ def test_the_cheapest_source_is_chosen_and_the_others_are_explained(session):
         "SELECT max(v) FROM t": "it does not store max(v)",
         "SELECT count(*) FROM t WHERE v > 1": "(v > (1)) is not constant within its groups",
         "SELECT count(*) FROM t a, t b": "the query has other tables or joins",
-        "SELECT v FROM t": "the query does not aggregate, or is too long",
+        "SELECT v FROM t ORDER BY v NULLS FIRST": "the query does not aggregate, or is too long",
     }.items():
         assert explained(session, sql) == ([], {"days": reason, "hours": reason})
     plan = rows(session, "SET view_rewrite = off", "EXPLAIN SELECT count(*) FROM t")
@@ -61,3 +63,21 @@ def test_a_query_is_matched_once_and_decides_for_each_tenant(session, monkeypatc
         literal = _DAILY.replace("?", "{}").format(tenant, f"TIMESTAMP '{start}'")
         assert sorted(session.execute(_DAILY, [tenant, start]).fetchall()) == sorted(rows(session, literal))
     assert (len(matched), view_reads(lambda sql: rows(session, sql)) - before) == (2, 4)
+
+
+@pytest.mark.sql("distributed")
+def test_a_query_does_not_wait_for_the_statistics_of_slow_groups(database, session, monkeypatch):
+    asked, answered, timeouts = threading.Event(), threading.Event(), []
+
+    def read_statistics(*_):
+        asked.set()
+        timeouts.append(not answered.wait(30))
+        return costs.Statistics(0)
+
+    costs._known(database.gateway).clear()
+    monkeypatch.setattr(costs, "GROUPS_WAIT_S", 0.01)
+    monkeypatch.setattr(costs, "_read_statistics", read_statistics)
+    assert rows(session, "SELECT count(*) FROM t WHERE tenant = 3") == [(286,)]
+    answered.set()
+    assert asked.wait(30)
+    assert not any(timeouts)
