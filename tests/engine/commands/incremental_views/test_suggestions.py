@@ -19,6 +19,7 @@ _SUGGESTED = "SELECT statement, len(queries), expected_rows FROM duckraft.view_s
 
 def test_suggested_views_answer_their_queries(session, monkeypatch):
     monkeypatch.setattr(costs, "FIXED_COST", 1000)
+    monkeypatch.setattr(costs, "GROUPS_WAIT_S", 60)
     monkeypatch.setattr(monitor, "_MIN_EXAMPLE_S", 0)
     rows(
         session,
