@@ -10,8 +10,7 @@ import math
 import signal
 import sys
 import time
-from collections.abc import Callable, Iterable, Sequence
-from contextlib import suppress
+from collections.abc import Callable, Sequence
 from functools import wraps
 from pathlib import Path
 from typing import Any, ParamSpec
@@ -23,7 +22,7 @@ from duckraft.engine.errors import Error, OperationalError, ProgrammingError
 from .. import exit_codes
 from ..messages import describe, escape_controls, print_table
 from .local import LocalNode, find_node, find_nodes, make_nodes, shared_address, wait_until_ready
-from .probe import query_node
+from .probe import LOG_IN_NEEDED, ROLES, query_node
 from .processes import ProcessState
 from .settings import ADDRESS
 
@@ -359,15 +358,18 @@ def _wait_for_exit(nodes: Sequence[LocalNode], timeout_s: float) -> None:
             )
 
 
-def _roles(nodes: Iterable[LocalNode]) -> dict[str, str]:
+def _roles(nodes: Sequence[LocalNode]) -> dict[str, str]:
     """Return each node's role, as reported by the first running node that answers."""
     for node in nodes:
         for address in node.settings.get("lines", ())[:1]:
             if node.state is ProcessState.RUNNING:
-                with suppress(OperationalError):
-                    return dict(
-                        query_node(address, "SELECT node, role FROM duckraft.nodes", _QUERY_TIMEOUT_S)
-                    )
+                try:
+                    return dict(query_node(address, ROLES, _QUERY_TIMEOUT_S))
+                except OperationalError as error:
+                    if error.sqlstate == LOG_IN_NEEDED:
+                        from .statements import roles_from_primary  # Imported lazily: it loads the engine.
+
+                        return roles_from_primary([other for other in nodes if other.state is node.state])
     return {}
 
 

@@ -12,6 +12,7 @@ from typing import Any
 
 from duckraft.engine.errors import OperationalError
 
+ROLES = "SELECT node, role FROM duckraft.nodes"
 LOG_IN_NEEDED = "28000"
 
 

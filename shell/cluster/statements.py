@@ -1,4 +1,4 @@
-"""`duckraft cluster` runs SQL to form groups and to perform a rolling restart.
+"""`duckraft cluster` runs SQL to form groups, to list roles and to perform a rolling restart.
 
 It connects with the cluster secret, as nodes do, so it needs no user's password.
 `duckraft.proxy.node.groups.maintenance` decides which nodes form each group.
@@ -8,10 +8,10 @@ from __future__ import annotations
 
 import time
 from collections.abc import Sequence
-from contextlib import closing
+from contextlib import closing, suppress
 
 from duckraft.engine.consensus.api import Group
-from duckraft.engine.errors import OperationalError
+from duckraft.engine.errors import Error, OperationalError
 from duckraft.engine.retry import attempts, retried, until
 from duckraft.engine.types import Row
 from duckraft.proxy.node.directory import cluster_of
@@ -21,6 +21,7 @@ from duckraft.proxy.node.secret import read_secret
 
 from .configuration import node_options
 from .local import LocalNode
+from .probe import ROLES
 
 _POLL_S, _QUERY_TIMEOUT_S = 0.1, 2.0
 _GROUPS = "SELECT group_name, nodes, primary_node, present_nodes FROM duckraft.groups"
@@ -42,6 +43,13 @@ def restart_cluster(nodes: Sequence[LocalNode], timeout_s: float) -> list[str]:
     last = next(node for node in nodes if node.name == order[-1])
     until(lambda: not last.is_serving(_QUERY_TIMEOUT_S), timeout_s)
     return order
+
+
+def roles_from_primary(nodes: Sequence[LocalNode]) -> dict[str, str]:
+    """Return each node's role, or none if no primary answers."""
+    with suppress(Error), closing(_cluster_client(nodes)) as client:
+        return {str(name): str(role) for name, role in client.execute(ROLES)}
+    return {}
 
 
 def _cluster_client(nodes: Sequence[LocalNode]) -> GroupClient:

@@ -203,3 +203,15 @@ def test_a_cluster_begins_with_a_copy_of_a_database(run: Run, folder: Path, caps
     assert ask(second, "SELECT sum(range)::INTEGER FROM t") == [[145]]
     assert cli.run(["cluster", "up", "--from", "other"]) == exit_codes.USAGE
     assert "cannot use --from: a cluster already exists" in capsys.readouterr().err
+
+
+@pytest.mark.slow
+def test_a_cluster_with_a_first_superuser_requires_logins_but_shows_its_status(run, folder, monkeypatch):
+    monkeypatch.setenv("DUCKRAFT_SUPERUSER_PASSWORD", "sesame")
+    run("up", "--nodes", "1")
+    (address,) = find_node(folder, "n1").settings["lines"]
+    with duckraft.connect(f"duckraft://postgres:sesame@{address}") as connection:
+        assert connection.execute("SHOW USERS").fetchone()[0] == "postgres"
+    with pytest.raises(OperationalError, match="password authentication failed"):
+        duckraft.connect(f"duckraft://postgres:wrong@{address}")
+    until(lambda: "primary" in run("status"))
