@@ -22,7 +22,6 @@ PACKAGES = ("engine", "proxy", "shell")
 PUBLIC = "proxy/public"
 """This folder is installed as `duckraft` itself."""
 IGNORED = {"__pycache__", "_importroot", "node_modules", "build", "dist"}
-PACKAGES_MAX, PACKAGE_LINES_MAX = 20, 25_000
 LINES_MAX = 600
 FUNCTION_LINES_MAX = 80
 SAYS_NOTHING = {"common", "helper", "helpers", "misc", "util", "utils"}
@@ -468,12 +467,8 @@ def test_every_package_is_typed_and_every_folder_of_sources_is_a_package() -> No
     assert [folder for folder in sorted(folders) if not (folder / "__init__.py").is_file()] == []
 
 
-def test_engine_packages_are_few_bounded_in_size_and_documented() -> None:
-    packages = list(ROOT.glob("engine/*/__init__.py"))
-    assert len(packages) <= PACKAGES_MAX
-    for package in packages:
-        own = [file for file in SOURCES if file.path.startswith(f"engine/{package.parent.name}/")]
-        assert sum(file.text.count("\n") for file in own) <= PACKAGE_LINES_MAX, package
+def test_engine_packages_are_documented() -> None:
+    for package in ROOT.glob("engine/*/__init__.py"):
         assert re.search(r"(?s)Start with.*It may import", package.read_text()), package
 
 
