@@ -19,7 +19,7 @@ from ..sharding.stable_hash import MASK_64, NULL_HASH, NULL_STAND_IN
 from ..storage.key_values import Key
 from ..storage_engine.hash_runs import NONE, Words, contains
 from ..storage_engine.mapped_keys import MappedKey
-from .locks import RowName
+from .locks import NEW_ROW, RowName
 
 _MULTIPLIER = 0x9E37_79B9_7F4A_7C15
 
@@ -29,14 +29,24 @@ class BatchKeys:
     """A `BatchKeys` holds the hashed keys of a batch of rows.
 
     `types` are the shard key's types, and `shard_keys` the hashes of its values. `unique` has the key map hashes of
-    each local key. It is None for an upsert that DuckDB runs, which locks its shard keys against all other batches.
-    `rows` has the plain primary keys of a change batch. Without them, all single rows of its shard keys are locked.
+    each local key. `rows` has the plain values of each key, by its name in `RowName`. Two locks are compared by
+    whichever of these both have, and otherwise by their shard keys.
     """
 
     types: tuple[KeyType, ...]
     shard_keys: Words
     unique: Mapping[MappedKey, Words] | None
-    rows: Set[Key] | None = None
+    rows: Mapping[str, Set[Key]] | None = None
+
+    @classmethod
+    def of_rows(cls, types: tuple[KeyType, ...], rows: Sequence[tuple[Key, RowName]]) -> BatchKeys:
+        """Return the keys of single rows, each given by its canonical shard key value and its name."""
+        named: dict[str, set[Key]] = {}
+        for name, value in (row for _, row in rows if row != NEW_ROW):
+            named.setdefault(name, set()).add(value)
+        return cls(
+            types, np.sort(np.array([_key_hash(types, key) for key, _ in rows], np.uint64)), None, named
+        )
 
     def __len__(self) -> int:
         return max(map(len, (self.shard_keys, *(self.unique or {}).values())))
@@ -47,27 +57,29 @@ class BatchKeys:
 
     def has(self, key: Sequence[Any], row: RowName | None = None) -> bool:
         """Return whether the batch may have a row with this canonical shard key value, or else the named one."""
-        if row is not None and not row[0] and self.rows is not None:
-            return row[1] in self.rows
+        if row is not None and self.rows is not None:
+            return row[1] in self.rows.get(row[0], ())
         if not self.types:
             return False
-        wanted = 0
-        for kind, part in zip(self.types, key, strict=True):
-            wanted = wanted * _MULTIPLIER + _part_hash(kind, part) & MASK_64
-        return bool(contains(self.shard_keys, np.array([wanted], np.uint64))[0])
+        return bool(contains(self.shard_keys, np.array([_key_hash(self.types, key)], np.uint64))[0])
 
     def overlaps(self, other: BatchKeys) -> bool:
         """Return whether two batches may write the same row, or add the same value to a key."""
-        if self.unique is None or other.unique is None:
-            return _intersect(self.shard_keys, other.shard_keys)
-        return any(_intersect(hashes, other.unique.get(key, NONE)) for key, hashes in self.unique.items())
+        if self.unique is not None and other.unique is not None:
+            return any(_intersect(hashes, other.unique.get(key, NONE)) for key, hashes in self.unique.items())
+        if self.rows is not None and other.rows is not None:
+            return any(not values.isdisjoint(other.rows.get(name, ())) for name, values in self.rows.items())
+        return _intersect(self.shard_keys, other.shard_keys)
 
     def union(self, other: BatchKeys) -> BatchKeys:
         """Return the keys of both batches, which must be alike."""
         own, more = self.unique or {}, other.unique or {}
         unique = {key: _merged(own.get(key, NONE), more.get(key, NONE)) for key in {*own, *more}}
         shard_keys = _merged(self.shard_keys, other.shard_keys)
-        rows = None if self.rows is None or other.rows is None else {*self.rows, *other.rows}
+        rows = None
+        if self.rows is not None and other.rows is not None:
+            names = {*self.rows, *other.rows}
+            rows = {name: {*self.rows.get(name, ()), *other.rows.get(name, ())} for name in names}
         return BatchKeys(self.types, shard_keys, None if self.unique is None else unique, rows)
 
 
@@ -89,6 +101,14 @@ def combine_hashes(parts: Sequence[Words]) -> Words:
     for part in parts[1:]:
         hashes = hashes * np.uint64(_MULTIPLIER) + part
     return hashes
+
+
+def _key_hash(types: Sequence[KeyType], key: Sequence[Any]) -> int:
+    """Return the hash of one canonical shard key value, matching that of `combine_hashes`."""
+    found = 0
+    for kind, part in zip(types, key, strict=True):
+        found = found * _MULTIPLIER + _part_hash(kind, part) & MASK_64
+    return found
 
 
 def _part_hash(kind: KeyType, canonical: Any) -> int:

@@ -71,7 +71,12 @@ from .links.services import Peer
 if TYPE_CHECKING:
     import pyarrow as pa
 
-_SERVICES = ("session-with-staging", "session-with-requests", *legacy_protocol.SERVICES)
+_SERVICES = (
+    "session-with-row-locks",
+    "session-with-staging",
+    "session-with-requests",
+    *legacy_protocol.SERVICES,
+)
 """These are the service names, newest first. There is no greeting: the accepted name shows what a node supports."""
 _NO_OP = Execute("SELECT 1")
 _SHORT_BYTES = 1 << 16
@@ -131,12 +136,12 @@ class NodeSessions:
         wire.max_line_bytes = _LINE_BYTES_MAX
         wire.takes_arrow, wire.supports_frames = (
             service != legacy_protocol.WITHOUT_ROWS,
-            service in _SERVICES[:3],
+            service in _SERVICES[:4],
         )
         session = NodeSession(
             wire, takes_rows=wire.takes_arrow, is_legacy=service in legacy_protocol.SERVICES
         )
-        session.has_batch_requests = service == _SERVICES[0]
+        session.has_batch_requests, session.has_row_locks = service in _SERVICES[:2], service == _SERVICES[0]
         self._opened.setdefault(node, weakref.WeakSet()).add(session)
         return session
 
@@ -190,7 +195,7 @@ class NodeSession(RemoteSession):
         super().__init__(wire)
         self.takes_rows = takes_rows
         self.is_legacy = is_legacy
-        self.has_batch_requests = False
+        self.has_batch_requests = self.has_row_locks = False
         self.whose = ""
         self.place = ""
         self._exchange: dict[str, Any] | None = None

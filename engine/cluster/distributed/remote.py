@@ -28,6 +28,7 @@ from ...gateway.participants.interface import (
     BatchPart,
     Loader,
     Mark,
+    RowLock,
     Scan,
     Scans,
     ValueWait,
@@ -113,7 +114,7 @@ class RemoteParticipant:
         if not self._are_locked:
             self._are_locked = True
             for rows in sorted(self._targets, key=lambda target: target.table.key):
-                for group, keys in () if rows.is_batch else _keys_by_group(rows):
+                for group, keys in () if rows.is_batch or rows.is_narrowed else _keys_by_group(rows):
                     self._call(group, "lock", rows.table, keys, False, "wait")
 
     def _lock_for_streams(self, table: Table) -> None:
@@ -131,6 +132,17 @@ class RemoteParticipant:
                 return False
             self._sessions.changed.add(group)
         return True
+
+    def lock_rows(self, table: Table, keys: Sequence[tuple[str, ...]], rows: Collection[RowLock]) -> None:
+        """Lock single rows in their groups, in name order. A node of an earlier release locks their shard keys."""
+        for group, placement in sorted(zip(table.groups, table.placements, strict=True)):
+            if not (own := [row[1:] for row in rows if row.placement == placement]):
+                continue
+            self._enlist(group)
+            if self._sessions.open_group(group).has_row_locks:
+                self._call(group, "lock_rows", table, keys, own)
+            else:
+                self._call(group, "lock", table, list({key for key, _, _ in own}), False, "wait")
 
     def unlock(self, rows: LockedRows, *, shared: bool = False) -> None:
         """Release in the groups the row locks that one call of `lock` has taken."""
@@ -181,7 +193,6 @@ class RemoteParticipant:
         connections, text = self._context.connections, ComposedSql(((sql, 0),))
         is_narrowed = any(target.is_narrowed for target in self._targets)
         if is_narrowed:
-            self._lock_targets()
             places = {place for target in self._targets for place, _ in target.places}
             shards = [shard for shard in shards if table.placements[shard] in places] or shards[:1]
         is_single_group = len(shards) == 1 and len(_groups_of_shard(table, 0)) == 1
@@ -240,6 +251,13 @@ class RemoteParticipant:
         invariant(len(by_group) == len(parts), "a group is one shard of a distributed table")
         request = StageBatch(execute.sql, execute.parameters, checked)
         return write_in_parallel(self._context, write.table, request, by_group, keys)
+
+    def write_returning(self, write: Write, shard: int, rows: pa.RecordBatch) -> Result:
+        """Send rows to a group, run a write with RETURNING on them there, and return its result."""
+        self._enlist(group := write.table.groups[shard])
+        loads.send_ahead(self._sessions, [group], [rows])
+        with at_position(None):
+            return self._run(group, self._write_request(write, shard, has_rows=True), returning=True)
 
     def write_executions(self, write: Write, shard: int, rows: pa.RecordBatch) -> Sequence[int] | None:
         """Run a write as a change batch in a group, and return the count of each of the executions that have run."""

@@ -25,33 +25,31 @@ _NAMES_TABLE = regex(r"(?i)\b(?:from|table|pivot\w*|unpivot|summarize|describe|s
 _SUBQUERY = regex(r"(?i)\(\s*(?:select|from|with|table)\b")
 
 
-def as_batch(
-    context: Context, statement: Statement, targets: tuple[WriteTarget, ...]
-) -> tuple[WriteTarget, ...]:
-    """Return a write's targets, with `is_batch` set if a bulk insert can lock just its keys, not its table.
+def as_batch(context: Context, statement: Statement, target: WriteTarget) -> WriteTarget:
+    """Return a write's target, with `is_batch` set if a bulk insert can lock just its keys, not its table.
 
     Raises errors.Error.
     """
-    if len(targets) != 1 or targets[0].keys is not None or not _needs_only_parent_checks(context, targets[0]):
-        return targets
-    table, transaction = targets[0].table, context.connections.transactions.open()
+    if target.keys is not None or not _needs_only_parent_checks(context, target):
+        return target
+    table, transaction = target.table, context.connections.transactions.open()
     isolation = context.settings.default_isolation if transaction.implicit else transaction.isolation
     if (
         isolation is not Isolation.READ_COMMITTED
         or transaction.defines
         or not takes_batches(context.gateway, table)
     ):
-        return targets
+        return target
     read = source_tables(context, statement)
     # Rows that depend on the target's, such as max(id) + 1, must not be computed by two statements at once.
     if read is None or table.key in read:
-        return targets
+        return target
     parts = statement.insert
     if parts is not None and parts.handles_conflicts and not _resolves_on_shards(context, table, parts):
-        return targets
+        return target
     if table.is_reference and (table.is_distributed or (parts is not None and parts.is_values)):
-        return targets
-    return (replace(targets[0], shards=table.shard_numbers, is_batch=True, reads_tables=bool(read)),)
+        return target
+    return replace(target, shards=table.shard_numbers, is_batch=True, reads_tables=bool(read))
 
 
 def source_tables(context: Context, statement: Statement) -> set[tuple[str, str]] | None:

@@ -140,9 +140,8 @@ def _run(
     """
     from ...gateway.participants.lookup import participant_of
     from . import dml
-    from .batch_targets import as_batch
     from .keys.enforcement import enforce_constraints
-    from .keys.lock_scope import narrow_targets
+    from .keys.lock_scope import narrow_target
     from .returning import exact_result, wants_exact
 
     sql, gateway, connections = statement.text, context.gateway, context.connections
@@ -157,11 +156,22 @@ def _run(
             context.security.prepare_for(
                 " ".join(column.default or "" for column in insertable_columns(gateway, target.table))
             )
-        targets = narrow_targets(context, statement, parameters, targets)
+        locks_reads = transaction.isolation is Isolation.SERIALIZABLE or (
+            transaction.implicit and context.settings.default_isolation is Isolation.SERIALIZABLE
+        )
         if Hint.ROWS_LOCKED in context.call.request.hints:
             targets = tuple(target if target.breaks else replace(target, keys=()) for target in targets)
-        if may_batch and not connections.row_guards:
-            targets = as_batch(context, statement, targets)
+        elif len(targets) == 1:
+            target = narrow_target(
+                context,
+                statement,
+                parameters,
+                targets[0],
+                stack,
+                is_outermost=may_batch,
+                locks_reads=locks_reads,
+            )
+            targets = (target,)
         context.execution.shards = {
             shard for target in targets if not target.table.is_distributed for shard in target.shards
         }
@@ -170,10 +180,7 @@ def _run(
             context.temporaries.has_state or gateway.sequences.may_advance(sql)
         ) and "returning" in sql.lower():
             _reject_sequence_calls_in_returning(context, statement, is_listed=table is not None)
-        if context.gateway.accepts_writes and (
-            transaction.isolation is Isolation.SERIALIZABLE
-            or (transaction.implicit and context.settings.default_isolation is Isolation.SERIALIZABLE)
-        ):
+        if context.gateway.accepts_writes and locks_reads:
             _lock_read(context, sql, targets)
         for some in _by_participant(targets):
             participant = participant_of(gateway, connections, some[0].table if some else None)

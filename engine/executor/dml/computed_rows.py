@@ -425,7 +425,7 @@ def _check_no_row_numbers(target: Target) -> None:
             "RETURNING rowid is not supported for a table with multiple shards",
             hint="Return a key column instead.",
         )
-    for piece in _expressions(target.parts):
+    for piece in expressions_of(target.parts):
         if piece.offset is not None and may_use_all_columns(piece.text, target.alias, names):
             raise NotSupportedError(
                 f'cannot reference all columns of "{target.alias}" at once in a cross-shard write',
@@ -434,7 +434,7 @@ def _check_no_row_numbers(target: Target) -> None:
             )
 
 
-def _expressions(parts: DmlParts) -> Iterable[Piece]:
+def expressions_of(parts: DmlParts) -> Iterable[Piece]:
     """Return the SQL of all conditions, values and error messages in an UPDATE, DELETE or MERGE."""
     found = [parts.condition]
     for clause in parts.clauses:

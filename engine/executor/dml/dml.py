@@ -16,12 +16,13 @@ from typing import TYPE_CHECKING
 from sqlglot import exp
 
 from ...catalog.distributed import is_stored_with
-from ...catalog.objects import Table, UniqueKey
+from ...catalog.objects import Table
 from ...errors import NotSupportedError, ProgrammingError
 from ...gateway.collations import Collations
 from ...gateway.columns import sequence_defaults
 from ...gateway.composed import ComposedSql, check, numbered_from
 from ...gateway.connections import SessionConnections
+from ...gateway.connections.locked_rows import naming_columns
 from ...gateway.gateway import Gateway
 from ...gateway.participants.interface import combined
 from ...gateway.participants.lookup import participant_of
@@ -42,7 +43,6 @@ from ...planner.conditions import Conditions, collect
 from ...planner.plan import TableRoute
 from ...planner.route import routers
 from ...planner.target_keys import target_ref
-from ...planner.unique_keys import ColumnComparison, matched_unique_key
 from ...storage import duck
 from ...types import Parameters, fold
 from .computed_rows import Target, change_rows, target_of
@@ -150,7 +150,6 @@ class PlannedChange:
     - `text` has numbered parameters, and `routes` lists the target first.
     - `across` says why the shards cannot run it independently, and is None if they can.
     - `pinned` has the shard keys of its rows, if it names them, reads no other rows and moves none.
-    - `by_unique` likewise has a unique key that excludes the shard key, with the conditions on it.
     - `moved` has the old and new shard keys, if it moves rows, names both keys and reads no other rows.
     """
 
@@ -160,7 +159,6 @@ class PlannedChange:
     routes: tuple[TableRoute, ...]
     across: str | None
     pinned: PinnedRows | None = None
-    by_unique: tuple[UniqueKey, tuple[ColumnComparison, ...]] | None = None
     moved: PinnedRows | None = None
 
     @property
@@ -187,13 +185,7 @@ def _run_modify(
         return _run_in_duckdb(gateway, connections, statement, parameters, verb)
     is_staged = bool(old_rows) or connections.transactions.keys.on_staged is not None
     table, participant = planned.table, participant_of(gateway, connections, planned.table)
-    if (
-        planned.across is None
-        and not is_staged
-        and table.key not in connections.row_guards
-        and participant.can_evaluate(sql)
-        and not _reads_changed_reference(connections, planned)
-    ):
+    if not is_staged and runs_on_shards(gateway, connections, planned):
         # If no shard can match, one still validates the statement and supplies the columns of RETURNING.
         shards, returning = planned.routes[0].shards or (0,), planned.parts.returning is not None
         return combined(verb, participant.execute(table, shards, sql, parameters, returning=returning))
@@ -203,6 +195,16 @@ def _run_modify(
         if verb == "MERGE":
             return merge(connections, target, parameters)
         return change_rows(connections, target, parameters, old_rows)
+
+
+def runs_on_shards(gateway: Gateway, connections: SessionConnections, planned: PlannedChange) -> bool:
+    """Return whether each shard can run an UPDATE or DELETE as it is written."""
+    return (
+        planned.across is None
+        and planned.table.key not in connections.row_guards
+        and participant_of(gateway, connections, planned.table).can_evaluate(planned.text)
+        and not _reads_changed_reference(connections, planned)
+    )
 
 
 def _reads_changed_reference(connections: SessionConnections, planned: PlannedChange) -> bool:
@@ -295,11 +297,12 @@ def planned_change(gateway: Gateway, statement: Statement, parameters: Parameter
         and may_run_on_one_shard(gateway, table, text)
     ):
         cross_shard_reason = None
-    pinned = by_unique = moved = None
+    pinned = moved = None
     if cross_shard_reason in (None, _NONDETERMINISTIC) and len(analysis.refs) == 1:
         # Key locks suffice only if no other rows are read, since those could change before the locks are held.
         pinned = PinnedRows.of_conditions(table, conditions.comparisons[target])
-        by_unique = matched_unique_key(table, conditions.comparisons[target])
+        if pinned is not None and pinned.named and _has_collated_key(gateway, table):
+            pinned = replace(pinned, named=())
     if cross_shard_reason == _MOVES and len(analysis.refs) == 1:
         found = PinnedRows.of_conditions(table, conditions.comparisons[target])
         moved = None if found is None else found.with_moved(_assigned(analysis, parts))
@@ -309,14 +312,22 @@ def planned_change(gateway: Gateway, statement: Statement, parameters: Parameter
             for ref, router in routers(analysis, conditions).items()
             if ref is not target
         ]
-        return PlannedChange(table, parts, text, (route, *others), None, pinned, by_unique)
+        return PlannedChange(table, parts, text, (route, *others), None, pinned)
     read = [
         _route_to_all_shards(ref.table, ref.name, "read at the gateway")
         for ref in analysis.refs
         if ref is not target
     ]
     route = replace(route, reason=f"{route.reason}; computed at the gateway: {cross_shard_reason}")
-    return PlannedChange(table, parts, text, (route, *read), cross_shard_reason, pinned, by_unique, moved)
+    return PlannedChange(table, parts, text, (route, *read), cross_shard_reason, pinned, moved)
+
+
+def _has_collated_key(gateway: Gateway, table: Table) -> bool:
+    """Return whether one string may equal several values of the primary key."""
+    others = (column for column in naming_columns(table) if column.name not in table.shard_key)
+    return any(column.type == "VARCHAR" for column in others) and Collations(gateway.internal_connection).has(
+        table
+    )
 
 
 def _assigned(analysis: Analysis, parts: DmlParts) -> dict[str, Constant | None]:

@@ -12,6 +12,7 @@ An ON CONFLICT DO UPDATE that sets the shard key may move rows, and therefore ru
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import nullcontext
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -99,13 +100,11 @@ def _insert(
             return run_on_connection(
                 connections, connections.gateway, whole, parameters, "INSERT 0", returning=returning
             )
-    rejects_duplicates = connections.refuses_repeated_keys and parts.is_multirow_upsert
-    shard, is_batch = (None, False) if locked is None else (locked.turn, locked.is_batch)
-    if shard is None and not is_batch:
+    shard = None if locked is None else locked.turn
+    if shard is None and not (locked is not None and (locked.is_batch or locked.is_staged)):
         shard = values_shard(gateway, table, parts, sql, parameters)
-    is_staged = connections.transactions.keys.on_staged is not None or table.key in connections.row_guards
     participant = participant_of(gateway, connections, table)
-    if shard is not None and not rejects_duplicates and not is_staged and participant.can_evaluate(sql):
+    if shard is not None and runs_as_written(gateway, connections, table, parts, sql):
         shards = [table.placements.index(shard)]
         result = combined(
             "INSERT 0", participant.execute(table, shards, sql, parameters, returning=parts.returning)
@@ -115,6 +114,18 @@ def _insert(
         return result
     check_parameters(sql, parameters)
     return _load(gateway, connections, table, parts, parameters, locked)
+
+
+def runs_as_written(
+    gateway: Gateway, connections: SessionConnections, table: Table, parts: InsertParts, sql: str
+) -> bool:
+    """Return whether the session lets a shard that owns all rows of an INSERT run it unchanged."""
+    return (
+        not (connections.refuses_repeated_keys and parts.is_multirow_upsert)
+        and connections.transactions.keys.on_staged is None
+        and table.key not in connections.row_guards
+        and participant_of(gateway, connections, table).can_evaluate(sql)
+    )
 
 
 def _load(
@@ -133,10 +144,11 @@ def _load(
     connections.transactions.overlay_own_writes(f"{parts.prefix} {parts.body}")
     columns = insertable_columns(gateway, table)
     connection = connections.gateway
-    with staging(connection, table, columns, parts) as target:
+    has_rows = locked is not None and locked.is_staged
+    with nullcontext() if has_rows else staging(connection, table, columns, parts) as target:
         if not parts.is_values:
-            # DuckDB checks names, types and the number of columns before a row moves.
-            check(connection, target, parameters)
+            if target is not None:  # DuckDB checks names, types and the number of columns before a row moves.
+                check(connection, target, parameters)
             parts = with_names(connection, parts, parameters)
         enforced, policies = arbiter_keys(gateway, table, parts), policy_checks(gateway, connections, table)
         if (enforced or policies) and parts.verb == "INSERT OR REPLACE INTO":
@@ -148,10 +160,10 @@ def _load(
         conflict = computed_conflict(gateway, table, parts, is_needed=is_needed)
         invariant(not (is_batch and (enforced or conflict)), "the shards resolve the conflicts of a batch")
         rows = f"temp.{STAGING}"
-        is_staged = (
+        is_staged = has_rows or (
             parts.is_values or rejects_duplicates or conflict is not None or bool(enforced or policies)
         )
-        if is_staged:
+        if is_staged and target is not None:
             execute(connection, target, parameters)
         if policies is not None:
             policies.check_inserted(rows)
@@ -242,10 +254,10 @@ def pinned_values(
         fits_one_shard = count <= MAX_ROWS and may_run_on_one_shard(gateway, table, sql)
         return RoundRobinRows(table, gateway.round_robin, count) if fits_one_shard else None
     names = parts.columns or tuple(entry.column.name for entry in insertable_columns(gateway, table))
-    return keys_of_values(table, names, values)
+    return _keys_of_values(table, names, values)
 
 
-def keys_of_values(table: Table, names: Sequence[str], values: exp.Values) -> PinnedRows | None:
+def _keys_of_values(table: Table, names: Sequence[str], values: exp.Values) -> PinnedRows | None:
     """Return the shard keys of VALUES rows that have the columns `names`, or None unless all are constants."""
     rows = _constants(names, values, table.shard_key)
     primary = [column.name for column in naming_columns(table)]

@@ -32,7 +32,9 @@ from .events import has_triggers
 from .insert import pinned_values, reorders_returning
 from .keys.known_inserts import InsertedKeys
 from .keys.listed_keys import ListedRows
+from .keys.named_rows import lookup_keys, naming_key
 from .keys.row_changes import change_of
+from .keys.row_keys import row_keys
 from .pinned_keys import Choice, PinnedRows, RoundRobinRows
 from .targets import locks_single_rows, related_tables
 
@@ -50,6 +52,7 @@ class WriteShape:
     - `returning` means that it returns rows, and `updates_several` that it is a multi-row upsert.
     - `keys` has the constraints that duckraft enforces and that it can violate, if any.
     - `locks_rows` means that it locks single rows if their keys are certain.
+    - `names_rows` means that it names rows more exactly than by their shard keys, and no group can lock them so.
     """
 
     table: Table
@@ -63,6 +66,7 @@ class WriteShape:
     pinned: PinnedRows | RoundRobinRows
     keys: InsertedKeys | None = None
     locks_rows: bool = False
+    names_rows: bool = False
 
     def known(self, parameters: Parameters, literals: Sequence[str]) -> BoundWrite | None:
         """Bind a cached write plan to a statement's values, giving its shard and the keys to lock.
@@ -167,7 +171,24 @@ def _shape(
     locks_rows = locks_single_rows(found.table, change, breaks) and (
         change.inserts or bool(found.table.local_keys)
     )
-    return None if pinned is None else replace(found, pinned=pinned, locks_rows=locks_rows)
+    names_rows = _names_rows(gateway, found, statement)
+    if pinned is None or (names_rows and found.table.is_distributed):
+        return None
+    return replace(found, pinned=pinned, locks_rows=locks_rows, names_rows=names_rows)
+
+
+def _names_rows(gateway: Gateway, shape: WriteShape, statement: Statement) -> bool:
+    """Return the `names_rows` of a shape."""
+    table = shape.table
+    if not table.shard_key or not (table.global_keys if table.is_distributed else table.has_bare_shards):
+        return False
+    if (keys := row_keys(gateway, table)).is_shard_key_unique:
+        return False
+    change = None if shape.verb == "INSERT" else statement.change
+    if change is None:
+        return not table.is_distributed
+    found = naming_key(table, lookup_keys(gateway, table, keys), change)
+    return found is not None and not (table.is_distributed and found[0] in keys.local)
 
 
 def _inserted_keys(

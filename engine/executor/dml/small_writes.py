@@ -17,6 +17,7 @@ from ...gateway.results.result import Result
 from ...node_requests import Execute
 from ...parser.classify import begins_as_write
 from ...parser.insert import parse_insert
+from ...parser.isolation import Isolation
 from ...transactions.transaction import State
 from ...types import Parameters
 from .. import derived_tables
@@ -52,7 +53,12 @@ def _cached_write(context: Context, sql: str, parameters: Parameters) -> BoundWr
         if parts is None or parts.is_multirow_upsert:
             return None
     known = bound_write(context.gateway, sql, parameters)
-    return known if known is not None and known.shape.is_replayable else None
+    if known is None or not known.shape.is_replayable:
+        return None
+    # The general path locks single rows in more cases, except at REPEATABLE READ.
+    current = transactions.current
+    is_by_shard_key = current is not None and current.isolation is Isolation.REPEATABLE_READ
+    return known if known.rows is not None or not known.shape.names_rows or is_by_shard_key else None
 
 
 def _run(context: Context, known: BoundWrite, sql: str, parameters: Parameters) -> Result | None:

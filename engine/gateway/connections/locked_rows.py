@@ -38,8 +38,8 @@ class LockedRows:
     """This is a set of rows to lock in one table.
 
     `shards` lists placements in ascending order. `keys` identifies the rows, or is None for all rows of these shards.
-    `is_narrowed` means that the keys were looked up, so the statement's text does not prove that it writes no other
-    rows. `is_batch` means that a load locks its keys once it has read its rows, and has only intention locks until
+    `is_narrowed` means that the rows, which have these keys, are locked already (`executor/dml/keys/lock_scope.py`).
+    `is_batch` means that a load locks its keys once it has read its rows, and has only intention locks until
     then. If `rows` are given, only these rows of the `keys` are locked, on local shards.
     """
 
@@ -53,6 +53,8 @@ class LockedRows:
     @property
     def locks(self) -> Sequence[tuple[int, Key | None, RowName | None]]:
         """Return the arguments of `Transactions.lock` for each lock to take, in order."""
+        if self.is_narrowed:
+            return ()
         if self.rows is None or not self.keys:
             return [(number, key, None) for number, key in self.places]
         return self.rows

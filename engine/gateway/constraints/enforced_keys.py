@@ -120,6 +120,8 @@ class Key:
 
     def among(self, values: Collection[Value], parameters: list[object]) -> str:
         """Return the SQL condition for rows that have one of these values, and append its arguments to `parameters`."""
+        if not values:
+            return "false"
         marks: list[dict[str, str]] = []
         for at in range(len(self.parts)):
             marks.append({})
@@ -346,13 +348,16 @@ def columns_in(table: Table, key: UniqueKey) -> set[str]:
 
 
 def _reads(gateway: Gateway, table: Table, columns: Iterable[str]) -> frozenset[str]:
-    """Return the folded names of these columns, or of all columns if one of them is generated."""
+    """Return the folded names of these columns, and of those from which they are generated."""
     names = frozenset(fold(name) for name in columns)
     with gateway.internal_connection(about_rows=False) as connection:
         _, generated = defaults_and_generated(connection, defining_table(table))
-    if names.isdisjoint(fold(name) for name in generated):
-        return names
-    return frozenset(fold(column.name) for column in table.columns)
+    known = {fold(column.name) for column in table.columns}
+    for _ in generated:  # Each round follows one more level of generated columns.
+        names = names.union(
+            *(identifiers(sql) & known for name, sql in generated.items() if fold(name) in names)
+        )
+    return names
 
 
 def _placed(gateway: Gateway, table: Table) -> Table:

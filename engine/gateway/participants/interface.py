@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Mapping, Sequence, Set
 from contextlib import AbstractContextManager
-from typing import TYPE_CHECKING, Any, Literal, Protocol, TypeAlias
+from typing import TYPE_CHECKING, Any, Literal, NamedTuple, Protocol, TypeAlias
 
 from ...lazy import dataclass
 from ...node_requests import Execute
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from ...transactions.lock_manager import WaitPolicy
     from ...transactions.locks import Mode
     from ..composed import ComposedSql
-    from ..connections.locked_rows import LockedRows
+    from ..connections.locked_rows import Key, LockedRows
 
 SHARD = '"duckraft shard"'
 ROW = '"duckraft row"'
@@ -95,6 +95,15 @@ class BatchPart:
     references: Sequence[bytes]
 
 
+class RowLock(NamedTuple):
+    """A `RowLock` names a row by its value of the `key`-th unique key. A new row that has no such value has ()."""
+
+    placement: int
+    shard_key: Key
+    key: int
+    value: tuple[str, ...]
+
+
 class Participant(Protocol):
     """A `Participant` locks, writes and scans shards for one session, in that session's thread."""
 
@@ -105,6 +114,12 @@ class Participant(Protocol):
 
     def lock(self, rows: LockedRows, *, shared: bool = False, wait: WaitPolicy = "wait") -> bool:
         """Lock rows until the transaction ends. Return False if one was skipped."""
+
+    def lock_rows(self, table: Table, keys: Sequence[tuple[str, ...]], rows: Collection[RowLock]) -> None:
+        """Lock single rows for writing, whether or not they exist.
+
+        `keys` has the folded columns of the key that identifies rows, and then of the other local keys.
+        """
 
     def unlock(self, rows: LockedRows, *, shared: bool = False) -> None:
         """Release the row locks of one earlier `lock` call before the transaction ends. Nothing may depend on them."""
@@ -227,6 +242,9 @@ class Remote(Participant, Protocol):
         An autocommit batch is committed. If it writes each of its rows, `keys` may have those of them that no batch in
         the same commit may have. `checked` is as in `StageBatch`.
         """
+
+    def write_returning(self, write: Write, shard: int, rows: pa.RecordBatch) -> Result:
+        """Run a write with RETURNING on some rows in a group, which locks them itself."""
 
     def write_executions(self, write: Write, shard: int, rows: pa.RecordBatch) -> Sequence[int] | None:
         """Run a write as a change batch whose rows are single executions, and return the count of each that has run."""

@@ -40,9 +40,10 @@ from ..shards.definitions import indexes_of, row_counts, unique_keys
 from ..shards.names import shard_table
 from .affected_rows import only_inserts
 from .capture import ShardCapture, cached_capture
-from .interface import ROW, SHARD, Loader, Mark, Scan, Scans, ValueWait, Write, combined
+from .interface import ROW, SHARD, Loader, Mark, RowLock, Scan, Scans, ValueWait, Write, combined
 from .logged_rows import logged_rows
 from .row_changes import BEFORE_NEW_ROWS
+from .row_locks import lock_rows
 from .shard_statements import ShardStatement
 from .time_literals import with_time_literals
 
@@ -96,6 +97,13 @@ class LocalParticipant:
         own = self._transactions
         own.shared.check_accepts_writes(own.open())
         return own.lock([rows], shared=shared, wait=wait)
+
+    def lock_rows(self, table: Table, keys: Sequence[tuple[str, ...]], rows: Collection[RowLock]) -> None:
+        """Lock single rows until the transaction ends, and refresh its snapshots."""
+        own = self._transactions
+        own.shared.check_accepts_writes(own.open())
+        own.snapshots.release_held()
+        lock_rows(own, table, keys, rows)
 
     def unlock(self, rows: LockedRows, *, shared: bool = False) -> None:
         """Release the row locks of one earlier `lock` call, before the transaction ends."""

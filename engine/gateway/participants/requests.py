@@ -27,7 +27,7 @@ from ..results.result import Result
 from ..shards.aggregate_states import typed_nulls_of
 from ..shards.declarations import declared_constraints, local_constraints
 from ..shards.names import shard_table
-from .interface import Mark, Scan, Scans, ValueWait, decoded, encoded
+from .interface import Mark, RowLock, Scan, Scans, ValueWait, decoded, encoded
 from .local import LocalParticipant
 from .placed_rows import placement_sql
 from .unique_checks import takes_batches
@@ -80,6 +80,15 @@ class _Part:
     def lock(self, keys: Sequence[Key] | None, shared: bool, wait: WaitPolicy) -> bool:
         """Lock the rows with these shard keys in this group, or all rows for None. Return False if one was skipped."""
         return all(self._local.lock(rows, shared=shared, wait=wait) for rows in self._rows(keys))
+
+    def lock_rows(self, keys: Sequence[tuple[str, ...]], rows: Sequence[tuple[Key, int, Value]]) -> None:
+        """Lock single rows in this group, each given as a `RowLock` without its placement."""
+        numbers = {key: self._placement(key) for key in {row[0] for row in rows}}
+        placed = [RowLock(number, *row) for row in rows if (number := numbers[row[0]]) is not None]
+        if len(placed) < len(rows):
+            self.lock(None, shared=False, wait="wait")
+        else:
+            self._local.lock_rows(self._table, keys, placed)
 
     def unlock(self, keys: Sequence[Key] | None, shared: bool) -> None:
         """Release the locks that `lock` took on these shard keys, or on all rows for None."""

@@ -51,6 +51,8 @@ class GroupSession(PrimarySession, Protocol):
 
     is_legacy: bool
     """This is true if the node runs release 4ef8a8df or earlier."""
+    has_row_locks: bool
+    """This is true if the node answers the call `lock_rows`."""
 
     def offer(self, request: Execute, *, is_partitioned: bool) -> Offer:
         """Run a query, buffer its rows in this replication group, and return a handle for other groups to fetch.

@@ -204,6 +204,7 @@ def test_rows_that_cannot_be_buffered_fail_only_their_statement(
 def test_an_older_node_is_sent_no_rows(pair: Pair) -> None:
     services = pair.there._links._services
     del (
+        services._sockets["session-with-row-locks"],
         services._sockets["session-with-staging"],
         services._sockets["session-with-requests"],
         services._sockets["session-with-frames"],
@@ -218,6 +219,7 @@ def test_an_older_node_is_sent_no_rows(pair: Pair) -> None:
 @pytest.mark.quick
 @pytest.mark.parametrize("knows_frames", [True, False])
 def test_arrow_travels_in_frames_if_the_other_node_knows_them(pair: Pair, knows_frames: bool) -> None:
+    del pair.there._links._services._sockets["session-with-row-locks"]
     del pair.there._links._services._sockets["session-with-staging"]
     del pair.there._links._services._sockets["session-with-requests"]
     if not knows_frames:

@@ -2,35 +2,40 @@
 
 The coordinator evaluates the source once, and checks foreign keys last. A group gets the statement with those rows as
 its source, and runs it like any other: as a change batch if it can. If the groups cannot all take their rows at once,
-they are written in the order of their names.
+they are written in the order of their names. So they are if only the groups know the rows of RETURNING.
 """
 
 from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Callable, Mapping
+from dataclasses import replace
 from functools import partial
 from typing import Any
 
 import pyarrow as pa
 
 from ....gateway.connections.locked_rows import MAX_KEYS
+from ....gateway.connections.transport import decoding_list
 from ....gateway.constraints.enforced_keys import BoundForeignKey, Value
 from ....gateway.constraints.finder import Finder
 from ....gateway.constraints.group_references import check_written, has_parents, request_for
 from ....gateway.participants import key_hashes
-from ....gateway.participants.interface import BatchPart, Write
+from ....gateway.participants.interface import BatchPart, Write, combined
 from ....gateway.participants.key_hashes import Shards
 from ....gateway.participants.time_literals import with_time_literals
 from ....gateway.results.result import Result
 from ....gateway.shards.names import user_table
 from ....parser.dml import Action, DmlParts
 from ....parser.insert import InsertParts
-from ....parser.parameters import parameters_in
+from ....storage import duck
 from ....storage.change_batches import take
-from ....storage.rows import CHUNK_BYTES
+from ....storage.input_stream import registered_batch
+from ....storage.rows import CHUNK_BYTES, ROWS_NAME
 from ....storage_engine.failures import UnsupportedError
 from ....types import Column, fold, quote_identifier
+from ..returning import exact_result, wants_exact
+from ..returning_order import hash_of, in_order, without_mark
 from ..write_target import WriteTarget
 from .constraints import key_texts
 from .evaluation import Evaluation, declining
@@ -52,6 +57,8 @@ def distribute(evaluation: Evaluation) -> Result:
     participant = (finder := Finder(gateway, connections)).remote
     if row_counts is not None and plan.merge.matched and plan.merge.key is not None:
         source = source.slice(0, distinct_prefix(values_in(plan.target, source, plan.merge.key.positions)))
+    if row_counts is not None and plan.returning:
+        raise UnsupportedError("each execution has rows to return")
     _check_supported(plan, source, has_policies=bool(connections.row_guards))
     with declining():
         shards = key_hashes.shards_of(partial(gateway.internal_connection, about_rows=False), table, source)
@@ -60,21 +67,24 @@ def distribute(evaluation: Evaluation) -> Result:
         take(
             rows, [0]
         )  # Arrow cannot rearrange some nested types, which must show before any group is written.
-    if shards is None or not participant.can_evaluate(write.sql(0, "")):
+        is_insert_only = plan.verb == "INSERT" and not plan.merge.matched
+        result = evaluation.returned(source) if plan.returning and is_insert_only else None
+    groups_return = bool(plan.returning) and result is None
+    if shards is None or not participant.can_evaluate(f"{write.sql(0, '')} {plan.returning}"):
         raise UnsupportedError("a row has no shard, or the groups cannot evaluate an expression")
     found, count = key_hashes.by_shard(shards), 0
     parts = {shard: found[shard] for shard in sorted(found, key=table.groups.__getitem__)}
-    is_plain = len(parts) == 1 and not plan.merge.source_alias and not plan.target.enforced.parents
-    if len(source) <= MAX_KEYS and connections.uploaded_rows is None and (is_plain or plan.merge.is_set):
+    if len(source) <= MAX_KEYS and _is_cheaper_as_written(evaluation, len(parts)):
         raise UnsupportedError("its groups get it as it is")
     places = tuple(sorted(table.placements[shard] for shard in parts))
     parents = [] if new is None else _parent_values(plan, new, shards[positions])
     if (
         row_counts is None
+        and not groups_return
         and (written := _write_at_once(evaluation, write, rows, parts, parents)) is not None
     ):
         evaluation.note_last_value()
-        return Result((), plan.tag(written), rowcount=written)
+        return result or Result((), plan.tag(written), rowcount=written)
     with participant.writing([WriteTarget(table, places, is_batch=True)]):
         # The client is to learn which execution fails.
         if row_counts is not None and not all(
@@ -82,7 +92,9 @@ def distribute(evaluation: Evaluation) -> Result:
         ):
             raise UnsupportedError("a referenced row is missing")
         participant.prepare_load(table)
-        if row_counts is None:
+        if groups_return:
+            result = _write_returning(evaluation, write, rows, parts)
+        elif row_counts is None:
             with participant.loader(write, CHUNK_BYTES) as load:
                 count = sum(load(shard, rows.schema, iter([take(rows, own)])) for shard, own in parts.items())
         else:
@@ -102,7 +114,41 @@ def distribute(evaluation: Evaluation) -> Result:
     for link, values in parents:
         check_written(finder, link, values)
     evaluation.note_last_value()
-    return Result((), plan.tag(count), rowcount=count)
+    return result or Result((), plan.tag(count), rowcount=count)
+
+
+def _is_cheaper_as_written(evaluation: Evaluation, groups: int) -> bool:
+    """Return whether the groups can get the user's own text of a statement with few rows."""
+    plan, connections = evaluation.plan, evaluation.context.connections
+    if connections.uploaded_rows is not None:
+        return False
+    if plan.verb == "INSERT" and plan.merge.matched and (plan.returning or connections.refuses_repeated_keys):
+        return False
+    return plan.merge.is_set or (
+        groups == 1 and not (plan.merge.source_alias or plan.target.enforced.parents)
+    )
+
+
+def _write_returning(
+    evaluation: Evaluation, write: Write, rows: pa.RecordBatch, parts: Mapping[int, Any]
+) -> Result:
+    """Send each group the rows at its positions, and return its RETURNING rows, those of an upsert in input order."""
+    context, plan, connections = evaluation.context, evaluation.plan, evaluation.context.connections
+    key = plan.target.at(plan.merge.key.positions if plan.merge.key and plan.verb == "INSERT" else ())
+    mark, listed = hash_of(column.name for column in key), evaluation.statement.numbered.returning
+    write = replace(write, returning=f"RETURNING {listed}" + f', {mark} AS "duckraft mark"' * bool(key))
+    connections.wants_exact = wants_exact(context.returning_as_arrow, evaluation.statement.text, write.table)
+    remote = Finder(context.gateway, connections).remote
+    result = combined(
+        "", [remote.write_returning(write, shard, take(rows, own)) for shard, own in parts.items()]
+    )
+    columns, returned = result.columns, result.fetchall()
+    if key:
+        with registered_batch(connections.gateway, ROWS_NAME, rows):
+            query = f"SELECT {mark} FROM (SELECT {decoding_list(key, {})} FROM {ROWS_NAME})"
+            marks = [found for (found,) in duck.rows(connections.gateway, query)]
+        columns, returned = columns[:-1], in_order(marks, without_mark(returned))
+    return exact_result(Result(columns, plan.tag(len(returned)), rows=returned, rowcount=len(returned)))
 
 
 def _write_at_once(
@@ -133,8 +179,8 @@ def _write_at_once(
 def _check_supported(plan: BatchPlan, source: pa.RecordBatch, *, has_policies: bool) -> None:
     """Raise UnsupportedError unless the groups can run a statement without knowing of each other."""
     target, merge = plan.target, plan.merge
-    if plan.returning or not target.table.shard_key:
-        raise UnsupportedError("it returns rows, or the table has no shard key")
+    if not target.table.shard_key:
+        raise UnsupportedError("the table has no shard key")
     if target.enforced.uniques or (has_policies and (merge.matched or merge.unmatched)):
         raise UnsupportedError("the groups do not know of a unique key or a policy")
     referencing = {name for link in target.enforced.parents for name in link.child.reads}
@@ -162,10 +208,10 @@ def _new_rows(evaluation: Evaluation, source: pa.RecordBatch) -> tuple[list[int]
 
 
 def _write(evaluation: Evaluation, source: pa.RecordBatch) -> tuple[Write, pa.RecordBatch]:
-    """Return the statement for the groups, and the rows that it reads."""
+    """Return the statement for the groups without RETURNING, and the rows that it reads."""
     plan, statement = evaluation.plan, evaluation.statement.numbered
     target, connection = plan.target, evaluation.context.connections.gateway
-    statement = statement.with_text(with_time_literals(connection, statement.text).sql)
+    statement = statement.with_text(with_time_literals(connection, statement.head_and_returning[0]).sql)
     statement = with_conflict_columns(target, statement)
     if plan.verb == "INSERT" and statement.insert is not None:
         sql, columns = _insert_sql(plan, statement.insert), list(target.columns)
@@ -182,9 +228,7 @@ def _write(evaluation: Evaluation, source: pa.RecordBatch) -> tuple[Write, pa.Re
             _change_sql(plan, statement.text, statement.change),
             target.at(plan.merge.key.positions if plan.merge.key else ()),
         )
-    return Write(
-        target.table, sql, columns, parameters_in(sql(0, ""), evaluation.parameters), is_serial=True
-    ), source
+    return Write(target.table, sql, columns, evaluation.parameters, is_serial=True), source
 
 
 def _insert_sql(plan: BatchPlan, parts: InsertParts) -> _Sql:

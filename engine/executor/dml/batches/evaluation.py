@@ -11,6 +11,7 @@ from numpy.typing import NDArray
 
 from ....errors import DataError, IntegrityError, NotSupportedError, ProgrammingError
 from ....gateway.connections.transport import are_plain
+from ....gateway.results.result import Result
 from ....node_requests import Execute
 from ....parser.dml import Action
 from ....parser.parameters import check_parameters, parameters_in
@@ -18,11 +19,14 @@ from ....parser.statement import Statement
 from ....storage import duck
 from ....storage.arrow_queries import query_batch
 from ....storage.change_batches import take
+from ....storage.input_stream import registered_batch
+from ....storage.returning import run_returning
 from ....storage.rows import INPUT_ROWS, ROWS_NAME, without_views
 from ....storage_engine.failures import UnsupportedError
 from ....types import Parameters
 from ... import last_value
 from ...context import Context
+from ..returning import exact_result, wants_exact
 from .array_parameters import unnested_arrays
 from .plans import INVALID, SOURCE, BatchPlan
 from .row_lookup import values_in
@@ -156,6 +160,17 @@ class Evaluation:
         if len(result or ()) != len(rows) or (result is not None and (verdicts_of(result) == INVALID).any()):
             raise UnsupportedError("a row violates a constraint or a policy")
         return result
+
+    def returned(self, rows: pa.RecordBatch) -> Result:
+        """Return the result of RETURNING for the whole rows that the statement writes."""
+        plan, connection = self.plan, self.context.connections.gateway
+        exact = wants_exact(self.context.returning_as_arrow, self.statement.text, plan.target.table)
+        with registered_batch(connection, ROWS_NAME, rows):
+            columns, returned = run_returning(
+                connection, plan.returning, parameters_in(plan.returning, self.parameters), exact
+            )
+        result = Result(columns, plan.tag(len(rows)), rows=returned, rowcount=len(rows))
+        return result if exact is None else exact_result(result)
 
     def _query(
         self, query: str, name: str, rows: pa.RecordBatch | None, max_rows: int = MAX_ROWS

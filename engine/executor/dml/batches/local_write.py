@@ -14,25 +14,22 @@ from ....gateway.connections.locked_rows import MAX_KEYS
 from ....gateway.constraints.enforced_keys import Value
 from ....gateway.constraints.finder import Finder
 from ....gateway.participants.key_hashes import Shards
+from ....gateway.participants.row_locks import note_writes
 from ....gateway.results.result import Result
 from ....parser.dml import Action
-from ....parser.parameters import parameters_in
 from ....storage.change_batches import take
-from ....storage.input_stream import registered_batch
-from ....storage.returning import run_returning
-from ....storage.rows import ROWS_NAME, empty_batch
+from ....storage.rows import empty_batch
 from ....storage_engine.failures import UnsupportedError
 from ....transactions.lock_resources import rows_of
 from ....transactions.locks import Mode
 from ....types import fold
 from ..duplicate_keys import report_duplicates
-from ..returning import exact_result, wants_exact
 from .buffering import Changes, buffer_changes
 from .constraints import check_foreign_key, check_global_key, check_local_key
 from .evaluation import Evaluation, declining, verdicts_of
 from .plan_cache import batch_plans
 from .plans import NO_MATCH, PROPOSED, SOURCE
-from .row_locks import lock_rows, note_writes
+from .row_locks import lock_rows
 from .row_lookup import KeyValues, RowLookup, distinct_prefix, values_in, without_nulls
 
 
@@ -126,7 +123,7 @@ class LocalWrite:
                 Mode.INTENTION_EXCLUSIVE,
                 timeout_s=transactions.lock_timeout_s,
             )
-        note_writes(transactions, self._target, values.by_shard)
+        note_writes(transactions, table, values.by_shard)
         return values.shards
 
     def _changes(self, values: KeyValues) -> Iterator[Changes]:
@@ -245,22 +242,13 @@ class LocalWrite:
 
     def _result(self, changes: Sequence[Changes]) -> Result:
         """Return the statement's result, with the rows of RETURNING in the order of the source."""
-        plan, context = self.plan, self._context
-        count = sum(len(change.positions) for change in changes)
-        tag = plan.tag(count)
-        if not plan.returning:
-            return Result((), tag, rowcount=count)
+        if not self.plan.returning:
+            count = sum(len(change.positions) for change in changes)
+            return Result((), self.plan.tag(count), rowcount=count)
         parts = [change.old if change.new is None else change.new for change in changes]
         order = np.argsort([at for change in changes for at in change.positions])
         rows = take(pa.concat_batches(parts), order) if parts else empty_batch(self._target.schema)
-        connection = context.connections.gateway
-        exact = wants_exact(context.returning_as_arrow, self._evaluation.statement.text, self._target.table)
-        with registered_batch(connection, ROWS_NAME, rows):
-            columns, returned = run_returning(
-                connection, plan.returning, parameters_in(plan.returning, self._evaluation.parameters), exact
-            )
-        result = Result(columns, tag, rows=returned, rowcount=count)
-        return result if exact is None else exact_result(result)
+        return self._evaluation.returned(rows)
 
     def _buffer(self, changes: Sequence[Changes], shards: Shards, added: Sequence[tuple[int, Value]]) -> None:
         """Add the changes to the write sets, and move those into DuckDB if an explicit transaction has too many."""

@@ -17,8 +17,6 @@ from ....gateway.gateway import Gateway
 from ....gateway.setting_macros import READER, rewrite_current_setting
 from ....lazy import regex
 from ....parser.classify import StatementKind
-from ....parser.mentions import identifiers, keywords, references_in
-from ....parser.references import ReferenceKind
 from ....parser.statement import Statement
 from ....storage import duck
 from ....storage.input_stream import registered_batch
@@ -29,18 +27,14 @@ from ...context import Context
 from ..events import has_triggers
 from ..input_rows import with_names
 from ..point.plans import MAX_SHAPE_LENGTH
+from ..sources import check_macros, check_streaming, has_only_given_rows, may_collate
 from .normalization import with_conflict_columns, without_schema
 from .plans import BatchPlan, plan_change, plan_insert
 from .syntax import may_change_columns
 from .tables import BatchTable, describe
 
 _CAPACITY = 256
-_TEMPORARY_TABLES = "SELECT table_name, sql FROM system.main.duckdb_tables() WHERE temporary"
 _SESSION_VALUE = regex(rf"(?i)getvariable|current_setting|{READER}")
-_SERIES = frozenset({"range", "generate_series"})
-_BLOCKING = frozenset(
-    {"GROUP", "ORDER", "DISTINCT", "JOIN", "OVER", "EXCEPT", "INTERSECT", "RECURSIVE", "SAMPLE"}
-)
 
 
 class BatchPlans:
@@ -124,18 +118,14 @@ def _plan(
     else:
         raise UnsupportedError("it has an unknown form")
     later = " ".join((plan.matched, plan.unmatched, plan.returning))
-    if gateway.calls_macro(f"{plan.source} {later}") and any(
-        definition.kind == "MACRO" and not keywords(definition.sql).isdisjoint(("SELECT", "FROM"))
-        for definition in gateway.catalog.definitions
-    ):
-        raise UnsupportedError("it calls a macro that may read a table")
-    if plan.verb != "INSERT" and _may_collate(context, plan.source):
+    check_macros(context, f"{plan.source} {later}")
+    if plan.verb != "INSERT" and may_collate(context, plan.source):
         raise UnsupportedError("its source may have a collation")  # Neither Arrow nor `typeof` has it.
-    if guard is not None and not _is_bounded(context, f"SELECT {guard.text}"):
+    if guard is not None and not has_only_given_rows(context, f"SELECT {guard.text}"):
         raise UnsupportedError("a policy reads a table")
-    is_bounded, draws = _is_bounded(context, plan.source), gateway.sequences.may_advance(plan.source)
-    if not is_bounded and not keywords(statement.text).isdisjoint(_BLOCKING):
-        raise UnsupportedError("its source is a query")
+    is_bounded, draws = has_only_given_rows(context, plan.source), gateway.sequences.may_advance(plan.source)
+    if not is_bounded:
+        check_streaming(statement.text)
     # Such values could not be used again if DuckDB had to take the statement over.
     # The values of a short VALUES list are drawn in advance (`generated_keys.py`).
     insert = statement.insert if plan.verb == "INSERT" and is_bounded else None
@@ -146,47 +136,3 @@ def _plan(
     return replace(
         plan, draws=draws, is_reusable=not (_SESSION_VALUE.search(texts) or gateway.calls_macro(texts))
     )
-
-
-def _may_collate(context: Context, query: str) -> bool:
-    """Return whether a query, or a macro, type or temporary table that it may use, has a COLLATE clause."""
-    names, texts = identifiers(query), [query]
-    definitions = [
-        definition
-        for definition in context.gateway.catalog.definitions
-        if definition.kind in ("MACRO", "TYPE")
-    ]
-    if any(fold(definition.name) in names for definition in definitions):
-        texts += [definition.sql for definition in definitions]
-    if not context.temporaries.names.isdisjoint(names):
-        tables = duck.rows(context.connections.gateway, _TEMPORARY_TABLES)
-        texts += [sql for name, sql in tables if fold(name) in names]
-    return any("COLLATE" in keywords(text) for text in texts)
-
-
-def _is_bounded(context: Context, query: str) -> bool:
-    """Return whether a query has only rows that came with the statement.
-
-    Raises UnsupportedError if it reads a table.
-    """
-    found, is_bounded = references_in(query), True
-    if found.computes_names or found.queries:
-        raise UnsupportedError("its source reads a table")
-    for reference in found.names:
-        name = ".".join(map(fold, reference.name))
-        if reference.sort is ReferenceKind.RELATION and name != INPUT_ROWS:
-            is_bounded = False
-            if not context.temporaries.frames.get(name) and not _is_temporary_table(context, name):
-                raise UnsupportedError("its source reads a table")
-        elif reference.is_source and fold(reference.name[-1]) != "unnest":
-            is_bounded = False
-            if name not in _SERIES:
-                raise UnsupportedError("its source reads a file or calls a table function")
-    return is_bounded
-
-
-def _is_temporary_table(context: Context, name: str) -> bool:
-    """Return whether a folded name is that of a temporary table, and not of a view."""
-    if (name := name.removeprefix("temp.").removeprefix("main.")) not in context.temporaries.names:
-        return False
-    return name in {fold(table) for table, _ in duck.rows(context.connections.gateway, _TEMPORARY_TABLES)}

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import field
 
+from ....gateway.columns import with_generated
 from ....gateway.connections.row_guard import Check, RowGuard
 from ....gateway.connections.transport import decoding_list
 from ....lazy import dataclass
@@ -21,7 +22,8 @@ from ....parser.sequences import may_advance_sequence
 from ....storage.rows import ROWS_NAME
 from ....storage_engine.failures import UnsupportedError
 from ....types import INTEGER_TYPES, Column, fold, quote_identifier, quote_string
-from .syntax import KeyPart, Merge, When, check_scalar, copies, merge_of_change, merge_of_insert
+from ..key_conditions import KeyPart
+from .syntax import Merge, When, check_scalar, copies, merge_of_change, merge_of_insert
 from .tables import BatchTable
 
 SOURCE = "duckraft source"
@@ -238,7 +240,7 @@ def _matched_query(plan: BatchPlan, guard: RowGuard | None) -> str:
         columns.append(f'system.main.struct_pack({", ".join(proposed)}) AS "excluded"')
     old = f"SELECT {', '.join(columns)} FROM {ROWS_NAME}"
     if len(plan.old) == len(target.columns):
-        old = _with_generated(target, old)
+        old = with_generated(target.table, target.generated, old)
     first, checks = "", list[Check]()
     if guard is not None:
         actions = {clause.action for clause in merge.matched}
@@ -322,15 +324,7 @@ def _checked_rows(target: BatchTable, rows: str, policies: Sequence[Check], verd
     if target.generated:  # DuckDB rejects a row for which it cannot compute them.
         selected.append(f"system.main.hash({', '.join(map(quote_identifier, target.generated))})")
     name = quote_identifier(target.table.name)
-    return f"SELECT {', '.join(selected)} FROM ({_with_generated(target, rows)}) AS {name}"
-
-
-def _with_generated(target: BatchTable, rows: str) -> str:
-    """Return a query of whole rows with the generated columns added."""
-    types = {column.name: column.type for column in target.table.columns}
-    for name, expression in target.generated.items():
-        rows = f"SELECT *, CAST(({expression}) AS {types[name]}) AS {quote_identifier(name)} FROM ({rows})"
-    return rows
+    return f"SELECT {', '.join(selected)} FROM ({with_generated(target.table, target.generated, rows)}) AS {name}"
 
 
 def _returning_query(target: BatchTable, alias: str, returning: str) -> str:
@@ -355,7 +349,9 @@ def _returning_query(target: BatchTable, alias: str, returning: str) -> str:
             raise UnsupportedError("a result column refers to another, which only a query allows")
         if not (is_column and reader.symbol(end - 1) == "*"):
             check_scalar(target, alias, returning[reader.lexemes[first].start : reader.lexemes[end - 1].end])
-    rows = _with_generated(target, f"SELECT {decoding_list(target.columns, {})} FROM {ROWS_NAME}")
+    rows = with_generated(
+        target.table, target.generated, f"SELECT {decoding_list(target.columns, {})} FROM {ROWS_NAME}"
+    )
     ordered = ", ".join(quote_identifier(column.name) for column in target.table.columns)
     return f"SELECT {returning}\nFROM (SELECT {ordered} FROM ({rows})) AS {quote_identifier(alias)}"
 

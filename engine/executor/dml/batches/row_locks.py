@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from typing import Any
 
 import numpy as np
@@ -11,11 +10,11 @@ from ....gateway.connections.locked_rows import MAX_KEYS, LockedRows, PinnedRow,
 from ....gateway.connections.transactions import SessionTransactions
 from ....gateway.participants import batches
 from ....gateway.participants.key_hashes import shard_key_types
+from ....gateway.participants.row_locks import lock_batch, note_writes
 from ....sharding import UNDECIDED
 from ....storage_engine.failures import UnsupportedError
 from ....transactions.batch_keys import BatchKeys
-from ....transactions.lock_resources import note_append, rows_of
-from ....transactions.locks import NEW_ROW, Mode
+from ....transactions.locks import NEW_ROW
 from .row_lookup import KeyValues
 from .tables import BatchTable
 
@@ -64,44 +63,20 @@ def _named_rows(target: BatchTable, values: KeyValues) -> list[PinnedRow] | None
 def _lock_hashes(transactions: SessionTransactions, target: BatchTable, values: KeyValues) -> None:
     """Lock all values at once."""
     table, key, hashes, shared = target.table, values.key, values.hashes, transactions.shared
-    transaction, timeout_s, wanted = transactions.open(), transactions.lock_timeout_s, {}
-    count = shared.locks.batch_rows(transaction.id) + len(values.rows)
+    count, wanted = shared.locks.batch_rows(transactions.open().id) + len(values.rows), {}
     if count > batches.MAX_LOCKED_ROWS:
         raise UnsupportedError("the transaction has locked too many rows")
     for number, positions in values.by_shard.items():
         unique = {} if key is None else {key.mapped: np.sort(hashes.unique[0][positions])}
-        rows = set() if key is None or key.name else set(map(values.plain.__getitem__, positions))
-        wanted[rows_of(table, number)] = BatchKeys(
+        rows = {} if key is None else {key.name: set(map(values.plain.__getitem__, positions))}
+        wanted[number] = BatchKeys(
             shard_key_types(table),
             np.sort(hashes.shard_keys[positions]),
             unique,
             rows if count <= _MAX_NAMED_ROWS else None,
         )
-    for number in sorted(values.by_shard):
-        shared.locks.acquire(
-            transaction.id, rows_of(table, number), Mode.INTENTION_EXCLUSIVE, timeout_s=timeout_s
-        )
-    if not shared.locks.acquire_batch(transaction.id, wanted, timeout_s):
+    if not lock_batch(transactions, table, wanted):
         raise UnsupportedError("other transactions keep locking its rows")
     # Without the shard key values, resharding would compare the whole table, even while it blocks writes.
     named = _named_rows(target, values) if table.shard_key and shared.watches.covers(table.key) else None
-    note_writes(transactions, target, values.by_shard, named or ())
-
-
-def note_writes(
-    transactions: SessionTransactions,
-    target: BatchTable,
-    numbers: dict[int, list[int]],
-    rows: Sequence[PinnedRow] = (),
-) -> None:
-    """Record that the transaction may write `rows`, or else any row, on shards whose intention locks it holds."""
-    transaction = transactions.open()
-    for number in numbers:
-        transactions.shared.stores[number].check()
-        if not rows:
-            note_append(transaction, target.table, number)
-    transaction.locked += [(rows_of(target.table, number), key) for number, key, _ in rows]
-    transaction.modes.add(target.table.replication)
-    transactions.check_layout()
-    if transaction.writers and target.keys:
-        transactions.snapshots.start_statement(numbers)
+    note_writes(transactions, table, values.by_shard, named or ())

@@ -26,9 +26,6 @@ from ..write_target import WriteTarget
 ShardValue = tuple[int, Value]
 """This type pairs a shard of the table with the key value of a row on it."""
 
-_MAX_ROWS_READ = 4 * MAX_LISTED_VALUES
-"""Up to this many rows are compared in Python."""
-
 
 class Difference:
     """A `Difference` finds the key values that one statement adds to a table and removes from it.
@@ -51,7 +48,17 @@ class Difference:
         shards = [shard for shard, number in enumerate(table.placements) if number in target.shards]
         self.newer = finder.participant(table).marks(table, shards) if only_inserts else None
         """If the statement only inserts, this maps each shard to the mark after which the new rows begin."""
-        region = None if only_inserts or target.keys is None else shard_key_condition(table, target.keys)
+        self.max_values = max(MAX_LISTED_VALUES, len(target.identified[1]) if target.identified else 0)
+        """Up to this many values are listed, and so locked one by one."""
+        self._max_rows = 4 * self.max_values
+        """Up to this many rows are compared in Python."""
+        self._parameters: list[object] = []
+        if only_inserts or target.keys is None:
+            region = None
+        elif target.identified is not None:
+            region = target.identified[0].among(target.identified[1], self._parameters)
+        else:
+            region = shard_key_condition(table, target.keys)
         self._queries = {
             shard: Scan(
                 f"{shard} AS shard, {numbered(self._texts)}", region or "true", (self.newer or {}).get(shard)
@@ -72,7 +79,7 @@ class Difference:
         if self._before is None:
             self._relations.append(self._workspace.relation(self._table, self._queries))
         elif self.newer is not None:
-            if rows > _MAX_ROWS_READ:
+            if rows > self._max_rows:
                 return
             written = self._finder.written(self._table)
             self._after = self._read({shard: sql for shard, sql in self._queries.items() if shard in written})
@@ -82,42 +89,40 @@ class Difference:
     def added_values(self, key: Key) -> tuple[ShardValue, ...] | None:
         """Return a (shard, value) pair for each key value that the statement added, or None if there are too many."""
         if self._before is None:
-            found = self._except(key, *reversed(self._relations), limit=MAX_LISTED_VALUES + 1)
+            found = self._except(key, *reversed(self._relations), limit=self.max_values + 1)
         elif self._after is None:
             return None
         else:
             found = list(
                 (self._count_values(key, self._after) - self._count_values(key, self._before)).elements()
             )
-        return tuple(found) if len(found) <= MAX_LISTED_VALUES else None
+        return tuple(found) if len(found) <= self.max_values else None
 
     def gone(self, key: Key, *, are_all_wanted: bool) -> frozenset[Value] | None:
         """Return the key values that the statement removed from a shard.
 
-        None means that there are more than `MAX_LISTED_VALUES`, a limit that `are_all_wanted` lifts.
+        None means that there are more than `max_values`, a limit that `are_all_wanted` lifts.
         """
         if self._before is None:
-            found = self._except(
-                key, *self._relations, limit=None if are_all_wanted else MAX_LISTED_VALUES + 1
-            )
+            found = self._except(key, *self._relations, limit=None if are_all_wanted else self.max_values + 1)
         elif self._after is None:  # The statement also inserted, so any value may be gone.
             found = list(self._count_values(key, self._before))
         else:
             found = list(self._count_values(key, self._before) - self._count_values(key, self._after))
         return (
             frozenset(value for _, value in found)
-            if are_all_wanted or len(found) <= MAX_LISTED_VALUES
+            if are_all_wanted or len(found) <= self.max_values
             else None
         )
 
     def _read(self, scans: Scans) -> list[tuple[Any, ...]] | None:
         """Return the rows of the scans, or None if there are too many."""
         limited = {
-            shard: replace(scan, condition=f"{scan.condition} LIMIT {_MAX_ROWS_READ + 1}")
+            shard: replace(scan, condition=f"{scan.condition} LIMIT {self._max_rows + 1}")
             for shard, scan in scans.items()
         }
-        found = self._finder.rows(self._table, limited)
-        return found if len(found) <= _MAX_ROWS_READ else None
+        found = self._finder.rows(self._table, limited, self._parameters or None)
+        return found if len(found) <= self._max_rows else None
 
     def _count_values(self, key: Key, rows: Iterable[tuple[Any, ...]]) -> Counter[ShardValue]:
         """Count the rows for each pair of shard and key value, skipping values that contain NULL."""

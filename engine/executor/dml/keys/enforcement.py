@@ -16,7 +16,7 @@ from functools import partial
 from ....gateway.connections.deferred_checks import PendingKeyWork
 from ....gateway.connections.transactions import SessionTransactions
 from ....gateway.constraints.checks import ForeignKeyCheck, UniqueCheck
-from ....gateway.constraints.enforced_keys import MAX_LISTED_VALUES, BoundForeignKey, RowChange, TableKeys
+from ....gateway.constraints.enforced_keys import BoundForeignKey, RowChange, TableKeys
 from ....gateway.constraints.finder import Finder
 from ....gateway.results.result import Result
 from ....parser.statement import Statement
@@ -146,7 +146,7 @@ class _Enforcer:
         if gone is not None and not (gone := gone.union(*(action.values for action in actions))):
             return
         verbs = [definition.on_delete] * change.deletes + [definition.on_update] * change.may_set(link.parent)
-        values = gone if gone is not None and len(gone) <= MAX_LISTED_VALUES else None
+        values = gone if gone is not None and len(gone) <= difference.max_values else None
         check = ForeignKeyCheck(self._finder, link, values, are_gone=True, is_restricted="RESTRICT" in verbs)
         check.lock()  # Lock now even if the check is deferred, so that no new row references these values.
         self._work.actions += [partial(self._run_action, action) for action in actions]

@@ -60,7 +60,7 @@ class InProcess:
 class _Session:
     """This session accepts uploaded rows before a statement, as sessions between nodes do."""
 
-    takes_rows, is_legacy, has_batch_requests = True, False, True
+    takes_rows, is_legacy, has_batch_requests, has_row_locks = True, False, True, True
     _request = None
     node = ""
     """This names the replica on which the session was opened for reads."""

@@ -182,3 +182,22 @@ def test_a_group_caches_the_plans_of_a_client_in_either_dialect(home, session):
         one._lifecycle.plans.find(one.prepare("UPDATE t SET v = $1 WHERE id = 7"), [0])
         for one in home.gateway.groups.opened
     )
+
+
+@pytest.mark.parametrize("has_row_locks", [True, False])
+def test_an_older_group_locks_the_shard_keys_of_named_rows(shop, monkeypatch, has_row_locks):
+    monkeypatch.setattr(in_process._Session, "has_row_locks", has_row_locks)
+    shop.execute("BEGIN")
+    shop.execute("UPDATE orders SET tenant = 2 WHERE tenant = 1 AND id = 5")
+    locked = rows(shop, "SELECT kind FROM duckraft.locks WHERE mode = 'EXCLUSIVE'")
+    assert locked == [("row" if has_row_locks else "key",)] * 2
+
+
+@pytest.mark.parametrize("conflict", ["", "ON CONFLICT DO NOTHING", "ON CONFLICT DO UPDATE SET n = 0"])
+def test_returning_is_a_batch_whose_rows_keep_their_order(shop, requests, conflict):
+    tenants = [7, 1, 12, 3, 9, 0, 15]
+    sql = f"INSERT INTO orders SELECT unnest(?), 1, 1 {conflict} RETURNING tenant, n + ? AS more"
+    assert rows(shop, sql, [tenants, 4]) == [(tenant, 5) for tenant in tenants]
+    sql = "DELETE FROM orders USING (SELECT unnest(?) AS t) s WHERE tenant = t AND id = 1 RETURNING tenant"
+    assert sorted(rows(shop, sql, [tenants])) == sorted(zip(tenants))
+    assert not any(isinstance(one, Call) for one in requests)

@@ -31,7 +31,8 @@ def database(database_with) -> Database:
         ("DELETE FROM p WHERE name IN ('one', 'no')", [("key", "1"), ("unique", "p_name_key=('no')")]),
         ("INSERT INTO p VALUES (5, 'one', 0) ON CONFLICT DO NOTHING", [("key", "1"), ("key", "5")]),
         ("UPDATE p SET name = name WHERE id = 1", [("key", "1")]),
-        ("UPDATE p SET id = 3 WHERE name = 'no'", [("rows", None)] * 3),
+        ("UPDATE p SET id = 3 WHERE name = 'no'", [("key", "3"), ("unique", "p_name_key=('no')")]),
+        ("UPDATE p SET id = id + 3 WHERE name = 'no'", [("rows", None)] * 3),
     ],
 )
 def test_dml_by_unique_key_locks_only_its_rows(
