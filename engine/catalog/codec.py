@@ -35,6 +35,7 @@ from .objects import (
     Shard,
     Stray,
     Table,
+    UniqueKey,
 )
 from .resharding import Layout, Resharding, Task
 from .sources import KafkaSource
@@ -50,6 +51,7 @@ _SPARSE: dict[type, tuple[str, ...]] = {
     Column: ("declared", "enum"),
     Definition: ("needs", "shown"),
     Sequence: ("identity",),
+    UniqueKey: ("nulls_equal",),
     TableOptions: ("keeps_expired", "rollup_of", "rollup_query", "rollup_merge"),
     Table: (
         "foreign_keys",

@@ -71,7 +71,8 @@ class UniqueKey:
 
     `columns` has an empty name for each expression; if there is any, `expressions` has all parts as SQL. `condition` is
     the predicate of a partial key, or empty. `deferrable` and `deferred` are as in `ForeignKey`. `declaration` is set
-    if the key was local when it was declared. Resharding keeps such a key local.
+    if the key was local when it was declared. Resharding keeps such a key local. `nulls_equal` stands for
+    NULLS NOT DISTINCT.
     """
 
     name: str
@@ -82,6 +83,7 @@ class UniqueKey:
     deferrable: bool = False
     deferred: bool = False
     declaration: LocalDeclaration | None = None
+    nulls_equal: bool = False
 
     @property
     def implied_not_null(self) -> list[str]:
@@ -94,7 +96,17 @@ class UniqueKey:
         return self.expressions or tuple(map(quote_identifier, self.columns))
 
     @property
+    def nulls_sql(self) -> str:
+        """Return the clause on NULLs with a leading space, or "" for the default."""
+        return " NULLS NOT DISTINCT" * self.nulls_equal
+
+    @property
     def is_plain(self) -> bool:
+        """Return whether the key `identifies_rows`, and ignores those with a NULL in it."""
+        return self.identifies_rows and not self.nulls_equal
+
+    @property
+    def identifies_rows(self) -> bool:
         """Return whether the unique key is on plain columns, and is neither partial nor deferrable."""
         return not (self.expressions or self.condition or self.deferrable)
 
@@ -196,11 +208,15 @@ class Table:
     def _is_local(self, key: UniqueKey) -> bool:
         """Return whether each shard can check a unique key alone: it is immediate and has the shard key.
 
-        This is never so for a partial key, a distributed table, or a legacy table whose keys DuckDB enforces.
+        This is never so for a key that is partial or compares NULLs, a distributed table, or a legacy table whose keys
+        DuckDB enforces.
         """
-        is_immediate = not (key.condition or key.deferrable)
+        has_value_locks = key.condition or key.deferrable or key.nulls_equal
         return (
-            is_immediate and self.has_bare_shards and not self.is_distributed and self.colocates(key.columns)
+            not has_value_locks
+            and self.has_bare_shards
+            and not self.is_distributed
+            and self.colocates(key.columns)
         )
 
     def colocates(self, columns: Iterable[str]) -> bool:

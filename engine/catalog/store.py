@@ -86,7 +86,10 @@ FORMAT_WITH_BARRIERS = 17
 FORMAT_WITH_SOURCES = 18
 """This format marks Kafka sources, which earlier releases would forget."""
 
-NEWEST_FORMAT = FORMAT_WITH_SOURCES
+FORMAT_WITH_EQUAL_NULLS = 19
+"""This format marks keys with NULLS NOT DISTINCT, which earlier releases would not enforce."""
+
+NEWEST_FORMAT = FORMAT_WITH_EQUAL_NULLS
 
 _AS_STORED = json.JSONEncoder()
 _CANONICAL = json.JSONEncoder(sort_keys=True, separators=(",", ":"))
@@ -233,6 +236,8 @@ def for_archive(data: bytes) -> bytes:
 def _format_of(catalog: Catalog) -> int:
     """Return the earliest format that can represent the catalog, so that as many releases as possible can read it."""
     levels = () if catalog.uncommitted is None else catalog.uncommitted.levels
+    if any(map(_has_equal_nulls, (catalog, *(level.before for level in levels)))):
+        return FORMAT_WITH_EQUAL_NULLS
     if catalog.sources:
         return FORMAT_WITH_SOURCES
     if catalog.access.has_barriers or any(level.before.access.has_barriers for level in levels):
@@ -281,6 +286,12 @@ def _relies_on_bare_shards(catalog: Catalog) -> bool:
     return any(table.indexes or table.local_keys for table in (*catalog.tables.values(), *shadows)) or any(
         _relies_on_bare_shards(level.before) for level in levels
     )
+
+
+def _has_equal_nulls(catalog: Catalog) -> bool:
+    """Return whether any table has a key with NULLS NOT DISTINCT."""
+    tables = (*catalog.tables.values(), *(distributed.table for distributed in catalog.grouped.values()))
+    return any(key.nulls_equal for table in tables for key in table.unique_keys)
 
 
 def _has_sort_keys(catalog: Catalog) -> bool:

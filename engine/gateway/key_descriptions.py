@@ -65,13 +65,11 @@ def keys_json(connection: duck.Connection, table: Table, text: str | None) -> st
     """
     quote = partial(quote_if_needed, connection)
     constraints = list(_constraints(connection, table))
-    keys = (key for key in table.declared_global_keys if key.kind is not KeyKind.INDEX and not key.deferrable)
+    keys = (key for key in table.declared_global_keys if key.kind is not KeyKind.INDEX and key.is_plain)
     appended = [key_text(connection, key) for key in keys]
     appended += [_foreign_key_text(table, key, quote) for key in table.foreign_keys]
     conditions = {
-        fold(key.name): key.condition and f" WHERE {key.condition}"
-        for key in table.unique_keys
-        if key.kind is KeyKind.INDEX
+        fold(key.name): _index_options(key) for key in table.unique_keys if key.kind is KeyKind.INDEX
     }
     indexes = [_index(table, index, conditions.get(fold(index.name)), quote) for index in table.indexes]
     return json.dumps(
@@ -123,7 +121,7 @@ def _index(
 ) -> dict[str, object]:
     """Return an index's name, comment, uniqueness, expressions and CREATE INDEX text, for `duckdb_indexes()`.
 
-    `condition` is its WHERE clause, which may be empty, or None if the index is not unique.
+    `condition` is its `_index_options`, which may be empty, or None if the index is not unique.
     """
     target = ("" if table.key[0] == "main" else f"{quote(table.schema)}.") + quote(table.name)
     target += index.definition if index.definition.startswith("(") else f" {index.definition}"
@@ -145,13 +143,11 @@ def extra_key_statements(table: Table) -> list[str]:
     found: list[str] = []
     for key in table.declared_global_keys:
         own, default = quote_identifier(key.name), default_name(table.name, key.kind, key.columns)
-        if key.condition:
+        if key.kind is KeyKind.INDEX and _index_options(key):
+            found.append(f"CREATE UNIQUE INDEX {own} ON {name} ({', '.join(key.parts)}){_index_options(key)}")
+        elif key.deferrable or key.nulls_equal:
             found.append(
-                f"CREATE UNIQUE INDEX {own} ON {name} ({', '.join(key.parts)}) WHERE {key.condition}"
-            )
-        elif key.deferrable:
-            found.append(
-                f"ALTER TABLE {name} ADD CONSTRAINT {own} {key.kind}"
+                f"ALTER TABLE {name} ADD CONSTRAINT {own} {key.kind}{key.nulls_sql}"
                 f" ({_name_list(key.columns)}){_deferrable_clause(key)}"
             )
         elif key.kind is not KeyKind.INDEX and key.name != default and _has_unique_default_name(table, key):
@@ -188,6 +184,11 @@ def _foreign_key_text(
         f"FOREIGN KEY ({_name_list(key.columns, quote)})"
         f" REFERENCES {parent}({_name_list(key.parent_columns, quote)})"
     )
+
+
+def _index_options(key: UniqueKey) -> str:
+    """Return the clauses of a unique index that DuckDB lacks."""
+    return key.nulls_sql + (key.condition and f" WHERE {key.condition}")
 
 
 def _deferrable_clause(key: ForeignKey | UniqueKey) -> str:

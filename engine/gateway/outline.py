@@ -18,7 +18,7 @@ from ..catalog.sources import INGEST_SCHEMA
 from ..catalog.triggers import triggers_of
 from ..errors import DataError, Error
 from ..lazy import dataclass
-from ..parser.constraints import column_list_offset, extract_foreign_keys, without_foreign_keys
+from ..parser.constraints import column_list_offset, extract_foreign_keys, index_clause, without_foreign_keys
 from ..parser.insert import CopyParts, parse_copy
 from ..parser.lexer import significant
 from ..parser.names import name_at
@@ -214,7 +214,7 @@ def _definitions(gateway: Gateway, connection: duck.Connection) -> list[Definiti
         *listed["table"],
         *stored["macro"],
         *listed["view"],
-        *(index for index in listed["index"] if not _is_partial(index)),
+        *(index for index in listed["index"] if not _has_own_options(index)),
     ]
 
 
@@ -226,9 +226,10 @@ def _named_sequence(schema: str, name: str, sql: str) -> str:
     return sql.replace(f"CREATE SEQUENCE {name} ", f"CREATE SEQUENCE {full} ", 1)
 
 
-def _is_partial(index: Definition) -> bool:
-    """Return whether an index definition has a WHERE clause."""
-    return any(lexeme.upper == "WHERE" for lexeme in significant(index.sql))
+def _has_own_options(index: Definition) -> bool:
+    """Return whether an index definition has a clause that DuckDB lacks."""
+    clause = index_clause(index.sql, significant(index.sql))
+    return clause is not None and bool(clause.condition or clause.nulls_equal)
 
 
 def comments(gateway: Gateway, connection: duck.Connection) -> list[Definition]:

@@ -6,7 +6,7 @@ constraint. DuckDB parses all other constraints, and `commands/ddl` resolves the
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 
 from ..errors import InternalError, NotSupportedError, ProgrammingError
 from ..lazy import dataclass
@@ -57,7 +57,8 @@ class ForeignKeyClause:
 class UniqueClause:
     """A `UniqueClause` is a unique or primary key as written, from offset `start` to `end`.
 
-    `timing` is the possibly empty span of its trailing DEFERRABLE and INITIALLY options.
+    `options` has the possibly empty spans of what DuckDB cannot parse: NULLS [NOT] DISTINCT, and the trailing
+    DEFERRABLE and INITIALLY. `nulls_equal` stands for NULLS NOT DISTINCT.
     """
 
     name: str | None
@@ -67,7 +68,13 @@ class UniqueClause:
     is_primary: bool = False
     deferrable: bool = False
     deferred: bool = False
-    timing: tuple[int, int] = (0, 0)
+    options: tuple[tuple[int, int], ...] = ()
+    nulls_equal: bool = False
+
+    def needs_index(self, generated: Iterable[str]) -> bool:
+        """Return whether a unique index takes its place, since DuckDB has no constraints on these generated columns."""
+        is_generated = not {*map(fold, generated)}.isdisjoint(map(fold, self.columns))
+        return is_generated and not (self.is_primary or self.deferrable)
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,13 +82,16 @@ class IndexClause:
     """An `IndexClause` is the part of a CREATE INDEX after the table name.
 
     `parts` has each key part as SQL without its sort order, and `columns` its column name (empty for an expression).
-    `condition` is the predicate, if any, of the WHERE at offset `end`.
+    `condition` is the predicate, if any, of the WHERE at offset `end`. `nulls` is the possibly empty span of
+    NULLS [NOT] DISTINCT, and `nulls_equal` says that it has NOT.
     """
 
     columns: tuple[str, ...]
     parts: tuple[str, ...]
     condition: str
     end: int
+    nulls: tuple[int, int] = (0, 0)
+    nulls_equal: bool = False
 
 
 def items_of(lexemes: list[Lexeme]) -> list[list[Lexeme]]:
@@ -222,13 +232,16 @@ def unique_keys_in(item: list[Lexeme]) -> Iterator[UniqueClause]:
             continue
         name, start = _name_before(item, index)
         columns: tuple[str, ...] = (item[0].identifier,)
-        next_index = index + 1 + is_primary
+        nulls_equal, next_index = (False, index + 2) if is_primary else _parse_nulls(item, index + 1)
+        nulls = item[index + is_primary].end, item[next_index - 1].end
         if is_table_constraint(item):
             columns, next_index = _columns(item, next_index)
         deferrable, deferred, at = _parse_deferrability(item, next_index)
         end = item[at - 1].end
-        timing = (item[next_index - 1].end, end)
-        yield UniqueClause(name, columns, item[start].start, end, is_primary, deferrable, deferred, timing)
+        options = nulls, (item[next_index - 1].end, end)
+        yield UniqueClause(
+            name, columns, item[start].start, end, is_primary, deferrable, deferred, options, nulls_equal
+        )
 
 
 def without_unique_keys(
@@ -253,9 +266,14 @@ def without_unique_keys(
     return f"({', '.join(written)})" if found else text, found
 
 
-def without_deferrability(text: str) -> str:
-    """Blank out the DEFERRABLE and INITIALLY options of the unique keys in a column list."""
-    return blanked(text, [key.timing for item in items_of(significant(text)) for key in unique_keys_in(item)])
+def without_key_options(text: str) -> str:
+    """Blank out the options of the unique keys in a column list that DuckDB cannot parse."""
+    return blanked(text, [span for item in items_of(significant(text)) for span in key_options(item)])
+
+
+def key_options(item: list[Lexeme]) -> list[tuple[int, int]]:
+    """Return the `options` of all unique keys in a column definition or table constraint."""
+    return [span for key in unique_keys_in(item) for span in key.options]
 
 
 def index_clause(sql: str, lexemes: list[Lexeme]) -> IndexClause | None:
@@ -284,10 +302,15 @@ def index_clause(sql: str, lexemes: list[Lexeme]) -> IndexClause | None:
         parts.append(bare[0].text if is_column else f"({sql[item[0].start : item[-1].end]})")
     rest = [lexeme for lexeme in lexemes[closing:] if lexeme.text != ";"]
     where = next((at for at, lexeme in enumerate(rest[:-1]) if lexeme.upper == "WHERE"), None)
-    if where is None:
-        return IndexClause(tuple(columns), tuple(parts), "", len(sql))
+    start = next((at for at, lexeme in enumerate(rest[:where]) if lexeme.upper == "NULLS"), 1)
+    nulls_equal, after = _parse_nulls(rest, start)
     return IndexClause(
-        tuple(columns), tuple(parts), f"({sql[rest[where + 1].start : rest[-1].end]})", rest[where].start
+        tuple(columns),
+        tuple(parts),
+        "" if where is None else f"({sql[rest[where + 1].start : rest[-1].end]})",
+        len(sql) if where is None else rest[where].start,
+        (rest[start].start, rest[after - 1].end) if after > start else (0, 0),
+        nulls_equal,
     )
 
 
@@ -333,6 +356,14 @@ def without_check_qualifiers(columns_sql: str, table: str) -> str:
 def uses_column(sql: str, column: str) -> bool:
     """Return whether an expression, or a list of them, uses the column of this folded name."""
     return substitute_columns(sql, {column: ""}) != sql
+
+
+def _parse_nulls(item: list[Lexeme], at: int) -> tuple[bool, int]:
+    """Parse an optional NULLS [NOT] DISTINCT, and return (whether NULLs are equal, next index)."""
+    words = [lexeme.upper for lexeme in item[at : at + 3]]
+    if words == ["NULLS", "NOT", "DISTINCT"]:
+        return True, at + 3
+    return False, at + 2 * (words[:2] == ["NULLS", "DISTINCT"])
 
 
 def _parse_deferrability(item: list[Lexeme], at: int) -> tuple[bool, bool, int]:

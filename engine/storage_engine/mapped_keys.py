@@ -27,18 +27,19 @@ class MappedKey:
     """A `MappedKey` is a list of columns or expressions by which rows are looked up.
 
     `columns` and `types` have the lowercase names and the types, with "" for an expression. `parts` has every element
-    as SQL. `condition` is the predicate of a partial key.
+    as SQL. `condition` is the predicate of a partial key. With `nulls_equal`, a NULL is hashed like any value.
     """
 
     columns: tuple[str, ...]
     types: tuple[str, ...]
     parts: tuple[str, ...]
     condition: str = ""
+    nulls_equal: bool = False
 
     @property
     def is_plain(self) -> bool:
-        """Return whether the key consists only of columns and covers all rows."""
-        return all(self.columns) and not self.condition
+        """Return whether the key consists only of columns, and covers exactly the rows without a NULL in them."""
+        return all(self.columns) and not (self.condition or self.nulls_equal)
 
     @property
     def words(self) -> set[str]:
@@ -50,7 +51,7 @@ class MappedKey:
     @property
     def row_hash(self) -> str:
         """Return SQL for the hash of a row's key, which is 0 if the row has no key value."""
-        present = " AND ".join(f"{part} IS NOT NULL" for part in self.parts)
+        present = "true" if self.nulls_equal else " AND ".join(f"{part} IS NOT NULL" for part in self.parts)
         hashed = f"CASE WHEN {present} THEN {self.hash_of(self.parts)} ELSE 0 END"
         return f"CASE WHEN {self.condition} THEN {hashed} ELSE 0 END" if self.condition else hashed
 
@@ -68,7 +69,8 @@ def mapped_key(table: Table, key: UniqueKey | Sequence[str]) -> MappedKey:
         quote_identifier(known[name].name) if name else part
         for name, part in zip(columns, expressions, strict=True)
     )
-    return MappedKey(columns, tuple(name and known[name].type for name in columns), tuple(parts), condition)
+    types = tuple(name and known[name].type for name in columns)
+    return MappedKey(columns, types, tuple(parts), condition, isinstance(key, UniqueKey) and key.nulls_equal)
 
 
 def hides_rowid(table: Table) -> bool:

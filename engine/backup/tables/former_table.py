@@ -149,7 +149,8 @@ class FormerTable:
         for index, is_unique, keys, comment in self.blueprint.indexes:
             key = global_keys.get(fold(index))  # The key's condition is stored in parentheses.
             condition = f" WHERE {key.condition[1:-1]}" if key is not None and key.condition else ""
-            indexes.append((index_name(index), is_unique or key is not None, keys + condition, comment))
+            options = condition if key is None else key.nulls_sql + condition
+            indexes.append((index_name(index), is_unique or key is not None, keys + options, comment))
         columns_sql = f"{self._columns_sql(sequences)} {sharding_sql}"
         renamed = replace(table, name=name[1])
         blueprint = replace(self.blueprint, table=renamed, columns_sql=columns_sql, indexes=tuple(indexes))
@@ -176,7 +177,7 @@ class FormerTable:
         has_default_name = key.name == default_name(self.table.name, key.kind, key.columns)
         named = "" if has_default_name else f"CONSTRAINT {quote_identifier(key.name)} "
         timing = " DEFERRABLE" * key.deferrable + " INITIALLY DEFERRED" * key.deferred
-        return f"{named}{key.kind} ({', '.join(key.parts)}){timing}"
+        return f"{named}{key.kind}{key.nulls_sql} ({', '.join(key.parts)}){timing}"
 
     def constraint_names(self, made: list[Constraint]) -> list[str]:
         """Return the name that a user had given each of a recreated table's constraints, or "" for none."""

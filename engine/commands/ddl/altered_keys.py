@@ -17,6 +17,7 @@ from ...catalog.model import Catalog
 from ...catalog.objects import ForeignKey, KeyKind, Table, UniqueKey
 from ...errors import NotSupportedError, ProgrammingError
 from ...executor.context import Context
+from ...gateway.columns import described_columns
 from ...gateway.composed import ComposedSql
 from ...gateway.connections import SessionConnections
 from ...gateway.constraints.checks import check_foreign_key, check_unique
@@ -29,22 +30,31 @@ from ...gateway.shards.names import shard_table, user_table
 from ...gateway.shards.stub_tables import defining_table
 from ...lazy import dataclass
 from ...parser.alter import Action, Alteration
-from ...parser.constraints import ForeignKeyClause, UniqueClause, foreign_keys_in, unique_keys_in, uses_column
+from ...parser.constraints import (
+    ForeignKeyClause,
+    UniqueClause,
+    foreign_keys_in,
+    key_options,
+    unique_keys_in,
+    uses_column,
+)
 from ...parser.edits import blanked
 from ...parser.lexer import Lexeme
+from ...parser.statement import Statement
 from ...types import fold, quote_identifier
 from .catalog_foreign_keys import check_types, with_keys
 from .catalog_indexes import check_local_index, with_index_for, without_catalog_index
 from .distributed_tables import alter_in_groups
 from .foreign_keys import foreign_keys_to, without_keys_on
 from .index_detachment import alter_indexed_table
-from .indexes import drop_unique_index
+from .indexes import create_index, drop_unique_index
 from .local_keys import with_name
 from .shard_changes import Writers
 from .unique_keys import (
     belongs_in_catalog,
     check_constraint,
     free_name,
+    index_sql,
     is_global,
     with_constraints,
     without_key,
@@ -188,13 +198,13 @@ def _split_added_keys(table: Table, alteration: Alteration) -> tuple[str, Altere
     """Return an ALTER TABLE … ADD for the shards, and the new column's keys that duckraft enforces instead."""
     sql, item = alteration.text, alteration.item
     if alteration.action is Action.ADD_CONSTRAINT:
-        return blanked(sql, [clause.timing for clause in unique_keys_in(item)]), AlteredKeys()
+        return blanked(sql, key_options(item)), AlteredKeys()
     foreign, all_unique = list(foreign_keys_in(item)), list(unique_keys_in(item))
     unique = [clause for clause in all_unique if belongs_in_catalog(table, clause)]
     spans = [(clause.start, clause.end) for clause in foreign] + [
         (clause.start, clause.end) for clause in unique
     ]
-    sql = blanked(sql, spans + [clause.timing for clause in all_unique])
+    sql = blanked(sql, spans + key_options(item))
     if alteration.is_conditional and fold(item[0].identifier) in (
         fold(column.name) for column in table.columns
     ):
@@ -221,6 +231,9 @@ def _add(context: Context, table: Table, item: list[Lexeme]) -> bool:
         raise ProgrammingError(
             f'syntax error at or near "{trailing[0].text}"', sqlstate="42601", position=trailing[0].start + 1
         )
+    if unique and unique[0].needs_index(described_columns(context.gateway, table).generated):
+        create_index(context, Statement(index_sql(user_table(table), table.name, unique[0])))
+        return True
     changed = AlteredKeys(foreign, unique).after(context.gateway, context.connections, table, None)
     required = () if table.primary_key else changed.primary_key
     _publish(context, table, context.gateway.catalog.with_table(changed), required, "SET NOT NULL")

@@ -21,7 +21,7 @@ from ...parser.constraints import (
     ForeignKeyClause,
     constraint_names,
     extract_foreign_keys,
-    without_deferrability,
+    without_key_options,
     without_unique_keys,
 )
 from ...types import INTEGER_TYPES, Column, fold
@@ -51,7 +51,7 @@ def with_declared_keys(
     columns of all its unique constraints. Raises errors.Error.
     """
     columns_sql, unique = without_unique_keys(columns_sql, partial(is_global, table))
-    columns_sql = without_deferrability(columns_sql)
+    columns_sql = without_key_options(columns_sql)
     names = constraint_names(columns_sql)
     table = with_constraints(gateway, table, unique, names)
     deferrable = [set(key.columns) for key in table.unique_keys if key.deferrable]
@@ -184,7 +184,7 @@ def _resolved(
     unique = [*own_keys] if is_itself else []
     if parent.state is TableState.READY:
         unique += unique_keys(gateway.instance, parent)
-    unique += [key.columns for key in parent.unique_keys if key.is_plain]
+    unique += [key.columns for key in parent.unique_keys if key.identifies_rows]
     if {fold(column.name) for column in referenced} not in [{fold(name) for name in key} for key in unique]:
         raise ProgrammingError(
             f'there is no unique constraint matching given keys for referenced table "{parent.name}"',

@@ -22,7 +22,7 @@ from ...gateway.results.result import Result
 from ...gateway.shards.definitions import index_locations, indexes_of, keys_of
 from ...gateway.shards.names import shard_table
 from ...parser.constraints import indexed_columns
-from ...parser.edits import without_keyword
+from ...parser.edits import blanked, without_keyword
 from ...parser.statement import Statement
 from ...storage import duck
 from ...types import fold, quote_identifier
@@ -110,7 +110,7 @@ def _split_off_global_key(
         )
     elif clause.condition:
         check_index(gateway, table, clause)
-    return sql[: clause.end], table
+    return blanked(sql, [clause.nulls])[: clause.end], table
 
 
 def drop_index(context: Context, statement: Statement) -> Result:
@@ -160,7 +160,9 @@ def _without_index(gateway: Gateway, name: tuple[str, str], *, cascade: bool) ->
         return catalog
     table = without_catalog_index(table, name[1])
     catalog = catalog.with_table(table)
-    others = [key.columns for key in table.unique_keys if key.is_plain] + keys_of(gateway.instance, table)
+    others = [key.columns for key in table.unique_keys if key.identifies_rows] + keys_of(
+        gateway.instance, table
+    )
     unique = {fold(column) for column in columns}
     if any(unique == {fold(column) for column in other} for other in others):
         return catalog
@@ -171,7 +173,7 @@ def _unique_columns(gateway: Gateway, table: Table, name: str) -> tuple[str, ...
     """Return the columns that an index makes unique across all rows, or None if it is not a unique index."""
     for key in table.unique_keys:
         if key.kind is KeyKind.INDEX and fold(key.name) == fold(name):
-            return key.columns if key.is_plain else ()
+            return key.columns if key.identifies_rows else ()
     indexes = indexes_of(gateway.instance, table)
     found = [index for index in indexes if index.is_unique and fold(index.name) == fold(name)]
     return indexed_columns(found[0].sql) if found else None

@@ -40,7 +40,7 @@ from ...gateway.shards.definitions import exists_on_shard
 from ...gateway.shards.names import schema_on, shard_table, table_on
 from ...lazy import dataclass
 from ...parser.clauses import CreateTable, ShardClause, parse_create_table
-from ...parser.constraints import constraint_names, without_check_qualifiers, without_deferrability
+from ...parser.constraints import constraint_names, without_check_qualifiers, without_key_options
 from ...parser.declared_types import as_duckdb
 from ...parser.fingerprint import number_parameters
 from ...parser.sequences import mask_nextval
@@ -131,7 +131,7 @@ def plan_table(
         check_is_not_parent(gateway, [replaced])
     create, clauses = strip_foreign_keys(creation.create)
     written, clause = without_check_qualifiers(create.columns_sql, create.name[-1]), create.clause
-    create = replace(create, columns_sql=without_deferrability(written))
+    create = replace(create, columns_sql=without_key_options(written))
     shape = shape_of(connections, create, creation.parameters)
     columns = with_declared(shape.columns, copied_columns(gateway, create.query), declared)
     shape = replace(shape, columns=with_enum_names(gateway, columns, f"CREATE TABLE t {written}"))

@@ -14,12 +14,14 @@ from itertools import count
 
 from ...catalog.declarations import LocalDeclaration
 from ...catalog.objects import KeyKind, Table, UniqueKey
+from ...catalog.store import FORMAT_WITH_EQUAL_NULLS
 from ...errors import NotSupportedError, ProgrammingError
 from ...executor.dml.volatility import volatile_call
 from ...gateway.columns import unstable_column_in
 from ...gateway.composed import at_position, shown_as
 from ...gateway.gateway import Gateway
 from ...gateway.shards.definitions import default_name, nullable_columns
+from ...gateway.table_format import check_upgraded
 from ...parser.constraints import IndexClause, UniqueClause, substitute_columns
 from ...parser.lexer import significant
 from ...storage import duck
@@ -35,13 +37,13 @@ def belongs_in_catalog(table: Table, clause: UniqueClause) -> bool:
 
 
 def is_global(table: Table, clause: UniqueClause) -> bool:
-    """Return whether a unique constraint needs cross-shard checks: it is deferrable or lacks the shard key."""
-    return clause.deferrable or not table.colocates(clause.columns)
+    """Return whether a unique constraint needs value locks: it is deferrable, compares NULLs or lacks the shard key."""
+    return clause.deferrable or clause.nulls_equal or not table.colocates(clause.columns)
 
 
 def is_global_index(table: Table, clause: IndexClause) -> bool:
-    """Return whether a unique index needs cross-shard checks: it is partial or lacks the shard key."""
-    return bool(clause.condition) or not table.colocates(clause.columns)
+    """Return whether a unique index needs value locks: it is partial, compares NULLs or lacks the shard key."""
+    return bool(clause.condition) or clause.nulls_equal or not table.colocates(clause.columns)
 
 
 def with_constraints(
@@ -49,13 +51,21 @@ def with_constraints(
 ) -> Table:
     """Return a table with unique keys added. `taken` holds the names of DuckDB's constraints. Raises errors.Error."""
     for clause in clauses:
+        _check_format(gateway, clause)
         kind = KeyKind.PRIMARY if clause.is_primary else KeyKind.UNIQUE
         with at_position(clause.start + 1):
             check_constraint(gateway, table, kind, clause.columns)
         columns = spelled(table, clause.columns)
         if is_global(table, clause):
             name = free_name(table, clause.name, default_name(table.name, kind, columns), taken)
-            key = UniqueKey(name, kind, columns, deferrable=clause.deferrable, deferred=clause.deferred)
+            key = UniqueKey(
+                name,
+                kind,
+                columns,
+                deferrable=clause.deferrable,
+                deferred=clause.deferred,
+                nulls_equal=clause.nulls_equal,
+            )
         else:
             required = {fold(column.name) for column in table.columns} - nullable_columns(
                 gateway.instance, table
@@ -78,9 +88,18 @@ def key_of_index(gateway: Gateway, table: Table, name: str, clause: IndexClause)
     """Validate a cross-shard or partial unique index, and return its catalog entry. Raises errors.Error."""
     for text in (*clause.parts, clause.condition):
         _check_deterministic(gateway, table, text)
+    _check_format(gateway, clause)
     check_index(gateway, table, clause)
     columns = spelled(table, clause.columns)
-    return UniqueKey(name, KeyKind.INDEX, columns, () if all(columns) else clause.parts, clause.condition)
+    parts = () if all(columns) else clause.parts
+    return UniqueKey(name, KeyKind.INDEX, columns, parts, clause.condition, nulls_equal=clause.nulls_equal)
+
+
+def index_sql(target: str, table_name: str, clause: UniqueClause) -> str:
+    """Return the CREATE UNIQUE INDEX that stands for a constraint. `target` is the table's name as SQL."""
+    name = quote_identifier(clause.name or default_name(table_name, KeyKind.UNIQUE, clause.columns))
+    columns = ", ".join(map(quote_identifier, clause.columns))
+    return f"CREATE UNIQUE INDEX {name} ON {target} ({columns}){' NULLS NOT DISTINCT' * clause.nulls_equal}"
 
 
 def check_index(gateway: Gateway, table: Table, clause: IndexClause) -> None:
@@ -146,6 +165,12 @@ def empty_copy(gateway: Gateway, table: Table, constraint: str = "") -> Iterator
     with gateway.internal_connection(about_rows=False) as connection:
         duck.execute(connection, f"CREATE TEMP TABLE {quote_identifier(table.name)} ({columns}{constraint})")
         yield connection
+
+
+def _check_format(gateway: Gateway, clause: UniqueClause | IndexClause) -> None:
+    """Refuse a key that a node of an earlier release could not read."""
+    if clause.nulls_equal:
+        check_upgraded(gateway, "use", "NULLS NOT DISTINCT", FORMAT_WITH_EQUAL_NULLS)
 
 
 def _check_deterministic(gateway: Gateway, table: Table, text: str) -> None:

@@ -52,6 +52,8 @@ def computed_conflict(
 
     They cannot if it is volatile or sets the shard key, or if `is_needed` says so. Raises NotSupportedError.
     """
+    if parts.ignores:
+        return None
     clause = parts.on_conflict
     if "DEFAULT" in keywords(clause):
         is_needed = is_needed or bool(volatile_defaults(gateway, insertable_columns(gateway, table)))
@@ -126,8 +128,9 @@ def run_upsert_as_merge(
         delete_duplicates(connections.gateway, [target], rows)
         if (policies := policy_checks(gateway, connections, table)) is not None:
             policies.check_conflicts(rows, target.texts, has_condition=conflict.condition is not None)
+        equals = "IS NOT DISTINCT FROM" if target.nulls_equal else "="
         on = same_key(
-            table, parts.alias or table.name, target.parts, target.condition, target.without_collation
+            table, parts.alias or table.name, target.parts, target.condition, target.without_collation, equals
         )
         names = [quote_identifier(entry.column.name) for entry in columns]
         resolution = Resolution(conflict.sets, conflict.condition, conflict.returning)

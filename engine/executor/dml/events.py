@@ -20,6 +20,7 @@ from ...parser.insert import parse_insert
 from ...parser.sequences import texts_advancing_sequences
 from ...parser.statement import Statement
 from ...parser.table_lists import single_table_statement
+from ...parser.xmax import query_with_xmax
 from ...types import fold, quote_identifier
 from ..context import Context
 
@@ -76,7 +77,8 @@ class Event:
     def returning_sql(self, rows: str) -> str:
         """Return the query that evaluates the RETURNING list over the table `rows`."""
         # The subquery hides the staging table's rowid, which could be mistaken for the target's.
-        return f"SELECT {self.returning}\nFROM (SELECT * FROM {rows}) AS {quote_identifier(self.alias)}"
+        columns = ", ".join(quote_identifier(column.name) for column in self.table.columns)
+        return query_with_xmax(self.returning or "", f"SELECT {columns} FROM {rows}", self.alias, rows)
 
     def validation_sql(self, rows: str) -> str:
         """Return a DELETE … RETURNING on the table `rows`, with which DuckDB can validate the write's RETURNING list.
@@ -172,7 +174,7 @@ def events_of(gateway: Gateway, statement: Statement) -> list[Event]:
     head, listed = statement.numbered.head_and_returning
     parts = statement.numbered.change if name in ("UPDATE", "DELETE") else None
     columns = {fold(column) for column in parts.clauses[0].columns or ()} if parts else set()
-    known = triggers_by_table(gateway)
+    known, aliased = triggers_by_table(gateway), parts or statement.insert
     return [
         Event(
             table,
@@ -181,7 +183,7 @@ def events_of(gateway: Gateway, statement: Statement) -> list[Event]:
             tuple(trigger for trigger in known.get(table.key, ()) if _fires(trigger, name, columns)),
             single_table_statement("DELETE FROM", (table.schema, table.name)) if tag == "TRUNCATE" else head,
             None if listed is None else without_schema(listed, table.schema, table.name),
-            (parts and parts.alias) or table.name,
+            (aliased and aliased.alias) or table.name,
         )
         for table in _tables(gateway, statement)
     ]

@@ -20,7 +20,7 @@ from sqlglot import exp
 
 from ...catalog.objects import Table
 from ...errors import invariant
-from ...gateway.columns import insertable_columns, sequence_defaults
+from ...gateway.columns import described_columns, insertable_columns, sequence_defaults
 from ...gateway.composed import ComposedSql, at_position, check, execute, numbered_from
 from ...gateway.connections import SessionConnections
 from ...gateway.connections.locked_rows import naming_columns
@@ -28,7 +28,7 @@ from ...gateway.gateway import Gateway
 from ...gateway.participants.interface import combined
 from ...gateway.participants.lookup import participant_of
 from ...gateway.participants.statements import run_on_connection
-from ...gateway.participants.upserts import listed_values
+from ...gateway.participants.upserts import listed_values, proposed_rows
 from ...gateway.results.result import Result
 from ...gateway.round_robin import MAX_ROWS
 from ...parser.fingerprint import number_parameters
@@ -39,6 +39,7 @@ from ...parser.statement import Statement
 from ...planner.analysis import Analysis, analyse
 from ...planner.comparison import Constant, constant_of
 from ...sharding import SpreadStrategy
+from ...storage import duck
 from ...types import Column, Parameters, fold, quote_identifier
 from ..queries.memory import single_stream_scans_for
 from .conflict import (
@@ -167,6 +168,8 @@ def _load(
             execute(connection, target, parameters)
         if policies is not None:
             policies.check_inserted(rows)
+        if enforced or rejects_duplicates or conflict is not None:
+            _add_generated(gateway, connection, table)
         if enforced and parts.ignores:
             parts = without_conflicts(connections, participant, enforced, parts, rows)
         elif enforced:
@@ -203,7 +206,16 @@ def check_values_duplicates(
         return
     with staging(connections.gateway, table, insertable_columns(gateway, table), parts) as target:
         execute(connections.gateway, target, parameters)
+        _add_generated(gateway, connections.gateway, table)
         check_duplicate_input(connections, gateway, table, parts, f"temp.{STAGING}")
+
+
+def _add_generated(gateway: Gateway, connection: duck.Connection, table: Table) -> None:
+    """Add any generated columns to the staged rows, since keys and `excluded` may use them."""
+    if (described := described_columns(gateway, table)).generated:
+        rows = proposed_rows(table, described, f"FROM temp.{STAGING} ORDER BY rowid ASC")
+        with at_position(None):
+            duck.execute(connection, f"CREATE OR REPLACE TEMP TABLE {STAGING} AS FROM {rows}")
 
 
 def values_shard(

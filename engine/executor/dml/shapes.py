@@ -23,7 +23,9 @@ from ...lazy import dataclass
 from ...parser.classify import StatementKind, begins_as_write
 from ...parser.determinism import is_replayable, without_clock_calls
 from ...parser.fingerprint import fingerprint, with_literals
+from ...parser.insert import InsertParts
 from ...parser.lexer import Kind, significant
+from ...parser.reader import Reader
 from ...parser.statement import Statement
 from ...planner.literal_slots import markers_of, with_slots
 from ...types import Parameters
@@ -213,7 +215,8 @@ def _insert(gateway: Gateway, statement: Statement) -> WriteShape | None:
     text = statement.text
     parts = statement.insert
     table = None if parts is None else gateway.find_placed(parts.name)
-    if parts is None or table is None:
+    # The literals of a conflict target are a part of the key's name, and here they have been replaced.
+    if parts is None or table is None or _has_literal_in_target(parts):
         return None
     pinned = pinned_values(gateway, table, parts, text)
     if pinned is None or reorders_returning(parts, pinned.count):
@@ -229,6 +232,12 @@ def _insert(gateway: Gateway, statement: Statement) -> WriteShape | None:
         parts.is_multirow_upsert,
         pinned,
     )
+
+
+def _has_literal_in_target(parts: InsertParts) -> bool:
+    """Return whether the key after ON CONFLICT is written with a literal."""
+    reader = Reader(parts.on_conflict)
+    return any(lexeme.kind in (Kind.STRING, Kind.NUMBER) for lexeme in reader.lexemes[: reader.find(0, "DO")])
 
 
 def _change(gateway: Gateway, statement: Statement, parameters: Parameters) -> WriteShape | None:

@@ -21,10 +21,11 @@ from ...gateway.results.result import Result
 from ...gateway.shards.stub_tables import defining_table
 from ...parser.isolation import Isolation
 from ...parser.statement import Statement
+from ...parser.xmax import XMAX, XMAX_COLUMN
 from ...storage import duck
 from ...storage.input_stream import registered_stream
 from ...storage.returning import WantsExact, as_arrow
-from ...types import Parameters, quote_identifier
+from ...types import Column, Parameters, quote_identifier
 from ..context import Context
 from .returning import assemble_table
 
@@ -92,11 +93,18 @@ def empty_like(context: Context, stack: ExitStack, table: Table) -> str:
 
 
 def capture_into(
-    context: Context, rows: str, table: Table, head: str, run: Callable[[str, WantsExact], Result]
+    context: Context,
+    rows: str,
+    table: Table,
+    head: str,
+    run: Callable[[str, WantsExact], Result],
+    *,
+    has_xmax: bool,
 ) -> int:
     """Run a write, copy the rows that it writes or deletes into the table `rows`, and return their count.
 
-    `head` is its SQL without RETURNING, and `run` executes it with one added. Raises errors.Error.
+    `head` is its SQL without RETURNING, and `run` executes it with one added. With `has_xmax`, the table gets
+    the column `XMAX_COLUMN`. Raises errors.Error.
     """
     if not is_transferable(table.columns, {}):
         raise NotSupportedError(
@@ -104,14 +112,20 @@ def capture_into(
             "transferred between connections",
             hint="Run the writes as separate statements.",
         )
-    result = run(f"{head}\nRETURNING {encoding_list(table.columns)}", as_arrow)
-    returned = assemble_table(result.fetchall(), [column.name for column in table.columns])
+    connection, columns, listed = context.connections.gateway, table.columns, encoding_list(table.columns)
+    if has_xmax:
+        duck.execute(connection, f'ALTER TABLE {rows} ADD "{XMAX_COLUMN}" BIGINT')
+        columns, listed = (
+            (*columns, Column(XMAX_COLUMN, "BIGINT")),
+            f'{listed}, CAST({XMAX} AS BIGINT) AS "xmax"',
+        )
+    result = run(f"{head}\nRETURNING {listed}", as_arrow)
+    returned = assemble_table(result.fetchall(), [column.name for column in columns])
     if returned is None:
         return 0
-    connection = context.connections.gateway
     with registered_stream(connection, _RETURNED_ROWS, returned.schema, returned.to_batches()):
         duck.execute(
-            connection, f"INSERT INTO {rows} SELECT {decoding_list(table.columns, {})} FROM {_RETURNED_ROWS}"
+            connection, f"INSERT INTO {rows} SELECT {decoding_list(columns, {})} FROM {_RETURNED_ROWS}"
         )
     return int(returned.num_rows)
 

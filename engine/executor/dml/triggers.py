@@ -26,6 +26,7 @@ from ...parser.insert import InsertParts, parse_insert
 from ...parser.parameters import check_parameters, parameters_in
 from ...parser.statement import Statement
 from ...parser.writable_ctes import find_writable_ctes, materialized_ctes_before, prepend_ctes
+from ...parser.xmax import XMAX
 from ...storage import duck
 from ...storage.returning import WantsExact, run_returning
 from ...types import Parameters, fold, quote_identifier
@@ -228,7 +229,10 @@ class _Steps:
             return self.step(context, Statement(sql), parameters_in(sql, parameters), wants, old)
 
         with reporting_rejects(context.gateway, context.connections, Statement(event.head), parameters):
-            return old or rows, rows, capture_into(context, rows, event.table, head, run)
+            count = capture_into(
+                context, rows, event.table, head, run, has_xmax=XMAX in (event.returning or "")
+            )
+        return old or rows, rows, count
 
     def _truncate(self, statement: Statement, events: Sequence[Event]) -> Result:
         """Run a TRUNCATE, capturing the deleted rows that triggers read, and then fire its AFTER triggers."""

@@ -313,7 +313,7 @@ def _check_no_duplicates(unique: BoundUniqueKey, counts: Counter[Value]) -> None
     """Raise a duplicate key error if any of the counted values occurs in more than one row."""
     value = min((value for value, rows in counts.items() if rows > 1), default=None)
     if value is not None:
-        raise duplicate_error(unique.key.table, unique.definition, value)
+        raise duplicate_error(unique.key.table, unique.definition, unique.key.shown(value))
 
 
 def _orphan_error(link: BoundForeignKey, value: Value, *, are_gone: bool) -> IntegrityError:

@@ -51,7 +51,7 @@ class Key:
 
     `parts` has their SQL, and `columns` their names, with "" for an expression. `condition` is the predicate of a
     partial key. `reads` has the folded names of the columns that the value depends on. `is_collated` means that a part
-    may have a collation.
+    may have a collation. With `nulls_equal`, NULL is a value too: its string is empty, and all others begin with `=`.
     """
 
     table: Table
@@ -61,19 +61,22 @@ class Key:
     condition: str
     reads: frozenset[str]
     is_collated: bool
+    nulls_equal: bool = False
 
     @cached_property
     def texts(self) -> tuple[str, ...]:
         """Return SQL for each of the key's columns or expressions as a string, or NULL outside a partial key."""
         texts = (self.text_of(at, part) for at, part in enumerate(self.parts))
+        if self.nulls_equal:
+            texts = (f"coalesce('=' || {text}, '')" for text in texts)
         return tuple(
             f"CASE WHEN {self.condition} THEN {text} END" if self.condition else text for text in texts
         )
 
     @cached_property
     def present(self) -> str:
-        """Return the SQL condition that no part of the key is NULL, and that a partial key's predicate holds."""
-        known = [f"{part} IS NOT NULL" for part in self.parts]
+        """Return the SQL condition that a row has a value of the key, and that a partial key's predicate holds."""
+        known = ["true"] if self.nulls_equal else [f"{part} IS NOT NULL" for part in self.parts]
         return " AND ".join([*known, self.condition] if self.condition else known)
 
     def text_of(self, at: int, value: str) -> str:
@@ -110,7 +113,7 @@ class Key:
                 type(typed) is date and not 1000 < typed.year < 9999
             ):
                 return None
-            texts.append(str(typed))
+            texts.append("=" * self.nulls_equal + str(typed))
         return tuple(texts)
 
     def values_of(self, rows: Iterable[Sequence[Any]] | None) -> list[Value] | None:
@@ -129,16 +132,28 @@ class Key:
                 parameters.append(text)
                 marks[at][text] = self.read(at, f"${len(parameters)}")
         terms = [
-            f"{part} IN ({', '.join(own.values())})" for part, own in zip(self.parts, marks, strict=True)
+            f"({part} IS NULL OR {part} IN ({', '.join(own.values())}))"
+            if self.nulls_equal and "" in own
+            else f"{part} IN ({', '.join(own.values())})"
+            for part, own in zip(self.parts, marks, strict=True)
         ]
         if self.is_collated or (len(self.parts) > 1 and len(values) > 1):
-            rows = (", ".join(own[text] for own, text in zip(marks, value, strict=True)) for value in values)
-            terms.append(f"({', '.join(self.compared)}) IN (({'), ('.join(rows)}))")
+            rows = [[own[text] for own, text in zip(marks, value, strict=True)] for value in values]
+            # In a list, NULL equals NULL.
+            row = "[row({})]".format if self.nulls_equal else "({})".format
+            stored, *wanted = (row(", ".join(parts)) for parts in (self.compared, *rows))
+            terms.append(f"{stored} IN ({', '.join(wanted)})")
         return " AND ".join([*terms, self.condition] if self.condition else terms)
 
     def read(self, at: int, text: str) -> str:
         """Return SQL that casts the string expression `text` back to the type of part `at`."""
+        if self.nulls_equal:
+            text = f"CASE WHEN {text} <> '' THEN system.main.substring({text}, 2) END"
         return f"CAST({text} AS {'VARCHAR' if self.types[at].startswith('ENUM(') else self.types[at]})"
+
+    def shown(self, value: Value) -> Value:
+        """Return the parts of a value as messages show them."""
+        return tuple(text[1:] if text else "null" for text in value) if self.nulls_equal else value
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -282,15 +297,14 @@ def bind_unique_key(
     If the table is being altered, `connection` must see it.
     """
     if not (key.expressions or key.condition):
-        return BoundUniqueKey(key, key_of(gateway, table, key.columns))
+        return BoundUniqueKey(key, replace(key_of(gateway, table, key.columns), nulls_equal=key.nulls_equal))
     with gateway.internal_connection(about_rows=False) as own:
         query = f"DESCRIBE SELECT {', '.join(key.parts)} FROM {defining_table(table)}"
         types = tuple(str(row[1]) for row in duck.rows(connection or own, query))
     reads = _reads(gateway, table, columns_in(table, key))
     is_collated = Collations(gateway.internal_connection).has(table)
-    return BoundUniqueKey(
-        key, Key(_placed(gateway, table), key.columns, key.parts, types, key.condition, reads, is_collated)
-    )
+    bound = Key(_placed(gateway, table), key.columns, key.parts, types, key.condition, reads, is_collated)
+    return BoundUniqueKey(key, replace(bound, nulls_equal=key.nulls_equal))
 
 
 def bind_foreign_key(gateway: Gateway, child: Table, key: ForeignKey, parent: Table) -> BoundForeignKey:

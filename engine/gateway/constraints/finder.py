@@ -179,8 +179,11 @@ def shards_of(key: Key, values: Collection[Value] | None) -> Collection[int]:
         return all_shards(table)
     found: set[int] = set()
     for value in values:
+        if key.nulls_equal and not all(value[names.index(fold(name))] for name in table.shard_key):
+            return all_shards(table)
+        texts = key.shown(value)
         placing = tuple(
-            coerce(value[names.index(fold(column.name))], column.type) for column in table.strategy.key
+            coerce(texts[names.index(fold(column.name))], column.type) for column in table.strategy.key
         )
         if UNDECIDED in placing:
             return all_shards(table)

@@ -126,7 +126,7 @@ def _orphans(link: BoundForeignKey) -> Verification:
 
 def _display_sql(key: Key) -> str:
     """Return SQL that formats a row's key value as comma-separated text."""
-    return " || ', ' || ".join(key.texts)
+    return " || ', ' || ".join(f"coalesce({key.text_of(*part)}, 'null')" for part in enumerate(key.parts))
 
 
 def _parts(key: Key) -> str:

@@ -9,6 +9,7 @@ from ...catalog.objects import Table, UniqueKey
 from ...errors import ProgrammingError
 from ...lazy import regex
 from ...parser.insert import parse_insert
+from ...parser.xmax import with_merge_xmax
 from ...storage.rows import ROWS_NAME
 from ...storage_engine.keyed_writes import effect_of
 from ...storage_engine.mapped_keys import mapped_key
@@ -67,8 +68,9 @@ class ShardStatement:
 
         `suffix` is a RETURNING clause.
         """
+        ending = with_merge_xmax(suffix) if self.is_merged else suffix
         try:
-            with writer.keyed.running(self.sql + suffix, self._parameters) as sql:
+            with writer.keyed.running(self.sql + ending, self._parameters) as sql:
                 text = self._text if sql == self._text.sql else ComposedSql(((sql, None),))
                 return run_on_connection(
                     connections, writer.connection, text, self._parameters, "", returning=returning

@@ -19,10 +19,11 @@ from ...parser.fingerprint import number_parameters
 from ...parser.insert import InsertParts
 from ...parser.reader import Reader
 from ...parser.target import find_target
+from ...parser.xmax import with_merge_xmax
 from ...storage import duck
 from ...storage_engine.mapped_keys import bytewise, mapped_key
 from ...types import Parameters, fold, quote_identifier
-from ..columns import TableColumns, described_columns, stand_in
+from ..columns import TableColumns, described_columns, stand_in, with_generated
 from ..composed import ComposedSql, check, numbered_from
 from ..shards.names import user_table
 
@@ -50,10 +51,11 @@ def merge_sql(
 
     The new row is one column, `excluded`, so that a bare name means a column of the target.
     """
+    whole = ", ".join(quote_identifier(column.name) for column in table.columns)
     condition = f" AND ({resolution.condition}\n)" if resolution.condition else ""
     matched = f"WHEN MATCHED{condition} THEN UPDATE SET {resolution.sets}\n" if resolution.sets else ""
     values = ", ".join(f"excluded.{name}" for name in columns)
-    returning = f" RETURNING {resolution.returning}" if resolution.returning else ""
+    returning = f" RETURNING {with_merge_xmax(resolution.returning)}" if resolution.returning else ""
     clauses = f"{matched}WHEN NOT MATCHED THEN INSERT ({', '.join(columns)}) VALUES ({values}){returning}"
     rest, new = f"ON {on} {without_schema(clauses, table.schema, table.name)}", "excluded"
     if any(fold(column.name) == new for column in table.columns):
@@ -61,7 +63,7 @@ def merge_sql(
         rest = _requalified(rest, new)
     return (
         f"{parts.prefix}MERGE INTO {user_table(table)} AS {quote_identifier(parts.alias or table.name)}"
-        f' USING (SELECT {WHOLE_ROW} AS {new} FROM {rows}) AS "duckraft new" {rest}'
+        f' USING (SELECT {WHOLE_ROW} AS {new} FROM (SELECT {whole} FROM {rows})) AS "duckraft new" {rest}'
     )
 
 
@@ -80,6 +82,7 @@ def same_key(
     parts: Sequence[str],
     condition: str = "",
     compared: Callable[[int, str], str] = lambda _, part: part,
+    equals: str = "=",
 ) -> str:
     """Return the condition that a row of the table and `excluded` have the same value of a key."""
     sides = [
@@ -87,7 +90,7 @@ def same_key(
         for side in (quote_identifier(alias), "excluded")
     ]
     terms = [
-        " = ".join(compared(at, substitute_columns(part, side)) for side in sides)
+        f" {equals} ".join(compared(at, substitute_columns(part, side)) for side in sides)
         for at, part in enumerate(parts)
     ]
     return " AND ".join(terms + [substitute_columns(condition, side) for side in sides if condition])
@@ -244,10 +247,11 @@ def _complete_rows(table: Table, described: TableColumns, parts: InsertParts) ->
     ]
     columns += [f"system.main.row_number() OVER () AS {_POSITION}"] * (parts.listed_rows != 1)
     aliases = ", ".join(f"c{at}" for at in range(len(given)))
-    whole = f"(SELECT {', '.join(columns)} FROM ({query}\n) AS given({aliases}))"
-    generated = [
-        f"{sql} AS {quote_identifier(name)}"
-        for name, sql in described.generated.items()
-        if fold(name) in fold(f"{parts.tail} {[key.parts for key in table.local_keys]}")
-    ]
-    return f"(SELECT *, {', '.join(generated)} FROM {whole})" if generated else whole
+    return proposed_rows(
+        table, described, f"SELECT {', '.join(columns)} FROM ({query}\n) AS given({aliases})"
+    )
+
+
+def proposed_rows(table: Table, described: TableColumns, query: str) -> str:
+    """Return a relation of new rows with their generated columns, given a query of their stored ones."""
+    return f"({with_generated(table, described.generated, query)})"

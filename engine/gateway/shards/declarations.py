@@ -38,7 +38,9 @@ def local_constraints(table: Table) -> list[tuple[UniqueKey, LocalDeclaration]]:
 
 def key_text(connection: duck.Connection, key: UniqueKey) -> str:
     """Return a unique key's constraint text in DuckDB's format, such as `PRIMARY KEY(a, b)`."""
-    return f"{key.kind}({', '.join(quote_if_needed(connection, name) for name in key.columns)})"
+    return (
+        f"{key.kind}{key.nulls_sql}({', '.join(quote_if_needed(connection, name) for name in key.columns)})"
+    )
 
 
 def listed_name(table: Table, key: UniqueKey) -> str:

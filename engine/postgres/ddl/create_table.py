@@ -11,13 +11,15 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
+from ...commands.ddl.unique_keys import index_sql
 from ...gateway.composed import composed_of, in_statement
 from ...gateway.results.result import Result
 from ...lazy import dataclass
 from ...parser.brackets import arguments, outermost
 from ...parser.classify import StatementKind, classify
+from ...parser.constraints import UniqueClause, is_table_constraint, unique_keys_in
 from ...parser.declared_types import types_of_postgresql
-from ...parser.edits import Edit
+from ...parser.edits import Edit, text_at
 from ...parser.lexer import Lexeme
 from ...parser.names import name_at
 from ...parser.words import Words
@@ -32,7 +34,8 @@ from .serial_columns import SerialSpec, identity_at, make_sequence, serial_at, s
 class _Part:
     """A `_Part` is a span of the statement that DuckDB does not understand.
 
-    `type` replaces the span if it is a type or STORED. `numbering` is set for a serial or identity column.
+    `type` replaces the span if it is a type or STORED. `numbering` is set for a serial or identity column, and
+    `key` for a unique constraint that becomes an index.
     """
 
     column: str
@@ -40,6 +43,7 @@ class _Part:
     end: int
     type: str
     numbering: SerialSpec | None = None
+    key: UniqueClause | None = None
 
 
 class CreateTable(Statement):
@@ -60,7 +64,8 @@ class CreateTable(Statement):
         """Create the sequences and then the table, and make the table their owner."""
         refuse_parameters(parameters)
         numbered = {part: part.numbering for part in self._parts if part.numbering is not None}
-        if self._exists or not numbered:
+        indexed = [part.key for part in self._parts if part.key is not None]
+        if self._exists or not (numbered or indexed):
             return self._make({})
         is_temporary = classify(self._sql).temporary
         table = ".".join(map(quote_identifier, engine_name_of(self._state, self._name)))
@@ -71,6 +76,8 @@ class CreateTable(Statement):
                     self._state, self._name, part.column, numbering, is_temporary=is_temporary
                 )
             result = self._make(sequences)
+            for key in indexed:
+                self._state.run(index_sql(table, self._name[-1], key)).close()
             self._state.session.catch_up()
             if table_named(self._state.session.context, self._name) is not None and not is_temporary:
                 for part, sequence in sequences.items():
@@ -109,12 +116,23 @@ def find_create_table(state: PostgresClient, sql: str) -> Statement | None:
     types = [
         _Part(column, known.start, known.end, known.postgresql) for column, known in types_of_postgresql(sql)
     ]
-    parts = sorted([*types, *_generated_column_parts(words.lexemes, opening)], key=lambda part: part.start)
+    parts = [*types, *_generated_column_parts(words.lexemes, opening)]
+    parts += _indexed_keys(words.lexemes, opening, [part.column for part in parts if part.type == "VIRTUAL"])
+    parts.sort(key=lambda part: part.start)
     if not parts and not is_unlogged:
         return None
     gateway, full = state.session.context.gateway, engine_name_of(state, name)
     exists = may_exist and gateway.find_listed(full) is not None
     return CreateTable(state, sql, name, parts, is_there=exists)
+
+
+def _indexed_keys(lexemes: list[Lexeme], opening: int, generated: list[str]) -> Iterator[_Part]:
+    """Yield the unique constraints on generated columns. A table constraint takes the comma after it along."""
+    for first, end in arguments(lexemes, opening) if generated else ():
+        for key in unique_keys_in(item := lexemes[first:end]):
+            if key.needs_index(generated):
+                has_comma = is_table_constraint(item) and text_at(lexemes, end) == ","
+                yield _Part("", key.start, lexemes[end].end if has_comma else key.end, "", key=key)
 
 
 def _generated_column_parts(lexemes: list[Lexeme], opening: int) -> Iterator[_Part]:

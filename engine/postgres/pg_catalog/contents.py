@@ -86,6 +86,7 @@ def sources(shards: Iterable[str]) -> Contents:
                     WHEN 'PRIMARY KEY' THEN c.table_name || '_pkey' ELSE c.constraint_name END) AS constraint_name),
                 {_CONSTRAINTS} + (c.table_oid * 1024 + c.number) % {_OID_RANGE} AS oid,
                 list_transform(c.constraint_column_indexes, lambda i: i + 1) AS keys,
+                starts_with(c.constraint_text, 'UNIQUE NULLS NOT') AS nulls_equal,
                 coalesce(d.deferrable, false) AS deferrable, coalesce(d.deferred, false) AS deferred,
                 coalesce(d.on_delete, 'NO ACTION') AS on_delete, coalesce(d.on_update, 'NO ACTION') AS on_update
             FROM (SELECT *, row_number() OVER (PARTITION BY table_oid ORDER BY constraint_index) AS number,
@@ -184,13 +185,15 @@ DEFINITIONS: Contents = {
             coalesce((SELECT any_value(p.predicate) FROM {S}.source_partial AS p
                 WHERE p.schema_name = {fold_sql("i.schema_name")}
                     AND p.index_name = {fold_sql("i.index_name")}), i.condition)
-                AS predicate, i.orders
+                AS predicate, i.orders,
+            EXISTS (FROM {S}.source_partial AS p WHERE p.schema_name = {fold_sql("i.schema_name")}
+                AND p.index_name = {fold_sql("i.index_name")} AND p.nulls_equal) AS nulls_equal
         FROM {S}.source_index_parts AS i JOIN (
             SELECT table_oid, list(struct_pack(name := column_name, number := column_index)) AS columns
             FROM {S}.source_columns GROUP BY ALL) AS t USING (table_oid)
         UNION ALL
         SELECT {_INDEX_OF_KEY}, constraint_name, table_oid, table_name, schema_name, schema_oid, true,
-            constraint_type = 'PRIMARY KEY', oid, constraint_column_names, NULL, keys, NULL, [] {_KEYS}
+            constraint_type = 'PRIMARY KEY', oid, constraint_column_names, NULL, keys, NULL, [], nulls_equal {_KEYS}
     """,
     "source_index_columns": f"""
         SELECT index_oid, table_oid, unnest(keys) AS key, unnest(columns) AS name,
@@ -262,6 +265,7 @@ DEFINITIONS: Contents = {
     """,
     "pg_index": f"""
         SELECT index_oid AS indexrelid, table_oid AS indrelid, len(keys) AS indnatts, len(keys) AS indnkeyatts,
+            nulls_equal AS indnullsnotdistinct,
             is_unique AS indisunique, is_primary AS indisprimary, true AS indimmediate, true AS indisvalid,
             true AS indisready, true AS indislive, keys AS indkey, list_transform(keys, lambda k: 0) AS indcollation,
             list_transform(keys, lambda k: 10000) AS indclass, list_transform(keys, lambda k, i: CASE orders[i]

@@ -130,7 +130,9 @@ DEFINITIONS: Contents = {
         SELECT {_CONSTRAINT}, {_TABLE_COLUMNS}, CASE c.contype WHEN 'p' THEN 'PRIMARY KEY' WHEN 'u' THEN 'UNIQUE'
             WHEN 'c' THEN 'CHECK' ELSE 'FOREIGN KEY' END AS constraint_type,
             CASE WHEN c.condeferrable THEN 'YES' ELSE 'NO' END AS is_deferrable,
-            CASE WHEN c.condeferred THEN 'YES' ELSE 'NO' END AS initially_deferred, 'YES' AS enforced
+            CASE WHEN c.condeferred THEN 'YES' ELSE 'NO' END AS initially_deferred, 'YES' AS enforced,
+            CASE WHEN c.oid IN (SELECT oid FROM {S}.source_constraints WHERE nulls_equal) THEN 'NO'
+                WHEN c.contype = 'u' THEN 'YES' END AS nulls_distinct
         {_CONSTRAINTS}
     """,
     "information_schema.key_column_usage": f"""

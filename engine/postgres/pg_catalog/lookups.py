@@ -29,6 +29,7 @@ def _listed(names: str) -> str:
     return f"(SELECT string_agg({quoted('u.name')}, ', ' ORDER BY u.place) FROM ({numbered}) AS u)"
 
 
+_NULLS = "CASE WHEN nulls_equal THEN ' NULLS NOT DISTINCT' ELSE '' END"
 _PART = f"CASE WHEN k.key = 0 THEN k.name ELSE {quoted('k.name')} END"
 """This SQL formats an index key, which is a column or an expression."""
 
@@ -83,7 +84,7 @@ LOOKUPS: Contents = {
     "look_definitions": f"""
         SELECT oid::UINTEGER AS duckraft_oid, 0 AS duckraft_part, CASE constraint_type
             WHEN 'PRIMARY KEY' THEN 'PRIMARY KEY (' || {_listed("constraint_column_names")} || ')'
-            WHEN 'UNIQUE' THEN 'UNIQUE (' || {_listed("constraint_column_names")} || ')'
+            WHEN 'UNIQUE' THEN 'UNIQUE' || {_NULLS} || ' (' || {_listed("constraint_column_names")} || ')'
             WHEN 'CHECK' THEN 'CHECK (' || expression || ')'
             ELSE 'FOREIGN KEY (' || {_listed("constraint_column_names")} || ') REFERENCES '
                 || {quoted("referenced_table")} || '(' || {_listed("referenced_column_names")} || ')'
@@ -95,7 +96,7 @@ LOOKUPS: Contents = {
         UNION ALL
         SELECT i.index_oid, 0, 'CREATE ' || CASE WHEN i.is_unique THEN 'UNIQUE ' ELSE '' END || 'INDEX '
             || {quoted("i.index_name")} || ' ON ' || {quoted("n.nspname")} || '.' || {quoted("i.table_name")}
-            || ' USING btree (' || p.parts || ')' || coalesce(' WHERE ' || i.predicate, '')
+            || ' USING btree (' || p.parts || ')' || {_NULLS} || coalesce(' WHERE ' || i.predicate, '')
         FROM {S}.source_index_keys AS i JOIN {S}.pg_namespace AS n ON n.oid = i.schema_oid JOIN (
             SELECT k.index_oid, string_agg({_PART} || rtrim(' ' || coalesce(k.ordering, '')), ', ' ORDER BY k.number)
                 AS parts

@@ -252,14 +252,14 @@ def _foreign_keys(gateway: Gateway) -> static.Columns:
 
 
 def _partial_indexes(gateway: Gateway) -> static.Columns:
-    """Return the predicates of partial unique indexes."""
+    """Return the predicates of unique indexes, and whether they have NULLS NOT DISTINCT."""
     return static.columns(
-        "schema_name:VARCHAR index_name:VARCHAR predicate:VARCHAR",
+        "schema_name:VARCHAR index_name:VARCHAR predicate:VARCHAR nulls_equal:BOOLEAN",
         [
-            (table.key[0], fold(key.name), key.condition)
+            (table.key[0], fold(key.name), key.condition or None, key.nulls_equal)
             for table in gateway.catalog.listed_tables()
             for key in table.unique_keys
-            if key.condition
+            if key.condition or key.nulls_equal
         ],
     )
 

@@ -54,7 +54,7 @@ def check_global_key(
     `old` has the previous versions of the first rows. A value that moves to another row counts as added.
     """
     if not unique.definition.is_plain:
-        raise UnsupportedError("a unique key is partial, deferrable or has an expression")
+        raise UnsupportedError("a unique key is partial, deferrable, compares NULLs or has an expression")
     values, before = key_texts(unique.key, rows), {} if old is None else key_texts(unique.key, old)
     if len(set(values.values())) < len(values):
         raise UnsupportedError("two rows have the same key")

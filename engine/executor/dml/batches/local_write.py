@@ -17,6 +17,7 @@ from ....gateway.participants.key_hashes import Shards
 from ....gateway.participants.row_locks import note_writes
 from ....gateway.results.result import Result
 from ....parser.dml import Action
+from ....parser.xmax import XMAX_COLUMN
 from ....storage.change_batches import take
 from ....storage.rows import empty_batch
 from ....storage_engine.failures import UnsupportedError
@@ -248,6 +249,9 @@ class LocalWrite:
         parts = [change.old if change.new is None else change.new for change in changes]
         order = np.argsort([at for change in changes for at in change.positions])
         rows = take(pa.concat_batches(parts), order) if parts else empty_batch(self._target.schema)
+        if XMAX_COLUMN in self.plan.returning:
+            existed = [change.old is not None for change in changes for _ in change.positions]
+            rows = rows.append_column(XMAX_COLUMN, pa.array([existed[at] for at in order], pa.bool_()))
         return self._evaluation.returned(rows)
 
     def _buffer(self, changes: Sequence[Changes], shards: Shards, added: Sequence[tuple[int, Value]]) -> None:

@@ -19,6 +19,7 @@ from ....parser.mentions import identifiers
 from ....parser.reader import Reader
 from ....parser.returning import split_returning
 from ....parser.sequences import may_advance_sequence
+from ....parser.xmax import XMAX, query_with_xmax
 from ....storage.rows import ROWS_NAME
 from ....storage_engine.failures import UnsupportedError
 from ....types import INTEGER_TYPES, Column, fold, quote_identifier, quote_string
@@ -177,7 +178,7 @@ def _with_clauses(plan: BatchPlan, guard: RowGuard | None, returning: str) -> Ba
         and bool(updates)
         and merge.key is target.keys[0]
         and len(plan.old) == len(target.identity)
-        and not (target.capture or target.enforced.uniques)
+        and not (target.capture or target.enforced.uniques or XMAX in returning)
     )
     if plan.verb == "INSERT":
         plan.proposed = tuple(
@@ -353,7 +354,7 @@ def _returning_query(target: BatchTable, alias: str, returning: str) -> str:
         target.table, target.generated, f"SELECT {decoding_list(target.columns, {})} FROM {ROWS_NAME}"
     )
     ordered = ", ".join(quote_identifier(column.name) for column in target.table.columns)
-    return f"SELECT {returning}\nFROM (SELECT {ordered} FROM ({rows})) AS {quote_identifier(alias)}"
+    return query_with_xmax(returning, f"SELECT {ordered} FROM ({rows})", alias, ROWS_NAME)
 
 
 def _assigned(target: BatchTable, at: int, value: str | None) -> str:

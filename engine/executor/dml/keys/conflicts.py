@@ -11,10 +11,13 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 from dataclasses import replace
+from functools import partial
 
+from ....cache import BoundedCache
 from ....catalog.objects import Table, UniqueKey
 from ....errors import ProgrammingError
-from ....gateway.composed import ComposedSql
+from ....gateway.columns import described_columns
+from ....gateway.composed import ComposedSql, at_position
 from ....gateway.connections import SessionConnections
 from ....gateway.constraints.enforced_keys import Key, bind_unique_key, enforced_keys, key_of
 from ....gateway.constraints.finder import numbered
@@ -34,18 +37,20 @@ from ....storage import duck
 from ....types import fold, quote_identifier
 from ..staged_change import staging_table
 
-_NOT_ONLY_COLUMNS = re.compile(r"(?i)constraint|conflict\s*\([^)]*[(:]")
-_CASTS_TO_TEXT = [
-    [mark, *kind.split()] for mark in ("::", "as") for kind in ("text", "varchar", "character varying")
-]
+_NOT_ONLY_COLUMNS = re.compile(r"(?i)constraint|conflict\s*\([^)]*(?:[(:]|\)\s*where\b)")
+_normalized: dict[str, str] = BoundedCache(256)
+_NORMALIZED = "SELECT system.main.json_deserialize_sql(system.main.json_serialize_sql($1::VARCHAR))"
 
 
 def arbiter_keys(gateway: Gateway, table: Table, parts: InsertParts) -> Sequence[Key]:
     """Return the unique keys whose conflicts an upsert resolves, or none if the shards can detect those themselves.
 
-    They cannot if a key spans shards, or is given by name or expression. Raises ProgrammingError.
+    They cannot if a key spans shards, or is given by name, expression or generated column. Raises ProgrammingError.
     """
-    if not parts.handles_conflicts or not (table.global_keys or _NOT_ONLY_COLUMNS.search(parts.tail)):
+    if not parts.handles_conflicts:
+        return ()
+    generated = {*map(fold, described_columns(gateway, table).generated)}
+    if not (table.global_keys or generated or _NOT_ONLY_COLUMNS.search(parts.tail)):
         return ()
     uniques = enforced_keys(gateway, table).uniques
     lexemes = significant(parts.tail)
@@ -60,9 +65,9 @@ def arbiter_keys(gateway: Gateway, table: Table, parts: InsertParts) -> Sequence
         found = [
             unique
             for unique in uniques
-            if target is not None and _matches_target(table, unique.definition, target)
+            if target is not None and _matches_target(gateway, table, unique.definition, target)
         ]
-        if not found and target is not None and not all(target.columns):
+        if not found and target and (target.condition or {"", *generated} & {*map(fold, target.columns)}):
             return [_indexed_key(gateway, table, target)]
         found = sorted(
             found, key=lambda unique: (unique.definition.deferrable, bool(unique.definition.condition))
@@ -75,9 +80,8 @@ def arbiter_keys(gateway: Gateway, table: Table, parts: InsertParts) -> Sequence
         )
     keys = [unique.key for unique in found]
     if not named:
-        keys += [
-            key_of(gateway, table, key.columns) for key in keys_on_shards(gateway, table) if all(key.columns)
-        ]
+        local = (key for key in keys_on_shards(gateway, table) if parts.ignores or all(key.columns))
+        keys += [bind_unique_key(gateway, table, key).key for key in local]
     if len(keys) > 1 and not parts.ignores:
         raise ProgrammingError(
             "Conflict target has to be provided for a DO UPDATE operation when the table has multiple"
@@ -161,12 +165,13 @@ def _returning(parts: InsertParts) -> str:
 def _key_by_name(gateway: Gateway, table: Table, name: str) -> Key:
     """Return the shard-local primary key or unique constraint of this name. Raises ProgrammingError."""
     found: UniqueKey | Constraint | None = next(
-        (key for key in table.local_keys if fold(key.name) == fold(name)), None
+        (key for key in keys_on_shards(gateway, table) if fold(key.name) == fold(name)), None
     )
     if found is None:
         with gateway.internal_connection(about_rows=False) as connection:
             found = find_constraint(connection, table, name)
-    if found is None or found.kind not in ("PRIMARY KEY", "UNIQUE"):
+    # A constraint that DuckDB cannot add is stored as an index of its name.
+    if found is None or found.kind not in ("PRIMARY KEY", "UNIQUE", "INDEX") or not all(found.columns):
         raise ProgrammingError(f'table "{table.name}" has no unique constraint "{name}"', sqlstate="42704")
     return key_of(gateway, table, found.columns)
 
@@ -174,7 +179,7 @@ def _key_by_name(gateway: Gateway, table: Table, name: str) -> Key:
 def _indexed_key(gateway: Gateway, table: Table, target: IndexClause) -> Key:
     """Return the per-shard unique expression index that an ON CONFLICT target names. Raises ProgrammingError."""
     for key in keys_on_shards(gateway, table):
-        if _matches_target(table, key, target):
+        if _matches_target(gateway, table, key, target):
             return bind_unique_key(gateway, table, key).key
     raise ProgrammingError(
         "there is no unique or exclusion constraint matching the ON CONFLICT specification",
@@ -183,33 +188,33 @@ def _indexed_key(gateway: Gateway, table: Table, target: IndexClause) -> Key:
     )
 
 
-def _matches_target(table: Table, key: UniqueKey, target: IndexClause) -> bool:
+def _matches_target(gateway: Gateway, table: Table, key: UniqueKey, target: IndexClause) -> bool:
     """Return whether an ON CONFLICT target matches a key, including the condition of a partial key."""
-    if key.condition and _normalized_tokens(table, key.condition) != _normalized_tokens(
-        table, target.condition
-    ):
+    tokens = partial(_normalized_tokens, gateway, table)
+    if key.condition and (not target.condition or tokens(key.condition) != tokens(target.condition)):
         return False
-    return {_normalized_tokens(table, part) for part in key.parts} == {
-        _normalized_tokens(table, part) for part in target.parts
-    }
+    return {*map(tokens, key.parts)} == {*map(tokens, target.parts)}
 
 
-def _normalized_tokens(table: Table, expression: str) -> tuple[str, ...]:
-    """Return the words of an expression without quotes, parentheses, qualifiers and casts of strings to text.
+def _normalized_tokens(gateway: Gateway, table: Table, expression: str) -> tuple[str, ...]:
+    """Return the words of an expression as DuckDB writes it, without quotes, qualifiers and casts of strings to text.
 
     pg_dump writes such a cast for each use of a varchar column.
     """
+    if (text := _normalized.get(expression)) is None:
+        with gateway.internal_connection(about_rows=False) as connection, at_position(None):
+            duck.parse(connection, query := f"SELECT {expression}")
+            text = _normalized[expression] = duck.rows(connection, _NORMALIZED, [query])[0][0]
     strings = {fold(column.name) for column in table.columns if column.type == "VARCHAR"}
     words: list[str] = []
-    for lexeme in significant(expression):
-        if lexeme.text == "." and words[-1:] in ([fold(table.name)], [fold(table.schema)]):
+    for lexeme in significant(text):
+        if lexeme.text == "." and words[-1] in table.key:
             words.pop()
-        elif lexeme.text not in ("(", ")"):
+        else:
             words.append(lexeme.text if lexeme.string is not None else fold(lexeme.identifier))
-        for cast in _CASTS_TO_TEXT:
-            at = len(words) - len(cast) - 1
-            if at >= 0 and words[at + 1 :] == cast and (words[at] in strings or words[at].endswith("'")):
-                del words[at + 1 :]
-                if cast[0] == "as" and words[at - 1] == "cast":
-                    del words[at - 1]
+        match words[-6:]:
+            case ["cast", "(", value, "as", "varchar", ")"] if value in strings or value.endswith("'"):
+                words[-6:] = [value]
+            case [*_, "as", "text"]:
+                words[-1] = "varchar"
     return tuple(words)

@@ -60,7 +60,7 @@ class ListedRows:
         """Return the constants that an INSERT's VALUES rows give to a key's columns, or None unless all are
         constants."""
         names = [fold(name) for name in key.columns]
-        if self.values is None or key.condition:
+        if self.values is None or key.condition or key.nulls_equal:
             return None
         if not self._nulls.isdisjoint(names):
             return KeyConstants(key, ())

@@ -14,11 +14,12 @@ from dataclasses import field
 
 from ....catalog.objects import Table
 from ....errors import DataError, NotSupportedError, ProgrammingError
-from ....gateway.columns import insertable_columns, with_generated
+from ....gateway.columns import described_columns, insertable_columns
 from ....gateway.composed import at_position
 from ....gateway.connections.referenced_names import reachable_tables
 from ....gateway.constraints.enforced_keys import Key, Value, enforced_keys
 from ....gateway.gateway import Gateway
+from ....gateway.participants.upserts import proposed_rows
 from ....lazy import dataclass, regex
 from ....parser.constraints import index_clause
 from ....parser.dml import Action, Clause, DmlParts, Match, Star
@@ -89,8 +90,9 @@ def check_insert(context: Context, parts: InsertParts, parameters: Parameters) -
 
 def rows_of_insert(context: Context, table: Table, keys: RowKeys, parts: InsertParts) -> NamedRows:
     """Return the key values of an INSERT whose rows are in the staging table. Raises errors.Error."""
+    described = described_columns(context.gateway, table)
     named, arbiters = NamedRows(keys), _arbiters(context, table, keys, parts)
-    rows = f"({with_generated(table, keys.generated, f'FROM temp.{STAGING}')})"
+    rows = proposed_rows(table, described, f"FROM temp.{STAGING}")
     values = _Values(context.connections.gateway, None, named)
     values.add(rows, keys.locked)
     for key in arbiters:
@@ -98,7 +100,7 @@ def rows_of_insert(context: Context, table: Table, keys: RowKeys, parts: InsertP
     if arbiters and not parts.ignores:
         assigned, copied = _conflict_assignments(table, parts)
         same = set.intersection(*({*map(fold, key.columns)} for key in arbiters))
-        known = copied | (same - assigned) | {*map(fold, keys.generated)}
+        known = copied | (same - assigned) | {*map(fold, described.generated)}
         _known_keys(
             named, assigned - (copied & same), known
         )  # Their new values are those of the proposed rows.
@@ -166,7 +168,7 @@ def naming_key(table: Table, keys: Sequence[Key], parts: DmlParts) -> tuple[Key,
 def lookup_keys(gateway: Gateway, table: Table, keys: RowKeys) -> list[Key]:
     """Return the unique keys by which a condition can name rows, the cheapest to lock first."""
     uniques = enforced_keys(gateway, table).uniques
-    return [*keys.local, *(unique.key for unique in uniques if unique.definition.is_plain)]
+    return [*keys.local, *(unique.key for unique in uniques if unique.definition.identifies_rows)]
 
 
 def rows_of_change(

@@ -2,10 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-
 from ....catalog.objects import KeyKind, Table
-from ....gateway.columns import described_columns
 from ....gateway.constraints.enforced_keys import Key, bind_unique_key, key_of, shard_key_of
 from ....gateway.derived import per_catalog_version
 from ....gateway.gateway import Gateway
@@ -18,7 +15,7 @@ from ....types import fold
 
 @dataclass(frozen=True, slots=True)
 class RowKeys:
-    """`RowKeys` has the keys of a table with a shard key, and the SQL of its generated columns.
+    """`RowKeys` has the keys of a table with a shard key.
 
     `local` has the unique keys that contain the shard key, the primary key first. `locked` has those whose values are
     locked as rows, of which the first identifies a row. They are the local ones or, failing that, a global key with
@@ -28,7 +25,6 @@ class RowKeys:
     shard_key: Key
     local: tuple[Key, ...]
     locked: tuple[Key, ...]
-    generated: Mapping[str, str]
 
     @property
     def is_shard_key_unique(self) -> bool:
@@ -51,11 +47,11 @@ def row_keys(gateway: Gateway, table: Table) -> RowKeys:
             for keys in (keys_on_shards(gateway, table), table.global_keys)
         )
         local = tuple(bind_unique_key(gateway, table, key).key for key in own)
-        prefixed = [[*dict.fromkeys((*table.shard_key, *key.columns))] for key in spanning if key.is_plain]
+        prefixed = [
+            [*dict.fromkeys((*table.shard_key, *key.columns))] for key in spanning if key.identifies_rows
+        ]
         locked = local or tuple(key_of(gateway, table, columns) for columns in prefixed[:1])
-        known[table.key] = RowKeys(
-            shard_key_of(table), local, locked, described_columns(gateway, table).generated
-        )
+        known[table.key] = RowKeys(shard_key_of(table), local, locked)
     return known[table.key]
 
 

@@ -153,9 +153,13 @@ def depends_on_values(sql: str) -> bool:
 def _rewrite_schema_dependent(context: Context, sql: str) -> str:
     """Return the SQL with the PostgreSQL constructs rewritten that depend on table definitions.
 
-    These are identity values, TRUNCATE … CASCADE, GROUP BY a primary key, and `pg_get_serial_sequence`.
+    These are identity values, TRUNCATE … CASCADE, GROUP BY a primary key, `pg_get_serial_sequence`, and upserts.
     """
     folded = fold(sql)
+    if "insert" in folded and ("xmax" in folded or (".*" in folded and "conflict" in folded)):
+        from .upserts import with_upsert_idioms
+
+        sql = with_upsert_idioms(context, sql)
     has_groups = "group" in folded and _GROUPS.search(sql) is not None
     has_serials = "pg_get_serial_sequence" in folded
     has_identities = _may_write_identity(context, folded)

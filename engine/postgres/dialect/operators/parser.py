@@ -139,6 +139,12 @@ class Expressions:
             "TRIGGER",
         }.intersection(self.words)
 
+    def is_in_conflict_target(self, node: Node) -> bool:
+        """Return whether an expression names an index after ON CONFLICT, and so must be translated like that."""
+        block = self.blocks[node.first]
+        is_conflict = (self.word(block - 1), self.word(block)) == ("ON", "CONFLICT")
+        return is_conflict and "DO" not in self.words[block : node.first]
+
     def _read_groups(self) -> None:
         """Parse the contents of every bracket pair and CASE, innermost first, and record each lexeme's query block."""
         opened: list[tuple[int, int]] = []

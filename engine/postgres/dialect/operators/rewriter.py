@@ -351,7 +351,7 @@ class _Statement:
             expressions.span(node)[0] + 1,
             partial(self._with_operands, node),
             self._is_postgresql,
-            self._is_stored,
+            self._is_stored or self._expressions.is_in_conflict_target(node),
             expressions.word(0) in ("INSERT", "UPDATE", "DELETE", "MERGE"),
             expressions.has_alias(node),
             self._date_order,
@@ -409,6 +409,8 @@ class _Statement:
         if operand.type is not None:
             return operand
         kind = self._shape.types.get(key := self._key(node), None if self._only in (None, key) else UNKNOWN)
+        if self._expressions.is_in_conflict_target(node):
+            kind = UNKNOWN  # The binder sees neither this nor the index that it names.
         if kind == "JSON":
             return replace(operand, type=kind, declared="json" if operand.declared == "json" else "jsonb")
         return replace(operand, type=kind, declared=operand.declared if kind == "VARCHAR" else "")

@@ -149,3 +149,15 @@ def test_on_commit_drop_inside_a_string_is_left_alone(client):
 def test_on_commit_drop_outside_a_transaction_drops_the_table_at_once(client):
     client.run("CREATE TEMP TABLE t ON COMMIT DROP AS SELECT 1 AS a")
     assert client.error("FROM t").sqlstate == "42P01"
+
+
+def test_a_generated_column_can_be_unique(client: Client) -> None:
+    stored = "INT GENERATED ALWAYS AS (n % {}) STORED".format
+    client.run(f"CREATE TABLE g (n INT, a {stored(2)} UNIQUE, UNIQUE (b), b {stored(3)}, c {stored(5)})")
+    client.run("ALTER TABLE g ADD CONSTRAINT fifth UNIQUE (c)")
+    client.run("INSERT INTO g (n) VALUES (0)")
+    for value, target in ((2, "(a)"), (3, "ON CONSTRAINT g_b_key"), (5, "ON CONSTRAINT fifth")):
+        assert client.error(f"INSERT INTO g (n) VALUES ({value})").sqlstate == "23505"
+        assert (
+            client.tag(f"INSERT INTO g (n) VALUES ({value}) ON CONFLICT {target} DO NOTHING") == "INSERT 0 0"
+        )

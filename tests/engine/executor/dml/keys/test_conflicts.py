@@ -102,3 +102,88 @@ def test_a_target_finds_its_index_however_it_is_spelled(session: Session, index:
     assert [
         error_of(session, f"{insert} {other} DO NOTHING").sqlstate for other in ("(upper(b))", "(b)")
     ] == ["42P10"] * 2
+
+
+@pytest.mark.quick_cases(3)
+@pytest.mark.parametrize("prefix", ["", "tenant, "])
+@pytest.mark.parametrize(
+    "key",
+    [
+        "coalesce(name, '')",
+        "(n::bigint / 2)",
+        "(CASE WHEN n <> 0 THEN 1 END)",
+        "(trim(name) || 'x')",
+        "lower(name::text)",
+        "cbrt(n)",
+        "g",
+    ],
+)
+def test_any_unique_expression_is_a_conflict_target(session, prefix, key):
+    session.execute("SET dialect = postgresql")
+    session.execute(
+        "CREATE TABLE e (tenant INT, g TEXT AS (md5(name)[:2]), name TEXT, n INT, v INT) SHARD BY HASH (tenant)"
+    )
+    session.execute(f"CREATE UNIQUE INDEX i ON e ({prefix}{key})")
+    insert = f"INSERT INTO e (tenant, name, n, v) VALUES (1, 'A', 4, 1) ON CONFLICT ({prefix}{key})"
+    assert [session.execute(f"{insert} DO NOTHING").rowcount for _ in range(2)] == [1, 0]
+    assert rows(session, f"{insert} DO UPDATE SET v = 2 WHERE e = excluded RETURNING g, v") == [("7f", 2)]
+
+
+def test_a_target_with_other_grouping_is_another_key(session):
+    session.execute("CREATE UNIQUE INDEX i ON t (((a + n) * 2))")
+    assert (
+        error_of(session, "INSERT INTO t VALUES (2, 'y', 0) ON CONFLICT ((a + n * 2)) DO NOTHING").sqlstate
+        == "42P10"
+    )
+
+
+def test_excluded_has_only_the_columns_of_the_table(session):
+    session.execute("CREATE TABLE e (id INT PRIMARY KEY, g INT AS (-id), v TEXT)")
+    for _ in range(2):
+        session.execute(
+            "INSERT INTO e VALUES (1, 'a'), (2, 'b') ON CONFLICT DO UPDATE SET v = to_json(excluded)"
+        )
+    assert rows(session, "SELECT v FROM e WHERE id = 1") == [('{"id":1,"g":-1,"v":"a"}',)]
+
+
+@pytest.mark.quick_cases(2)
+@pytest.mark.parametrize("shard_key", ["a", "n"])
+@pytest.mark.parametrize(
+    "ddl",
+    [
+        "CREATE OR REPLACE TABLE e (a INT, b TEXT, n INT, UNIQUE NULLS NOT DISTINCT (a, b)) SHARD BY HASH ({})",
+        "ALTER TABLE e ADD UNIQUE NULLS NOT DISTINCT (a, b)",
+        "CREATE UNIQUE INDEX i ON e (a, b) NULLS NOT DISTINCT",
+    ],
+)
+def test_nulls_conflict_if_they_are_not_distinct(session, ddl, shard_key):
+    session.execute(f"CREATE TABLE e (a INT, b TEXT, n INT) SHARD BY HASH ({shard_key})")
+    session.execute(ddl.format(shard_key))
+    session.execute("INSERT INTO e VALUES (1, NULL, 1), (NULL, NULL, 2), (1, '', 3), (1, 'null', 4)")
+    for sql in (
+        "INSERT INTO e (a, n) VALUES (1, 5)",
+        "INSERT INTO e VALUES (1, NULL, 5), (2, 'b', 6)",
+        "INSERT INTO e SELECT range, NULL, range FROM range(9000)",
+        "UPDATE e SET b = NULL WHERE n = 3",
+    ):
+        assert error_of(session, sql).detail == "Key (a, b)=(1, null) already exists."
+    insert = "INSERT INTO e VALUES (NULL, NULL, 7), (1, NULL, 8), (2, NULL, 9) ON CONFLICT (a, b)"
+    assert rows(session, f"{insert} DO NOTHING RETURNING n") == [(9,)]
+    assert rows(session, f"{insert} DO UPDATE SET n = e.n + 10 RETURNING n") == [(12,), (11,), (19,)]
+    assert error_of(session, "CREATE UNIQUE INDEX j ON e (b) NULLS NOT DISTINCT").sqlstate == "23505"
+    session.execute("CREATE UNIQUE INDEX j ON e (b) NULLS DISTINCT")
+
+
+@pytest.mark.slow
+@pytest.mark.internals
+def test_equal_nulls_survive_a_restart_and_an_export(tmp_path):
+    with Database.open(tmp_path / "data") as database, database.session() as session:
+        session.execute("CREATE TABLE e (id INT PRIMARY KEY, a INT UNIQUE NULLS NOT DISTINCT, b INT)")
+        session.execute("CREATE UNIQUE INDEX i ON e (b) NULLS NOT DISTINCT")
+        session.execute("INSERT INTO e SELECT range, nullif(range, 0), nullif(range, 0) FROM range(200000)")
+        session.execute(f"EXPORT DATABASE '{tmp_path / 'export'}'")
+    for path, sql in ((tmp_path / "data", "CHECKPOINT"), (None, f"IMPORT DATABASE '{tmp_path / 'export'}'")):
+        with Database.open(path) as database, database.session() as session:
+            session.execute(sql)
+            for row in ("(-1, NULL, -1)", "(-2, -1, NULL)"):
+                assert error_of(session, f"INSERT INTO e VALUES {row}").sqlstate == "23505"
