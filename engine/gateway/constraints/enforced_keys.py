@@ -6,7 +6,8 @@ DuckDB unique index considers them equal. `finder.py` searches for rows, and `ch
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping, Sequence
+import json
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
 from datetime import date
 from functools import cached_property
@@ -35,6 +36,8 @@ Value = tuple[str, ...]
 MAX_LISTED_VALUES = 256
 """Up to this many values are locked and looked up individually."""
 
+_MAX_CONSTANTS = 64
+"""DuckDB plans a query with more values much faster if they come as one parameter."""
 _SAME_TEXT_TYPES: Mapping[str, type] = {
     **dict.fromkeys(INTEGER_TYPES, int),
     "VARCHAR": str,
@@ -123,8 +126,18 @@ class Key:
 
     def among(self, values: Collection[Value], parameters: list[object]) -> str:
         """Return the SQL condition for rows that have one of these values, and append its arguments to `parameters`."""
-        if not values:
-            return "false"
+        if len(values) <= _MAX_CONSTANTS:
+            return self.equals_any(values, parameters) if values else "false"
+        parameters.append(json.dumps(list(values), ensure_ascii=False))
+        rows = f"""SELECT unnest(system.main.from_json(${len(parameters)}, '[["VARCHAR"]]')) AS texts"""
+        stored = ", ".join(self.compared)
+        wanted = ", ".join(self.read(at, f"texts[{at + 1}]") for at in range(len(self.parts)))
+        if self.nulls_equal:
+            stored, wanted = _with_equal_nulls(stored), _with_equal_nulls(wanted)
+        return f"({stored}) IN (SELECT {wanted} FROM ({rows})) AND {self.condition or 'true'}"
+
+    def equals_any(self, values: Collection[Value], parameters: list[object]) -> str:
+        """Return the condition of `among` with constants, which the planner and the key maps can read."""
         marks: list[dict[str, str]] = []
         for at in range(len(self.parts)):
             marks.append({})
@@ -139,8 +152,7 @@ class Key:
         ]
         if self.is_collated or (len(self.parts) > 1 and len(values) > 1):
             rows = [[own[text] for own, text in zip(marks, value, strict=True)] for value in values]
-            # In a list, NULL equals NULL.
-            row = "[row({})]".format if self.nulls_equal else "({})".format
+            row: Callable[[str], str] = _with_equal_nulls if self.nulls_equal else "({})".format
             stored, *wanted = (row(", ".join(parts)) for parts in (self.compared, *rows))
             terms.append(f"{stored} IN ({', '.join(wanted)})")
         return " AND ".join([*terms, self.condition] if self.condition else terms)
@@ -154,6 +166,11 @@ class Key:
     def shown(self, value: Value) -> Value:
         """Return the parts of a value as messages show them."""
         return tuple(text[1:] if text else "null" for text in value) if self.nulls_equal else value
+
+
+def _with_equal_nulls(parts: str) -> str:
+    """Return some expressions as one value that equals another even if both have a NULL, as a list does."""
+    return f"[row({parts})]"
 
 
 @dataclass(frozen=True, slots=True, eq=False)

@@ -54,7 +54,7 @@ class Action:
         child = self.link.child
         texts = shard_key_of(child.table).texts or ("''",)
         parameters: list[object] = []
-        condition = f"{child.among(self.values, parameters)} LIMIT {MAX_KEYS + 1}"
+        condition = f"{child.equals_any(self.values, parameters)} LIMIT {MAX_KEYS + 1}"
         queries = scans_for(shards_of(child, self.values), f"DISTINCT {', '.join(texts)}", condition)
         return set(finder.rows(child.table, queries, parameters))
 
@@ -70,7 +70,7 @@ class Action:
             self._clauses_by_list(parameters) if is_few else self._clauses_by_join(parameters)
         )
         if rows is not None:
-            condition += f" AND {shard_key_of(table).among(rows, parameters)}"
+            condition += f" AND {shard_key_of(table).equals_any(rows, parameters)}"
         name = ".".join(map(quote_identifier, (table.schema, table.name)))
         if self.verb == "CASCADE" and not new_values:
             return Statement(
@@ -98,12 +98,12 @@ class Action:
             parameters.append(text)
             return child.read(at, f"${len(parameters)}")
 
-        cases = [(child.among([old], parameters), new) for old, new in self._updated_keys.items()]
+        cases = [(child.equals_any([old], parameters), new) for old, new in self._updated_keys.items()]
         new_values = [
             f"CASE {' '.join(f'WHEN {case} THEN {given(at, new[at])}' for case, new in cases)} END"
             for at in range(len(child.parts) if cases else 0)
         ]
-        return "", child.among(self.values, parameters), new_values
+        return "", child.equals_any(self.values, parameters), new_values
 
     def _clauses_by_join(self, parameters: list[object]) -> tuple[str, str, list[str]]:
         """Return a relation of the old and new keys, its join condition with the child, and SQL for the new values.

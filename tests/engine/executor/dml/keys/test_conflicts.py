@@ -164,6 +164,7 @@ def test_nulls_conflict_if_they_are_not_distinct(session, ddl, shard_key):
         "INSERT INTO e (a, n) VALUES (1, 5)",
         "INSERT INTO e VALUES (1, NULL, 5), (2, 'b', 6)",
         "INSERT INTO e SELECT range, NULL, range FROM range(9000)",
+        "INSERT INTO e SELECT range, NULL, range FROM range(100)",
         "UPDATE e SET b = NULL WHERE n = 3",
     ):
         assert error_of(session, sql).detail == "Key (a, b)=(1, null) already exists."
