@@ -6,13 +6,9 @@ from collections.abc import Sequence
 from typing import Any
 
 from ..errors import ProgrammingError
-from ..lazy import regex
 from ..types import fold, quote_identifier
 from . import duck
 
-_STAND_INS = {"md5": "hex", "sha1": "hex", "sha256": "hex", "json_extract_string": "concat", "->>": "||"}
-"""DuckDB refuses to index these functions too, although they are immutable. Each maps to one of the same type."""
-_CALL = regex(r"\w+(?=\()|->>")
 _TRIAL = '"duckraft generated columns"'
 
 
@@ -42,8 +38,7 @@ def unstable_columns(connection: duck.Connection, table: str) -> set[str]:
     if not (generated := generated_columns(connection, table, described)):
         return set()
     columns = ", ".join(
-        f"{quote_identifier(name)} {kind}"
-        + (f" AS ({_indexable(generated[name])})" if name in generated else "")
+        f"{quote_identifier(name)} {kind}" + (f" AS ({generated[name]})" if name in generated else "")
         for name, kind, *_ in described
     )
     duck.execute(connection, f"CREATE OR REPLACE TEMP TABLE {_TRIAL} ({columns})")
@@ -51,11 +46,6 @@ def unstable_columns(connection: duck.Connection, table: str) -> set[str]:
         return {fold(name) for name in generated if _is_unstable(connection, quote_identifier(name))}
     finally:
         duck.drop_table(connection, f"temp.{_TRIAL}")
-
-
-def _indexable(expression: str) -> str:
-    """Return an expression with `_STAND_INS` in place of the functions that they stand for."""
-    return _CALL.sub(lambda call: _STAND_INS.get(fold(call[0]), call[0]), expression)
 
 
 def _is_unstable(connection: duck.Connection, column: str) -> bool:

@@ -14,7 +14,7 @@ from ...gateway.constraints.group_references import check_written
 from ...gateway.participants.interface import combined
 from ...gateway.participants.lookup import participant_of
 from ...gateway.results.result import Result
-from ...node_requests import Execute
+from ...node_requests import Execute, Hint
 from ...parser.classify import begins_as_write
 from ...parser.insert import parse_insert
 from ...parser.isolation import Isolation
@@ -47,6 +47,10 @@ def _cached_write(context: Context, sql: str, parameters: Parameters) -> BoundWr
     if not begins_as_write(sql) or context.temporaries.has_macros or transactions.default_read_only:
         return None
     if transactions.current is not None and transactions.current.state is not State.ACTIVE:
+        return None
+    if (
+        Hint.ROWS_LOCKED in context.call.request.hints
+    ):  # The coordinator may have locked less than this would.
         return None
     if context.connections.refuses_repeated_keys and "conflict" in sql.lower():
         parts = parse_insert(sql)

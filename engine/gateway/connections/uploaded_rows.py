@@ -16,7 +16,7 @@ from ...errors import Error
 from ...node_requests import Hint
 from ...storage import duck
 from ...storage.input_stream import registered_stream
-from ...storage.rows import INPUT_ROWS
+from ...storage.rows import INPUT_ROWS, empty_batch
 
 if TYPE_CHECKING:
     import pyarrow as pa
@@ -59,7 +59,7 @@ class UploadedRows:
         self._is_pending = True
 
     def peek(self, max_rows: int, max_bytes: int) -> pa.RecordBatch | None:
-        """Return all rows without consuming them, or None if they exceed a limit, are invalid or are none."""
+        """Return all rows without consuming them, or None if they exceed a limit or are invalid."""
         import pyarrow as pa
 
         if (rows := self.in_memory) is not None:
@@ -69,9 +69,8 @@ class UploadedRows:
             interruption.check()
             if (batch := next(self._rows, None)) is None:
                 try:
-                    rows = (
-                        pa.concat_batches(list(self._peeked)) if len(self._peeked) != 1 else self._peeked[0]
-                    )
+                    batches = list(self._peeked) or [empty_batch(self.schema)]
+                    rows = pa.concat_batches(batches) if batches[1:] else batches[0]
                     rows.validate(full=True)
                 except pa.ArrowException:
                     return None

@@ -13,8 +13,7 @@ from dataclasses import replace
 
 from ....catalog.objects import SCHEMA, Table
 from ....errors import NoShardError
-from ....gateway.columns import insertable_columns
-from ....gateway.composed import execute, numbered_from
+from ....gateway.composed import numbered_from
 from ....gateway.connections.locked_rows import LockedRows, PinnedKey, lock_order
 from ....gateway.constraints.checks import ForeignKeyCheck, lock_unique
 from ....gateway.constraints.enforced_keys import MAX_LISTED_VALUES, Key, Value, enforced_keys
@@ -34,7 +33,6 @@ from ...context import Context
 from ..batch_targets import as_batch
 from ..computed_rows import expressions_of
 from ..dml import planned_change, runs_on_shards
-from ..input_rows import staging
 from ..insert import runs_as_written, values_shard
 from ..write_target import WriteTarget
 from .differences import shard_key_condition
@@ -42,11 +40,11 @@ from .listed_keys import ListedRows
 from .named_rows import (
     NamedRows,
     check_clauses,
-    check_insert,
     lookup_keys,
     naming_key,
     rows_of_change,
     rows_of_insert,
+    stage_insert,
 )
 from .row_keys import has_lockable_values, row_keys
 
@@ -91,8 +89,7 @@ def narrow_target(
             keys = row_keys(context.gateway, table)
             if insert is not None:
                 check_clauses(context, table, _clause_texts(insert), locks_reads=locks_reads)
-                check_insert(context, insert, parameters)
-                _stage(context, table, insert, parameters, stack)
+                stage_insert(context, table, insert, parameters, stack)
                 target, other = (replace(one, is_staged=True) for one in (target, other))
                 named = rows_of_insert(context, table, keys, insert)
                 for check in parents:
@@ -148,14 +145,6 @@ def _clause_texts(parts: InsertParts | DmlParts) -> list[str]:
         return [piece.text for piece in expressions_of(parts)]
     conflict = parse_conflict(parts.tail)
     return [] if conflict is None else [conflict.sets, conflict.condition or "true"]
-
-
-def _stage(
-    context: Context, table: Table, parts: InsertParts, parameters: Parameters, stack: ExitStack
-) -> None:
-    """Evaluate the rows of an INSERT into the staging table, which lasts as long as `stack`."""
-    connection, columns = context.connections.gateway, insertable_columns(context.gateway, table)
-    execute(connection, stack.enter_context(staging(connection, table, columns, parts)), parameters)
 
 
 def _acting_parents(

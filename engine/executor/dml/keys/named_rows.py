@@ -15,7 +15,7 @@ from dataclasses import field
 from ....catalog.objects import Table
 from ....errors import DataError, NotSupportedError, ProgrammingError
 from ....gateway.columns import described_columns, insertable_columns
-from ....gateway.composed import at_position
+from ....gateway.composed import at_position, execute
 from ....gateway.connections.referenced_names import reachable_tables
 from ....gateway.constraints.enforced_keys import Key, Value, enforced_keys
 from ....gateway.gateway import Gateway
@@ -27,20 +27,23 @@ from ....parser.insert import InsertParts, parse_conflict
 from ....parser.mentions import identifiers, references_in
 from ....parser.parameters import parameters_in
 from ....parser.reader import Reader, assignments
+from ....parser.sequences import may_advance_sequence
 from ....storage import duck
 from ....storage.input_stream import registered_batch
 from ....storage.rows import INPUT_ROWS
 from ....storage_engine.failures import UnsupportedError
 from ....types import Parameters, Row, fold, quote_identifier
 from ...context import Context
-from ..input_rows import STAGING
+from ..input_rows import STAGING, staging
 from ..key_conditions import NO_KEY, KeyCondition, KeyPart, is_proposed, key_condition
 from ..sources import check_macros, check_streaming, has_only_given_rows, is_repeatable, may_collate
 from .conflicts import arbiter_keys
 from .row_keys import RowKeys, has_lockable_values
 
 MAX_ROWS, _MAX_BYTES = 8192, 16 << 20
-"""Each named row costs some work in Python, and a term in the queries that check constraints."""
+"""Each named row costs up to 0.2 ms in Python."""
+_MAX_LOADED_ROWS = 1024
+"""A larger plain INSERT in autocommit is a bulk load, which is up to ten times as fast and holds its locks briefly."""
 
 _TOO_MANY = "it has too many rows"
 _EXACT_NUMBER = regex(r"U?(?:TINY|SMALL|BIG)INT|U?INTEGER|HUGEINT|DECIMAL\(\d+,\d+\)")
@@ -74,18 +77,28 @@ def check_clauses(context: Context, table: Table, texts: Sequence[str], *, locks
         raise UnsupportedError("it reads other rows")
 
 
-def check_insert(context: Context, parts: InsertParts, parameters: Parameters) -> None:
-    """Check that the rows of an INSERT come with the statement and are few, without consuming them."""
-    is_given = _check_source(context, parts.query)
-    with _reading(context) as connection:
-        if context.gateway.sequences.may_advance(parts.query) or "nextval" in identifiers(parts.query):
-            if not is_given:
-                raise UnsupportedError("its rows cannot be counted without drawing from a sequence")
-        elif not parts.is_values:
-            query = f"SELECT 1 FROM ({parts.query}\n) LIMIT 1 OFFSET {MAX_ROWS}"
-            with suppress(DataError, *_UNBOUND):  # Staging the rows reports the error.
-                if duck.rows(connection, query, parameters_in(query, parameters)):
-                    raise UnsupportedError(_TOO_MANY)
+def stage_insert(
+    context: Context, table: Table, parts: InsertParts, parameters: Parameters, stack: ExitStack
+) -> None:
+    """Evaluate an INSERT into the staging table, which lasts as long as `stack`, if its rows come with it and are few.
+
+    Uploaded rows are not consumed, so the statement can still be retried after a wait for locks. Raises errors.Error.
+    """
+    connections, is_given = context.connections, _check_source(context, parts.query)
+    is_load = not parts.handles_conflicts and connections.transactions.explicit is None
+    max_rows = _MAX_LOADED_ROWS if is_load else MAX_ROWS
+    if context.gateway.sequences.may_advance(parts.query) or may_advance_sequence(parts.query):
+        if not is_given:
+            raise UnsupportedError("its rows cannot be counted without drawing from a sequence")
+    elif not parts.is_values:
+        query = f"SELECT 1 FROM ({parts.query}\n) LIMIT 1 OFFSET {max_rows}"
+        # Staging the rows reports any error.
+        with _reading(context, max_rows, may_fail=True) as connection, suppress(DataError, *_UNBOUND):
+            if duck.rows(connection, query, parameters_in(query, parameters)):
+                raise UnsupportedError(_TOO_MANY)
+    with _reading(context, max_rows, may_fail=False) as connection:
+        columns = insertable_columns(context.gateway, table)
+        execute(connection, stack.enter_context(staging(connection, table, columns, parts)), parameters)
 
 
 def rows_of_insert(context: Context, table: Table, keys: RowKeys, parts: InsertParts) -> NamedRows:
@@ -185,7 +198,7 @@ def rows_of_change(
     settings = dict(context.connections.transactions.nondefault_settings())
     if not is_repeatable(context, query) or may_collate(context, query) or "default_collation" in settings:
         raise UnsupportedError("its source is volatile, or may have a collation")
-    with _reading(context) as connection:
+    with _reading(context, MAX_ROWS, may_fail=True) as connection:
         values = _Values(connection, parameters, named)
         try:
             values.check_comparable(source, key, [*given.values()])
@@ -321,15 +334,19 @@ def _check_source(context: Context, query: str) -> bool:
 
 
 @contextmanager
-def _reading(context: Context) -> Iterator[duck.Connection]:
-    """Yield a connection on which a query may fail, and may read any uploaded rows without consuming them."""
-    uploaded, rows = context.connections.uploaded_rows, None
+def _reading(context: Context, max_rows: int, *, may_fail: bool) -> Iterator[duck.Connection]:
+    """Yield a connection that reads any uploaded rows without consuming them.
+
+    With `may_fail`, an error on it does not end the transaction's snapshot.
+    """
+    connections = context.connections
+    uploaded, rows = connections.uploaded_rows, None
     with ExitStack() as stack:
         if uploaded is not None:
             stack.enter_context(uploaded.suspended())
-            if (rows := uploaded.peek(MAX_ROWS, _MAX_BYTES)) is None:
+            if (rows := uploaded.peek(max_rows, _MAX_BYTES)) is None:
                 raise UnsupportedError(_TOO_MANY)
-        connection = stack.enter_context(context.connections.probe_connection())
+        connection = stack.enter_context(connections.probe_connection()) if may_fail else connections.gateway
         if rows is not None:
             stack.enter_context(registered_batch(connection, INPUT_ROWS, rows))
         yield connection

@@ -121,12 +121,12 @@ def test_a_target_finds_its_index_however_it_is_spelled(session: Session, index:
 def test_any_unique_expression_is_a_conflict_target(session, prefix, key):
     session.execute("SET dialect = postgresql")
     session.execute(
-        "CREATE TABLE e (tenant INT, g TEXT AS (md5(name)[:2]), name TEXT, n INT, v INT) SHARD BY HASH (tenant)"
+        "CREATE TABLE e (tenant INT, g TEXT AS (lower(name)), name TEXT, n INT, v INT) SHARD BY HASH (tenant)"
     )
     session.execute(f"CREATE UNIQUE INDEX i ON e ({prefix}{key})")
     insert = f"INSERT INTO e (tenant, name, n, v) VALUES (1, 'A', 4, 1) ON CONFLICT ({prefix}{key})"
     assert [session.execute(f"{insert} DO NOTHING").rowcount for _ in range(2)] == [1, 0]
-    assert rows(session, f"{insert} DO UPDATE SET v = 2 WHERE e = excluded RETURNING g, v") == [("7f", 2)]
+    assert rows(session, f"{insert} DO UPDATE SET v = 2 WHERE e = excluded RETURNING g, v") == [("a", 2)]
 
 
 def test_a_target_with_other_grouping_is_another_key(session):

@@ -11,9 +11,11 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import dataclass
 
+import pyarrow as pa
 import pytest
 
 from duckraft.engine.errors import DeadlockError, Error, IntegrityError
+from duckraft.engine.storage.rows import INPUT_ROWS
 from tests.engine.gateway.support import rows
 
 pytestmark = pytest.mark.sql
@@ -73,6 +75,14 @@ CASES = {
     ),
     "rows by a global key": Case(f"{UPDATE} WHERE u IN (1, 5)", 1, GLOBAL),
     "global primary key": Case(upsert(on="k"), rest="PRIMARY KEY (k)"),
+    "rows by a global primary key": Case(f"{UPDATE} WHERE tenant = 1 AND k = 1", 1, "PRIMARY KEY (k)"),
+    "NULLS NOT DISTINCT": Case(
+        upsert(on="tenant, u"), rest=f"{PRIMARY}, UNIQUE NULLS NOT DISTINCT (tenant, u)"
+    ),
+    "temporary source": Case(
+        f"{UPDATE} FROM s WHERE {MATCH}",
+        begin="CREATE OR REPLACE TEMP TABLE s AS SELECT unnest([1, 1]) AS k; BEGIN",
+    ),
     "partial key": Case(upsert(), after="CREATE UNIQUE INDEX i ON t (u) WHERE u > 0"),
     "deferrable key": Case(upsert(), rest=f"{GLOBAL} DEFERRABLE"),
     "key on an expression": Case(
@@ -180,7 +190,7 @@ def test_a_declined_batch_waits_only_for_its_own_rows(database, session, reason)
     create(session, case)
     run(other, f"BEGIN; {UPDATE} WHERE tenant = 1 AND k = '1000'; {INSERT} VALUES (1, 1001, 1001, 0)")
     other.execute(f"{INSERT} SELECT 1, k, k, 0 FROM range(2000, 2100) s (k)")
-    for end in ("", "ROLLBACK"):  # The second run has a cached plan.
+    for end in ("", "ROLLBACK", "ROLLBACK"):  # Later runs may have a cached plan.
         run(writer, f"{end};{case.begin}")
         assert outcome_of(writer, case.sql) == ("55P03" if case.waits else case.outcome)
     assert outcome_of(other, f"{INSERT} VALUES (1, 1002, 1002, 0)") == 1
@@ -213,6 +223,21 @@ def test_both_paths_give_a_row_the_same_lock(database, session, kind, value, cou
         run(first, f"BEGIN; {insert.format(count)}")
         assert [outcome_of(second, insert.format(more)) for more in (1, 100)] == ["55P03"] * 2
         first.execute("ROLLBACK")
+
+
+@pytest.mark.sql("embedded", "distributed")
+@pytest.mark.parametrize("keys", [[], [1, 5]])
+def test_uploaded_rows_are_named_rows(database, session, keys):
+    create(session, CASES["global key"])
+    writer, other = impatient_sessions(database)
+    run(other, f"BEGIN; {UPDATE} WHERE tenant = 1 AND k = 1000")
+    for sql in (
+        f'INSERT INTO t BY NAME SELECT 1 AS tenant, k, k AS u FROM "{INPUT_ROWS}" ON CONFLICT (u) {SET}',
+        f'{UPDATE} FROM "{INPUT_ROWS}" s WHERE t.u = s.k',
+    ):
+        batches = (pa.record_batch({"k": [key]}) for key in keys)
+        stream = pa.RecordBatchReader.from_batches(pa.schema({"k": pa.int64()}), batches)
+        assert writer.run(writer.prepare(sql), None, stream).rowcount == len(keys)
 
 
 def test_the_source_of_an_insert_is_evaluated_once(session):

@@ -63,3 +63,18 @@ def test_xmax_is_never_guessed(session):
     assert rows(session, f"INSERT INTO boxes {upsert}") == [(7,)]
     session.execute("CREATE TEMP TABLE own (id INT PRIMARY KEY, n INT)")
     assert "xmax is not available" in error_of(session, f"INSERT INTO own {upsert}").message
+
+
+@pytest.mark.internals
+@pytest.mark.quick_cases(1)
+def test_the_idioms_work_under_a_policy(session):
+    for sql in (
+        "CREATE ROLE clerk",
+        "GRANT SELECT, INSERT, UPDATE ON t TO clerk",
+        "ALTER TABLE t ENABLE ROW LEVEL SECURITY",
+        "CREATE POLICY p ON t USING (id < 5)",
+        "SET ROLE clerk",
+        f"PREPARE p AS {UPSERT} WHERE x.* IS DISTINCT FROM excluded.* RETURNING id, xmax = 0",
+    ):
+        session.execute(sql)
+    assert rows(session, "EXECUTE p") == [(3, True), (2, False)]
