@@ -19,6 +19,7 @@ from ..catalog import objects
 from ..parser.full_names import qualify_builtin_calls
 from ..parser.sequences import unmask_nextval_sql
 from ..storage import duck
+from ..storage.join_barriers import BARRIER
 from ..types import fold_sql, quote_string
 from . import trigger_list
 from .fixed_names import SCHEMA as VIEWS
@@ -110,7 +111,7 @@ _VIEW_TEXT = f"""
     CASE WHEN contains(sql, '{_READS}') AND regexp_matches(sql, {_OF_VIEW}, 's') THEN
         regexp_extract(sql, {_OF_VIEW}, 1, 's') || json_deserialize_sql(
             json_serialize_sql(replace(regexp_extract(sql, {_OF_VIEW}, 2, 's'), '''''', ''''))) || ';'
-    ELSE sql END
+    ELSE replace(sql, '{BARRIER}', '') END
 """
 """This expression restores the user's original query in the text of a view. See `fixed_names.py`."""
 
@@ -223,7 +224,8 @@ FUNCTIONS = {
           ON s.database_name = '{HOME}' AND {fold_sql("s.schema_name")} = {fold_sql("t.schema_name")}
     """,
     "duckdb_functions": f"""
-        SELECT * FROM system.main.duckdb_functions()
+        SELECT * REPLACE (replace(macro_definition, '{BARRIER}', '') AS macro_definition)
+        FROM system.main.duckdb_functions()
         WHERE (database_name IS NULL OR schema_name IS NULL OR ({_NOT_INTERNAL}))
     """,
     "duckdb_variables": "SELECT * FROM system.main.duckdb_variables() WHERE NOT starts_with(name, 'duckraft_')",

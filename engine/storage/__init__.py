@@ -1,7 +1,7 @@
 """DuckDB files, the DuckDB client and the write-ahead log (WAL). No other package imports `duckdb`.
 
 - `duck.py` wraps the client and translates its exceptions. It loads only the client's compiled core until relations or
-  Arrow are needed.
+  Arrow are needed. `join_barriers.py` keeps its optimizer from miscounting the rows of outer joins.
 - `shard.py` attaches shards as `duckraft_s0`, `duckraft_s1`, …, and the reference tables as `duckraft_ref`. A table
   numbers its own shards from 0, and its *placements* map them to files. A new table copies the placements of a table
   with a similar strategy, or else uses the lowest files. Co-located rows are thus in one file, which one DuckDB
@@ -15,5 +15,5 @@
 - `directory.py` defines the layout of the data directory, and the lock that reserves it for one process.
 
 Start with `duck.py` or `log.py`.
-It may import no other package.
+It may import only `parser`.
 """

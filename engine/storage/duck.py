@@ -20,7 +20,7 @@ import weakref
 from collections.abc import Callable, Generator, Sequence
 from contextlib import suppress
 from functools import lru_cache, partial
-from typing import TYPE_CHECKING, Any, TypeAlias, TypeVar, cast
+from typing import TYPE_CHECKING, Any, TypeAlias, TypeVar
 
 import _duckdb
 
@@ -31,6 +31,7 @@ from ..types import Column, Parameters, quote_identifier
 from . import arrow_views, long_intervals, state_types
 from .duck_errors import class_named_in, is_invalidated, translate, translated
 from .error_monitor import OUT_OF_MEMORY
+from .join_barriers import with_barriers
 
 if TYPE_CHECKING:
     import duckdb
@@ -235,13 +236,21 @@ def _execute(
     connection: Connection, sql: str, parameters: Parameters, parsed: Statement | None
 ) -> Connection:
     """Run a statement once, without an out-of-memory retry, and translate DuckDB's exceptions to errors.Error."""
-    statement = parsed or sql
+    arguments = () if parameters is None else (parameters,)
     try:
         return (
-            connection.execute(statement) if parameters is None else connection.execute(statement, parameters)
+            connection.execute(parsed, *arguments) if parsed else _send(connection.execute, sql, *arguments)
         )
     except _duckdb.Error as error:
         raise translate(error, sql) from None
+
+
+def _send(method: Callable[..., _T], sql: str, *arguments: object) -> _T:
+    """Call a method of DuckDB's client with SQL that has its join barriers."""
+    if (sent := with_barriers(sql)) is not sql:
+        with suppress(_duckdb.ParserException):  # A syntax error must quote the original text.
+            return method(sent, *arguments)
+    return method(sql, *arguments)
 
 
 _parsed_type = lru_cache(256)(_duckdb.sqltype)
@@ -272,7 +281,7 @@ def from_arrow(connection: Connection, table: pa.Table) -> Relation:
 def parse(connection: Connection, sql: str) -> Statement | None:
     """Parse `sql` with DuckDB, or return None unless it yields exactly one statement. Raises errors.Error."""
     try:
-        statements = connection.extract_statements(sql)
+        statements = _send(connection.extract_statements, sql)
     except _duckdb.Error as error:
         raise translate(error, sql) from None
     return statements[0] if len(statements) == 1 else None
@@ -345,9 +354,7 @@ def arrow_stream(
     try:
         # The reader is not assigned to a variable, or an error's traceback would keep it open.
         for batch in (
-            _with_full_api(connection)
-            ._submit(sql, cast("Any", parameters), "stream", batch_rows)
-            .arrow_reader()
+            _send(_with_full_api(connection)._submit, sql, parameters, "stream", batch_rows).arrow_reader()
             if is_plain
             else _for_exact_arrow(relation(connection, sql, parameters)).to_arrow_reader(batch_rows)
         ):
@@ -397,9 +404,9 @@ def relation(
     connection: Connection, sql: str, parameters: Parameters, parsed: Statement | None = None
 ) -> Relation:
     """Bind a query, and return it as a relation to run later. `parsed` saves parsing `sql`. Raises errors.Error."""
-    statement, bind = parsed or sql, _with_full_api(connection).sql
+    bind = partial(_with_full_api(connection).sql, params=parameters)
     try:
-        made = bind(statement) if parameters is None else bind(statement, params=parameters)
+        made = bind(parsed) if parsed else _send(bind, sql)
     except _duckdb.Error as error:
         raise translate(error, sql) from None
     errors.invariant(made is not None, "a query is a relation")
@@ -456,7 +463,7 @@ def open_plain_export(
     interruption.check()
     _set_arrow_format(connection, _EXACT)
     # The public API streams only relations, which are bound once when created and again when run.
-    result = guarded(lambda: _with_full_api(connection)._submit(sql, None, "stream", batch_rows), sql)
+    result = guarded(lambda: _send(_with_full_api(connection)._submit, sql, None, "stream", batch_rows), sql)
     columns = tuple(Column(str(name), str(kind)) for name, kind, *_ in result.description)
     return columns, guarded(result.arrow_reader, sql)
 

@@ -13,6 +13,7 @@ import _duckdb
 from .. import errors, interruption
 from ..lazy import regex
 from .error_monitor import OUT_OF_MEMORY, error_monitor
+from .join_barriers import BARRIER, original_offset, with_barriers
 
 _BY_CLASS: tuple[tuple[type[_duckdb.Error], type[errors.Error], str], ...] = (
     (_duckdb.ParserException, errors.ProgrammingError, "42601"),
@@ -117,10 +118,8 @@ def _classified(duck_class: type[_duckdb.Error], text: str, sql: str) -> errors.
     ):
         return why
     message, byte_offset = _message_and_offset(text)
-    message = _OWN_NAME_SUGGESTED.sub("", message)
-    position = None
-    if byte_offset is not None and sql:
-        position = len(sql.encode()[:byte_offset].decode(errors="ignore")) + 1
+    message = _OWN_NAME_SUGGESTED.sub("", message).replace(BARRIER, "")
+    position = _position(duck_class, sql, byte_offset) if byte_offset is not None and sql else None
     kind: type[errors.Error] = errors.DatabaseError
     sqlstate = "XX000"
     for known_class, our_class, state in _BY_CLASS:
@@ -145,6 +144,13 @@ def _classified(duck_class: type[_duckdb.Error], text: str, sql: str) -> errors.
         )  # This call is not at fault, and a restart fixes it.
     hint = _HINTS.get(sqlstate)
     return kind(message, sqlstate=sqlstate, hint=hint, position=position, retryable=sqlstate == "40001")
+
+
+def _position(duck_class: type[_duckdb.Error], sql: str, byte_offset: int) -> int:
+    """Return the 1-based character position in `sql` for an offset in the text that `duck.py` has sent."""
+    sent = sql if issubclass(duck_class, _duckdb.ParserException) else with_barriers(sql)
+    offset = len(sent.encode()[:byte_offset].decode(errors="ignore"))
+    return (offset if sent is sql else original_offset(sql, offset)) + 1
 
 
 def is_invalidated(exception: _duckdb.Error) -> bool:

@@ -221,11 +221,8 @@ class SelectRewriter:
             for alias in lookups
         }
         for alias in sorted(lookups, key=left_joins.__contains__):
-            # DuckDB 2.0 takes a LEFT JOIN to have no rows if it can prove that of the right side, and folds its sums.
-            # It proves nothing through `unnest`.
-            item = "unnest([{}]) AS {}" if alias in left_joins else "{} AS {}"
-            listed = ", ".join(item.format(*map(quote_identifier, names)) for names in lookups[alias].items())
-            rows = f"(SELECT {listed or item.format(1, 'one')} FROM {user_table(self._flat.tables[alias])})"
+            listed = ", ".join(" AS ".join(map(quote_identifier, names)) for names in lookups[alias].items())
+            rows = f"(SELECT {listed or 'true'} FROM {user_table(self._flat.tables[alias])})"
             rows += f" AS {quote_identifier(alias)}"
             joins += (
                 f" LEFT JOIN {rows} ON {all_of(on[alias])}" if alias in left_joins else f" CROSS JOIN {rows}"

@@ -306,12 +306,13 @@ class _Reader:
             raise tokens.unexpected(at)
         right_start = tokens.after(word + 2) if tokens[word + 1] == "BY" else word + 1
         words = tokens.text((at, right_start)).replace("BY(", "BY (").replace("CROSS", "INNER")
-        # Right and full ASOF joins are left to the fallback: DuckDB is no reliable oracle for them (docs/limits.md).
         if words not in {*JoinKind, "RIGHT JOIN"}:
             raise tokens.unexpected(at)
         right, at = self._relation(right_start)
         conditions: tuple[Expr, ...] = ()
         if tokens[at] == "ON":
+            if words == JoinKind.ANTI and tokens.text(tokens.inside(at + 1)) == "CAST(NULL AS BOOLEAN)":
+                return left, tokens.after(at + 1)  # This is a join barrier. Each fragment gets its own.
             found = operands("AND", self._expressions.read(tokens.inside(at + 1)))
             conditions, at = (
                 tuple(condition for condition in found if condition != term("literal", "TRUE")),
