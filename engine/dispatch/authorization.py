@@ -13,6 +13,7 @@ from ..executor.context import Context, Handler
 from ..executor.dml import listed_rows
 from ..executor.privileges import permission
 from ..executor.queries import fragments
+from ..executor.queries.asof_joins import check_asof_joins
 from ..executor.translations import is_outdated
 from ..executor.uncommitted_ddl import uncommitted_access, wait_for_ddl
 from ..gateway.results.result import Result
@@ -78,9 +79,10 @@ def apply_policies(
 
 
 def _check(context: Context, statement: Statement) -> None:
-    """Raise errors.Error if a statement nests too deeply to process in time, or the client lacks privileges."""
+    """Raise errors.Error if a statement nests too deeply or has an unsupported join, or the client lacks privileges."""
     nesting_limits.check(statement.written, lambda sql: duck.parse(context.connections.gateway, sql))
     permission.authorize(context, statement)
+    check_asof_joins(context, statement)
 
 
 def _serve_node_request(context: Context) -> Result | None:

@@ -236,13 +236,6 @@ def test_nested_booleans_and_uuids_are_shuffled(events: Both) -> None:
     assert any(plan.moves() for plan in plans)
 
 
-@pytest.mark.parametrize("side", ["RIGHT", "FULL"])
-def test_an_outer_asof_join_is_left_to_the_fallback(events: Both, side: str) -> None:
-    """It is not run: DuckDB's own answer varies from run to run (docs/limits.md)."""
-    sql = f"EXPLAIN SELECT o.id FROM events l ASOF {side} JOIN events o ON l.took >= o.took"
-    assert "Gather" in events.session.execute(sql).fetchall()[0][0]
-
-
 def test_no_memory_estimate_is_attempted_for_a_fragment_that_reads_moved_rows(events: Both) -> None:
     with (
         patch.object(memory, "_OVERHEAD_FACTOR", 1 << 60),
