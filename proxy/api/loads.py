@@ -1,4 +1,7 @@
-"""POST /v1/tables/NAME decodes and spools its whole body, and then writes it with one statement."""
+"""POST /v1/tables/NAME decodes and spools its whole body, and then writes it with one statement.
+
+No lock is held until that statement, so that a slow client cannot block DDL.
+"""
 
 from __future__ import annotations
 
@@ -6,8 +9,8 @@ from collections.abc import Iterator
 from contextlib import closing, suppress
 from typing import IO
 
-from duckraft.engine.api import Presence, Session, formats, screening, writable_target
-from duckraft.engine.errors import DataError, Error, IntegrityError
+from duckraft.engine.api import Presence, Session, Target, formats, screening, writable_target
+from duckraft.engine.errors import DataError, Error, IntegrityError, ProgrammingError
 from duckraft.engine.storage.api import BatchAction
 
 from ..spool import Spool
@@ -35,15 +38,32 @@ class Load:
         self._media_type = request.media_type(*MEDIA_TYPES)
         self._action = ACTIONS[request.choice("on_conflict", ACTIONS)]
         self._delimiter = formats.checked_delimiter(request.options.get("delimiter", ","))
-        session.catch_up()
-        self._target, self._presence = writable_target(session.context, table), Presence()
         self._directory = session.context.gateway.scratch.path
         self._overwrites = self._action in (BatchAction.REPLACE, BatchAction.UPSERT)
-        if self._overwrites:
-            self._target.check_has_key(f"on_conflict={request.options['on_conflict']}")
+        self._table = table
+        self._target = self._current_target()
 
     def run(self, body: IO[bytes]) -> Response:
-        """Load a body. Raises errors.Error."""
+        """Load a body into the table as it is now, and again if DDL makes that attempt fail. Raises errors.Error."""
+        self._target = self._current_target()
+        while True:
+            try:
+                return self._attempt(body)
+            except (DataError, IntegrityError, ProgrammingError, RecordError):
+                tried, self._target = self._target, self._current_target()
+                if self._target.table == tried.table:
+                    raise
+
+    def _current_target(self) -> Target:
+        """Return the description of the table after all acknowledged DDL, and check that the load can write it."""
+        self._session.catch_up()
+        target = writable_target(self._session.context, self._table)
+        if self._overwrites:
+            target.check_has_key(f"on_conflict={self._request.options['on_conflict']}")
+        return target
+
+    def _attempt(self, body: IO[bytes]) -> Response:
+        """Decode and write the body for one version of the table."""
         with closing(Spool(self._directory)) as spool:
             try:
                 return self._request.write(self._session, body, lambda: self._write(body, spool))
@@ -52,9 +72,9 @@ class Load:
 
     def _write(self, body: IO[bytes], spool: Spool) -> int:
         """Write the rows of the body, and return their count."""
-        faults, size_bytes, target = formats.Faults(), 0, self._target
+        faults, presence, size_bytes, target = formats.Faults(), Presence(), 0, self._target
         for fields in self._fields(body, faults):
-            rows = target.stage(self._session.context, fields, self._presence, faults)
+            rows = target.stage(self._session.context, fields, presence, faults)
             if faults:
                 raise RecordError(min(faults), faults[min(faults)])
             if (size_bytes := size_bytes + rows.nbytes) > _MAX_EXPANSION * self._limit_bytes:
@@ -63,7 +83,7 @@ class Load:
         if not spool.count:
             return 0
         staged = spool.rows()
-        write = target.write(staged.schema, self._presence, self._action)
+        write = target.write(staged.schema, presence, self._action)
         sql = write.sql(target.latest_rows_sql(staged.schema)) if self._overwrites else write.sql()
         return self._session.execute(sql, rows=staged, written=sql).rowcount
 

@@ -11,7 +11,8 @@ import pytest
 
 from duckraft.engine import crashpoints
 from duckraft.engine.errors import OperationalError
-from duckraft.proxy.api.messages import ARROW, CSV, PARQUET
+from duckraft.proxy.api.loads import Load
+from duckraft.proxy.api.messages import ARROW, CSV, NDJSON, PARQUET
 
 from .client import Api
 
@@ -131,3 +132,46 @@ def test_the_limit_holds_for_decoded_bodies(api):
     ]
     assert [answer.error for answer in answers] == [(413, "54000")] * len(answers)
     assert api.post("tables/t", b"PAR1", PARQUET).error == (400, "22P03")
+
+
+@pytest.fixture
+def alter_before(session, monkeypatch):
+    """Return a function that has a table `u` altered when a load first reaches one of its methods."""
+    session.execute("CREATE TABLE u (id INT PRIMARY KEY, v INT, old INT) SHARD BY HASH (id)")
+
+    def arrange(method, change):
+        def altering(load, *arguments):
+            monkeypatch.setattr(Load, method, original)
+            session.execute(f"ALTER TABLE u {change}")
+            return original(load, *arguments)
+
+        original = getattr(Load, method)
+        monkeypatch.setattr(Load, method, altering)
+
+    return arrange
+
+
+@pytest.mark.quick_cases(3)
+@pytest.mark.parametrize("method", ["run", "_write"])
+@pytest.mark.parametrize(
+    ("change", "action", "body", "media_type", "row"),
+    [
+        ("DROP old", "replace", '{"id": 1, "v": 2}', NDJSON, [1, 2]),
+        ("RENAME old TO new", "replace", parquet({"id": [1], "v": [2]}), PARQUET, [1, 2, None]),
+        ("RENAME id TO k", "update", "k,v\n1,2", CSV, [1, 2, None]),
+        ("ADD new INT", "ignore", arrow({"id": [1], "new": [2]}), ARROW, [1, None, None, 2]),
+        ("ALTER v TYPE TEXT", "error", "id,v\n1,x", CSV, [1, "x", None]),
+    ],
+    ids=["drop", "rename", "rename key", "add", "type"],
+)
+def test_a_load_follows_concurrent_ddl(api, alter_before, method, change, action, body, media_type, row):
+    alter_before(method, change)
+    answer = api.post(f"tables/u?on_conflict={action}", body, media_type, idempotency_key="once")
+    assert answer.body == {"count": 1}
+    assert api.rows("FROM u") == [row]
+
+
+def test_a_record_that_names_a_column_dropped_meanwhile_is_reported(api, alter_before):
+    alter_before("_write", "DROP old")
+    error = api.post("tables/u", '{"id": 1}\n{"id": 2, "old": 3}').body["error"]
+    assert (error["sqlstate"], error["line"]) == ("42703", 2)
