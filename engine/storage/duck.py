@@ -28,7 +28,7 @@ from .. import errors, interruption
 from ..forking import guard_against_fork
 from ..retry import attempts
 from ..types import Column, Parameters, quote_identifier
-from . import arrow_views, long_intervals, state_types
+from . import arrow_views, long_intervals, scratch_drops, state_types
 from .duck_errors import class_named_in, is_invalidated, translate, translated
 from .error_monitor import OUT_OF_MEMORY
 from .join_barriers import with_barriers
@@ -316,13 +316,21 @@ def clean_up(connection: Connection, sql: str) -> None:
 def drop_table(connection: Connection, name: str) -> None:
     """Drop a statement's scratch table, given its SQL name. Raises errors.Error.
 
-    An aborted transaction is ignored, because its ROLLBACK drops the table and its original error should be reported.
+    An aborted transaction is ignored, because the table ends with it and its original error should be reported.
     """
+    scratch_drops.record(connection, sql := f"DROP TABLE IF EXISTS {name}")
     try:
-        clean_up(connection, f"DROP TABLE IF EXISTS {name}")
+        clean_up(connection, sql)
     except errors.OperationalError as error:
         if error.sqlstate != "25P02":
             raise
+
+
+def unregister(connection: Connection, name: str) -> None:
+    """Remove a statement's registered source despite any cancellation. Raises errors.Error."""
+    scratch_drops.record(connection, f"DROP VIEW IF EXISTS temp.{quote_identifier(name)}")
+    with interruption.uninterruptible():
+        guarded(lambda: connection.unregister(name))
 
 
 def rows(connection: Connection, sql: str, parameters: Parameters = None) -> list[tuple[Any, ...]]:

@@ -6,7 +6,6 @@ from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING
 
-from .. import interruption
 from ..errors import Error
 from . import duck
 
@@ -41,9 +40,9 @@ def registered_stream(
         yield
     except BaseException as error:
         with suppress(Error):  # Rolling back the failed transaction removes the view anyway.
-            duck.guarded(lambda: connection.unregister(name))
+            duck.unregister(connection, name)
         raise (failure[0] if failure and isinstance(error, Exception) else error) from None
-    duck.guarded(lambda: connection.unregister(name))  # If this statement fails, the rows are lost.
+    duck.unregister(connection, name)  # If this statement fails, the rows are lost.
 
 
 class _Rereadable:
@@ -72,8 +71,8 @@ def registered_batch(connection: duck.Connection, name: str, rows: pa.RecordBatc
         yield
     finally:
         # Rolling back a failed transaction removes the view anyway.
-        with suppress(Error), interruption.uninterruptible():
-            duck.guarded(lambda: connection.unregister(name))
+        with suppress(Error):
+            duck.unregister(connection, name)
 
 
 def _capture_failure(batches: Iterable[pa.RecordBatch], failure: list[Exception]) -> Iterator[pa.RecordBatch]:

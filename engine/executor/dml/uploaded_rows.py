@@ -6,6 +6,7 @@ from collections.abc import Callable
 from contextlib import ExitStack
 from typing import TYPE_CHECKING
 
+from ... import interruption
 from ...errors import Error
 from ...gateway.connections.uploaded_rows import UploadedRows
 from ...gateway.participants.markers import is_coordinator
@@ -45,6 +46,8 @@ def with_uploaded_rows(
         try:
             with connections.uploading(handed):
                 result = run()
+            if handed.refusal is not None:
+                interruption.check()  # A short statement can end before it notices its cancellation.
         except Error as error:
             raise handed.refusal or error from None
         if not result.keep(BATCH_ROWS):  # A streaming query would keep reading the uploaded rows.

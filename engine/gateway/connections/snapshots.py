@@ -22,7 +22,7 @@ from typing import TYPE_CHECKING
 from ...catalog.objects import REFERENCE_SHARD
 from ...errors import Error, SerializationError, invariant
 from ...parser.isolation import Isolation
-from ...storage import duck
+from ...storage import duck, scratch_drops
 from ...storage_engine.failures import MemtablePinnedError
 from ...transactions.lock_resources import tables_of
 from ...transactions.locks import Mode, relation
@@ -99,6 +99,7 @@ class SessionSnapshots:
             transaction.snapshot = commits
             self._shared.snapshots.hold(commits)
         self._held, self._reading = [self._connections.gateway], None
+        scratch_drops.start_recording(self._connections.gateway)
 
     def hold_new_snapshot(self, transaction: Transaction, *, is_gateway_only: bool = False) -> None:
         """Take a new snapshot, including the transaction's writes, that its following queries share.
@@ -486,8 +487,13 @@ class SessionSnapshots:
         held, self._held = self._held, []
         self.end_reading()
         for connection in held:
+            ending, drops = self._discard_overlay(verb), scratch_drops.stop_recording(connection)
             with suppress(Error):  # A writer's snapshot has already ended with its commit.
-                duck.clean_up(connection, self._discard_overlay(verb))
+                duck.clean_up(connection, ending)
+            # The statement that took the snapshot may have created scratch objects first, which a rollback revives.
+            for sql in drops if ending == "ROLLBACK" else ():
+                with suppress(Error):
+                    duck.clean_up(connection, sql)
 
     def _discard_overlay(self, verb: str) -> str:
         """Discard any memtable overlay, and return ROLLBACK if there was one, so that its views end, or else `verb`."""
@@ -534,6 +540,7 @@ class SessionSnapshots:
         unwritten = {number: self._connections.shard(number) for number in own}
         with self._shared.gate.snapshot() as commits:
             self._held = [self._connections.gateway, *unwritten.values()]
+            scratch_drops.start_recording(self._connections.gateway)
             try:
                 duck.begin(self._connections.gateway)
                 start_snapshot(self._connections.gateway, numbers)

@@ -12,7 +12,7 @@ from contextlib import ExitStack, contextmanager, suppress
 from typing import TYPE_CHECKING
 
 from ... import interruption
-from ...errors import Error
+from ...errors import Error, QueryCanceledError
 from ...node_requests import Hint
 from ...storage import duck
 from ...storage.input_stream import registered_stream
@@ -113,7 +113,11 @@ class UploadedRows:
             self._is_pending = True
 
     def register(self, connection: duck.Connection) -> None:
-        """Register the rows as a table, at most once. This never raises, because its caller may be rolling back."""
+        """Register the rows as a table, at most once.
+
+        A failure cancels the statement, which could otherwise read another table of that name. It is not raised here,
+        because the caller may be rolling back.
+        """
         if self._is_pending and not self.is_optional:
             try:
                 rows, batches = self.in_memory, self.take()
@@ -123,6 +127,8 @@ class UploadedRows:
                 )
             except Error as error:
                 self.refusal = error
+                if (running := interruption.current()) is not None:
+                    running.stop(QueryCanceledError(error.message))
 
 
 def _unread(peeked: deque[pa.RecordBatch], rest: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:

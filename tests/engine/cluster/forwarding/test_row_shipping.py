@@ -145,3 +145,18 @@ def test_executions_that_the_replica_runs_are_not_sent_as_a_batch(replica: Sessi
         replica.execute(sql)
     with pytest.raises(NotSupportedError):
         run_many(replica, "INSERT INTO own VALUES (?, (SELECT max(n) FROM t))", [(one,) for one in range(40)])
+
+
+@pytest.mark.parametrize("first", ["'a'", "'a'::ENUM('a')"])
+def test_rows_can_be_shipped_again_after_a_rollback(replica: Session, first: str) -> None:
+    replica.execute("CREATE TABLE kept (k BIGINT, s TEXT) SHARD BY HASH (k)")
+    replica.execute(f"CREATE TEMP TABLE own AS SELECT 1, {first}")
+    insert = 'INSERT INTO kept FROM "rows handed in"'
+    uploaded = pa.table({"k": [2], "s": ["b"]})
+    for sql, given in (("INSERT INTO kept FROM own", None), (insert, uploaded.to_reader())):
+        replica.execute("BEGIN ISOLATION LEVEL REPEATABLE READ")
+        replica.execute(sql, rows=given)
+        replica.execute("ROLLBACK")
+    replica.execute(insert, rows=uploaded.slice(0, 0).to_reader())
+    replica.execute(insert, rows=uploaded.to_reader())
+    assert rows(replica, "FROM kept") == [(2, "b")]

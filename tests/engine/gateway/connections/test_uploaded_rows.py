@@ -9,7 +9,7 @@ import pyarrow as pa
 import pytest
 
 from duckraft.engine.database import Database
-from duckraft.engine.errors import IntegrityError, NotSupportedError
+from duckraft.engine.errors import IntegrityError, NotSupportedError, ProgrammingError
 from duckraft.engine.storage import duck
 from duckraft.engine.storage.rows import INPUT_ROWS
 
@@ -55,3 +55,11 @@ def test_the_caller_may_reuse_its_buffer_before_the_flush(session):
     insert(session, keys)
     keys[:] = 1
     assert keys_of(session) == [1, 2, 3]
+
+
+@pytest.mark.parametrize("prefix", ["", "INSERT INTO t"])
+def test_a_table_that_has_taken_the_name_is_not_read_instead(session, prefix):
+    session.execute(f'CREATE TEMP TABLE "{INPUT_ROWS}" AS SELECT 7 AS k')
+    with pytest.raises(ProgrammingError, match=INPUT_ROWS):
+        session.execute(f'{prefix} SELECT max(k) FROM "{INPUT_ROWS}"', rows=pa.table({"k": [2]}).to_reader())
+    assert keys_of(session) == [1]
