@@ -116,7 +116,12 @@ def _clarify_error(context: Context, statement: Statement, error: BaseException)
             sqlstate="54001",
             hint="Put long lists into a table, or split the statement.",
         )
-    return admin_commands.suggest_command(statement.written, error)
+    clearer = admin_commands.suggest_command(statement.written, error)
+    if clearer is None and isinstance(error, Error) and error.sqlstate == "42P01":
+        from .suggestions import suggest_table  # Imported lazily: it loads difflib.
+
+        return suggest_table(context, error)
+    return clearer
 
 
 def _was_user_dropped(context: Context) -> bool:
