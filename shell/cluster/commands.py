@@ -10,7 +10,7 @@ import math
 import signal
 import sys
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence, Set
 from functools import wraps
 from pathlib import Path
 from typing import Any, ParamSpec
@@ -203,6 +203,23 @@ def _status(folder: Path) -> None:
             )
         )
     print_table(rows)
+    running = {node.name for node in nodes if node.state is ProcessState.RUNNING}
+    if note := election_note(roles, running, [node.name for node in nodes if not node.was_removed]):
+        click.echo(note, err=True)  # Scripts read the table.
+
+
+def election_note(roles: Mapping[str, str], running: Set[str], members: Collection[str]) -> str:
+    """Explain why no running node is the primary. Return "" if one is, or if the cluster is stopped."""
+    if not running or any(roles.get(name) == "primary" for name in running):
+        return ""
+    if (count := len(running & {*members})) <= len(members) // 2:
+        return (
+            f"No primary: an election needs a majority, with {count} of {len(members)} nodes running. "
+            "Use `duckraft cluster start` or `resume`."
+        )
+    if not roles:
+        return "No primary has answered: the nodes are starting, or an election is in progress."
+    return "No primary: an election is in progress. Writes wait for it."
 
 
 def _state_of(node: LocalNode) -> str:

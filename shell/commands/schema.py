@@ -178,6 +178,17 @@ def _sql_handler(sql: str) -> Callable[[Interpreter, list[str]], None]:
     return run
 
 
+def _list_nodes(shell: Interpreter, _: list[str]) -> None:
+    r"""Run `\nodes`, and explain a leader that is not the primary, which looks like a fault."""
+    shell.execute("SHOW NODES")
+    if not shell.settings.quiet:
+        for (leader,) in shell.query("SELECT node FROM duckraft.nodes WHERE is_leader AND role <> 'primary'"):
+            shell.output.notice(
+                f"{leader} leads the coordination store (is_leader). "
+                "The primary, which runs all writes, is elected separately."
+            )
+
+
 def _listing_command(
     name: str, listing: Listing, help_text: str, *aliases: str, offers: Names | None = None
 ) -> Command:
@@ -257,6 +268,6 @@ COMMANDS = (
         group=Group.CATALOG,
         help="List the nodes.",
         example="\\nodes",
-        run=_sql_handler("SHOW NODES"),
+        run=_list_nodes,
     ),
 )

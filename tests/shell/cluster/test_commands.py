@@ -16,6 +16,7 @@ import pytest
 import duckraft
 from duckraft.engine.errors import OperationalError
 from duckraft.shell import cli, exit_codes
+from duckraft.shell.cluster.commands import election_note
 from duckraft.shell.cluster.local import find_node, find_nodes
 from duckraft.shell.cluster.processes import ProcessState
 from tests.engine.executor.support import until
@@ -59,7 +60,8 @@ def run(folder: Path, capsys: Capture) -> Run:
     def run(*arguments: str) -> str:
         code = cli.run(["cluster", *arguments])
         printed = capsys.readouterr()
-        assert (code, printed.err) == (exit_codes.SUCCESS, "")
+        assert code == exit_codes.SUCCESS, printed.err
+        assert not printed.err or (arguments == ("status",) and printed.err.startswith("No primary"))
         return printed.out
 
     return run
@@ -85,6 +87,7 @@ def test_cluster_lifecycle(run: Run, folder: Path, capsys: Capture) -> None:
     run("kill", "n1")
     run("pause", "n2")
     assert states(run("status")) == {"n1": "stopped", "n2": "paused", "n3": "running"}
+    until(lambda: cli.run(["cluster", "status"]) == 0 and "1 of 3 nodes running" in capsys.readouterr().err)
     assert cli.run(["cluster", "start", "n2"]) == exit_codes.NO_DATABASE
     assert "node n2 is paused" in capsys.readouterr().err
     run("resume", "n2")
@@ -215,3 +218,11 @@ def test_a_cluster_with_a_first_superuser_requires_logins_but_shows_its_status(r
     with pytest.raises(OperationalError, match="password authentication failed"):
         duckraft.connect(f"duckraft://postgres:wrong@{address}")
     until(lambda: "primary" in run("status"))
+
+
+def test_the_status_explains_a_missing_primary() -> None:
+    roles = {"n1": "primary", "n2": "replica", "n3": "replica"}
+    assert election_note(roles, {"n1", "n2"}, roles) == election_note({}, set(), roles) == ""
+    assert "an election is in progress" in election_note(roles, {"n2", "n3"}, roles)
+    assert "needs a majority, with 1 of 3" in election_note(roles, {"n2"}, roles)
+    assert "the nodes are starting" in election_note({}, {"n2", "n3"}, roles)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import closing
 
 import pytest
 
@@ -13,6 +14,7 @@ from duckraft.shell.formats.batch_reader import batches
 from duckraft.shell.interpreter import Interpreter
 from duckraft.shell.output import Output
 from duckraft.shell.settings import Settings
+from tests.engine.admin.fake_cluster import FakeCluster
 
 Capture = pytest.CaptureFixture[str]
 
@@ -121,3 +123,16 @@ def test_essential_columns_fit_an_80_column_terminal(shell: Interpreter, sql: st
     result = shell.session.execute(sql)
     text = "".join(FORMATS["table"].render(result.columns, batches(result), Style(screen=Screen(80))))
     assert seen <= set(text.splitlines()[1].split())
+
+
+def test_nodes_explains_a_leader_that_is_not_the_primary(capsys: Capture) -> None:
+    settings = Settings()
+    with (
+        Database.open(shards=1) as database,
+        closing(Interpreter(database, settings, Output(settings), None, run_command)) as shell,
+    ):
+        shell.run_text("\\nodes")
+        assert capsys.readouterr().err == ""
+        database.gateway.cluster = FakeCluster()
+        shell.run_text("\\nodes")
+        assert capsys.readouterr().err.startswith("n2 leads the coordination store")
