@@ -1,12 +1,13 @@
 """The live view shows a running statement's progress, with a bar per shard, or per node if there are many.
 
 Nothing is queried or shown in the first half second. The view disappears before anything else is printed, and however
-the statement ends. All statistics come from `duckraft.progress`. `interpreter.py` runs the statement, and `output.py`
-decides whether to show progress.
+the statement ends. It reads `duckraft.progress`, and names any blocking session from `duckraft.lock_waits`.
+`interpreter.py` runs the statement, and `output.py` decides whether to show progress.
 """
 
 from __future__ import annotations
 
+import itertools
 import sys
 import threading
 import time
@@ -14,10 +15,10 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from duckraft.engine.errors import Error
+from duckraft.engine.errors import Error, ProgrammingError
 from duckraft.engine.lazy import dataclass
 from duckraft.engine.threads import start_thread
-from duckraft.engine.types import quote_string
+from duckraft.engine.types import Row, quote_string
 
 from .formats.cells import show_controls
 
@@ -30,6 +31,8 @@ if TYPE_CHECKING:
 
 SHOW_AFTER_S = 0.5
 _POLL_INTERVAL_S = 0.2
+_POLLS_PER_WAIT_QUERY = 5
+"""Lock waits are read less often than the progress, because that asks other nodes."""
 _FINAL_POLL_TIMEOUT_S = 1.0
 """A finished statement waits at most this long for its final statistics."""
 _RESERVED_LINES = 3
@@ -72,6 +75,8 @@ class LiveView:
         self, session: Session | RemoteSession, open_session: Callable[[], Session | RemoteSession]
     ) -> None:
         self._progress_sql = _progress_query(session)
+        self._waits_sql = _waits_query(session)
+        self._waiting = ""
         self._open_session = open_session
         self._begun_at = time.monotonic()
         self._steps: list[Step] = []
@@ -143,19 +148,22 @@ class LiveView:
     def _render(self, columns: int, lines: int) -> RenderableType:
         """Render the latest progress and the elapsed time to fit a terminal of this size."""
         bars = bars_of(self._steps, max(lines - _RESERVED_LINES, 1))
-        return draw(bars, time.monotonic() - self._begun_at, columns)
+        return draw(bars, time.monotonic() - self._begun_at, columns, self._waiting)
 
     def _poll(self) -> None:
         """Poll the progress until the statement ends, and then once more."""
         # A user without the privilege to query progress sees only the elapsed time.
         with suppress(Error), self._open_session() as session:
             self._polling_session = session
-            while True:
+            for poll in itertools.count():
                 is_last = self._finished.is_set()
                 result = session.execute(self._progress_sql)
                 self._steps = [Step(*row) for row in result.fetchall()]
                 if is_last:
                     return
+                if poll % _POLLS_PER_WAIT_QUERY == 0:
+                    with suppress(ProgrammingError):  # A server of an earlier version lacks the table.
+                        self._waiting = waiting_text(session.execute(self._waits_sql).fetchall())
                 self._finished.wait(_POLL_INTERVAL_S)
 
 
@@ -171,6 +179,24 @@ def _progress_query(session: Session | RemoteSession) -> str:
         "SELECT part, node, shards, state, rows, bytes, percent FROM duckraft.progress "
         f"WHERE session {which} ORDER BY part, shards"
     )
+
+
+def _waits_query(session: Session | RemoteSession) -> str:
+    """Return the SQL that selects the lock for which a session waits, with each of its blockers."""
+    from duckraft.engine.api import Session
+
+    column, value = (
+        ("session", session.name) if isinstance(session, Session) else ("address", session.address)
+    )
+    return f"SELECT waits_for, blocked_by FROM duckraft.lock_waits WHERE {column} = {quote_string(value)} ORDER BY ALL"
+
+
+def waiting_text(waits: Sequence[Row]) -> str:
+    """Return a sentence about (lock, blocker) pairs, or "" if there are none."""
+    if not waits:
+        return ""
+    blockers = ", ".join(dict.fromkeys(blocker for _, blocker in waits))
+    return f"Blocked by {blockers}: waiting for a lock on {waits[0][0]}"
 
 
 def bars_of(steps: Sequence[Step], count_max: int) -> list[Bar]:
@@ -205,16 +231,21 @@ def _bar_of(step: Step) -> Bar:
     return Bar(f"{step.node}: shard {step.shards[0]}", done, step.rows, step.bytes)
 
 
-def draw(bars: Sequence[Bar], elapsed_s: float, columns: int) -> RenderableType:
-    """Render the elapsed time, and each progress bar with its percentage, rows and bytes."""
+def draw(bars: Sequence[Bar], elapsed_s: float, columns: int, waiting: str = "") -> RenderableType:
+    """Render the elapsed time, and either a lock wait or each progress bar with its percentage, rows and bytes."""
     from rich.console import Group
+    from rich.constrain import Constrain
     from rich.progress_bar import ProgressBar
     from rich.table import Table
     from rich.text import Text
 
+    heading = Text(f"{elapsed_s:.1f} s, Ctrl-C cancels", style="dim", no_wrap=True)
+    width = max(columns - _ECHO_COLUMNS, 1)
+    if waiting:
+        return Group(heading, Constrain(Text(show_controls(waiting)), width))
     is_narrow = columns < _NARROW_COLUMNS
     table = Table.grid(padding=(0, 1), expand=True)
-    table.width = max(columns - _ECHO_COLUMNS, 1)
+    table.width = width
     table.add_column(no_wrap=True, overflow="ellipsis", max_width=max(columns // 3, 1))
     table.add_column(ratio=1)
     for _ in range(2 if is_narrow else 3):
@@ -228,7 +259,7 @@ def draw(bars: Sequence[Bar], elapsed_s: float, columns: int) -> RenderableType:
         if not is_narrow:
             amounts.append("" if bar.bytes is None else size(bar.bytes))
         table.add_row(Text(show_controls(bar.name)), drawn, percent, *amounts)
-    return Group(Text(f"{elapsed_s:.1f} s, Ctrl-C cancels", style="dim", no_wrap=True), table)
+    return Group(heading, table)
 
 
 def summary(steps: Sequence[Step], spent_s: float) -> str:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
+from ..lazy import regex
 from ..transactions.lock_manager import resource_text
 from ..transactions.locks import LockInfo, Mode
 
@@ -11,6 +12,7 @@ if TYPE_CHECKING:
     from .gateway import Gateway
 
 _STATEMENT_CHARS = 1000
+_LABEL = regex(r"(?P<node>\S+/)?s\d+(?!\S)")
 
 
 class SessionReport(NamedTuple):
@@ -24,6 +26,17 @@ class SessionReport(NamedTuple):
     resource: str = ""
     blockers: tuple[str, ...] = ()
     mode: int = Mode.EXCLUSIVE
+
+
+def label(node: str | None, session: str) -> str:
+    """Return the cluster-wide name of a session. `node` is the session's node, or None without a cluster."""
+    return session if node is None else f"{node}/{session}"
+
+
+def origin_of(node: str | None, session: str, application: str) -> str:
+    """Return a session's label, or that of the session for which it acts, with which its application name begins."""
+    given = _LABEL.match(application)
+    return given[0] if given and (given["node"] or node is None) else label(node, session)
 
 
 def report_waits(gateway: Gateway) -> list[SessionReport]:

@@ -107,3 +107,20 @@ def test_a_window_that_is_closed_ends_the_load(tmp_path: Path) -> None:
         terminal.wait_for("local: shard 0 ")
         terminal.terminate()
         assert terminal.end() == 129
+
+
+@pytest.mark.slow
+def test_a_waiting_statement_names_its_blocker(tmp_path: Path) -> None:
+    with (
+        Database.open(shards=1) as database,
+        serving(database, LinesConnection) as running,
+        database.session() as holder,
+        Terminal("--no-rc", f"duckraft://127.0.0.1:{running.port}", state=tmp_path) as terminal,
+    ):
+        holder.execute("LOCK RESOURCE 'import'")
+        terminal.wait_for_end(">")
+        terminal.send(f"LOCK RESOURCE 'import';{ENTER}")
+        terminal.wait_for(f"Blocked by {holder.name}: waiting for a lock on resource 'import'")
+        holder.execute("UNLOCK RESOURCE 'import'")
+        terminal.wait_for_end(">")
+        assert "Blocked" not in terminal.text

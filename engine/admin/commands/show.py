@@ -17,7 +17,7 @@ _TAIL = "[WHERE …] [ORDER BY …] [LIMIT …]"
 
 _MONITORED = frozenset(
     {
-        *("statistics", "transactions", "locks", "deadlocks"),
+        *("statistics", "transactions", "locks", "lock_waits", "deadlocks"),
         *("sessions", "clients", "progress", "stats", "pools", "audit", "settings"),
         *("nodes", "leader", "primary", "replicas", "replication", "groups", "events", "cluster_settings"),
         *("group_replicas", "alerts", "alert_history", "tasks"),
@@ -96,6 +96,7 @@ _WITHOUT_SHOW_COMMAND = frozenset(
         "databases",
         "cluster_settings",
         "definitions",
+        "lock_waits",
         "sort_keys",
         "policies",
         "view_suggestions",

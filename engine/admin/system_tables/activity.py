@@ -6,12 +6,14 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 from ...consensus.coordination.locks import LeasedLock, held_locks
+from ...gateway.lock_waits import origin_of
 from ...gateway.services.sessions import SessionHandle
 from ...transactions.deadlock import Deadlock, Wait
 from ...transactions.lock_manager import key_text, mode_text, resource_text
 from ...transactions.locks import LockInfo, Mode, Resource
 from ...transactions.transaction import State, Transaction
 from ...types import Row
+from .cluster_wide import rows_on_primary
 from .table import SystemColumn, SystemTable, time_of
 
 if TYPE_CHECKING:
@@ -23,6 +25,20 @@ def _lock_rows(gateway: Gateway) -> list[Row]:
     leased = {lock.name: lock for lock in held_locks(gateway.coordination)}
     rows = [_lock_row(lock_info, leased) for lock_info in gateway.transactions.locks.snapshot()]
     return rows + [_leased_row(lock) for lock in leased.values()]
+
+
+def _primary_lock_rows(gateway: Gateway) -> list[Row]:
+    """Return a replica's rows for the primary's locks, except those with a TTL, which every node lists itself."""
+    found: list[Row] = []
+    for node, locks in rows_on_primary(gateway, "locks").items():
+        sessions = rows_on_primary(gateway, "sessions").get(node, ()) if locks else ()
+        applications = {session: application for session, _, _, _, application, *_ in sessions}
+        found += [
+            (owner, origin_of(node, session, applications.get(session) or ""), *details, token)
+            for owner, session, *details, token in (row[: len(_LOCK_COLUMNS)] for row in locks)
+            if token is None
+        ]
+    return found
 
 
 def _deadlock_rows(gateway: Gateway) -> list[Row]:
@@ -158,6 +174,30 @@ def _deadlock_row(deadlock: Deadlock, wait: Wait) -> Row:
     )
 
 
+_LOCK_COLUMNS = (
+    SystemColumn("owner", "VARCHAR", "transaction, or session for session-level locks"),
+    SystemColumn(
+        "session",
+        "VARCHAR",
+        "session ID (`east: s7` in a replication group; `n1/s7`, with its node, in a row from the primary)",
+    ),
+    SystemColumn(
+        "kind",
+        "VARCHAR",
+        "`catalog`, `definitions` (running or uncommitted DDL), `relation` (a table, against DDL), "
+        "`rows` (of a shard), `key`, `keys` (foreign key targets), `unique` (unique key values), `advisory`",
+    ),
+    SystemColumn("table_schema", "VARCHAR", "locked table"),
+    SystemColumn("table_name", "VARCHAR", "locked table"),
+    SystemColumn("shard", "INTEGER", "database shard"),
+    SystemColumn("key", "VARCHAR", "shard key or resource name"),
+    SystemColumn("mode", "VARCHAR", "`EXCLUSIVE`, `SHARED` or an intention mode"),
+    SystemColumn("granted", "BOOLEAN", "whether it is held"),
+    SystemColumn("since", "TIMESTAMPTZ", "time granted or requested"),
+    SystemColumn("blocked_by", "VARCHAR[]", "blocking owners"),
+    SystemColumn("token", "BIGINT", "token of a lock with a TTL, which has no session"),
+)
+
 TABLES = (
     SystemTable(
         "transactions",
@@ -191,27 +231,11 @@ TABLES = (
     ),
     SystemTable(
         "locks",
-        "Held and awaited locks.",
-        (
-            SystemColumn("owner", "VARCHAR", "transaction, or session for session-level locks"),
-            SystemColumn("session", "VARCHAR", "session ID (`east: s7` in a replication group)"),
-            SystemColumn(
-                "kind",
-                "VARCHAR",
-                "`catalog`, `definitions` (running or uncommitted DDL), `relation` (a table, against DDL), "
-                "`rows` (of a shard), `key`, `keys` (foreign key targets), `unique` (unique key values), `advisory`",
-            ),
-            SystemColumn("table_schema", "VARCHAR", "locked table"),
-            SystemColumn("table_name", "VARCHAR", "locked table"),
-            SystemColumn("shard", "INTEGER", "database shard"),
-            SystemColumn("key", "VARCHAR", "shard key or resource name"),
-            SystemColumn("mode", "VARCHAR", "`EXCLUSIVE`, `SHARED` or an intention mode"),
-            SystemColumn("granted", "BOOLEAN", "whether it is held"),
-            SystemColumn("since", "TIMESTAMPTZ", "time granted or requested"),
-            SystemColumn("blocked_by", "VARCHAR[]", "blocking owners"),
-            SystemColumn("token", "BIGINT", "token of a lock with a TTL, which has no session"),
-        ),
+        "Held and awaited locks. A replica also lists those on the primary.",
+        _LOCK_COLUMNS,
         _lock_rows,
+        remote_rows=_primary_lock_rows,
+        is_remote=True,
         in_groups=True,
     ),
     SystemTable(

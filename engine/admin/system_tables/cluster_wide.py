@@ -23,7 +23,7 @@ PREFIX = "all_"
 
 PER_NODE_TABLES = (
     *("version", "databases", "state", "stats", "pools", "sessions", "transactions", "locks", "deadlocks"),
-    *("statements", "statements_window", "slow_queries", "metrics", "audit"),
+    *("statements", "statements_window", "slow_queries", "metrics", "audit", "lock_waits"),
     *("events", "alerts", "alert_history", "archive", "certificates", "source_partitions"),
 )
 """The contents of these tables differ between nodes."""
@@ -40,6 +40,15 @@ _NODE_COLUMNS = (
 def tables(known: Mapping[str, SystemTable]) -> list[SystemTable]:
     """Define the `all_…` system tables, each of which combines a per-node table's rows from every node."""
     return [_table(known[name]) for name in PER_NODE_TABLES]
+
+
+def rows_on_primary(gateway: Gateway, table: str) -> dict[str, Sequence[Row]]:
+    """Return a per-node table's rows under the primary's name, if this node is a replica and the primary answers."""
+    if (cluster := gateway.cluster) is None or cluster.is_primary:
+        return {}
+    primaries = {node.name for node in cluster.nodes() if node.is_primary}
+    replies = cluster.peer_system_rows(table, _TIMEOUT_S).items()
+    return {node: reply for node, reply in replies if node in primaries and not isinstance(reply, Error)}
 
 
 def _columns(table: SystemTable) -> tuple[SystemColumn, ...]:

@@ -100,6 +100,8 @@ def _compute_contents(gateway: Gateway, names: Iterable[str]) -> list[Content]:
         if table is not None:
             found += _compute_contents(gateway, table.reads)
             rows = table.contents(gateway)
+            if table.remote_rows is not None:
+                rows = [*rows, *table.remote_rows(gateway)]
             if table.in_groups and gateway.catalog.grouped:
                 from .distributed import rows_in_groups  # Imported lazily: few databases have groups.
 

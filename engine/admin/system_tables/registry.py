@@ -17,6 +17,7 @@ from . import (
     cluster_wide,
     columns,
     jobs,
+    lock_waits,
     metrics,
     schema_dump,
     server,
@@ -36,6 +37,7 @@ LOCAL_TABLES: dict[str, SystemTable] = {
     table.name: table
     for table in (
         *activity.TABLES,
+        *lock_waits.TABLES,
         *sessions.TABLES,
         *settings.TABLES,
         *server.TABLES,

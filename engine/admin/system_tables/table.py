@@ -33,6 +33,7 @@ class SystemTable:
     - `help` is a one-sentence description, and `rows` returns the current rows.
     - A view has a `query` instead, which runs in the reading session and uses the system tables in `reads`.
     - With `in_groups`, the rows of the same table in the replication groups are included.
+    - `remote_rows` returns further rows from other nodes, which the table's `all_…` version must not repeat.
     - `is_remote` means that the rows may be slow to arrive, so other system tables must not wait for them.
     - With a `role_filter`, sessions read the rows through a view that hides other roles.
     """
@@ -44,6 +45,7 @@ class SystemTable:
     query: str = ""
     reads: tuple[str, ...] = ()
     in_groups: bool = False
+    remote_rows: Callable[[Gateway], Sequence[Row]] | None = None
     is_remote: bool = False
     role_filter: RoleFilter | None = None
 

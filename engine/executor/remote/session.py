@@ -12,6 +12,7 @@ from dataclasses import field, replace
 from typing import TYPE_CHECKING
 
 from ...errors import Error, OperationalError, SerializationError
+from ...gateway.lock_waits import label
 from ...lazy import dataclass
 from ...types import quote_identifier
 from .forwarded_settings import Setting
@@ -72,11 +73,6 @@ def primary_changed(group: str = "") -> SerializationError:
         f"transaction aborted: the primary{whose} has changed",
         hint="Nothing was committed. Retry the transaction.",
     )
-
-
-def label(node: str | None, session: str) -> str:
-    """Return the cluster-wide name of a session. `node` is the session's node, or None without a cluster."""
-    return session if node is None else f"{node}/{session}"
 
 
 def labelled(state: SessionState, client: Client) -> Client:

@@ -169,7 +169,8 @@ COMMON_RULES: tuple[AlertRule, ...] = (
     ),
     AlertRule(
         "lock_wait",
-        "(SELECT max(epoch(now() - since)) FROM duckraft.locks WHERE NOT granted) > 20",
+        # A replica also lists the primary's locks, as `node/session`, and must not repeat its alert.
+        "(SELECT max(epoch(now() - since)) FROM duckraft.locks WHERE NOT granted AND session NOT LIKE '%/%') > 20",
         10 * _S,
         Level.WARNING,
         "a statement has waited for a lock for {value} s",

@@ -11,7 +11,6 @@ Each group resolves its internal deadlocks itself. `proxy/node/groups` runs this
 from __future__ import annotations
 
 import json
-import re
 import time
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
@@ -21,8 +20,7 @@ from typing import TYPE_CHECKING
 
 from ....errors import Error, QueryCanceledError
 from ....executor.remote.group_sessions import groups_of
-from ....executor.remote.session import label
-from ....gateway.lock_waits import SessionReport, report_waits
+from ....gateway.lock_waits import SessionReport, origin_of, report_waits
 from ....interruption import RetryCost, Running
 from ....lazy import dataclass
 from ....node_requests import HasWaiters
@@ -48,7 +46,6 @@ _LAST_TURN_S = 2.0
 """A session is aborted once it has been in a cycle for this long. Every node must look once between two turns."""
 RECOVERY = "duckraft recovery"
 """The session that finishes interrupted DDL has this application name. It is never the victim."""
-_LABEL = re.compile(r"\S+/s\d+(?!\S)")
 _WAITS = (
     "SELECT session, coalesce(application, ''), one.transaction, epoch(begun_at), one.statement, waits_for, blocked_by"
     " FROM duckraft.sessions LEFT JOIN duckraft.transactions AS one USING (session)"
@@ -192,8 +189,7 @@ def _primary(gateway: Gateway) -> str | None:
 
 def _session_label(gateway: Gateway, node: str | None, session: str, application: str) -> str:
     """Return a session's `node/session` name in the wait-for graph; for a forwarded one, that of its origin."""
-    given = None if gateway.cluster is None else _LABEL.match(application)
-    return label(node, session) if given is None else given[0]
+    return session if gateway.cluster is None else origin_of(node, session, application)
 
 
 def _cycle(waits: Mapping[str, SessionWaits], start: str) -> list[str]:
