@@ -6,6 +6,8 @@ from io import TextIOWrapper
 from pathlib import Path
 from typing import TYPE_CHECKING, TextIO
 
+from .foreground import deferring_interrupt, wait_for_exit
+
 if TYPE_CHECKING:
     import subprocess
 
@@ -30,13 +32,18 @@ class Destination:
             self.name = target[1:].strip()
             from subprocess import PIPE, Popen
 
-            self._program = Popen(self.name, shell=True, stdin=PIPE)
+            self._program = Popen(deferring_interrupt(self.name), shell=True, stdin=PIPE)
             assert self._program.stdin is not None
             self.stream = TextIOWrapper(self._program.stdin, encoding="utf-8", newline="")
         else:
             path = Path(target).expanduser()
             self.name, self.suffix = str(path), path.suffix.lower()
             self.stream = path.open("w", encoding="utf-8", newline="")
+
+    @property
+    def may_use_terminal(self) -> bool:
+        """Return whether the rows go to a program, which may be a pager."""
+        return self._program is not None
 
     @property
     def path(self) -> str:
@@ -49,4 +56,4 @@ class Destination:
             self.stream.close()
         finally:
             if self._program is not None:
-                self._program.wait()
+                wait_for_exit(self._program)

@@ -249,7 +249,9 @@ class Output:
 
     @property
     def shows_progress(self) -> bool:
-        """Return whether to show the progress of long statements, which requires a terminal."""
+        """Return whether to show the progress of long statements, which requires a terminal that no pager uses."""
+        if self._destination is not None and self._destination.may_use_terminal:
+            return False
         return not self.settings.quiet and sys.stderr.isatty() and os.environ.get("TERM", "dumb") != "dumb"
 
     def text(self, text: str) -> None:

@@ -15,11 +15,12 @@ from contextlib import suppress
 from itertools import chain
 from typing import TextIO
 
+from .foreground import deferring_interrupt, wait_for_exit
 from .formats.cells import display_width
 
 _COLOUR = re.compile(r"\x1b\[[\d;]*m")
-_LESS_OPTIONS = "RSX"
-"""These options pass colors through, cut long lines rather than wrap them, and leave the last page on screen."""
+_LESS_OPTIONS = "KRSX"
+"""These options quit on Ctrl-C, pass colors through, cut long lines, and leave the last page on screen."""
 
 
 def pager_command() -> str:
@@ -45,7 +46,12 @@ def write_paged(
         return True
     environment = {"LESS": _LESS_OPTIONS, **os.environ}
     pager = subprocess.Popen(
-        command, shell=True, stdin=subprocess.PIPE, env=environment, encoding="utf-8", errors="replace"
+        deferring_interrupt(command),
+        shell=True,
+        stdin=subprocess.PIPE,
+        env=environment,
+        encoding="utf-8",
+        errors="replace",
     )
     assert pager.stdin is not None
     try:
@@ -55,9 +61,11 @@ def write_paged(
     except BrokenPipeError:  # The user quit the pager.
         return False
     finally:
-        with suppress(BrokenPipeError):
-            pager.stdin.close()
-        pager.wait()
+        try:
+            with suppress(BrokenPipeError):
+                pager.stdin.close()
+        finally:
+            wait_for_exit(pager)
 
 
 def _fits(pieces: Iterator[str], buffered: list[str], size: os.terminal_size) -> bool:

@@ -6,12 +6,14 @@ import os
 import shlex
 import subprocess
 import tempfile
+from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from duckraft.engine.storage.api import read_script
 
 from ..exceptions import CommandError
+from ..foreground import wait_for_exit
 from .command import Command, Group, Names, always
 from .display import SWITCH, parse_toggle
 
@@ -37,8 +39,10 @@ def _edit(shell: Interpreter, words: list[str]) -> None:
 def _run_editor(path: Path) -> str:
     """Open a file in the user's editor and return its new content. Raises CommandError, DataError, OSError."""
     editor = os.environ.get("VISUAL") or os.environ.get("EDITOR") or "vi"
-    code = subprocess.run([*shlex.split(editor), str(path)], check=False).returncode
-    if code:
+    process = subprocess.Popen([*shlex.split(editor), str(path)])
+    with suppress(KeyboardInterrupt):  # It was meant for the editor, whose exit code decides.
+        wait_for_exit(process)
+    if code := process.returncode:
         raise CommandError(f"{editor} exited with code {code}; the edit was discarded")
     return read_script(path).rstrip()
 

@@ -7,6 +7,7 @@ import subprocess
 from typing import TYPE_CHECKING
 
 from ..exceptions import CommandError
+from ..foreground import deferring_interrupt, wait_for_exit
 from .command import ArgumentStyle, Command, Group
 
 if TYPE_CHECKING:
@@ -32,8 +33,8 @@ def output_of(shell: Interpreter, program: str) -> str:
 def _run(_: Interpreter, words: list[str]) -> None:
     r"""Run `\!`: execute a system command, or an interactive shell. Raises CommandError if it fails."""
     program = words[0] if words else os.environ.get("SHELL", "sh")
-    code = subprocess.run(program, shell=True, check=False).returncode
-    if code:
+    wait_for_exit(process := subprocess.Popen(deferring_interrupt(program), shell=True))
+    if code := process.returncode:
         raise CommandError(f"{program} exited with code {code}")
 
 
