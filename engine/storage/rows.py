@@ -4,7 +4,8 @@ Rows are stored as Arrow, or as a small DuckDB file if Arrow would alter their t
 LZ4 unless they are small.
 
 Every value of every type round-trips. Rows are split into chunks of about `CHUNK_BYTES`, so that neither writing nor
-replaying a large write needs all its rows in memory. `operations.py` uses the rows.
+replaying a large write needs all its rows in memory. A file is read back before it is returned, because some rows are
+logged without being used first. `operations.py` uses the rows.
 """
 
 from __future__ import annotations
@@ -12,17 +13,17 @@ from __future__ import annotations
 import tempfile
 import zlib
 from collections.abc import Iterable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from functools import partial
 from itertools import chain
 from pathlib import Path
 from typing import TYPE_CHECKING, Literal, TypeAlias
 from uuid import uuid4
 
-from ..errors import LogDamagedError, NotSupportedError, ProgrammingError
+from ..errors import LogDamagedError, NotSupportedError, OperationalError, ProgrammingError, invariant
 from ..lazy import dataclass, regex
-from ..types import quote_identifier, quote_string
-from . import duck
+from . import duck, hidden_databases
+from .directory import file_error
 
 if TYPE_CHECKING:
     import pyarrow as pa
@@ -45,7 +46,7 @@ _BATCH_ROWS = 16_384
 _ROW_GROUP_ROWS, _NARROW_COLUMNS = 122_880, 8
 """Narrow rows come in batches of a whole row group, which DuckDB inserts a third faster."""
 _FIXED_WIDTH = regex(r"\w*INT|U?INTEGER|DECIMAL\(\d+,\d+\)|DOUBLE|FLOAT|BOOLEAN|UUID|DATE|TIME[A-Z_ ]*")
-_NEW_FILE = f"BLOCK_SIZE 16384, STORAGE_VERSION '{duck.STORAGE_VERSION}'"
+_NEW_FILE = ("BLOCK_SIZE 16384", hidden_databases.STORAGE_VERSION)
 _QUOTED = regex(r""""(?:[^"]|"")*"|'(?:[^']|'')*'""")
 _ENUM_COLUMN = regex(r"""ENUM\((?:'(?:[^']|'')*'(?:, )?)*\)""")
 _CHANGED_BY_ARROW = regex(r"\b(?:ENUM|TUPLE|UNION)\(|\b(?:AGGREGATE_STATE|VARIANT)\b")
@@ -57,6 +58,12 @@ class Rows:
 
     format: Literal["arrow", "duckdb"]
     data: bytes
+
+
+class MissingRowsError(OperationalError):
+    """A file of rows lacks its table. Unlike a LogDamagedError, a base backup can fix this on a replica."""
+
+    sqlstate = "XX001"
 
 
 def round_trips_in_arrow(types: Iterable[str]) -> bool:
@@ -241,13 +248,15 @@ def split_stream(batches: Iterable[pa.RecordBatch], max_bytes: int) -> Iterator[
 
 
 def _files_of(connection: duck.Connection, query: str, whole: bool) -> Iterator[Rows]:
-    """Yield a query's rows as DuckDB files of `_BATCH_ROWS` each, or with `whole` as one file."""
-    numbered = f"memory.duckraft.{quote_identifier(f'rows {uuid4().hex}')}"
-    duck.execute(connection, "CREATE SCHEMA IF NOT EXISTS memory.duckraft")
+    """Yield a query's rows as DuckDB files of `_BATCH_ROWS` each, or with `whole` as one file.
+
+    The caller closes `connection` afterwards, which drops its temporary table.
+    """
+    numbered = "__duckraft_numbered"
     try:
         # Pack each row into one column, so that no user column can shadow `rowid`.
         packed = "system.main.struct_pack(*COLUMNS(*)) AS one"  # `SELECT t FROM t` would call a macro of this name.
-        duck.execute(connection, f"CREATE TABLE {numbered} AS SELECT {packed} FROM ({query})")
+        duck.execute(connection, f"CREATE TEMP TABLE {numbered} AS SELECT {packed} FROM ({query})")
     except ProgrammingError as error:
         if error.sqlstate not in ("42704", "42P01"):
             raise
@@ -256,18 +265,26 @@ def _files_of(connection: duck.Connection, query: str, whole: bool) -> Iterator[
             "written or holds a snapshot",
             hint="Modify them outside the transaction, or as the first write of a READ COMMITTED transaction.",
         ) from None
-    try:
-        count: int = duck.rows(connection, f"SELECT count(*) FROM {numbered}")[0][0]
-        step = max(count, 1) if whole else _BATCH_ROWS
-        for start in range(0, count, step):
-            end = start + step
-            rows = f"SELECT unnest(one) FROM {numbered} WHERE rowid >= {start} AND rowid < {end} ORDER BY rowid ASC"
-            with _scratch_file(connection) as path:
-                with _attached(connection, path, _NEW_FILE) as name:
-                    duck.execute(connection, f"CREATE TABLE {name}.r AS {rows}")
-                yield Rows("duckdb", zlib.compress(path.read_bytes(), 1))
-    finally:
-        duck.drop_table(connection, numbered)
+    count: int = duck.rows(connection, f"SELECT count(*) FROM {numbered}")[0][0]
+    step = max(count, 1) if whole else _BATCH_ROWS
+    for start in range(0, count, step):
+        end = min(start + step, count)
+        rows = (
+            f"SELECT unnest(one) FROM {numbered} WHERE rowid >= {start} AND rowid < {end} ORDER BY rowid ASC"
+        )
+        data = _file_of(connection, rows)
+        with _table_in(connection, data) as table:
+            found = duck.rows(connection, f"SELECT count(*) FROM {table}")
+        invariant(found == [(end - start,)], "a file of rows has all that were written to it")
+        yield Rows("duckdb", zlib.compress(data, 1))
+
+
+def _file_of(connection: duck.Connection, query: str) -> bytes:
+    """Return the content of a DuckDB file whose table `r` has the rows of a query."""
+    with _scratch_file(connection) as path:
+        with hidden_databases.new_file(connection, path, *_NEW_FILE) as name:
+            duck.execute(connection, f"CREATE TABLE {name}.r AS {query}")
+        return path.read_bytes()
 
 
 class _Rereadable:
@@ -288,7 +305,10 @@ class _Rereadable:
 
 @contextmanager
 def bound(connection: duck.Connection, rows: Rows) -> Iterator[None]:
-    """Make serialized rows readable as the table `__duckraft_source` inside the block. Raises LogDamagedError."""
+    """Make serialized rows readable as the table `__duckraft_source` inside the block.
+
+    Raises LogDamagedError or MissingRowsError.
+    """
     if rows.format == "arrow":
         import pyarrow as pa
 
@@ -306,27 +326,23 @@ def bound(connection: duck.Connection, rows: Rows) -> Iterator[None]:
     except zlib.error as error:
         raise LogDamagedError(f"rows of an operation cannot be read: {error}") from None
     # A file attached by another connection is visible in the transaction, which holds it until it ends.
-    side_cursor = connection.cursor()
-    try:
-        with _scratch_file(side_cursor) as path:
-            path.write_bytes(data)
-            with _attached(side_cursor, path, "READ_ONLY") as name:
-                duck.execute(connection, f"CREATE OR REPLACE TEMP VIEW {ROWS_NAME} AS FROM {name}.r")
-                yield
-                duck.execute(connection, f"DROP VIEW temp.{ROWS_NAME}")
-    finally:
-        side_cursor.close()
+    with closing(duck.cursor(connection)) as side_cursor, _table_in(side_cursor, data) as table:
+        duck.execute(connection, f"CREATE OR REPLACE TEMP VIEW {ROWS_NAME} AS FROM {table}")
+        yield
+        duck.execute(connection, f"DROP VIEW temp.{ROWS_NAME}")
 
 
 @contextmanager
-def _attached(connection: duck.Connection, path: Path, option: str) -> Iterator[str]:
-    """Attach a DuckDB file under a unique name for the duration of the block, and yield that name quoted."""
-    name = quote_identifier(f"duckraft {uuid4().hex}")
-    duck.execute(connection, f"ATTACH {quote_string(str(path))} AS {name} ({option})")
-    try:
-        yield name
-    finally:
-        duck.clean_up(connection, f"DETACH {name}")
+def _table_in(connection: duck.Connection, data: bytes) -> Iterator[str]:
+    """Attach the content of a file of rows during the block, and yield its table's name. Raises MissingRowsError."""
+    with _scratch_file(connection) as path:
+        path.write_bytes(data)
+        with hidden_databases.attached(connection, path, "READ_ONLY") as name:
+            try:
+                duck.rows(connection, f"SELECT 1 FROM {name}.r LIMIT 0")
+            except ProgrammingError:
+                raise MissingRowsError("the rows of a statement are missing from its WAL record") from None
+            yield f"{name}.r"
 
 
 @contextmanager
@@ -337,6 +353,8 @@ def _scratch_file(connection: duck.Connection) -> Iterator[Path]:
     path = parent / f"duckraft-rows-{uuid4().hex}.duckdb"
     try:
         yield path
+    except OSError as error:
+        raise file_error(error, f'cannot use the temporary file "{path}"') from None
     finally:
         path.unlink(missing_ok=True)
         path.with_name(path.name + ".wal").unlink(missing_ok=True)

@@ -20,10 +20,10 @@ from ...executor.dml.load import BATCH_ROWS
 from ...executor.dml.staged_load import are_arrow_safe
 from ...gateway.gateway import Gateway
 from ...gateway.results.result import Result
-from ...storage import duck, settings
+from ...storage import duck, hidden_databases, settings
 from ...storage.batch_writes import BatchWrite
 from ...storage.rows import INPUT_ROWS
-from ...types import Parameters, quote_identifier, quote_string
+from ...types import Parameters, quote_identifier
 from .former_table import FormerTable, Name, sql_name
 
 Execute = Callable[[str, Parameters, pa.RecordBatchReader | None], Result]
@@ -36,25 +36,26 @@ def load_rows(
 
     `folder` holds the temporary file, if one is needed. Raises errors.Error.
     """
-    name = f"restored_{uuid.uuid4().hex}"
-    file, query = quote_string(str(folder / f"{name}.duckdb")), former.rows_sql(past)
+    file, query = folder / f"restored_{uuid.uuid4().hex}.duckdb", former.rows_sql(past)
     with past.internal_connection() as source:
         settings.apply_baseline(source)
         if are_arrow_safe(former.columns):
             return _insert_via_arrow(
                 source, query, execute, _insert(former, table, quote_identifier(INPUT_ROWS))
             )
-        with interruption.wake_on_cancel(partial(duck.interrupt, source)):
-            duck.execute(source, f"ATTACH {file} AS {name} (STORAGE_VERSION '{duck.STORAGE_VERSION}')")
+        with (
+            interruption.wake_on_cancel(partial(duck.interrupt, source)),
+            hidden_databases.new_file(source, file, hidden_databases.STORAGE_VERSION) as name,
+        ):
             duck.execute(source, f"CREATE TABLE {name}.r AS {query}")
-            duck.execute(source, f"DETACH {name}")
-    with running.internal_connection(about_rows=False) as connection:
-        duck.execute(connection, f"ATTACH {file} AS {name} (READ_ONLY)")
-        try:
-            return execute(_insert(former, table, f"{name}.r"), None, None).rowcount
-        finally:
-            duck.clean_up(connection, f"DETACH {name}")
-            (folder / f"{name}.duckdb").unlink()
+    try:
+        with (
+            running.internal_connection(about_rows=False) as connection,
+            hidden_databases.attached(connection, file, "READ_ONLY") as name,
+        ):
+            return execute(_insert(former, table, f"{name}.main.r"), None, None).rowcount
+    finally:
+        file.unlink()
 
 
 def _insert_via_arrow(source: duck.Connection, query: str, execute: Execute, insert: str) -> int:

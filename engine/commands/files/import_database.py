@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import json
 import re
-import uuid
 from collections.abc import Container, Iterable, Iterator
 from contextlib import contextmanager, nullcontext
 from pathlib import PurePath
@@ -33,7 +32,7 @@ from ...parser.split import StatementText, split_script
 from ...parser.statement import Statement
 from ...parser.target import name_of_target
 from ...sharding.values import name_list
-from ...storage import duck
+from ...storage import duck, hidden_databases
 from ...storage.text_files import blank_lines
 from ...types import fold, quote_identifier, quote_string
 
@@ -260,18 +259,13 @@ def _load(context: Context, directory: str, statement: StatementText, parts: Cop
 
 def _load_exactly(context: Context, directory: str, name: tuple[str, ...]) -> None:
     """Load a table's rows from the export's `exact.duckdb`."""
-    source = f"import_{uuid.uuid4().hex}"
     connection = context.connections.gateway
-    place = quote_string(str(PurePath(directory) / EXACT))
-    duck.execute(connection, f"ATTACH {place} AS {source} (READ_ONLY)")
-    try:
+    with hidden_databases.attached(connection, PurePath(directory) / EXACT, "READ_ONLY") as source:
         table = ".".join(map(quote_identifier, _table_key(name)))
         columns = ", ".join(
             quote_identifier(column) for column, *_ in duck.rows(connection, f"DESCRIBE {source}.{table}")
         )
         _run(context, f"INSERT INTO {table} ({columns}) SELECT {columns} FROM {source}.{table}")
-    finally:
-        duck.clean_up(connection, f"DETACH {source}")
 
 
 def _table_key(name: tuple[str, ...]) -> tuple[str, str]:

@@ -20,7 +20,6 @@ from __future__ import annotations
 import contextvars
 import queue
 import threading
-import uuid
 from collections.abc import Callable, Collection, Generator, Iterator, Sequence
 from contextlib import closing, contextmanager, nullcontext, suppress
 from dataclasses import replace
@@ -37,7 +36,7 @@ from ...gateway.shards.stub_tables import ROWID, rowid_view_name, stub_name
 from ...monitoring.recorder import expect, work
 from ...parser.parameters import check_parameters, parameters_in
 from ...planner.plan import ExchangeKind, Fragment, Plan, PlannedExchange
-from ...storage import duck
+from ...storage import duck, hidden_databases
 from ...threads import start_thread
 from ...types import Parameters, Row, quote_identifier
 from ..remote.fragment_schemas import FragmentSchemas, describe_fragment
@@ -265,7 +264,7 @@ class Streams:
         if self._databases:
             with self._connections.reader(None) as connection, suppress(Error):
                 for database in self._databases:
-                    duck.clean_up(connection, f"DETACH DATABASE IF EXISTS {database}")
+                    hidden_databases.detach(connection, database)
 
     @contextmanager
     def _reader(self, shard: int | None) -> Iterator[duck.Connection]:
@@ -328,7 +327,7 @@ class Streams:
 
         `more` follows `SELECT *`.
         """
-        database = f"duckraft_kept_{uuid.uuid4().hex}"
+        database = hidden_databases.new_name()
         table = f"{database}.main.{quote_identifier(name)}"
         self._tables[name] = table
         self._databases.append(database)
@@ -336,7 +335,7 @@ class Streams:
             with self._reader(None) as connection:
                 if stream is not None:
                     duck.register(connection, _stream_name(fragment), stream)
-                duck.execute(connection, f"ATTACH ':memory:' AS {database}")
+                hidden_databases.attach(connection, database)
                 sql = f"CREATE TABLE {table} AS SELECT *{more} FROM {relation}"
                 duck.execute(connection, sql, parameters_in(relation, self._parameters))
         except Error as error:

@@ -6,10 +6,10 @@ uncommitted tables, so it gets a copy. The guarantees are those of `storage/rows
 
 from __future__ import annotations
 
-import uuid
 from collections.abc import Iterator, Sequence
+from contextlib import closing
 
-from ...storage import duck
+from ...storage import duck, hidden_databases
 from ...storage.rows import Rows, round_trips_in_arrow, rows_of
 from ...types import quote_identifier
 from ..connections.row_transfer import describe_query, transfer_rows
@@ -27,13 +27,9 @@ def logged_rows(
     if not columns or not is_transferable(columns, {}):
         yield from rows_of(connection, query, types, whole=whole)
         return
-    copy = f"memory.duckraft.{quote_identifier(f'copy {uuid.uuid4().hex}')}"
-    separate = connection.cursor()
-    try:
+    with closing(duck.cursor(connection)) as separate, hidden_databases.attached(separate) as database:
+        copy = f"{database}.main.uncommitted_rows"
         listed = ", ".join(f"{quote_identifier(column.name)} {column.type}" for column in columns)
         duck.execute(separate, f"CREATE TABLE {copy} ({listed})")
         transfer_rows(separate, copy, [(connection, query)], columns)
         yield from rows_of(separate, f"FROM {copy}", types, whole=whole)
-    finally:
-        duck.drop_table(separate, copy)
-        separate.close()
