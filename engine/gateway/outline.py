@@ -12,6 +12,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
+from uuid import uuid4
 
 from ..catalog.objects import SCHEMA
 from ..catalog.sources import INGEST_SCHEMA
@@ -34,9 +35,6 @@ from .shards.aggregate_states import check_has_no_states
 from .shards.definitions import constraints_of, linked_tables
 from .shards.stub_tables import defining_table
 from .user_catalog import SEARCH_PATH
-
-NAME = "duckraft_outline"
-"""The outline is attached under this name by default. Only one outline of a name can exist at a time."""
 
 _DDL_QUERIES = {
     kind: f"""
@@ -81,13 +79,14 @@ class Definition:
 
 @dataclass(frozen=True, slots=True)
 class Outline:
-    """An `Outline` is attached on its dedicated `connection`.
+    """An `Outline` is attached as `database` on its dedicated `connection`.
 
     `made` lists the statements that built it, in a valid order. `missing` lists the views that could not be created
     because they reference missing objects.
     """
 
     connection: duck.Connection
+    database: str
     made: list[Definition]
     missing: list[Definition]
 
@@ -106,14 +105,16 @@ class OutlineTable:
     columns: tuple[Column, ...]
 
 
-def export_outline(connection: duck.Connection, folder: Path) -> tuple[str, list[OutlineTable]]:
+def export_outline(
+    connection: duck.Connection, database: str, folder: Path
+) -> tuple[str, list[OutlineTable]]:
     """Run EXPORT DATABASE on the empty copy of the schema, and return its `schema.sql` text and its tables.
 
     The tables are in an order that satisfies foreign keys. `folder` receives temporary files.
     """
     # The files have no rows, and CSV supports all types, whereas other formats may fail.
     place = folder / "outline"
-    duck.execute(connection, f"EXPORT DATABASE {NAME} TO {quote_string(str(place))} (FORMAT csv)")
+    duck.execute(connection, f"EXPORT DATABASE {database} TO {quote_string(str(place))} (FORMAT csv)")
     schema, load = (read_script(place / name) for name in ("schema.sql", "load.sql"))
     shutil.rmtree(place)
     tables = []
@@ -123,7 +124,7 @@ def export_outline(connection: duck.Connection, folder: Path) -> tuple[str, list
         name = (before[0] if before else "main", table)
         sql = piece.text[len("COPY ") : parts.name_end]
         stem = Path(parts.file[1:-1].replace("''", "'")).stem
-        tables.append(OutlineTable(name, sql, stem, _columns(connection, name)))
+        tables.append(OutlineTable(name, sql, stem, _columns(connection, database, name)))
     return schema, tables
 
 
@@ -137,13 +138,13 @@ def parse_load_statement(statement: str) -> CopyParts:
     return parts
 
 
-def _columns(connection: duck.Connection, name: tuple[str, str]) -> tuple[Column, ...]:
+def _columns(connection: duck.Connection, database: str, name: tuple[str, str]) -> tuple[Column, ...]:
     """Return the names and types of a table's non-generated columns, from the empty copy of the schema."""
     found = duck.rows(
         connection,
         "SELECT column_name, data_type FROM system.main.duckdb_columns() WHERE database_name = $1"
         " AND schema_name = $2 AND table_name = $3 AND NOT is_generated ORDER BY column_index ASC",
-        [NAME, *name],
+        [database, *name],
     )
     return tuple(Column(*row) for row in found)
 
@@ -154,12 +155,14 @@ def missing_view_comment(view: Definition) -> str:
 
 
 @contextmanager
-def scratch(gateway: Gateway, name: str = NAME) -> Iterator[duck.Connection]:
-    """Yield a dedicated connection with an empty database attached. The caller's lock must keep the name unique."""
+def scratch(gateway: Gateway) -> Iterator[tuple[duck.Connection, str]]:
+    """Yield a dedicated connection, and the name of an empty database that DuckDB's catalog functions list."""
+    # A user's transaction fails if its catalog scans meet two databases of one name.
+    name = f"duckraft_outline_{uuid4().hex}"
     connection = gateway.instance.cursor()
     duck.execute(connection, f"ATTACH ':memory:' AS {name}")
     try:
-        yield connection
+        yield connection, name
     finally:
         duck.clean_up(connection, "USE memory")
         duck.clean_up(connection, f"DETACH {name}")
@@ -167,12 +170,9 @@ def scratch(gateway: Gateway, name: str = NAME) -> Iterator[duck.Connection]:
 
 
 @contextmanager
-def outline(gateway: Gateway, name: str = NAME) -> Iterator[Outline]:
-    """Yield a temporary in-memory database with this database's schema and no rows.
-
-    The caller's lock must keep the name unique.
-    """
-    with scratch(gateway, name) as connection:
+def outline(gateway: Gateway) -> Iterator[Outline]:
+    """Yield a temporary in-memory database with this database's schema and no rows."""
+    with scratch(gateway) as (connection, name):
         duck.execute(connection, f"SET search_path = '{SEARCH_PATH}'")
         # The state of incremental views and of ingestion is valid only in this database.
         definitions = [
@@ -183,7 +183,7 @@ def outline(gateway: Gateway, name: str = NAME) -> Iterator[Outline]:
         duck.execute(connection, f"USE {name}")
         created, missing = _create_all(connection, definitions)
         duck.execute(connection, "USE memory")
-        yield Outline(connection, created, missing)
+        yield Outline(connection, name, created, missing)
 
 
 def _definitions(gateway: Gateway, connection: duck.Connection) -> list[Definition]:

@@ -32,9 +32,6 @@ from .table import SystemColumn, SystemTable
 if TYPE_CHECKING:
     from ...gateway.gateway import Gateway
 
-_NAME = "duckraft_definitions"
-"""The schema copy is attached under this name. One name suffices, since system tables are filled one at a time."""
-
 
 def _rows(gateway: Gateway) -> Sequence[Row]:
     """Return the rows of `duckraft.definitions`, retrying if the catalog changes meanwhile."""
@@ -43,7 +40,7 @@ def _rows(gateway: Gateway) -> Sequence[Row]:
 
 def _definitions(gateway: Gateway) -> list[Row]:
     """Return a numbered row for each DDL statement that recreates the schema, in execution order."""
-    with outline(gateway, _NAME) as schema_copy:
+    with outline(gateway) as schema_copy:
         definitions = schema_copy.made + comments(gateway, schema_copy.connection)
     texts = [(definition, _statement(gateway, definition)) for definition in definitions]
     texts += [

@@ -21,7 +21,7 @@ from ...gateway.composed import shown_as
 from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
 from ...gateway.home import HOME
-from ...gateway.outline import NAME, outline
+from ...gateway.outline import outline
 from ...gateway.results.result import Result
 from ...parser.alter import Action, Alteration
 from ...parser.classify import CREATE_OBJECT, StatementKind
@@ -35,14 +35,15 @@ from ...types import fold, quote_identifier
 _TRIGGER_INFO_SQL = f"""
     WITH made AS (
         FROM system.main.duckdb_triggers()
-        WHERE database_name = '{NAME}' AND schema_name = $1 AND table_name = $2 AND trigger_name = $3),
+        WHERE database_name = system.main.current_database()
+          AND schema_name = $1 AND table_name = $2 AND trigger_name = $3),
     known(oid, kind, schema_name, name) AS (
         SELECT table_oid, '{RELATION}', schema_name, table_name FROM system.main.duckdb_tables()
         UNION ALL SELECT view_oid, '{RELATION}', schema_name, view_name FROM system.main.duckdb_views()
         UNION ALL SELECT sequence_oid, '{RELATION}', schema_name, sequence_name FROM system.main.duckdb_sequences()
         UNION ALL SELECT type_oid, 'TYPE', schema_name, type_name FROM system.main.duckdb_types()
         UNION ALL SELECT function_oid, if(function_type = 'macro', 'MACRO', 'MACRO TABLE'), schema_name, function_name
-        FROM system.main.duckdb_functions() WHERE database_name = '{NAME}')
+        FROM system.main.duckdb_functions() WHERE database_name = system.main.current_database())
     SELECT sql, (SELECT list([kind, schema_name, name]) FROM system.main.duckdb_dependencies() JOIN known ON oid = objid
                  WHERE refobjid = trigger_oid AND deptype = 'n')
     FROM made
@@ -96,9 +97,9 @@ def define_trigger(gateway: Gateway, connections: SessionConnections, statement:
 def _validated(gateway: Gateway, definition: Definition) -> Definition:
     """Validate a trigger in DuckDB, and return it with its dependencies and normalized SQL. Raises errors.Error."""
     parts = parse_trigger(definition.sql)
-    with outline(gateway) as made, shown_as(NAME, HOME):
+    with outline(gateway) as made, shown_as(made.database, HOME):
         connection = made.connection
-        duck.execute(connection, f"USE {NAME}")
+        duck.execute(connection, f"USE {made.database}")
         for other in triggers_of(gateway.catalog):
             with suppress(Error):  # A column may have been added that its body does not fill.
                 if other.definition.key != definition.key:

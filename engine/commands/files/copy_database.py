@@ -8,7 +8,7 @@ from pathlib import Path
 from ...executor.context import Context
 from ...executor.uncommitted_ddl import all_committed
 from ...gateway.home import HOME
-from ...gateway.outline import NAME, OutlineTable, comments, export_outline, outline, scratch
+from ...gateway.outline import OutlineTable, comments, export_outline, outline, scratch
 from ...gateway.results.result import Result
 from ...parser.statement import Statement
 from ...storage import duck
@@ -48,7 +48,7 @@ def _copy_out(context: Context, target: str, parts: set[str]) -> None:
     """Copy this database's schema, rows or both to an attached one, from one snapshot and atomically."""
     with all_committed(context), outline(context.gateway) as made:
         connection = made.connection
-        _, tables = _export_schema(connection)
+        _, tables = _export_schema(connection, made.database)
         object_comments = comments(context.gateway, connection)
         context.connections.snapshots.begin_snapshot(connection)
         try:
@@ -56,7 +56,8 @@ def _copy_out(context: Context, target: str, parts: set[str]) -> None:
             with database_snapshot(context, connection, filled):
                 if "SCHEMA" in parts:
                     duck.execute(
-                        connection, f"COPY FROM DATABASE {NAME} TO {quote_identifier(target)} (SCHEMA)"
+                        connection,
+                        f"COPY FROM DATABASE {made.database} TO {quote_identifier(target)} (SCHEMA)",
                     )
                     duck.execute(connection, f"USE {quote_identifier(target)}")
                     for comment in object_comments:
@@ -72,9 +73,9 @@ def _copy_out(context: Context, target: str, parts: set[str]) -> None:
 
 def _copy_in(context: Context, source: str, parts: set[str]) -> None:
     """Copy an attached database's schema, rows or both into this one. A failure undoes the copy."""
-    with scratch(context.gateway) as connection:
-        duck.execute(connection, f"COPY FROM DATABASE {quote_identifier(source)} TO {NAME} (SCHEMA)")
-        schema, tables = _export_schema(connection)
+    with scratch(context.gateway) as (connection, database):
+        duck.execute(connection, f"COPY FROM DATABASE {quote_identifier(source)} TO {database} (SCHEMA)")
+        schema, tables = _export_schema(connection, database)
         object_comments = _comments(connection, source)
     with all_or_nothing(context) as made:
         if "SCHEMA" in parts:
@@ -86,10 +87,10 @@ def _copy_in(context: Context, source: str, parts: set[str]) -> None:
             run_all(context, inserts if "SCHEMA" in parts else ["BEGIN", *inserts, "COMMIT"])
 
 
-def _export_schema(connection: duck.Connection) -> tuple[str, list[OutlineTable]]:
+def _export_schema(connection: duck.Connection, database: str) -> tuple[str, list[OutlineTable]]:
     """Export a schema-only database to a temporary directory, and return its DDL script and its tables."""
     with tempfile.TemporaryDirectory() as folder:
-        return export_outline(connection, Path(folder))
+        return export_outline(connection, database, Path(folder))
 
 
 def _comments(connection: duck.Connection, database: str) -> list[str]:

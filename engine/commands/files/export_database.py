@@ -12,9 +12,8 @@ from __future__ import annotations
 import re
 import shutil
 import tempfile
-import uuid
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager, nullcontext, suppress
 from pathlib import Path
 
 from ...admin.system_tables.distributed import sharding_clause_of
@@ -43,7 +42,7 @@ from ...parser.names import object_name
 from ...parser.sort_keys import sort_clause
 from ...parser.split import split_script
 from ...parser.statement import Statement
-from ...storage import duck
+from ...storage import duck, hidden_databases
 from ...storage.directory import file_error
 from ...storage.file_types import export_expression, is_lossy
 from ...storage.text_files.small_files import read_script
@@ -143,7 +142,7 @@ def _export(context: Context, statement: Statement) -> Result:
         _staging_directory(directory) as folder,
     ):
         read_options, suffix = _load_options(context, folder, parts.options_sql)
-        schema, tables = export_outline(made.connection, folder)
+        schema, tables = export_outline(made.connection, made.database, folder)
         sql = "".join(f"{comment.sql};\n" for comment in comments(context.gateway, made.connection))
         missing = "".join(f"{missing_view_comment(view)}\n" for view in made.missing)
         loads = _write_rows(context, made.connection, folder, tables, suffix, parts.copy_options)
@@ -194,9 +193,9 @@ def _staging_directory(directory: Path) -> Iterator[Path]:
 def _load_options(context: Context, folder: Path, options: str) -> tuple[str, str]:
     """Return the COPY FROM options and the file suffix that DuckDB uses for an export with `options`."""
     place = folder / "sample"
-    with scratch(context.gateway, "duckraft_sample") as connection:
-        duck.execute(connection, "CREATE TABLE duckraft_sample.t (x INTEGER)")
-        duck.execute(connection, f"EXPORT DATABASE duckraft_sample TO {quote_string(str(place))}{options}")
+    with scratch(context.gateway) as (connection, sample):
+        duck.execute(connection, f"CREATE TABLE {sample}.t (x INTEGER)")
+        duck.execute(connection, f"EXPORT DATABASE {sample} TO {quote_string(str(place))}{options}")
     (load,) = split_script(read_script(place / LOAD)).all_statements()
     shutil.rmtree(place)
     parts = parse_load_statement(load.text)
@@ -226,11 +225,8 @@ def _write_rows(
     inexact = {
         table.sql for table in tables if any(is_lossy(column.type, file_format) for column in table.columns)
     }
-    exact = f"export_{uuid.uuid4().hex}"
-    if inexact:
-        duck.execute(connection, f"ATTACH {quote_string(str(folder / EXACT))} AS {exact}")
 
-    def write(table: OutlineTable) -> None:
+    def write(table: OutlineTable, exact: str) -> None:
         columns = ", ".join(export_expression(column, file_format) for column in table.columns)
         file = quote_string(f"{folder}/{table.stem}{suffix}")
         with rows_of(context, connection, table) as source:
@@ -247,18 +243,16 @@ def _write_rows(
 
     sizes: dict[str, int] = {}
     context.connections.transactions.check_layout()
-    context.connections.snapshots.begin_snapshot(connection)
-    try:
-        with database_snapshot(context, connection, tables):
-            for table in tables:
-                write(table)
-        duck.execute(connection, "COMMIT")
-    except BaseException:
-        duck.clean_up(connection, "ROLLBACK")
-        raise
-    finally:
-        if inexact:
-            duck.clean_up(connection, f"DETACH {exact}")
+    with hidden_databases.new_file(connection, folder / EXACT) if inexact else nullcontext("") as exact:
+        context.connections.snapshots.begin_snapshot(connection)
+        try:
+            with database_snapshot(context, connection, tables):
+                for table in tables:
+                    write(table, exact)
+            duck.execute(connection, "COMMIT")
+        except BaseException:
+            duck.clean_up(connection, "ROLLBACK")
+            raise
     return [(table, sizes[table.sql], f" {EXACT_MARK}" if table.sql in inexact else "") for table in tables]
 
 
