@@ -20,6 +20,7 @@ if TYPE_CHECKING:
     from .admin.sharding import ShardInfo
     from .admin.system_tables.registry import LISTS
     from .backup.clusters import Restoration
+    from .backup.salvage.report import REPORT_NAME, SalvageReport
     from .catalog.model import Catalog
     from .catalog.objects import SCHEMA
     from .catalog.sources import API, paused_for_copy

@@ -19,6 +19,9 @@ if TYPE_CHECKING:
     from .backup import service
     from .backup.archiver import Archiver
     from .backup.outlines import add_outline, expire_outlines, group_location
+    from .backup.replay import ReplayPolicy
+    from .backup.salvage.directories import DirectoryCopier, read_raft_log
+    from .backup.salvage.salvage import salvage_into
     from .catalog.archive_settings import ArchiveSettings
     from .catalog.resharding import Stage, Task
     from .catalog.store import NEWEST_FORMAT
@@ -49,7 +52,7 @@ if TYPE_CHECKING:
         ReplicaChecksums,
         ReplicaState,
     )
-    from .gateway.services.groups import GroupSession, GroupState, Offer
+    from .gateway.services.groups import GroupSession, GroupState, Offer, groups_used
     from .gateway.table_format import track_formats
     from .monitoring.alerts.snapshots import decode as decode_alerts
     from .monitoring.alerts.snapshots import encode as encode_alerts

@@ -33,7 +33,7 @@ from duckraft.engine.api import (
 )
 from duckraft.engine.errors import Error, NotSupportedError, OperationalError, ProgrammingError
 from duckraft.engine.retry import Retry
-from duckraft.engine.storage.api import file_error, sync_directory, sync_tree
+from duckraft.engine.storage.api import DATABASES_NAME, file_error, sync_directory, sync_tree
 
 from .client_connection import ClientConnection
 
@@ -65,7 +65,7 @@ class Databases:
         self.main = main
         self._connections = connections
         directory = main.gateway.directory
-        self._path = None if directory is None else directory.path / "databases"
+        self._path = None if directory is None else directory.path / DATABASES_NAME
         self._names = {name.lower(): name for name in self._scan_directory()}
         """This maps lowercase names to their original spelling. It is replaced, never mutated."""
         self._open: dict[str, Database] = {}

@@ -57,7 +57,8 @@ class OrderedSteps(click.Command):
     context_settings={"help_option_names": ["-h", "--help"], "max_content_width": 100},
     epilog="Other commands: duckraft serve [PATH] serves a database over the PostgreSQL and line protocols; "
     "duckraft start runs a cluster node; duckraft cluster up starts a local cluster; duckraft restore "
-    "restores from an archive; duckraft tour runs a guided tour with the 2013 New York flights data.",
+    "restores from an archive; duckraft salvage copies a database whose WAL cannot be replayed; "
+    "duckraft tour runs a guided tour with the 2013 New York flights data.",
 )
 @click.argument("path", required=False, type=click.Path(), envvar="DUCKRAFT_DATABASE")
 @click.option("-c", "--command", "commands", multiple=True, metavar="SQL", help="Run SQL and exit.")
@@ -242,7 +243,7 @@ def tour_command(shards: int, path: Path | None, chapters: tuple[int, ...], paus
     return _handle_broken_pipe(lambda: run_tour(shards, path, pause, chapters))
 
 
-SUBCOMMANDS = ("tour", "serve", "start", "cluster", "restore", "completion")
+SUBCOMMANDS = ("tour", "serve", "start", "cluster", "restore", "salvage", "completion")
 """These first arguments select a subcommand instead of the shell."""
 
 
@@ -267,6 +268,10 @@ def command_for(first_word: str) -> click.Command:
             from .restore import restore_command
 
             return restore_command
+        case "salvage":
+            from .salvage import salvage_command
+
+            return salvage_command
         case "completion":
             from .configuration.completion import completion_command
 

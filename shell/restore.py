@@ -19,7 +19,12 @@ from . import exit_codes
 from .messages import describe, print_table
 
 if TYPE_CHECKING:
-    from duckraft.engine.api import Restoration
+    from duckraft.engine.api import Restoration, SalvageReport
+
+ARCHIVING_IS_OFF = (
+    "Archiving is off in the copy. When it replaces the original, use SET GLOBAL archive to start a new "
+    "timeline."
+)
 
 
 @click.command("restore", context_settings={"help_option_names": ["-h", "--help"], "max_content_width": 100})
@@ -33,6 +38,11 @@ if TYPE_CHECKING:
 )
 @click.option("--before", metavar="TRANSACTION", help="Stop just before this transaction.")
 @click.option("--follow", is_flag=True, help="Create a standby that follows the archive until PROMOTE.")
+@click.option(
+    "--salvage",
+    is_flag=True,
+    help="Omit and list the transactions that cannot be replayed.",
+)
 @click.option("--timeline", metavar="NAME", help="Timeline to use if several contain the recovery target.")
 @click.option(
     "--key-file", type=click.Path(), metavar="FILE", help="File with the encryption key of the archive."
@@ -48,6 +58,7 @@ def restore_command(
     to: str | None,
     before: str | None,
     follow: bool,
+    salvage: bool,
     timeline: str | None,
     key_file: str | None,
     lists: bool,
@@ -82,6 +93,7 @@ def restore_command(
                 to=to,
                 before=before,
                 follow=follow,
+                salvage=salvage,
                 timeline=timeline,
                 key_file=key_file,
                 threads=threads,
@@ -114,7 +126,6 @@ def _list(archive: str, timeline: str | None, key_file: str | None) -> None:
 
 def _print_summary(done: Restoration, took_s: float, *, follows: bool) -> None:
     """Print what was restored and to which point in time, and the commands that run the copy."""
-    from duckraft.engine.consensus.api import home_in
     from duckraft.engine.storage.api import format_time
 
     place = shlex.quote(str(done.path))
@@ -127,18 +138,48 @@ def _print_summary(done: Restoration, took_s: float, *, follows: bool) -> None:
         print(
             f"The archive of group {done.held_back_by} ends at that point; other groups have later commits."
         )
+    if done.salvage is not None:
+        print_salvage_report(done.salvage, done.path)
     print(
         "This is a standby: while running, it follows the archive and rejects writes until PROMOTE."
         if follows
-        else "Archiving is off in the copy. When it replaces the original, use SET GLOBAL archive to start a new "
-        "timeline."
+        else ARCHIVING_IS_OFF
     )
+    print_next_steps(done.path, has_groups=bool(done.groups))
+
+
+def print_salvage_report(report: SalvageReport, path: Path) -> None:
+    """Print the records that a salvage has not replayed as logged, and the tables that this affects."""
+    from duckraft.engine.api import REPORT_NAME
+
+    if not report.records:
+        print("Every record was replayed. Nothing was left out.")
+        return
+    rows = [
+        (
+            f"{record.database} {record.position}".lstrip(),
+            record.outcome.value,
+            ", ".join(dict.fromkeys(f"{each.verb} {each.table}" for each in record.statements)),
+            ", ".join(dict.fromkeys(str(each.shard) for each in record.statements)),
+            record.reason,
+        )
+        for record in report.records
+    ]
+    print_table([("record", "outcome", "statements", "shards", "reason"), *rows])
+    for table in report.tables:
+        print(f"Table {table.table}{f' in {table.database}' if table.database else ''}: {table.problem}.")
+    print(f"The SQL and parameters of these statements are in {shlex.quote(str(path / REPORT_NAME))}.")
+
+
+def print_next_steps(path: Path, *, has_groups: bool) -> None:
+    """Print the commands that run a copy."""
+    from duckraft.engine.consensus.api import home_in
+
+    place = shlex.quote(str(path))
     next_steps = [
         ("Run as a local cluster:", f"duckraft cluster up --nodes 3 --from {place}"),
         ("Run as the first node of a cluster:", f"duckraft start --name n1 --data DIR --from {place}"),
     ]
-    if not done.groups:  # Replication groups need a cluster, even if it has only one node.
-        next_steps.insert(
-            0, ("Run as a single server:", f"duckraft serve {shlex.quote(str(home_in(done.path)))}")
-        )
+    if not has_groups:  # Replication groups need a cluster, even if it has only one node.
+        next_steps.insert(0, ("Run as a single server:", f"duckraft serve {shlex.quote(str(home_in(path)))}"))
     print_table(next_steps)

@@ -20,6 +20,7 @@ recovery does the rest when the directory is opened.
 - `clusters.py`: each replication group archives next to the metadata group (`proxy/node/archive_coordinator.py`), and a
   restore takes all groups to the same time. Because clocks differ, sessions between nodes carry the latest known time
   (`proxy/node/clock_propagation.py`), so no commit is timestamped before its causes.
+- `salvage/` copies a directory or an archive past records that cannot be replayed.
 - `RESTORE TABLE` and `VERIFY BACKUP` restore into the scratch directory (`scratch_database.py`).
 
 Start with `archiver.py`.

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
 from .. import interruption
@@ -35,6 +36,8 @@ from ..transactions.distributed.names import PREFIX, decider_of
 from ..transactions.distributed.steps import HOME
 from .outlines import archived_groups, group_location, outlines_from
 from .point_in_time import LATEST, Restored, Target, choose_base_backup, new_directory, restore
+from .replay import ReplayPolicy, replay_everything
+from .salvage.report import SalvageReport
 from .scratch_database import ScratchDatabase
 
 _NOT_COVERED_SQLSTATES = ("22023", "58P01")
@@ -46,7 +49,8 @@ class Restoration:
     """This describes a completed restore to the time `time_us`.
 
     `commits` counts the replayed commits, and `groups` names the restored groups. If the latest time was requested and
-    a group's archive ends before the cluster's, `held_back_by` names the group that ends first.
+    a group's archive ends before the cluster's, `held_back_by` names the group that ends first. `salvage` is the
+    report of a restore that was allowed to omit commits.
     """
 
     path: Path
@@ -55,12 +59,16 @@ class Restoration:
     commits: int
     groups: tuple[str, ...] = ()
     held_back_by: str = ""
+    salvage: SalvageReport | None = None
 
 
 class ClusterArchive:
     """This is one timeline together with the archives of its groups. All methods raise errors.Error."""
 
-    def __init__(self, timeline: Timeline, key_file: str | None) -> None:
+    def __init__(
+        self, timeline: Timeline, key_file: str | None, policy: ReplayPolicy = replay_everything
+    ) -> None:
+        self._policy = policy
         self._timeline = timeline
         self._key_file = key_file
         self._ids = archived_groups(timeline)
@@ -90,7 +98,15 @@ class ClusterArchive:
         _, base = choose_base_backup(self._timeline.objects, target, self._timeline.name)
         with new_directory(path):
             home = path / HOME_NAME if self._ids else path
-            done = restore(self._timeline, base, home, target, threads=threads, memory_limit=memory_limit)
+            done = restore(
+                self._timeline,
+                base,
+                home,
+                target,
+                threads=threads,
+                memory_limit=memory_limit,
+                replay_of=partial(self._policy, ""),
+            )
             time_us = target.time_us or done.time_us
             outlines = outlines_from(self._timeline, None if target == LATEST else time_us)
             found = self.restore_groups(home, time_us, outlines, threads, memory_limit)
@@ -119,7 +135,13 @@ class ClusterArchive:
             (home.parent / GROUPS_NAME).mkdir(0o700, exist_ok=True)
             directory = directories[group.name.lower()] = group_in(home.parent, group)
             restored[group] = restore(
-                timeline, base, directory, Target(time_us), threads=threads, memory_limit=memory_limit
+                timeline,
+                base,
+                directory,
+                Target(time_us),
+                threads=threads,
+                memory_limit=memory_limit,
+                replay_of=partial(self._policy, group.name),
             )
         if self._ids:
             _resolve_prepared(directories, ScratchDatabase(home.parent, threads, memory_limit))

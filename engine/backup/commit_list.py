@@ -99,16 +99,19 @@ def _statement_action(sql: str) -> _Action | None:
 
 
 def _key(name: tuple[str, ...] | None) -> _Key | None:
-    """Normalize a logged table name to a lowercase (schema, name), or return None if there is no name."""
+    """Return the (schema, name) under which users know a logged table, or None if there is no name."""
     if not name:
         return None
+    schema, last = table_key(name)
+    return "main" if schema.startswith("duckraft_") else schema, last.removesuffix(REPLACEMENT)
+
+
+def table_key(name: tuple[str, ...]) -> _Key:
+    """Return the lowercase (schema, name) of a table that a logged statement names, with or without its shard."""
     *qualifiers, last = (fold(part) for part in name)
-    schema = (
-        qualifiers[-1]
-        if qualifiers and qualifiers[-1] != "memory" and not qualifiers[-1].startswith("duckraft_")
-        else "main"
-    )
-    return schema, last.removesuffix(REPLACEMENT)
+    if len(qualifiers) == 1 and (qualifiers[0] == "memory" or qualifiers[0].startswith("duckraft_")):
+        return "main", last
+    return qualifiers[-1] if qualifiers else "main", last
 
 
 def _catalog_actions(catalog: Catalog) -> list[_Action]:

@@ -28,7 +28,7 @@ from ..storage.archive.timeline import BaseBackup, Segment, Timeline, format_tim
 from ..storage.directory import SHARDS_NAME, file_error, sync_directory
 from ..storage.log_clock import CLOCK_LEAD_US, now_us
 from .relay import IDLE_S
-from .replay import ArchiveReplayer
+from .replay import ArchiveReplayer, BatchReplay
 
 _WRONG_KEY = "F0000"
 
@@ -143,35 +143,40 @@ def restore(
     threads: int | None = None,
     memory_limit: str | None = None,
     amend: Callable[[Catalog, Restored], Catalog] = lambda catalog, _: catalog,
+    replay_of: Callable[[ArchiveReplayer], BatchReplay] = lambda replayer: replayer.replay_all,
 ) -> Restored:
     """Restore a base backup into a missing or empty directory, and replay the archived WAL up to a target.
 
-    Return the position and time reached. `amend` can modify the catalog before it is saved. Raises errors.Error.
+    Return the position and time reached. `amend` can modify the catalog before it is saved, and `replay_of`
+    chooses how commits are replayed. Raises errors.Error.
     """
     timeline = timeline.with_retries(interruption.check)
     with new_directory(path), ArchiveReplayer.open(timeline, base, path, threads, memory_limit) as replayer:
         with Changes(timeline, base.start, replayer.gateway.scratch.path) as changes:
             selected = _ChangesToTarget(changes, base, target)
-            replayer.apply(selected)
+            replayer.apply(selected, replay_of(replayer))
         replayer.checkpoint()
         catalog = replayer.gateway.catalog if target == LATEST else replayer.committed_catalog()
         try:
             sync_directory(path / SHARDS_NAME)
         except OSError as error:
             raise file_error(error, f'could not fsync "{path}"') from None
-        off = replace(catalog.archive, location="", timeline="")
         restored = Restored(selected.position, selected.time_us, selected.resume, replayer.commits)
         # The catalog is written last, because it makes the directory a database.
-        copy = replace(
-            catalog,
-            archive=off,
-            position=0,
-            standby=None,
-            subscriptions=stopped_for_copy(catalog.subscriptions),
-            sources=paused_for_copy(catalog.sources),
-        )
-        CatalogStore(path).create(amend(copy, restored))
+        CatalogStore(path).create(amend(catalog_for_copy(catalog), restored))
     return restored
+
+
+def catalog_for_copy(catalog: Catalog) -> Catalog:
+    """Return the catalog of an independent copy, which neither archives nor follows what the original does."""
+    return replace(
+        catalog,
+        archive=replace(catalog.archive, location="", timeline=""),
+        position=0,
+        standby=None,
+        subscriptions=stopped_for_copy(catalog.subscriptions),
+        sources=paused_for_copy(catalog.sources),
+    )
 
 
 @contextmanager
@@ -182,7 +187,7 @@ def new_directory(path: Path) -> Iterator[None]:
         path.mkdir(0o700, exist_ok=True)
         yield
     except BaseException as error:
-        _clear(path, existed)
+        clear_directory(path, keeps=existed)
         if isinstance(error, OSError):
             raise file_error(error, f'cannot restore into "{path}"') from None
         raise
@@ -320,13 +325,13 @@ def _check_empty_or_missing(path: Path) -> bool:
     )
 
 
-def _clear(path: Path, existed: bool) -> None:
-    """Delete a directory's contents, and the directory too unless `existed`, since it may be a mount point."""
+def clear_directory(path: Path, *, keeps: bool) -> None:
+    """Delete a directory's contents, and the directory too unless `keeps`, since it may be a mount point."""
     with suppress(OSError):
         for entry in path.iterdir():
             if entry.is_dir():
                 shutil.rmtree(entry)
             else:
                 entry.unlink()
-        if not existed:
+        if not keeps:
             path.rmdir()

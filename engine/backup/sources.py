@@ -112,7 +112,7 @@ class JournalSource:
             until_us = min(until_us, next_us - 1)
         entries = [entry for entry in entries if after < entry.index <= committed]
         last = next((entry.index for entry in reversed(entries) if _ends_record(entry)), after)
-        return WalRange(after, last, until_us, _records(entries))
+        return WalRange(after, last, until_us, records_in(entries))
 
     def release(self, position: int) -> None:
         """Mark the Raft log as archived up to an index, so that those entries may be discarded."""
@@ -145,7 +145,7 @@ def _ends_record(entry: Entry) -> bool:
     return entry.kind is EntryKind.EMPTY
 
 
-def _records(entries: Sequence[Entry]) -> Iterator[Record]:
+def records_in(entries: Sequence[Entry]) -> Iterator[Record]:
     """Convert Raft log entries to archive records, joining split ones. An empty entry becomes RESTART."""
     parts: list[bytes] = []
     for entry in entries:

@@ -13,7 +13,7 @@ if TYPE_CHECKING:
         with_defaults,
     )
     from .coordination.configuration import ClusterConfiguration, Configuration
-    from .coordination.copied_store import CopiedStore
+    from .coordination.copied_store import CopiedStore, read_copy
     from .coordination.etcd import EtcdStore
     from .coordination.etcd_gateway import Login, check_url
     from .coordination.group_placement import balanced_layout
@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from .coordination.mirror import Mirror
     from .coordination.mirror_thread import MirrorThread
     from .coordination.moves import begin_move, end_move, move_in_progress
-    from .coordination.outline import GroupOutline, Outline, group_in, home_in
+    from .coordination.outline import HOME_NAME, OUTLINE_NAME, GroupOutline, Outline, group_in, home_in
     from .coordination.ownership import claim, owner
     from .coordination.raft_store import RaftStore
     from .coordination.store import Delete, Store, Transaction
@@ -40,7 +40,8 @@ if TYPE_CHECKING:
     from .raft.driver import Status
     from .raft.membership import Change, ChangeKind, Malformed
     from .raft.membership import Membership as RaftMembership
-    from .raft.node import Node
+    from .raft.messages import Persisted
+    from .raft.node import Node, replay_log
     from .raft.state import Settings
 else:
     __getattr__ = interface(__name__)

@@ -11,9 +11,11 @@ if TYPE_CHECKING:
     from .batch_writes import BatchAction, BatchWrite
     from .directory import (
         CATALOG_NAME,
+        DATABASES_NAME,
         JOURNAL_NAME,
         file_error,
         lock_directory,
+        locked_for_reading,
         replace_file,
         sync_directory,
         sync_tree,

@@ -19,8 +19,8 @@ from __future__ import annotations
 import errno
 import fcntl
 import os
-from collections.abc import Iterable
-from contextlib import suppress
+from collections.abc import Iterable, Iterator
+from contextlib import ExitStack, contextmanager, suppress
 from datetime import UTC, datetime
 from pathlib import Path
 from types import TracebackType
@@ -34,6 +34,8 @@ CATALOG_NAME = "catalog.json"
 LOCK_NAME = "LOCK"
 SHARDS_NAME = "shards"
 LOGS_NAME = "logs"
+WAL_NAME = "wal"
+DATABASES_NAME = "databases"
 SCRATCH_NAME = "tmp"
 JOURNAL_NAME = "journal"
 """A cluster node has its Raft log in this directory, in place of `logs`."""
@@ -112,7 +114,7 @@ class DataDirectory:
     @property
     def wal_path(self) -> Path:
         """Return the directory of the WAL."""
-        return self.path / LOGS_NAME / "wal"
+        return self.path / LOGS_NAME / WAL_NAME
 
     def sync_shard_files(self) -> None:
         """Make the shard files durable, before they are attached. Raises OperationalError."""
@@ -333,6 +335,21 @@ def lock_directory(path: Path) -> int:
         os.close(descriptor)
         raise
     return descriptor
+
+
+@contextmanager
+def locked_for_reading(path: Path) -> Iterator[None]:
+    """Keep others from opening a directory during the block, without writing to it. Raises OperationalError."""
+    file = path / LOCK_NAME
+    with ExitStack() as stack:
+        try:
+            with suppress(FileNotFoundError):  # No process has opened this copy.
+                fcntl.flock(stack.enter_context(file.open("rb")), fcntl.LOCK_SH | fcntl.LOCK_NB)
+        except BlockingIOError:
+            raise _in_use(path, file) from None
+        except OSError as error:
+            raise file_error(error, f'cannot open the data directory "{path}"') from None
+        yield
 
 
 def _in_use(path: Path, file: Path) -> DirectoryInUseError:

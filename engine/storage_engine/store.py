@@ -178,9 +178,11 @@ class ShardStore:
         """Set `applied` to the last WAL sequence number stored in the shard's file. Raises errors.Error."""
         self.applied = shard.last_applied(self._instance, self.number)
 
-    def reset_log_position(self) -> None:
-        """Clear the applied position of a copied shard file that starts a new WAL. Raises errors.Error."""
-        shard.prune_applied(self._instance, self.number, shard.last_applied(self._instance, self.number) + 1)
+    def reset_log_position(self) -> int:
+        """Clear and return the applied position of a copied shard file that starts a new WAL. Raises errors.Error."""
+        position = shard.last_applied(self._instance, self.number)
+        shard.prune_applied(self._instance, self.number, position + 1)
+        return position
 
     def _note_applied(self, sequence: int) -> None:
         """Record the last WAL sequence number that DuckDB has, and call `on_changed`."""

@@ -12,17 +12,17 @@ from __future__ import annotations
 import math
 import threading
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
 
 from duckraft.engine.api import Gateway
-from duckraft.engine.consensus.api import GroupOutline, Outline
+from duckraft.engine.consensus.api import Outline
 from duckraft.engine.errors import Error, OperationalError, QueryCanceledError
 from duckraft.engine.lazy import dataclass
-from duckraft.engine.node_api import CLUSTER_SETTINGS, cluster_of
+from duckraft.engine.node_api import cluster_of
 from duckraft.engine.retry import retried
 
 from .clock_propagation import CLOCK
@@ -245,13 +245,7 @@ class ArchiveCoordinator:
 
     def _outline(self) -> Outline:
         """Return the cluster's explicit settings and its replication groups, as the archive records them."""
-        groups: Sequence[GroupOutline] = [
-            GroupOutline(group.name, group.id, len(group.nodes), group.is_formed)
-            for group in self._groups.known()
-        ]
-        return Outline(
-            {name: text for name, text in self._settings().items() if name in CLUSTER_SETTINGS}, tuple(groups)
-        )
+        return Outline.of(self._settings(), self._groups.known())
 
 
 def _reached_us(status: Status) -> int:

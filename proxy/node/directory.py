@@ -176,11 +176,23 @@ def _read(path: Path, name: str) -> tuple[NodeIdentity, dict[int, str], bool]:
 
     Raises OperationalError if the file is unreadable or belongs to a node with another name.
     """
-    file = path / FILE_NAME
-    if not file.exists():
+    if not (path / FILE_NAME).exists():
         identity = NodeIdentity("", JOINING, name, secrets.token_hex(16))
         _write(path, identity, {}, False)
         return identity, {}, False
+    identity, addresses, uses_etcd = read_node_file(path)
+    if identity.name != name:
+        raise OperationalError(
+            f'the directory "{path}" belongs to the node "{identity.name}"',
+            sqlstate="42710",
+            hint=f'Start the node as "{identity.name}", or use a separate directory for "{name}".',
+        )
+    return identity, addresses, uses_etcd
+
+
+def read_node_file(path: Path) -> tuple[NodeIdentity, dict[int, str], bool]:
+    """Return the identity, member addresses and etcd flag in an existing `node.json`. Raises OperationalError."""
+    file = path / FILE_NAME
     try:
         found = json.loads(file.read_text())
         if found["format"] != FORMAT:
@@ -200,12 +212,6 @@ def _read(path: Path, name: str) -> tuple[NodeIdentity, dict[int, str], bool]:
             sqlstate="XX001",
             hint="Restore it from a backup, or add the node to the cluster again as a new node.",
         ) from None
-    if identity.name != name:
-        raise OperationalError(
-            f'the directory "{path}" belongs to the node "{identity.name}"',
-            sqlstate="42710",
-            hint=f'Start the node as "{identity.name}", or use a separate directory for "{name}".',
-        )
     return identity, addresses, uses_etcd
 
 

@@ -37,7 +37,7 @@ from .coordination import Coordination
 from .options import EtcdOptions
 from .secret import read_private_file
 
-_FILE_NAME = "etcd-copy.json"
+COPY_NAME = "etcd-copy.json"
 _LEASE_S = 5.0
 _REQUEST_TIMEOUT_S = 2.0
 _PAUSE_S = 0.5
@@ -111,7 +111,7 @@ class EtcdCoordination(Coordination):
         self._cluster = cluster
         self._check_owner()
         directory.mkdir(exist_ok=True)
-        self._copied = CopiedStore(etcd, cluster, directory / _FILE_NAME)
+        self._copied = CopiedStore(etcd, cluster, directory / COPY_NAME)
         self.store = self._copied
         self.members = Membership(self.store)
 

@@ -26,6 +26,7 @@ from ...gateway.services.groups import groups_used
 from ...startup import open_gateway
 from ...storage.directory import (
     CATALOG_NAME,
+    DATABASES_NAME,
     JOURNAL_NAME,
     LOGS_NAME,
     SHARDS_NAME,
@@ -34,8 +35,6 @@ from ...storage.directory import (
     sync_tree,
 )
 from .base_backup import create_staging_directory, install_directory
-
-_DATABASES_NAME = "databases"
 
 log = logging.getLogger("duckraft.replica")
 
@@ -112,7 +111,7 @@ def _copy(source: Path, new: Path) -> None:
         shutil.copy(source / CATALOG_NAME, new)
         for name in (SHARDS_NAME, LOGS_NAME):
             shutil.copytree(source / name, new / name, dirs_exist_ok=True, copy_function=_copy_file)
-    if others := sorted(path.parent.name for path in (source / _DATABASES_NAME).glob(f"*/{CATALOG_NAME}")):
+    if others := sorted(path.parent.name for path in (source / DATABASES_NAME).glob(f"*/{CATALOG_NAME}")):
         log.warning(
             'a cluster has a single database; skipping these databases in "%s": %s', source, ", ".join(others)
         )

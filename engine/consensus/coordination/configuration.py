@@ -47,7 +47,7 @@ class ClusterConfiguration:
 
     def read(self, *, serializable: bool = False, timeout_s: float = TIMEOUT_S) -> Configuration:
         """Return the current configuration. Raises StoreUnavailableError."""
-        return _configuration(
+        return decode_configuration(
             self._store.list(PREFIX, serializable=serializable, timeout_s=timeout_s).entries
         )
 
@@ -69,7 +69,7 @@ class ClusterConfiguration:
 
     def follow(self) -> Mirror[Configuration]:
         """Return a local copy of the configuration that its `poll` updates. Raises StoreUnavailableError."""
-        return Mirror(self._store, PREFIX, _configuration)
+        return Mirror(self._store, PREFIX, decode_configuration)
 
     def _change(self, operation: Operation, based_on: int | None, timeout_s: float) -> Configuration:
         """Apply a put or delete, increment the version, and return the new configuration.
@@ -84,10 +84,10 @@ class ClusterConfiguration:
                 f"the cluster's configuration has changed since version {based_on}",
                 hint="Reload the configuration and retry.",
             )
-        return _configuration(outcome.responses[-1].entries)
+        return decode_configuration(outcome.responses[-1].entries)
 
 
-def _configuration(entries: Iterable[KeyValue]) -> Configuration:
+def decode_configuration(entries: Iterable[KeyValue]) -> Configuration:
     """Build a `Configuration` from the store's setting keys and its change counter."""
     by_key = {entry.key: entry for entry in entries}
     changes = by_key.pop(_CHANGES, None)

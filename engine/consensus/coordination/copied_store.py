@@ -45,7 +45,7 @@ class CopiedStore(Store):
         self._store = store
         self._cluster = cluster
         self._file = file
-        self._copy = _read(file)
+        self._copy = read_copy(file)
         self._mirror_thread = MirrorThread("store-copy", lambda: Mirror(store, b"", tuple), self._save_copy)
 
     def get(self, key: bytes, *, serializable: bool = False, timeout_s: float = TIMEOUT_S) -> KeyValue | None:
@@ -141,7 +141,7 @@ def _is_older(entries: Iterable[KeyValue], copy: Iterable[KeyValue]) -> bool:
     return any(entry.mod_revision < known.get(entry.key, last) for entry in entries)
 
 
-def _read(file: Path) -> tuple[KeyValue, ...]:
+def read_copy(file: Path) -> tuple[KeyValue, ...]:
     """Read the store's entries from their local file, or return () if unreadable: they are fetched again."""
     try:
         return tuple(

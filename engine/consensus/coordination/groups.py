@@ -172,13 +172,11 @@ class GroupRecords:
 
     def read(self, *, serializable: bool = False, timeout_s: float = TIMEOUT_S) -> KnownGroups:
         """Return the current group records."""
-        return _decode_groups(
-            self._store.list(PREFIX, serializable=serializable, timeout_s=timeout_s).entries
-        )
+        return decode_groups(self._store.list(PREFIX, serializable=serializable, timeout_s=timeout_s).entries)
 
     def follow(self) -> Mirror[KnownGroups]:
         """Return a local copy of the replication groups' records, which its `poll` keeps up to date."""
-        return Mirror(self._store, PREFIX, _decode_groups)
+        return Mirror(self._store, PREFIX, decode_groups)
 
 
 def member_name(node: str, number: int) -> str:
@@ -218,7 +216,7 @@ def _decode_group(entry: KeyValue, addresses: Mapping[str, str] | None = None) -
     )
 
 
-def _decode_groups(entries: Iterable[KeyValue]) -> KnownGroups:
+def decode_groups(entries: Iterable[KeyValue]) -> KnownGroups:
     """Decode the store's entries into all groups, with their addresses and the nodes with leftover files."""
     records: list[KeyValue] = []
     addresses: dict[str, dict[str, str]] = {}

@@ -11,13 +11,17 @@ It names no node, so a cluster can be restored onto any nodes. The directory of 
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import asdict, field
 from pathlib import Path
 
 from ...errors import LogDamagedError
 from ...lazy import dataclass
+from ...settings import CLUSTER_SETTINGS
 from ...storage.directory import file_error
+from .configuration import PREFIX, decode_configuration
+from .groups import Group, decode_groups
+from .store import KeyValue
 
 FORMAT = 1
 OUTLINE_NAME, HOME_NAME, GROUPS_NAME = "cluster.json", "home", "groups"
@@ -39,6 +43,20 @@ class Outline:
 
     settings: Mapping[str, str] = field(default_factory=dict[str, str])
     groups: tuple[GroupOutline, ...] = ()
+
+    @classmethod
+    def of(cls, settings: Mapping[str, str], groups: Iterable[Group]) -> Outline:
+        """Return the outline of a cluster with these explicit settings and replication groups."""
+        return cls(
+            {name: text for name, text in settings.items() if name in CLUSTER_SETTINGS},
+            tuple(GroupOutline(group.name, group.id, len(group.nodes), group.is_formed) for group in groups),
+        )
+
+    @classmethod
+    def in_store(cls, entries: Sequence[KeyValue]) -> Outline:
+        """Return the outline of the cluster whose coordination store has these entries."""
+        configuration = decode_configuration(entry for entry in entries if entry.key.startswith(PREFIX))
+        return cls.of(configuration.settings, decode_groups(entries).groups)
 
     def encoded(self) -> bytes:
         """Serialize the cluster's settings and replication groups as JSON bytes, for a backup."""

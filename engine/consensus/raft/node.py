@@ -24,7 +24,7 @@ from typing import Protocol
 from .core import Raft, Ready
 from .driver import TICK_S, Driver, Status, Storage, Transport
 from .membership import Change
-from .messages import EntryKind, Snapshot
+from .messages import EntryKind, Persisted, Snapshot
 from .pending import Caller, Pending, unavailable
 from .state import Refused, Settings
 
@@ -45,6 +45,15 @@ class StateMachine(Protocol):
     def restore(self, snapshot: bytes) -> None:
         """Replace the state with a snapshot taken on any server."""
         ...
+
+
+def replay_log(log: Persisted, machine: StateMachine) -> None:
+    """Bring a new state machine to the end of a stopped server's log, as if all its entries were committed."""
+    if log.snapshot.data:
+        machine.restore(log.snapshot.data)
+    for entry in log.entries:
+        if entry.kind is EntryKind.COMMAND:
+            machine.apply(entry.data[_ENVELOPE.size :])
 
 
 class Node:

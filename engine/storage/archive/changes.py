@@ -140,7 +140,47 @@ class CatalogChange:
 Change = Commit | CatalogChange
 
 
-class Changes:
+class ChangeAssembler:
+    """This joins the records after a WAL position into changes. Large transactions are spilled to `scratch`."""
+
+    def __init__(self, after: int, scratch: Path | None = None) -> None:
+        self.position = after
+        self._scratch = scratch
+        self._time_us = 0
+        self._open: dict[str, TransactionBuffer] = {}
+        """These transactions have not ended yet. The oldest is first."""
+
+    @property
+    def resume(self) -> int:
+        """Return the position after which a new reader must start to see all remaining changes in full."""
+        return next(iter(self._open.values())).after if self._open else self.position
+
+    def consume(self, record: Record) -> Change | None:
+        """Consume a WAL record, buffering its writes.
+
+        Return the commit or catalog change it ends, or None.
+        """
+        position, time_us, kind, transaction, parts = record
+        if position <= self.position:
+            return None
+        if kind is Kind.OPERATIONS or kind is Kind.COMMIT:
+            if transaction not in self._open:
+                self._open[transaction] = TransactionBuffer(self.position, self._scratch)
+            self._open[transaction].add(parts)
+        self.position, self._time_us = position, max(self._time_us, time_us)
+        if kind is Kind.COMMIT:
+            whole = self._open.pop(transaction)
+            return Commit(position, self._time_us, self.resume, transaction, whole)
+        if kind is Kind.CATALOG:
+            return CatalogChange(position, self._time_us, self.resume, parts[0][1])
+        if kind is Kind.ABORT:
+            self._open.pop(transaction, None)
+        elif kind is Kind.RESTART:
+            self._open.clear()
+        return None
+
+
+class Changes(ChangeAssembler):
     """This reader yields the changes after a WAL position, at which no relevant transaction may be open.
 
     Large transactions are spilled to the directory `scratch`. The WAL has been read up to `position`, which includes
@@ -148,22 +188,13 @@ class Changes:
     """
 
     def __init__(self, timeline: Timeline, after: int, scratch: Path | None = None) -> None:
-        self.position = after
+        super().__init__(after, scratch)
         self.until_us = 0
         self._timeline = timeline
-        self._scratch = scratch
-        self._time_us = 0
-        self._open: dict[str, TransactionBuffer] = {}
-        """These transactions have not ended yet. The oldest is first."""
         self._unread_segments: deque[Segment] = deque()
         self._records: deque[Record] = deque()
         """These are the unread records of the first segment in `_unread_segments`."""
         self._newest: Segment | None = None
-
-    @property
-    def resume(self) -> int:
-        """Return the position after which a new reader must start to see all remaining changes in full."""
-        return next(iter(self._open.values())).after if self._open else self.position
 
     def read(self, until: Callable[[], bool] | None = None) -> Iterator[Change]:
         """Yield the archived changes that have not been yielded yet. Raises errors.Error.
@@ -185,7 +216,7 @@ class Changes:
                 key = self._timeline.key(segment)
                 self._records.extend(list(decode(self._timeline.objects.get(key), f'the segment "{key}"')))
             while self._records:
-                change = self._consume(self._records[0])
+                change = self.consume(self._records[0])
                 self._records.popleft()
                 if change is not None:
                     yield change
@@ -225,27 +256,3 @@ class Changes:
             hint="That part has expired or was never archived. Choose a time before the gap or after the next "
             "base backup. See SHOW BACKUPS.",
         )
-
-    def _consume(self, record: Record) -> Change | None:
-        """Consume an archived WAL record, buffering its writes.
-
-        Return the commit or catalog change it ends, or None.
-        """
-        position, time_us, kind, transaction, parts = record
-        if position <= self.position:
-            return None
-        if kind is Kind.OPERATIONS or kind is Kind.COMMIT:
-            if transaction not in self._open:
-                self._open[transaction] = TransactionBuffer(self.position, self._scratch)
-            self._open[transaction].add(parts)
-        self.position, self._time_us = position, max(self._time_us, time_us)
-        if kind is Kind.COMMIT:
-            whole = self._open.pop(transaction)
-            return Commit(position, self._time_us, self.resume, transaction, whole)
-        if kind is Kind.CATALOG:
-            return CatalogChange(position, self._time_us, self.resume, parts[0][1])
-        if kind is Kind.ABORT:
-            self._open.pop(transaction, None)
-        elif kind is Kind.RESTART:
-            self._open.clear()
-        return None

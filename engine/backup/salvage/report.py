@@ -1,0 +1,73 @@
+"""A salvage report lists every record that was not replayed as logged, and the consequences for each table.
+
+In all its parts, `database` names a replication group or a server's additional database, and is otherwise empty.
+"""
+
+from __future__ import annotations
+
+import json
+from dataclasses import asdict
+from enum import StrEnum
+from pathlib import Path
+
+from ...lazy import dataclass
+from ...storage.directory import replace_file
+from ...types import Parameters
+
+REPORT_NAME = "salvage.json"
+
+
+class Outcome(StrEnum):
+    """This says what became of a record."""
+
+    OMITTED = "omitted"
+    """None of the transaction's writes were replayed."""
+    PARTIAL = "partial"
+    """The listed statements have not had their effect, but the record's others have."""
+    REPLAYED = "replayed"
+    """The listed statements ran on a table with a loss, and may have missed rows."""
+
+
+@dataclass(frozen=True, slots=True)
+class LoggedStatement:
+    """This is a statement on one shard. Rows that were logged with it remain only in the source."""
+
+    shard: int
+    verb: str
+    table: str
+    sql: str
+    parameters: Parameters
+
+
+@dataclass(frozen=True, slots=True)
+class AffectedRecord:
+    """This describes the commit at `position` of a WAL, Raft log or archive."""
+
+    database: str
+    position: int
+    transaction: str
+    outcome: Outcome
+    reason: str
+    statements: tuple[LoggedStatement, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class AffectedTable:
+    """This says how a table of the copy may differ from the original, or which of its keys its rows violate."""
+
+    database: str
+    table: str
+    problem: str
+
+
+@dataclass(frozen=True, slots=True)
+class SalvageReport:
+    """This is the result of a salvage. Without `records`, everything was replayed."""
+
+    records: tuple[AffectedRecord, ...]
+    tables: tuple[AffectedTable, ...]
+
+    def save(self, directory: Path) -> None:
+        """Write the report as JSON into the copy. Raises OperationalError."""
+        content = json.dumps(asdict(self), indent=2, default=str, skipkeys=True)
+        replace_file(directory / REPORT_NAME, f"{content}\n".encode())
