@@ -153,7 +153,8 @@ class _Replay:
                 raise LogDamagedError(
                     f"could not replay WAL record {batch[0].sequence} of {shard.alias(self._store.number)}: "
                     f"{error.message}",
-                    hint="The record does not match the shard file. Restore the directory from a backup.",
+                    hint="Restore a backup, or run `duckraft salvage DIRECTORY NEW_DIRECTORY`, which copies the "
+                    "database past this record and lists what it leaves out.",
                 ) from None
 
     def _drop_indexes(self, batch: Sequence[Commit]) -> bool:

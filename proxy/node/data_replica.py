@@ -152,7 +152,9 @@ class DataReplica:
                 self._demote_to_learner(sorted(others))
             else:
                 hint = "The files were kept because no other node has a copy. Restart the node."
-                why = OperationalError(why.message, sqlstate="58030", hint=hint)
+                why = OperationalError(
+                    why.message, sqlstate="58030", hint=" ".join(filter(None, (hint, why.hint)))
+                )
         if not self._closing.is_set():
             self._on_failure(why)
 

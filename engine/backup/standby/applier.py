@@ -37,6 +37,7 @@ from ...gateway.shards.standby_position import (
 from ...parser.lexer import first_word
 from ...storage.archive.changes import CatalogChange, Change, Commit
 from ...storage.operations import Operation, expanded, merge_operations
+from ...storage.rows import MissingRowsError
 from ...transactions.lock_resources import rows_of
 from ...transactions.locks import Mode
 from ...transactions.transaction import Transaction
@@ -248,6 +249,11 @@ class Applier:
                 self._run(transaction, commits, position)
                 is_run = True
         except Error as error:
+            if isinstance(error, MissingRowsError) and len(commits) == 1:
+                raise MissingRowsError(
+                    f"could not replay the commit at position {commits[0].position}: {error.message}",
+                    hint="Run BACKUP on the source and create a new standby, or use `duckraft restore --salvage`.",
+                ) from None
             if is_run or len(commits) == 1 or error.retryable:
                 raise
             self._connections.close()  # They may have the settings of the operation that has failed.

@@ -20,6 +20,7 @@ from ...errors import InternalError
 from ...gateway.columns import described_columns
 from ...storage import settings
 from ...storage.archive.changes import CatalogChange, Change
+from ...storage.rows import MissingRowsError
 from ...transactions.distributed.steps import HOME
 from ...types import Row
 from . import net_changes, positions
@@ -174,7 +175,11 @@ class CapturedFeed:
                 if operation.rows is None:
                     values[key] += [(number, *row) for row in values_of(operation)]
                 else:
-                    self._buffers[key].add_chunk(number, operation.rows)
+                    try:
+                        self._buffers[key].add_chunk(number, operation.rows)
+                    except MissingRowsError as error:
+                        error.hint = "The table is intact. Run BACKUP, and subscribe again with a snapshot."
+                        raise
                     size_bytes += len(operation.rows.data)
         return size_bytes
 

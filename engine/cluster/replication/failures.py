@@ -4,6 +4,11 @@ from __future__ import annotations
 
 from ...errors import OperationalError
 
+SALVAGE_HINT = (
+    "If no node can apply this entry, stop them all and run `duckraft salvage NODE_DIRECTORY... NEW_DIRECTORY`, "
+    "which copies the database past it and lists what it leaves out."
+)
+
 
 class NotPrimaryError(OperationalError):
     """This node is not, or no longer, the primary. Nothing was changed, so the primary can retry the statement."""

@@ -16,7 +16,7 @@ from ...errors import LogDamagedError, invariant
 from ...gateway.gateway import Gateway
 from ...storage.directory import DataDirectory
 from ...transactions.recovery import Commit, replay
-from .failures import BaseBackupNeededError
+from .failures import SALVAGE_HINT, BaseBackupNeededError
 from .journal import Journal
 from .records import Kind, decode, head_of
 
@@ -39,7 +39,7 @@ def recover_shards(gateway: Gateway, directory: DataDirectory, journal: Journal)
             commits_in(entries, missing), transactions.stores, gateway.instance, transactions.memory
         )
     except LogDamagedError as error:
-        raise BaseBackupNeededError(error.message) from error
+        raise BaseBackupNeededError(error.message, hint=SALVAGE_HINT) from error
     for index in dropped:
         warn(index)
     invariant(

@@ -31,7 +31,7 @@ from ...storage.operations import Operation, merge_operations, of_commit
 from ...storage_engine.keyed_writes import KeyedWrites
 from ...storage_engine.store import ShardStore
 from ...transactions.expression_indexes import ExpressionIndex
-from .failures import BaseBackupNeededError
+from .failures import SALVAGE_HINT, BaseBackupNeededError
 from .journal import Journal
 from .pacer import MAX_BATCH_RECORDS
 from .records import Change, Kind, Record, unreadable
@@ -191,7 +191,7 @@ class Replay:
                 if error.sqlstate != "40001" or time.monotonic() > ends_at:
                     raise BaseBackupNeededError(
                         f"could not apply Raft log entry {change.index} on this node: {error.message}",
-                        hint="The node copies a base backup from another node when it restarts.",
+                        hint=SALVAGE_HINT,
                     ) from error
                 self._abort_blockers()
                 time.sleep(_CONFLICT_RETRY_S)

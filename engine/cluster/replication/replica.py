@@ -206,9 +206,8 @@ class Replica:
             if (unavailable := self.gateway.transactions.supervisor.failure) is not None:
                 cause = unavailable.__cause__
                 failure = cause if isinstance(cause, BaseBackupNeededError) else unavailable
-            log.error(
-                "the replica cannot continue: %s", failure.message, exc_info=not isinstance(error, Error)
-            )
+            why = ". ".join(filter(None, (failure.message, failure.hint)))
+            log.error("the replica cannot continue: %s", why, exc_info=not isinstance(error, Error))
             self._step_down()
             self._on_failure(failure)
         finally:
