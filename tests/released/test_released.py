@@ -12,6 +12,7 @@ indexes.tar.xz     of commit 4ef8a8df, crashed: DuckDB's keys and indexes, and u
 partitions.tar.xz  of commit 4ef8a8df: two pickled partitions, one with its file of rows and one at a server
 views.tar.xz       of commit 4ef8a8df: an incremental view with the former layout of its state table
 names.tar.xz       of commit d5df641a: privileges, options and a prepared transaction on names with capitals like Ä
+unreplayable.tar.xz  of commit 49722d13, which cannot open or restore it: see `tests/shell/test_salvage.py`
 """
 
 from __future__ import annotations

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import shutil
-from contextlib import closing, contextmanager
+from contextlib import contextmanager
 
 import pytest
 
 from duckraft.engine.database import Database
-from duckraft.engine.storage import duck, hidden_databases
+from duckraft.engine.storage import duck
 from duckraft.engine.storage import rows as serialized
+from tests.engine.backup.salvage.support import empty_file
 from tests.engine.gateway.support import error_of, rows
 
 ALL_ROWS = "FROM t ORDER BY n"
@@ -73,9 +74,7 @@ def test_a_transaction_that_scans_the_catalog_survives_several_copies_of_the_sch
 
 
 def test_a_statement_whose_rows_cannot_be_read_back_has_no_effect(stored, tmp_path, monkeypatch):
-    with closing(duck.open_instance(1)) as instance, hidden_databases.new_file(instance, tmp_path / "empty"):
-        pass
-    monkeypatch.setattr(serialized, "_file_of", lambda *_: (tmp_path / "empty").read_bytes())
+    monkeypatch.setattr(serialized, "_file_of", lambda *_: empty_file())
     assert error_of(stored.session(), BACKFILL).sqlstate == "XX001"
     with Database.open(shutil.copytree(tmp_path / "data", tmp_path / "crashed")) as recovered:
         for database in (stored, recovered):
