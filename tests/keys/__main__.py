@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import shutil
 import sys
 import tempfile
@@ -24,21 +25,23 @@ from .runner import LAYOUTS, run
 )
 @click.option("--burst", default=8, show_default=True, help="Cheap point statements after each transaction.")
 @click.option("--layout", default="embedded", show_default=True, type=click.Choice(LAYOUTS))
-def main(statements, kill_every, seed, burst, layout):
+@click.option("--seconds", default=math.inf, help="Also stop with the first SIGKILL after this long.")
+def main(statements, kill_every, seed, burst, layout, seconds):
     """Run statements with colliding keys in four sessions, with compactions, checkpoints, DDL and SIGKILLs.
 
     Single-row statements are mixed with batches of up to 200 rows in every form. In an embedded database, every use of
     a key map is checked against a scan. In the other layouts, SIGKILL hits one node or all, and the sessions use both
-    the native protocol and PostgreSQL's. After a fault, the directory with the data and the nodes' logs is kept.
+    the native protocol and PostgreSQL's. Other sessions scan the catalog. A subscriber, the replicas and a restore are
+    compared with the tables. After a fault, the directory with the data and the nodes' logs is kept.
     """
 
     def show(ledger):
         click.echo(", ".join(f"{count} {what}" for what, count in sorted(ledger.counts.items())))
 
     folder = Path(tempfile.mkdtemp(prefix="duckraft-keys-"))
-    ledger = run(folder, seed, statements, kill_every, burst, show, layout)
+    ledger = run(folder, seed, statements, kill_every, burst, show, layout, seconds)
+    show(ledger)
     if ledger.faults:
-        show(ledger)
         sys.exit("\n".join([*ledger.faults, f"The database is in {folder}."]))
     shutil.rmtree(folder)
     click.echo("No duplicate, no lost update and no wrong view.")

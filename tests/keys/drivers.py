@@ -21,10 +21,10 @@ class StatementError(Exception):
         super().__init__(f"{sqlstate}: {message}")
         self.sqlstate = sqlstate
 
-    @property
-    def is_outage(self):
-        """Return whether a node or a primary was lost, so that the statement may or may not have committed."""
-        return self.sqlstate.startswith(("08", "57P")) or self.sqlstate == "40003"
+
+def is_outage(sqlstate):
+    """Return whether a node or a primary was lost, so that a statement may or may not have committed."""
+    return sqlstate.startswith(("08", "57P")) or sqlstate == "40003"
 
 
 def _csv(rows):

@@ -7,10 +7,12 @@ from __future__ import annotations
 
 import itertools
 import json
+import math
 import random
 import subprocess
 import sys
 import threading
+import time
 from collections import Counter
 from contextlib import nullcontext
 from pathlib import Path
@@ -64,12 +66,27 @@ class Ledger:
                 self.faults.append(text)
 
 
-def run(folder, seed, statements, life_statements, burst, progress=lambda _: None, layout="embedded"):
-    """Restart and kill the workload until it has run `statements` statements or has a fault. Return the ledger."""
+def run(
+    folder,
+    seed,
+    statements,
+    life_statements,
+    burst,
+    progress=lambda _: None,
+    layout="embedded",
+    seconds=math.inf,
+):
+    """Restart and kill the workload until it has run `statements` statements or has a fault. Return the ledger.
+
+    It also ends with the first kill after `seconds`.
+    """
+    ends_at_s = time.monotonic() + seconds
     ledger, rng = Ledger(), random.Random(seed)
     with nullcontext() if layout == "embedded" else running(folder, layout) as servers:
         for round_number in itertools.count():
             done = ledger.counts["statements"]
+            if time.monotonic() > ends_at_s:
+                statements = done
             is_last = done >= statements  # The last process is started only for its audit.
             _run_round(
                 [folder, f"{seed}.{round_number}", burst, json.dumps(servers and servers.describe())],
@@ -102,7 +119,11 @@ def _run_round(arguments, ledger, statements, kill_nodes):
                 ledger.note(json.loads(line))
                 if ledger.faults:
                     process.kill()
-                elif timer is None and ledger.counts["statements"] >= statements:
+                elif (
+                    timer is None
+                    and ledger.counts["audits"] > audits
+                    and ledger.counts["statements"] >= statements
+                ):
                     ledger.expects_outages = True
                     timer = threading.Timer(kill_nodes(), process.kill)
                     timer.start()

@@ -51,8 +51,10 @@ class Servers:
             wait_for_groups(self._cluster)
 
     def bugs(self):
-        """Return the tracebacks and internal errors in the nodes' logs."""
-        return self._cluster.bugs()
+        """Return the tracebacks and internal errors in the nodes' logs, and the failures that a base backup hides."""
+        logs = (each.place.log.read_text(errors="replace") for each in self._cluster.nodes.values())
+        failures = [line for log in logs for line in log.splitlines() if "could not apply Raft log" in line]
+        return self._cluster.bugs() + failures
 
 
 @contextmanager

@@ -11,6 +11,8 @@ import random
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 
+from tests.replay.workload import LITERALS
+
 NUMBERS, TAGS, MAX_ROWS = 160, 40, 4
 PERMANENT = range(0, NUMBERS, 8)
 PARENTS = range(1, 4)
@@ -22,7 +24,8 @@ DUPLICATE, MISSING_PARENT = "23505", "23503"
 class Table:
     """This is a test table. `key` lists its primary key columns, and `unique` those of an optional second key.
 
-    A table that `is_related` also has a foreign key and an incremental view.
+    A table that `is_related` also has a foreign key and an incremental view. One that `has_all_types` has a column of
+    each type, which only defaults and `maintenance` fill.
     """
 
     name: str
@@ -31,6 +34,7 @@ class Table:
     unique: str = ""
     sort_key: str = ""
     is_related: bool = False
+    has_all_types: bool = False
 
     @property
     def view(self):
@@ -43,6 +47,10 @@ class Table:
     def definitions(self, on):
         """Return the DDL of the table, its index and its view. `on` is an ON GROUPS clause or empty."""
         columns = "id BIGINT, tenant INT, url VARCHAR, code INT, tag INT, v BIGINT, parent INT DEFAULT 0"
+        if self.has_all_types:
+            columns += "".join(
+                f", c{at} {kind} DEFAULT {values[0]}" for at, (kind, values) in enumerate(LITERALS.items())
+            )
         keys = f"PRIMARY KEY ({self.key})" + (f", UNIQUE ({self.unique})" if self.unique else "")
         keys += ", FOREIGN KEY (parent) REFERENCES parents (id)" * self.is_related
         order = f" SORTED BY ({self.sort_key})" if self.sort_key else ""
@@ -72,7 +80,9 @@ class Table:
         return [duplicates, orphans, wrong_totals]
 
 
+TYPED = Table("typed", "id", "id", has_all_types=True)
 TABLES = (
+    TYPED,
     Table("plain", "id", "id"),
     Table("composite", "tenant, id", "tenant", sort_key="tenant, v"),
     Table("texts", "url", "url"),
@@ -264,7 +274,10 @@ class Generator:
 
 
 def maintenance(rng):
-    """Return random maintenance or DDL statements that change no value, and can be repeated after a crash."""
+    """Return random maintenance or DDL statements that change no audited value, and can be repeated after a crash."""
+    if rng.random() < 0.2:
+        at, values = rng.choice(list(enumerate(LITERALS.values())))
+        return [f"UPDATE {TYPED.name} SET c{at} = {rng.choice((*values, 'NULL'))} WHERE random() < 0.5"]
     table = rng.choice(TABLES)
     name = table.name
     index = [f"DROP INDEX IF EXISTS {name}_tag", f"CREATE INDEX {name}_tag ON {name} (tag)"]
@@ -274,6 +287,10 @@ def maintenance(rng):
         index,
         [index[0], retyped, index[1]],
         [added, f"ALTER TABLE {name} DROP COLUMN extra"],
+        [
+            f"ALTER TABLE {name} ADD COLUMN IF NOT EXISTS drawn VARIANT DEFAULT random()",
+            f"ALTER TABLE {name} DROP COLUMN drawn",
+        ],
         ["BEGIN", added, f"UPDATE {name} SET v = 0, tag = 0", "ROLLBACK"],
     )
     choices = [[f"VACUUM {name}"], [f"OPTIMIZE TABLE {name}"], ["CHECKPOINT"], rng.choice(ddl)]

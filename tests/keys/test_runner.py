@@ -11,7 +11,7 @@ from .runner import Ledger, run
 def test_colliding_statements_and_a_kill_leave_no_duplicate_and_lose_no_update(tmp_path):
     ledger = run(tmp_path, seed=1, statements=140, life_statements=10_000, burst=1)
     assert ledger.faults == []
-    assert min(ledger.counts[what] for what in ("SIGKILLs", "errors 23505", "audits")) > 0
+    assert min(ledger.counts[what] for what in ("SIGKILLs", "errors 23505", "audits", "restores")) > 0
 
 
 @pytest.mark.slow

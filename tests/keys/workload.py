@@ -11,6 +11,7 @@ from __future__ import annotations
 import faulthandler
 import json
 import os
+import pickle
 import random
 import sys
 import threading
@@ -18,22 +19,28 @@ import time
 import traceback
 from collections import Counter
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
 from duckraft.engine.database import Database
+from duckraft.engine.errors import Error
+from duckraft.engine.storage.directory import replace_file
 from duckraft.engine.storage_engine import extent_cache, key_map
 from duckraft.engine.storage_engine.compaction import policy, service
 from duckraft.engine.transactions import transactions
 from duckraft.proxy.client import connect_remote
+from tests.replay.observers import Subscriber, catalog_scans, check_replicas, check_restore
+from tests.replay.workload import CREATE_ENUM
 
 from .batches import BatchGenerator, Row
-from .drivers import NativeDriver, PostgresDriver, StatementError
+from .drivers import NativeDriver, PostgresDriver, StatementError, is_outage
 from .statements import (
     COLUMNS,
     DUPLICATE,
     MISSING_PARENT,
     PERMANENT,
     TABLES,
+    TYPED,
     Generator,
     identity,
     maintenance,
@@ -41,7 +48,7 @@ from .statements import (
 
 SESSIONS, EPOCH_TRANSACTIONS = 4, 40
 _LEVELS = ("READ COMMITTED", "READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE")
-_POINT_TABLES = [table for table in TABLES if not table.unique]
+_POINT_TABLES = [table for table in TABLES if not (table.unique or table.has_all_types)]
 _RETRYABLE = ("40001", "40P01")
 _CHECKPOINT_BLOCKED, _UNDEFINED = "55006", "42704"
 _MAINTENANCE_PAUSE_S, _POLL_S, _HUNG_S = 0.8, 0.1, 180
@@ -203,6 +210,7 @@ class Embedded:
         policy.AUTOMATIC = replace(policy.AUTOMATIC, dead_weight=0, small_groups=4)
         service.PERIOD_S = service.MAX_WAIT_S = transactions.CHECKPOINT_WAIT_S = 1.0
         self._folder, self._database = folder, Database.open(folder / "data", shards=2, threads=1)
+        self.databases = [self._database]
         self._moved_rows = 0
 
     def connect(self, number):
@@ -227,17 +235,17 @@ class Remote:
 
     def __init__(self, folder, rng, urls, postgres, on):
         self._folder, self._rng, self._postgres, self.on = folder, rng, postgres, on
-        self._databases = [connect_remote(url) for url in urls]
+        self.databases = [connect_remote(url) for url in urls]
 
     def connect(self, number):
-        node = self._rng.randrange(len(self._databases))
+        node = self._rng.randrange(len(self.databases))
         if dialect := {1: "duckdb", 3: "postgresql"}.get(number):
             return PostgresDriver(self._postgres[node], dialect)
-        return NativeDriver(self._databases[node], self._folder / f"{number}.csv")
+        return NativeDriver(self.databases[node], self._folder / f"{number}.csv")
 
     def has_transactions(self):
         """Return whether any node has a transaction, which may be a killed workload's and may still commit."""
-        for database in self._databases:
+        for database in self.databases:
             with database.session() as session:
                 if session.execute("FROM duckraft.transactions WHERE transaction IS NOT NULL").fetchall():
                     return True
@@ -264,6 +272,7 @@ def _maintain(driver, rng, is_over):
 
 
 def _create(driver, deployment, rng):
+    driver.execute(CREATE_ENUM)
     placement = rng.choice(("REFERENCE", "SHARD BY HASH (id)"))
     driver.execute(f"CREATE TABLE parents (id INT PRIMARY KEY) {placement}{deployment.on}")
     driver.execute("INSERT INTO parents VALUES (0), (1)")
@@ -272,7 +281,7 @@ def _create(driver, deployment, rng):
     for table in TABLES:
         for sql in table.definitions(deployment.on):
             driver.execute(sql)
-        if deployment.filler_rows:
+        if deployment.filler_rows and not table.has_all_types:
             driver.execute(f"INSERT INTO {table.name} ({COLUMNS}) {filler}")
         driver.execute(f"INSERT INTO {table.name} ({COLUMNS}) VALUES {rows}")
 
@@ -304,12 +313,27 @@ def _audit(driver, deployment, clients):
     report("sum", total)
 
 
+def _audit_copies(folder, databases, rng, *, restores):
+    """Compare a subscriber that outlasts this process, the replicas and, if `restores`, the archive with the tables."""
+    counts, database, file = Counter(), rng.choice(databases), folder / "subscriber"
+    subscriber = pickle.loads(file.read_bytes()) if file.exists() else Subscriber(TYPED.name)
+    subscriber.check(database, counts)
+    replace_file(file, pickle.dumps(subscriber))
+    if len(databases) > 1:
+        check_replicas(database, counts)
+    if restores:
+        check_restore(database, TYPED.name, counts)
+        with database.session() as session:
+            session.execute("BACKUP").close()  # The next restore need not replay the same WAL.
+    report("count", counts)
+
+
 _has_outage = threading.Event()
 
 
 def _fail(error):
     text = " ".join([repr(error), *getattr(error, "__notes__", ())])[:1500]
-    if isinstance(error, StatementError) and error.is_outage:
+    if isinstance(error, StatementError | Error) and is_outage(error.sqlstate):
         _has_outage.set()
         report("outage", text)
         return
@@ -325,21 +349,24 @@ def run_until_killed(folder, seed, burst, servers):
     deployment = Remote(folder, rng, **servers) if servers else Embedded(folder)
     driver = deployment.connect(SESSIONS)
     _settle(driver, deployment)
-    if not driver.execute("SHOW TABLES")[0]:
+    if not (was_killed := bool(driver.execute("SHOW TABLES")[0])):
         _create(driver, deployment, rng)
+        driver.execute(f"SET GLOBAL archive = '{folder}/archive'")
     clients = [Client(deployment.connect(number), number, seed) for number in range(SESSIONS)]
     while not _has_outage.is_set():  # If the parent is gone, `report` fails and ends the loop.
         faulthandler.dump_traceback_later(_HUNG_S, exit=True)
+        _audit_copies(folder, deployment.databases, rng, restores=was_killed)
         _audit(driver, deployment, clients)
-        is_over = threading.Event()
+        was_killed, is_over = False, threading.Event()
         workers = [threading.Thread(target=client.work, args=(burst,)) for client in clients]
         maintainer = threading.Thread(target=_maintain, args=(driver, rng, is_over))
-        for thread in (*workers, maintainer):
-            thread.start()
-        for thread in workers:
-            thread.join()
-        is_over.set()
-        maintainer.join()
+        with catalog_scans(deployment.databases, partial(report, "count")):
+            for thread in (*workers, maintainer):
+                thread.start()
+            for thread in workers:
+                thread.join()
+            is_over.set()
+            maintainer.join()
 
 
 if __name__ == "__main__":

@@ -2,25 +2,34 @@
 
 from __future__ import annotations
 
+import logging
+import math
 import time
 
 import click
+
+from tests.keys.runner import LAYOUTS
 
 from .search import Tally, run_seed
 
 
 @click.command()
-@click.option(
-    "--seconds", default=60.0, show_default=True, help="How long; a seed that was begun is finished."
-)
+@click.option("--seconds", default=60.0, show_default=True, help="How long; with 0, one whole seed is run.")
 @click.option("--seed", default=0, show_default=True, help="The first seed; the next ones follow.")
 @click.option("--changes", default=150, show_default=True, help="How many for each seed.")
-def main(seconds: float, seed: int, changes: int) -> None:
-    """Run random writes, and compare copies recovered from the WAL with the original."""
+@click.option("--layout", default="embedded", show_default=True, type=click.Choice(LAYOUTS))
+def main(seconds: float, seed: int, changes: int, layout: str) -> None:
+    """Run random writes during catalog scans, and compare what is recovered from the WAL with the original.
+
+    An embedded database is copied, and in the other layouts one node or all get SIGKILL. A subscriber, the replicas
+    and a restore are compared too.
+    """
+    # Each copy reports that it will not write to the archive of its original.
+    logging.getLogger("duckraft.archive").addFilter(lambda record: "was copied" not in record.getMessage())
     tally, faults, first = Tally(), 0, seed
     end = time.monotonic() + seconds
     while seed == first or time.monotonic() < end:
-        fault = run_seed(seed, changes, tally)
+        fault = run_seed(seed, changes, tally, layout, end if seconds else math.inf)
         if fault is not None:
             faults += 1
             click.echo(f"{fault}\n")

@@ -1,15 +1,19 @@
-"""A database on disk receives random writes, and is copied as a power failure would leave it.
+"""A database receives random writes while other sessions scan its catalog, and must keep its rows through crashes.
 
-A copy has the shard files as of the last checkpoint, and the WAL, which it replays when opened. Each table on each
-shard must then have the same checksum as in the original, which was never closed.
+An embedded database is copied as a power failure would leave it: with the shard files as of the last checkpoint, and
+the WAL. Each table on each shard must then have the same checksum as in the original, which was never closed. In the
+other layouts, nodes get SIGKILL. A subscriber, the replicas and a restore must have the same rows too.
 """
 
 from __future__ import annotations
 
+import math
 import shutil
+import time
+import traceback
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from contextlib import closing
+from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from random import Random
@@ -17,39 +21,36 @@ from tempfile import TemporaryDirectory
 
 from duckraft.engine.admin.measurements.checksums import Checksums, ChecksumSnapshot
 from duckraft.engine.database import Database
-from duckraft.engine.errors import Error, InternalError
+from duckraft.engine.errors import Error
 from duckraft.engine.session import Session
+from duckraft.proxy.client import connect_remote
 from tests.differential.generator.changes import ChangeMaker
 from tests.differential.generator.schema import BEFORE, make_schema
 from tests.differential.layouts import LAYOUTS, create_statements
+from tests.keys.servers import Servers, running
 
-from .workload import Change, Workload, schema_ddl
+from .observers import Subscriber, catalog_scans, check_replicas, check_restore, check_same, contents
+from .workload import LITERALS, Change, Workload, schema_ddl
 
-CHANGES_BETWEEN_COPIES = 15
+CHANGES_BETWEEN_COPIES, CHANGES_BETWEEN_KILLS = 15, 50
 TRANSACTION_SHARE = 0.2
 THREADS = 2
 _BEGIN: tuple[Change, ...] = (("BEGIN", None),)
+_Script = tuple[list[str], list[str], Iterator[Change]]
+"""A script has DDL, the names of its tables, and an endless stream of statements on them."""
 
 
 @dataclass(slots=True)
 class Tally:
-    """This class counts successful statements (`changes`), failures by SQLSTATE, and compared copies and tables."""
+    """This class counts successful statements (`changes`), failures by SQLSTATE, and the checks by kind."""
 
     changes: int = 0
     failed: Counter[str] = field(default_factory=Counter)
-    copies: int = 0
-    tables: int = 0
-
-    def add(self, other: Tally) -> None:
-        """Add the counts of another round to these."""
-        self.changes += other.changes
-        self.failed += other.failed
-        self.copies += other.copies
-        self.tables += other.tables
+    checks: Counter[str] = field(default_factory=Counter)
 
     def __str__(self) -> str:
         refused = ", ".join(f"{state} × {count}" for state, count in self.failed.most_common())
-        compared = f"{self.copies} copies, {self.tables} tables compared"
+        compared = ", ".join(f"{count} {what}" for what, count in sorted(self.checks.items()))
         return f"{self.changes} statements, refused: {refused or 'none'}; {compared}"
 
 
@@ -75,47 +76,120 @@ class Fault:
         return "\n".join(lines)
 
 
-def run_seed(seed: int, changes: int, tally: Tally) -> Fault | None:
+class _Embedded:
+    """This is a database in this process, whose crashes are copies."""
+
+    on, changes_between_crashes = "", CHANGES_BETWEEN_COPIES
+
+    def __init__(self, folder: Path, shards: int, stack: ExitStack) -> None:
+        self._path = folder / "original"
+        self._database = stack.enter_context(Database.open(self._path, shards=shards, threads=THREADS))
+
+    @contextmanager
+    def connected(self) -> Iterator[list[Database]]:
+        yield [self._database]
+
+    def crash(self, _names: Sequence[str], _random: Random, tally: Tally) -> None:
+        problem = difference(self._database, self._path, self._path.with_name("copy"), tally)
+        assert problem is None, problem
+
+
+class _Remote:
+    """This is a server or a cluster, whose nodes are killed."""
+
+    changes_between_crashes = CHANGES_BETWEEN_KILLS
+
+    def __init__(self, servers: Servers) -> None:
+        self._servers, self.on = servers, servers.describe()["on"]
+
+    @contextmanager
+    def connected(self) -> Iterator[list[Database]]:
+        with ExitStack() as stack:
+            yield [stack.enter_context(connect_remote(url)) for url in self._servers.describe()["urls"]]
+
+    def crash(self, names: Sequence[str], random: Random, tally: Tally) -> None:
+        with self.connected() as databases:
+            before = contents(databases[0], names)
+        assert not (bugs := self._servers.bugs()), bugs
+        self._servers.kill(random)
+        self._servers.restart()
+        tally.checks["SIGKILLs"] += 1
+        with self.connected() as databases:
+            for database in databases:
+                check_same(before, contents(database, names), "after SIGKILL")
+            if len(databases) > 1:
+                check_replicas(databases[0], tally.checks)
+        assert not (bugs := self._servers.bugs()), bugs
+
+
+def run_seed(
+    seed: int, changes: int, tally: Tally, layout: str = "embedded", ends_at_s: float = math.inf
+) -> Fault | None:
     """Run one seed's random writes, checking WAL replay at intervals, and return the first fault or None.
 
-    Even seeds use tables of every data type, and odd seeds those of the differential tests.
+    Tables have a few or all data types. In an embedded database, odd seeds use those of the differential tests. No
+    writes follow the first crash after the monotonic time `ends_at_s`.
     """
     random = Random(seed)
     shards = random.choice((1, 2, 3, 3))
-    created, stream = (
-        _all_types_workload(random, shards) if seed % 2 == 0 else _differential_workload(random, shards)
-    )
-    with TemporaryDirectory(prefix="duckraft-replay-") as folder:
-        path = Path(folder) / "original"
-        with closing(Database.open(path, shards=shards, threads=THREADS)) as database:
-            session = database.session()
-            for sql in created:
-                session.execute(sql).close()
-            since: list[Change] = []
-            for number in range(changes):
-                change = next(stream)
-                together = [change]
-                if random.random() < TRANSACTION_SHARE:
-                    together = [*_BEGIN, *(next(stream) for _ in range(random.randrange(3))), change]
-                    together.append((random.choice(("COMMIT", "COMMIT", "ROLLBACK")), None))
-                since += together
-                problem = _run(session, together, tally)
-                if problem is None and number % CHANGES_BETWEEN_COPIES == CHANGES_BETWEEN_COPIES - 1:
-                    problem = difference(database, path, Path(folder) / "copy", tally)
-                    since = since if problem else []
-                if problem is not None:
-                    return Fault(seed, problem, tuple(created), tuple(since))
+    since: list[Change] = []
+    with TemporaryDirectory(prefix="duckraft-replay-") as folder, ExitStack() as stack:
+        deployment = (
+            _Embedded(Path(folder), shards, stack)
+            if layout == "embedded"
+            else _Remote(stack.enter_context(running(Path(folder), layout)))
+        )
+        created, names, stream = (
+            _differential_workload(random, shards)
+            if seed % 2 and layout == "embedded"
+            else _all_types_workload(random, shards, deployment.on)
+        )
+        subscriber = Subscriber(random.choice(names))
+        try:
+            with deployment.connected() as (database, *_), database.session() as session:
+                for sql in (*created, f"SET GLOBAL archive = '{folder}/archive'"):
+                    session.execute(sql).close()
+                subscriber.check(database, tally.checks)
+            for done in range(0, changes, step := deployment.changes_between_crashes):
+                units = [_unit(stream, random) for _ in range(min(step, changes - done))]
+                since = [change for unit in units for change in unit]
+                with deployment.connected() as databases:
+                    with (
+                        catalog_scans(databases, tally.checks.update),
+                        random.choice(databases).session() as session,
+                    ):
+                        for unit in units:
+                            _run(session, unit, tally)
+                    subscriber.check(random.choice(databases), tally.checks)
+                deployment.crash(names, random, tally)
+                if time.monotonic() > ends_at_s:
+                    break
+            with deployment.connected() as databases:
+                check_restore(databases[0], random.choice(names), tally.checks)
+        except (AssertionError, Error) as error:
+            return Fault(seed, "".join(traceback.format_exception(error)), tuple(created), tuple(since))
     return None
 
 
-def _all_types_workload(random: Random, shards: int) -> tuple[list[str], Iterator[Change]]:
-    """Return DDL for tables with random column types, and an endless stream of statements on them."""
-    workload = Workload(random, shards)
-    return schema_ddl(workload.tables), iter(workload.change, None)
+def _unit(stream: Iterator[Change], random: Random) -> list[Change]:
+    """Return the next statement, or a transaction of the next few."""
+    if random.random() >= TRANSACTION_SHARE:
+        return [next(stream)]
+    end = random.choice(("COMMIT", "COMMIT", "ROLLBACK"))
+    return [*_BEGIN, *(next(stream) for _ in range(random.randint(1, 3))), (end, None)]
 
 
-def _differential_workload(random: Random, shards: int) -> tuple[list[str], Iterator[Change]]:
-    """Return DDL and an endless stream of writes from the differential tests, with or without primary keys."""
+def _all_types_workload(random: Random, shards: int, on: str) -> _Script:
+    """Return a script for tables with random column types. `on` is an ON GROUPS clause or empty."""
+    workload = Workload(
+        random, max(shards, 2) if on else shards, random.choice((4, len(LITERALS), 4, 8, 8, 12))
+    )
+    tables = [replace(table, clause=table.clause + on) for table in workload.tables]
+    return schema_ddl(tables), [table.name for table in tables], iter(workload.change, None)
+
+
+def _differential_workload(random: Random, shards: int) -> _Script:
+    """Return a script from the differential tests, with or without primary keys."""
     schema = make_schema(random)
     keyed = random.random() < 0.5
     layout = random.choice(LAYOUTS)
@@ -142,22 +216,22 @@ def _differential_workload(random: Random, shards: int) -> tuple[list[str], Iter
         while True:
             yield maker.change(), None
 
-    return created, changes()
+    return created, [table.name for table in tables], changes()
 
 
-def _run(session: Session, changes: Sequence[Change], tally: Tally) -> str | None:
-    """Run and count statements until one fails. Return the message of an internal error, or else None."""
+def _run(session: Session, changes: Sequence[Change], tally: Tally) -> None:
+    """Run and count statements until one fails. Raise an error that no statement should get."""
     try:
         for sql, parameters in changes:
             session.execute(sql, parameters).close()
             tally.changes += 1
-    except InternalError as error:
-        return f"{error.sqlstate} {error}"
     except Error as error:
+        if error.sqlstate.startswith("XX") or error.sqlstate == "42P01":
+            error.add_note(sql)
+            raise
         tally.failed[error.sqlstate] += 1
         if len(changes) > 1:
             session.execute("ROLLBACK").close()
-    return None
 
 
 def difference(database: Database, path: Path, copy: Path, tally: Tally) -> str | None:
@@ -169,8 +243,8 @@ def difference(database: Database, path: Path, copy: Path, tally: Tally) -> str 
             expected, got = _checksums(database), _checksums(opened)
     except Error as error:
         return f"the copy cannot be opened: {error}"
-    tally.copies += 1
-    tally.tables += len(expected)
+    tally.checks["copies"] += 1
+    tally.checks["tables compared"] += len(expected)
     for key in expected:
         if got.get(key) != expected[key]:
             place = f"{key.schema}.{key.table} on shard {key.shard}"

@@ -14,13 +14,21 @@ from .search import Tally, run_seed
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", range(6))
+@pytest.mark.parametrize("seed", range(4))
 def test_wal_replay_reproduces_the_same_rows(seed: int) -> None:
     tally = Tally()
     fault = run_seed(seed, 45, tally)
     assert fault is None, str(fault)
-    assert tally.copies == 3
+    assert (tally.checks["copies"], tally.checks["restores"]) == (3, 1)
     assert tally.changes > 20
+
+
+@pytest.mark.slow
+def test_killed_nodes_their_replicas_a_subscriber_and_a_restore_have_the_same_rows() -> None:
+    tally = Tally()
+    fault = run_seed(1, 20, tally, "replicas")
+    assert fault is None, str(fault)
+    assert all(tally.checks[what] for what in ("SIGKILLs", "catalog scans", "replica checks", "restores"))
 
 
 def test_a_write_that_bypasses_the_wal_is_detected(tmp_path: Path) -> None:

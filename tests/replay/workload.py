@@ -18,7 +18,7 @@ from duckraft.engine.types import Parameters
 
 CREATE_ENUM = "CREATE TYPE mood AS ENUM ('sad', 'ok', 'Happy')"
 
-_POOLS: dict[str, tuple[str, ...]] = {
+LITERALS: dict[str, tuple[str, ...]] = {
     "INTEGER": ("0", "1", "7", "-1", "2147483647"),
     "HUGEINT": ("170141183460469231731687303715884105727", "0", "-5"),
     "DOUBLE": ("0.0", "-0.0", "'nan'", "'inf'", "1e300", "0.1"),
@@ -46,7 +46,25 @@ _POOLS: dict[str, tuple[str, ...]] = {
     "MAP(VARCHAR, INTEGER)": ("MAP {}", "MAP {'k': 1}"),
     "UNION(n INTEGER, s VARCHAR)": ("union_value(n := 1)", "union_value(s := '1')"),
     "JSON": ("""'{"a": 1}'""", """'{"a":1}'""", "'null'"),
+    "TINYINT": ("-128", "1"),
+    "SMALLINT": ("-32768", "1"),
+    "BIGINT": ("9223372036854775807", "-1"),
+    "UTINYINT": ("255", "0"),
+    "USMALLINT": ("65535", "0"),
+    "UINTEGER": ("4294967295", "0"),
+    "UBIGINT": ("18446744073709551615", "0"),
+    "UHUGEINT": ("'340282366920938463463374607431768211455'", "'0'"),
+    "BIGNUM": (f"'-{'9' * 50}'", "'0'"),
+    "TIME_NS": ("'23:59:59.123456789'", "'00:00:00'"),
+    "TIMESTAMP_S": ("'2020-01-01 12:00:01'", "'infinity'"),
+    "TIMESTAMP_MS": ("'2020-01-01 12:00:00.123'",),
+    "TIMESTAMPTZ_NS": ("'2020-01-01 12:00:00.123456789+00'",),
+    "GEOMETRY": ("'POINT (1 2)'", "'LINESTRING EMPTY'"),
+    "VARIANT": ("1::VARIANT", "'one'::VARIANT", "{'a': [1, NULL]}::VARIANT"),
+    "TUPLE(INTEGER, VARCHAR)": ("(1, 'x')", "(NULL, '')"),
+    "STRUCT(m mood)": ("{'m': 'ok'}", "{'m': NULL}"),
 }
+"""These are values of every type that a column can be declared with."""
 _VALUES: dict[str, tuple[Any, ...]] = {
     "INTEGER": (3, None, True),
     "HUGEINT": (1 << 100, -1),
@@ -93,11 +111,11 @@ Change = tuple[str, Parameters]
 
 
 class Workload:
-    """This class generates random tables, and random statements on them."""
+    """This class generates random tables, and random statements on them. `width` counts their random types."""
 
-    def __init__(self, random: Random, shards: int) -> None:
+    def __init__(self, random: Random, shards: int, width: int = 4) -> None:
         self.random = random
-        kinds = random.sample(list(_POOLS), 4)
+        kinds = random.sample(list(LITERALS), width)
         columns = tuple((f"c{number}", kind) for number, kind in enumerate(kinds))
         by_key = f"SHARD BY HASH (k) SHARDS {shards}"
         is_volatile = random.random() < 0.4
@@ -134,7 +152,7 @@ class Workload:
     def _literal(self, kind: str) -> str:
         if self.random.random() < 0.15:
             return "NULL"
-        return f"{self.random.choice(_POOLS[kind])}"
+        return f"{self.random.choice(LITERALS[kind])}"
 
     def _key(self) -> str:
         return str(self.random.randrange(40))
@@ -292,6 +310,7 @@ class Workload:
                 f"DROP INDEX IF EXISTS by_{table.name}_{number}",
                 f"ALTER TABLE {table.name} ADD COLUMN IF NOT EXISTS extra{number} VARCHAR DEFAULT 'x'",
                 f"ALTER TABLE {table.name} ADD COLUMN IF NOT EXISTS more{number} DOUBLE DEFAULT random()",
+                f"ALTER TABLE {table.name} ADD COLUMN IF NOT EXISTS any{number} VARIANT DEFAULT random()",
                 f"ALTER TABLE {table.name} ALTER more{number} TYPE VARCHAR USING random()::VARCHAR",
                 f"ALTER TABLE {table.name} ALTER chance SET DEFAULT {self.random.choice(('random()', '0.25'))}",
                 f"ALTER TABLE {table.name} RENAME extra{number} TO extra{number + 1}",

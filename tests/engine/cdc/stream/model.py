@@ -5,7 +5,6 @@ python -m tests.engine.cdc.stream.model FIRST_SEED COUNT
 
 from __future__ import annotations
 
-import re
 import sys
 from collections import Counter
 from contextlib import closing, suppress
@@ -18,12 +17,10 @@ from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, InternalError, ProgrammingError
 from duckraft.engine.session import Session
 from duckraft.engine.storage.returning import texts
+from tests.replay.observers import contents, image
 from tests.replay.workload import Workload, schema_ddl
 
 State = dict[str, Counter]
-
-_NEGATIVE_ZERO = re.compile(r"-0\.0\b")
-"""DuckDB's UPDATE may leave 0.0 in place of -0.0, and may behave differently on a copy."""
 
 
 def check(seed: int, folder: Path, steps: int = 60, *, is_captured: bool = False) -> int:
@@ -38,14 +35,14 @@ def check(seed: int, folder: Path, steps: int = 60, *, is_captured: bool = False
             session.execute(sql).close()
         captured = f" OF {', '.join(names)}" * is_captured
         start = session.execute(f"SUBSCRIBE POSITION{captured}").fetchall()[0][0]
-        states = [_state(database, names)]
+        states = [contents(database, names)]
         for _ in range(steps):
             if random.random() < 0.02:
                 database.close()
                 database = Database.open(folder / "data", threads=2)
                 session = database.session()
             _run(session, _step(random, workload))
-            states.append(_state(database, names))
+            states.append(contents(database, names))
         seen = _follow(database.session(), names, start, random)
     finally:
         database.close()
@@ -93,16 +90,6 @@ def _run(session: Session, statements: list) -> None:
             session.execute("ROLLBACK").close()
 
 
-def _state(database: Database, names: list[str]) -> State:
-    with database.session() as session:
-        session.execute("SET TimeZone = 'UTC'")
-        return {name: Counter(map(_image, session.execute(f"FROM {name}", arrow=texts))) for name in names}
-
-
-def _image(values) -> str:
-    return _NEGATIVE_ZERO.sub("0.0", repr(tuple(values)))
-
-
 def _follow(session: Session, names: list[str], position: str, random: Random) -> list[State]:
     """Rebuild and return the tables' state after each transaction from the change stream, reconnecting at random.
 
@@ -123,9 +110,9 @@ def _follow(session: Session, names: list[str], position: str, random: Random) -
                     table, kind = row[3:5]
                     assert row[0] > position or kind == "progress" or snapshot, "it has come before"
                     if table is not None:
-                        image = _image(row[at] for at in places[table])
-                        state[table][image] += -1 if kind in ("delete", "update_old") else 1
-                        assert state[table][image] >= 0, f"{row} was not there"
+                        key = image(row[at] for at in places[table])
+                        state[table][key] += -1 if kind in ("delete", "update_old") else 1
+                        assert state[table][key] >= 0, f"{row} was not there"
                     else:
                         position, snapshot = row[0], ""
                         seen.append({name: +rows for name, rows in state.items()})
