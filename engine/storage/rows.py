@@ -13,14 +13,14 @@ from __future__ import annotations
 import tempfile
 import zlib
 from collections.abc import Iterable, Iterator, Sequence
-from contextlib import closing, contextmanager
+from contextlib import ExitStack, closing, contextmanager
 from functools import partial
 from itertools import chain
 from pathlib import Path
 from typing import TYPE_CHECKING, Literal, TypeAlias
 from uuid import uuid4
 
-from ..errors import LogDamagedError, NotSupportedError, OperationalError, ProgrammingError, invariant
+from ..errors import Error, LogDamagedError, NotSupportedError, OperationalError, ProgrammingError, invariant
 from ..lazy import dataclass, regex
 from . import duck, hidden_databases
 from .directory import file_error
@@ -47,6 +47,8 @@ _ROW_GROUP_ROWS, _NARROW_COLUMNS = 122_880, 8
 """Narrow rows come in batches of a whole row group, which DuckDB inserts a third faster."""
 _FIXED_WIDTH = regex(r"\w*INT|U?INTEGER|DECIMAL\(\d+,\d+\)|DOUBLE|FLOAT|BOOLEAN|UUID|DATE|TIME[A-Z_ ]*")
 _NEW_FILE = ("BLOCK_SIZE 16384", hidden_databases.STORAGE_VERSION)
+_UNFINISHED_FILE = regex("not a valid DuckDB database file|Could not read enough bytes|Corrupt database file")
+"""DuckDB reports these like failures of the disk or of itself."""
 _QUOTED = regex(r""""(?:[^"]|"")*"|'(?:[^']|'')*'""")
 _ENUM_COLUMN = regex(r"""ENUM\((?:'(?:[^']|'')*'(?:, )?)*\)""")
 _CHANGED_BY_ARROW = regex(r"\b(?:ENUM|TUPLE|UNION)\(|\b(?:AGGREGATE_STATE|VARIANT)\b")
@@ -61,7 +63,7 @@ class Rows:
 
 
 class MissingRowsError(OperationalError):
-    """A file of rows lacks its table. Unlike a LogDamagedError, a base backup can fix this on a replica."""
+    """A file of rows is empty or torn. Unlike a LogDamagedError, a base backup can fix this on a replica."""
 
     sqlstate = "XX001"
 
@@ -335,14 +337,16 @@ def bound(connection: duck.Connection, rows: Rows) -> Iterator[None]:
 @contextmanager
 def _table_in(connection: duck.Connection, data: bytes) -> Iterator[str]:
     """Attach the content of a file of rows during the block, and yield its table's name. Raises MissingRowsError."""
-    with _scratch_file(connection) as path:
+    with _scratch_file(connection) as path, ExitStack() as stack:
         path.write_bytes(data)
-        with hidden_databases.attached(connection, path, "READ_ONLY") as name:
-            try:
-                duck.rows(connection, f"SELECT 1 FROM {name}.r LIMIT 0")
-            except ProgrammingError:
-                raise MissingRowsError("the rows of a statement are missing from its WAL record") from None
-            yield f"{name}.r"
+        try:
+            name = stack.enter_context(hidden_databases.attached(connection, path, "READ_ONLY"))
+            duck.rows(connection, f"SELECT 1 FROM {name}.r LIMIT 0")
+        except Error as error:
+            if error.sqlstate != "42P01" and not _UNFINISHED_FILE.search(error.message):
+                raise
+            raise MissingRowsError("the rows of a statement are missing from its WAL record") from error
+        yield f"{name}.r"
 
 
 @contextmanager

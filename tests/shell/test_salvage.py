@@ -49,7 +49,7 @@ def test_the_copy_lacks_only_what_is_listed_and_the_source_is_unchanged(tmp_path
     records = json.loads((tmp_path / "copy/salvage.json").read_text())["records"]
     assert [record["outcome"] for record in records] == ["partial", "partial", "omitted"]
     assert all(f"{record['position']} " in printed for record in records)
-    assert [2, "omitted"] in [statement["parameters"] for statement in records[-1]["statements"]]
+    assert "(2, 'omitted')" in records[-1]["statements"][-1]["sql"]
 
 
 @pytest.mark.slow

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from enum import Enum, auto
-from functools import lru_cache
 
 from ...catalog.capture import DECISIONS_TABLE, PREPARED_TABLE, Key
 from ...catalog.objects import SCHEMA
@@ -18,6 +17,7 @@ from ...parser.insert import parse_insert
 from ...parser.lexer import Kind, Lexeme, significant
 from ...parser.names import name_at
 from ...parser.target import find_target
+from ...parser.text_cache import cached_by_text
 from ...types import fold
 from ..commit_list import table_key
 
@@ -76,7 +76,7 @@ class Effect:
         return not (self.is_bookkeeping or self.table == DECISIONS_TABLE or self.table[0] == SCHEMA)
 
 
-@lru_cache(256)
+@cached_by_text
 def effect_of(sql: str) -> Effect:
     """Analyze a statement of the WAL."""
     name, start, end = find_target(sql) or (("",), 0, 0)

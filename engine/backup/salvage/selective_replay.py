@@ -3,7 +3,8 @@
 A transaction is omitted on all its shards, unless a shard's file has it already. A schema change is never omitted,
 because the catalog and all later records rely on it. It runs without the statements that fail.
 
-A lack of resources, a cancel and a record of an unknown format are raised, and never cause an omission.
+A lack of resources, a cancel, a failure of DuckDB and a record of an unknown format are raised, and never cause an
+omission.
 """
 
 from __future__ import annotations
@@ -12,7 +13,7 @@ from collections.abc import Collection, Iterator, Sequence
 from typing import NamedTuple
 
 from ...catalog.capture import DECISIONS_TABLE, PREPARED_TABLE, Key
-from ...errors import Error, LogDamagedError
+from ...errors import Error, InternalError, LogDamagedError
 from ...parser.alter import Action, parse_alter
 from ...parser.subscribe import format_table_name
 from ...storage import duck, hidden_databases, operations
@@ -84,7 +85,7 @@ class SelectiveReplay:
     def _roll_back(self, error: Error) -> None:
         """Undo an attempt on all shards, and raise its error unless the record is to blame."""
         self._replayer.roll_back()
-        if is_environment_error(error):
+        if is_environment_error(error) or error.sqlstate == InternalError.sqlstate:
             raise error
 
     def _replay_single(self, commit: Commit) -> None:

@@ -73,8 +73,9 @@ def test_a_transaction_that_scans_the_catalog_survives_several_copies_of_the_sch
             rows(stored.session(), f"EXPORT DATABASE '{tmp_path}/{name}'")
 
 
-def test_a_statement_whose_rows_cannot_be_read_back_has_no_effect(stored, tmp_path, monkeypatch):
-    monkeypatch.setattr(serialized, "_file_of", lambda *_: empty_file())
+@pytest.mark.parametrize("length", [None, pytest.param(5000, marks=pytest.mark.slow)])
+def test_a_statement_whose_rows_cannot_be_read_back_has_no_effect(stored, tmp_path, monkeypatch, length):
+    monkeypatch.setattr(serialized, "_file_of", lambda *_: empty_file()[:length])
     assert error_of(stored.session(), BACKFILL).sqlstate == "XX001"
     with Database.open(shutil.copytree(tmp_path / "data", tmp_path / "crashed")) as recovered:
         for database in (stored, recovered):
