@@ -9,6 +9,7 @@ from __future__ import annotations
 import json
 import shutil
 
+import pyarrow as pa
 import pytest
 
 import duckraft
@@ -49,7 +50,8 @@ def test_the_copy_lacks_only_what_is_listed_and_the_source_is_unchanged(tmp_path
     records = json.loads((tmp_path / "copy/salvage.json").read_text())["records"]
     assert [record["outcome"] for record in records] == ["partial", "partial", "omitted"]
     assert all(f"{record['position']} " in printed for record in records)
-    assert "(2, 'omitted')" in records[-1]["statements"][-1]["sql"]
+    with pa.ipc.open_stream(records[-1]["statements"][-1]["rows_file"]) as omitted:
+        assert [tuple(row.values()) for row in omitted.read_all().to_pylist()] == [(2, "omitted")]
 
 
 @pytest.mark.slow

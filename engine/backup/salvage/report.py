@@ -30,13 +30,14 @@ class Outcome(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class LoggedStatement:
-    """This is a statement on one shard. Rows that were logged with it remain only in the source."""
+    """This is a statement on one shard. `rows_file` has the rows that were logged with it, if any."""
 
     shard: int
     verb: str
     table: str
     sql: str
     parameters: Parameters
+    rows_file: str | None
 
 
 @dataclass(frozen=True, slots=True)

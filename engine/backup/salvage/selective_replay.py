@@ -9,7 +9,10 @@ omission.
 
 from __future__ import annotations
 
+import zlib
 from collections.abc import Collection, Iterator, Sequence
+from contextlib import suppress
+from pathlib import Path
 from typing import NamedTuple
 
 from ...catalog.capture import DECISIONS_TABLE, PREPARED_TABLE, Key
@@ -27,6 +30,8 @@ from ..replay import ArchiveReplayer, is_environment_error
 from .effects import Effect, Verb, effect_of
 from .losses import Loss, Losses
 from .report import AffectedRecord, LoggedStatement, Outcome
+
+_OMITTED_NAME = "omitted"
 
 
 class _Step(NamedTuple):
@@ -132,6 +137,7 @@ class SelectiveReplay:
         for name in self._distributed(commit):
             cause = f"it is part of {name}, which fails in {self.database or HOME}: {reason}"
             self._excluded.setdefault(name, cause)
+        files = self._save_rows(commit)
         writes = [step for step in steps if not step.effect.is_bookkeeping]
         if failure := self._try(commit, {step.at for step in writes}):
             raise _indispensable(commit, failure[1])
@@ -139,7 +145,7 @@ class SelectiveReplay:
             self.losses.omit(step.shard, step.effect)
         if stored := sorted(commit.shards - self._replayer.unapplied([commit]).keys()):
             reason += f"; a checkpoint has stored its writes to shards {', '.join(map(str, stored))}"
-        self._report(commit, Outcome.PARTIAL if stored else Outcome.OMITTED, reason, writes)
+        self._report(commit, Outcome.PARTIAL if stored else Outcome.OMITTED, reason, writes, files)
 
     def _change_schema(self, commit: Commit, steps: Sequence[_Step]) -> None:
         """Replay a schema change, without the failing statements that the catalog does not rely on."""
@@ -173,7 +179,7 @@ class SelectiveReplay:
         connection = replayer.connection(number)
         if not duck.rows(connection, f"SELECT 1 FROM {name} LIMIT 1"):
             return ""
-        file = self.path / f"rejected-{commit.position}-{len(self.records)}.duckdb"
+        file = self._file(f"{commit.position}-rejected-{len(self.records)}.duckdb")
         with hidden_databases.new_file(connection, file, hidden_databases.STORAGE_VERSION) as database:
             duck.execute(connection, f"CREATE TABLE {database}.{quote_identifier(table[1])} AS FROM {name}")
         duck.execute(connection, f"DELETE FROM {name}")
@@ -210,19 +216,49 @@ class SelectiveReplay:
             names |= {head.name for head in heads if head.transaction in ended}
         return {name for name in names if name.startswith(PREFIX)}
 
-    def _report(self, commit: Commit, outcome: Outcome, reason: str, steps: Sequence[_Step]) -> None:
+    def _report(
+        self,
+        commit: Commit,
+        outcome: Outcome,
+        reason: str,
+        steps: Sequence[_Step],
+        files: dict[int, str] | None = None,
+    ) -> None:
         """Report these statements of a commit, if there are any. Internal ones are listed only if all are."""
+        listed = [step for step in steps if step.effect.is_tracked] or steps
+        if not listed:
+            return
         statements = tuple(
-            LoggedStatement(number, effect.verb.name, format_table_name(effect.table), effect.sql, parameters)
-            for _, number, effect, parameters in steps
-            if effect.is_tracked or not any(step.effect.is_tracked for step in steps)
-        )
-        if statements:
-            self.records.append(
-                AffectedRecord(
-                    self.database, commit.position, commit.transaction, outcome, reason, statements
-                )
+            LoggedStatement(
+                number,
+                effect.verb.name,
+                format_table_name(effect.table),
+                effect.sql,
+                parameters,
+                (files or {}).get(at),
             )
+            for at, number, effect, parameters in listed
+        )
+        self.records.append(
+            AffectedRecord(self.database, commit.position, commit.transaction, outcome, reason, statements)
+        )
+
+    def _save_rows(self, commit: Commit) -> dict[int, str]:
+        """Write the rows of a commit's statements to files, from which they can be redone, and return the paths."""
+        files = {}
+        for at, (_, operation) in enumerate(self._operations(commit)):
+            if (rows := operation.rows) is not None and effect_of(operation.sql).is_tracked:
+                with suppress(zlib.error):
+                    content = rows.data if rows.format == "arrow" else zlib.decompress(rows.data)
+                    file = self._file(f"{commit.position}-{at}.{rows.format}")
+                    file.write_bytes(content)
+                    files[at] = str(file)
+        return files
+
+    def _file(self, name: str) -> Path:
+        """Return the path of a file for rows that the copy's tables lack."""
+        (self.path / _OMITTED_NAME).mkdir(exist_ok=True)
+        return self.path / _OMITTED_NAME / name
 
 
 def _texts(commit: Commit, verb: Verb, table: Key) -> set[str]:

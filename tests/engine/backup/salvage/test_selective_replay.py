@@ -143,7 +143,7 @@ def test_rows_that_later_ddl_rejects_are_moved_to_a_file(scenario, tmp_path, cha
     scenario.run(f"ALTER TABLE notes {change}", "INSERT INTO notes VALUES (2, '2')")
     assert scenario.salvage()[:2] == ["omitted", "partial"]
     assert scenario.column("FROM notes") == [2]
-    (file,) = tmp_path.glob("copy/rejected-*.duckdb")
+    (file,) = tmp_path.glob("copy/omitted/*-rejected-*.duckdb")
     with duckdb.connect(file) as rejected:
         assert rejected.sql("FROM notes").fetchall() == [(1, "one")]
 
