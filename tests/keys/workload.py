@@ -62,6 +62,11 @@ def report(*event):
     os.write(1, json.dumps(event).encode() + b"\n")
 
 
+def _reset_watchdog():
+    """End the process with all threads' tracebacks, unless this is called again in time."""
+    faulthandler.dump_traceback_later(_HUNG_S, exit=True)
+
+
 class AbortedError(Exception):
     """A statement failed with an expected error. The argument is its SQLSTATE."""
 
@@ -97,6 +102,7 @@ class Client:
 
     def work(self, burst):
         for _ in range(EPOCH_TRANSACTIONS):
+            _reset_watchdog()
             table = self._table()
             first = self._next(table)
             if first.deletes or self._rng.random() < 0.25:
@@ -344,7 +350,7 @@ def _fail(error):
 
 def run_until_killed(folder, seed, burst, servers):
     """Run epochs on the nodes that `servers` describes, or on an embedded database if it is None."""
-    faulthandler.dump_traceback_later(_HUNG_S, exit=True)
+    _reset_watchdog()
     rng = random.Random(seed)
     deployment = Remote(folder, rng, **servers) if servers else Embedded(folder)
     driver = deployment.connect(SESSIONS)
@@ -354,7 +360,7 @@ def run_until_killed(folder, seed, burst, servers):
         driver.execute(f"SET GLOBAL archive = '{folder}/archive'")
     clients = [Client(deployment.connect(number), number, seed) for number in range(SESSIONS)]
     while not _has_outage.is_set():  # If the parent is gone, `report` fails and ends the loop.
-        faulthandler.dump_traceback_later(_HUNG_S, exit=True)
+        _reset_watchdog()
         _audit_copies(folder, deployment.databases, rng, restores=was_killed)
         _audit(driver, deployment, clients)
         was_killed, is_over = False, threading.Event()
