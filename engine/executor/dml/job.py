@@ -75,7 +75,7 @@ class Load:
             ending = order_by(terms) if terms else conflict
             return f"{self.verb} {target} ({names}) SELECT * FROM {rows} {ending}".rstrip()
 
-        returning = self.tail[len(conflict) :] + (
+        returning = self.tail[len(conflict) :].rstrip() + (
             f", {hash_of(self.identified_by)}" if self.identified_by else ""
         )
         return Write(self.table, sql, columns, self.parameters, returning, self.keeps_first)

@@ -63,3 +63,9 @@ def test_a_transaction_changes_values_that_arrow_does_not_carry_more_than_once(
         (15, "ARRAY(1)", None, []),
         (16, "VARCHAR", "n", [None]),
     ]
+
+
+def test_a_partial_replace_without_returning_has_no_result_columns(session) -> None:
+    session.execute("CREATE TABLE partial (k INT PRIMARY KEY, n INT, v VARIANT DEFAULT random())")
+    result = session.execute("INSERT OR REPLACE INTO partial (k, n) VALUES (1, 2)")
+    assert (result.rowcount, list(result.columns)) == (1, [])
