@@ -11,7 +11,7 @@ from itertools import pairwise
 
 from ...catalog.objects import Table
 from ...lazy import dataclass
-from ...parser.dml import DmlParts
+from ...parser.dml import DmlParts, without_schema
 from ...parser.lexer import Kind
 from ...parser.mentions import identifiers
 from ...parser.reader import Reader
@@ -41,14 +41,19 @@ _VALUE_FUNCTIONS = frozenset(
 _QUERY_WORDS = ("SELECT", "FROM", "VALUES", "WITH")
 
 Span = tuple[int, int]
+_Cells = Sequence[Sequence[Span]]
 
 
 @dataclass(frozen=True, slots=True)
 class KeyPart:
-    """A `KeyPart` is the SQL of a key column's value. `is_untyped` says that a string takes the column's type."""
+    """A `KeyPart` is the SQL of a key column's value. `is_untyped` says that a string takes the column's type.
+
+    `cells` has the items of a written list, whose common type may differ from that in which they are compared.
+    """
 
     sql: str
     is_untyped: bool
+    cells: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,7 +75,10 @@ def key_condition(table: Table, change: DmlParts, columns: Sequence[str]) -> Key
     """Return the values to which a write restricts these columns, or None if one is free. Raises UnsupportedError."""
     if change.condition is None:
         return None
-    reader, alias = Reader(change.condition.text), fold(change.alias or change.target[-1])
+    text = change.condition.text
+    if change.alias is None and table.key[0] not in (fold(column.name) for column in table.columns):
+        text = without_schema(text, table.schema, table.name)
+    reader, alias = Reader(text), fold(change.alias or change.target[-1])
     spans, given, used = list(_conjuncts(reader, (0, reader.end))), dict[int, KeyPart](), 0
     known = {(qualifier, fold(name)): at for at, name in enumerate(columns) for qualifier in ("", alias)}
 
@@ -88,14 +96,16 @@ def key_condition(table: Table, change: DmlParts, columns: Sequence[str]) -> Key
     lists: dict[Span, str] = {}
     for span in spans if change.source is None else ():
         if keys := _listed_keys(reader, span, positions):
-            found, query, is_untyped = keys
-            given |= {at: KeyPart(f'"duckraft listed {at}"', is_untyped) for at in found}
+            found, query, rows = keys
+            is_untyped = bool(rows) and all(_is_bare(reader, cell) for row in rows for cell in row)
+            for number, at in enumerate(found):
+                cells = tuple(_text(reader, row[number]) for row in rows)
+                given[at] = KeyPart(f'"duckraft listed {at}"', is_untyped, cells)
             lists[span] = (
                 f'({query}) AS "duckraft list {len(lists)}"({", ".join(given[at].sql for at in found)})'
             )
-    hidden = _VALUE_FUNCTIONS.intersection(fold(column.name) for column in table.columns)
     texts = [*(part.sql for part in given.values()), *lists.values()]
-    if len(given) < len(columns) or (hidden and any(hidden & identifiers(text) for text in texts)):
+    if len(given) < len(columns) or may_bind_differently(table, " ".join(texts)):
         return None
     return KeyCondition(
         tuple(given[at] for at in range(len(columns))),
@@ -104,6 +114,12 @@ def key_condition(table: Table, change: DmlParts, columns: Sequence[str]) -> Key
         is_key_only=used + len(lists) == len(spans),
         is_set=bool(lists),
     )
+
+
+def may_bind_differently(table: Table, sql: str) -> bool:
+    """Return whether SQL names a column such as `user`, which without its table would silently be a function."""
+    hidden = _VALUE_FUNCTIONS.intersection(fold(column.name) for column in table.columns)
+    return bool(hidden and hidden & identifiers(sql))
 
 
 def is_proposed(column: str, sql: str | None) -> bool:
@@ -141,7 +157,7 @@ def _equalities(reader: Reader, span: Span) -> Iterator[tuple[Span, Span]]:
     signs = [at for at in _top_level(reader, span) if reader.symbol(at)[:1] in ("=", "<", ">", "!")]
     if (
         len(signs) == 1
-        and reader.symbol(signs[0]) == "="
+        and reader.symbol(signs[0]) in ("=", "==")
         and not _words(reader, span, *_LOOSER_THAN_EQUALITY)
     ):
         sides = (start, signs[0]), (signs[0] + 1, end)
@@ -150,7 +166,7 @@ def _equalities(reader: Reader, span: Span) -> Iterator[tuple[Span, Span]]:
 
 def _listed_keys(
     reader: Reader, span: Span, positions: Callable[[Span], list[int]]
-) -> tuple[list[int], str, bool] | None:
+) -> tuple[list[int], str, _Cells] | None:
     """Return the key columns whose values a condition lists by IN, ANY or OR, and what `_listed_query` returns.
 
     `positions` returns those of the key columns that a span names.
@@ -170,37 +186,42 @@ def _listed_keys(
 
 
 def _membership(reader: Reader, span: Span) -> tuple[Span, Span] | None:
-    """Return the left side of IN or = ANY, and the span from that word to the closing parenthesis, or else None."""
+    """Return the left side of IN or = ANY, and the span from that word to the end of its list, or else None."""
     start, end = span
     at = min(_words(reader, span, "IN", "ANY"), default=None)
-    if at is None or reader.symbol(at + 1) != "(" or reader.closing(at + 1) != end - 1 or at + 3 >= end:
+    if at is None:
+        return None
+    is_enclosed = reader.symbol(at + 1) in ("(", "[") and reader.closing(at + 1) == end - 1 and at + 3 < end
+    if not (is_enclosed or (at + 2 == end and reader.lexemes[at + 1].kind is Kind.PARAMETER)):
         return None
     if reader.word(at) == "IN":
         return (start, at), (at, end)
     return ((start, at - 1), (at, end)) if reader.symbol(at - 1) == "=" else None
 
 
-def _listed_query(reader: Reader, span: Span, width: int) -> tuple[str, bool]:
-    """Return a query for the keys of IN (…) or ANY (…), and whether all are literals or parameters."""
-    inside = span[0] + 2, span[1] - 1
+def _listed_query(reader: Reader, span: Span, width: int) -> tuple[str, _Cells]:
+    """Return a query for the keys after IN or ANY, and their cells if they are written as a list."""
+    has_parentheses = reader.symbol(span[0] + 1) == "("
+    inside = span[0] + 1 + has_parentheses, span[1] - has_parentheses
+    is_array = reader.word(span[0]) == "ANY" or not has_parentheses
     if reader.word(inside[0]) in _QUERY_WORDS:
         # The union fails unless the query has the right number of columns.
         return (
             f"SELECT {', '.join(['NULL'] * width)} WHERE false UNION ALL ({_text(reader, inside)}\n)",
-            False,
+            (),
         )
-    if reader.word(span[0]) == "ANY" and width == 1:
-        return f"SELECT unnest({_text(reader, inside)}\n)", False
+    if is_array and width == 1:
+        return f"SELECT unnest({_text(reader, inside)}\n)", ()
     rows = [_items(reader, item) for item in reader.listed(*inside)]
-    if reader.word(span[0]) == "ANY" or any(len(row) != width or row[0][0] >= row[0][1] for row in rows):
+    if is_array or any(len(row) != width or row[0][0] >= row[0][1] for row in rows):
         raise UnsupportedError(NO_KEY)
     return _values_query(reader, rows)
 
 
-def _values_query(reader: Reader, rows: Sequence[Sequence[Span]]) -> tuple[str, bool]:
-    """Return a VALUES list of some rows, and whether all their cells are literals or parameters."""
+def _values_query(reader: Reader, rows: _Cells) -> tuple[str, _Cells]:
+    """Return a VALUES list of some rows, and these rows."""
     listed = ", ".join(f"({', '.join(_text(reader, cell) for cell in row)}\n)" for row in rows)
-    return f"VALUES {listed}", all(_is_bare(reader, cell) for row in rows for cell in row)
+    return f"VALUES {listed}", rows
 
 
 def _top_level(reader: Reader, span: Span) -> Iterator[int]:

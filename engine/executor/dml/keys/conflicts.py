@@ -206,15 +206,17 @@ def _normalized_tokens(gateway: Gateway, table: Table, expression: str) -> tuple
             duck.parse(connection, query := f"SELECT {expression}")
             text = _normalized[expression] = duck.rows(connection, _NORMALIZED, [query])[0][0]
     strings = {fold(column.name) for column in table.columns if column.type == "VARCHAR"}
-    words: list[str] = []
+    words, opened = list[str](), list[int]()
     for lexeme in significant(text):
         if lexeme.text == "." and words[-1] in table.key:
             words.pop()
-        else:
-            words.append(lexeme.text if lexeme.string is not None else fold(lexeme.identifier))
-        match words[-6:]:
-            case ["cast", "(", value, "as", "varchar", ")"] if value in strings or value.endswith("'"):
-                words[-6:] = [value]
-            case [*_, "as", "text"]:
-                words[-1] = "varchar"
+            continue
+        word = lexeme.text if lexeme.string is not None else fold(lexeme.identifier)
+        words.append("varchar" if word == "text" and words[-1] == "as" else word)
+        if lexeme.text == "(":
+            opened.append(len(words))
+        elif lexeme.text == ")" and words[(start := opened.pop()) - 2] == "cast" and words[-2] == "varchar":
+            last = next(word for word in reversed(words[start:-3]) if word != ")")
+            if last in strings or last.endswith("'"):
+                words[start - 2 :] = words[start:-3]
     return tuple(words)

@@ -26,6 +26,8 @@ from ..write_target import WriteTarget
 ShardValue = tuple[int, Value]
 """This type pairs a shard of the table with the key value of a row on it."""
 
+_ROWS_PER_VALUE = 4
+
 
 class Difference:
     """A `Difference` finds the key values that one statement adds to a table and removes from it.
@@ -50,7 +52,7 @@ class Difference:
         """If the statement only inserts, this maps each shard to the mark after which the new rows begin."""
         self.max_values = max(MAX_LISTED_VALUES, len(target.identified[1]) if target.identified else 0)
         """Up to this many values are listed, and so locked one by one."""
-        self._max_rows = 4 * self.max_values
+        self._max_rows = _ROWS_PER_VALUE * self.max_values
         """Up to this many rows are compared in Python."""
         self._parameters: list[object] = []
         if only_inserts or target.keys is None:

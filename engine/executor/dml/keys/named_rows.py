@@ -35,7 +35,7 @@ from ....storage_engine.failures import UnsupportedError
 from ....types import Parameters, Row, fold, quote_identifier
 from ...context import Context
 from ..input_rows import STAGING, staging
-from ..key_conditions import NO_KEY, KeyCondition, KeyPart, is_proposed, key_condition
+from ..key_conditions import NO_KEY, KeyCondition, KeyPart, is_proposed, key_condition, may_bind_differently
 from ..sources import check_macros, check_streaming, has_only_given_rows, is_repeatable, may_collate
 from .conflicts import arbiter_keys
 from .row_keys import RowKeys, has_lockable_values
@@ -85,6 +85,8 @@ def stage_insert(
     Uploaded rows are not consumed, so the statement can still be retried after a wait for locks. Raises errors.Error.
     """
     connections, is_given = context.connections, _check_source(context, parts.query)
+    if not (is_given or parts.handles_conflicts):
+        check_streaming(parts.query)  # Counting its rows would double the cost of a bulk load.
     is_load = not parts.handles_conflicts and connections.transactions.explicit is None
     max_rows = _MAX_LOADED_ROWS if is_load else MAX_ROWS
     if context.gateway.sequences.may_advance(parts.query) or may_advance_sequence(parts.query):
@@ -201,16 +203,19 @@ def rows_of_change(
     with _reading(context, MAX_ROWS, may_fail=True) as connection:
         values = _Values(connection, parameters, named)
         try:
-            values.check_comparable(source, key, [*given.values()])
+            values.check_comparable(source, key, condition.parts)
             if key in keys.local:
                 values.add(source.rows(given), [key])
             values.seek(source.rows(given), key)
-            for clause in parts.clauses:
-                _add_new_values(context, values, source, given, clause)
         except (DataError, *_UNBOUND) as error:
             if isinstance(error, DataError) and condition.is_key_only:
                 raise  # No filter spares the statement this error, so it need not wait for a table lock first.
             raise UnsupportedError("its keys cannot be evaluated on their own") from None
+        try:
+            for clause in parts.clauses:
+                _add_new_values(context, values, source, given, clause)
+        except (DataError, *_UNBOUND):  # The statement may never use such a value.
+            raise UnsupportedError("its new keys cannot be evaluated on their own") from None
     return named
 
 
@@ -238,8 +243,8 @@ def _add_new_values(
             DataError, UnsupportedError, *_UNBOUND
         ):  # It may read the old row, or be guarded by WHEN.
             _check_source(context, query)
-            if is_repeatable(context, query):
-                values.fetch(f"({query})", ["NULL"])
+            if is_repeatable(context, query) and not may_bind_differently(source.table, new[name]):
+                values.fetch(f"({query})", ["CAST(#1 AS VARCHAR)"])
                 known[name] = new[name]
     changed = _known_keys(values.named, new.keys(), known.keys())
     if changed or keys.shard_key.reads & new.keys():
@@ -296,8 +301,15 @@ class _Values:
         elif key not in local[:1]:
             self.named.sought[key] = {row for row in self.fetch(rows, key.texts) if None not in row}
 
-    def check_comparable(self, source: _Source, key: Key, values: Sequence[str]) -> None:
+    def check_comparable(self, source: _Source, key: Key, parts: Sequence[KeyPart]) -> None:
         """Check that a value of the source equals no other value of a key than its cast."""
+        for cells in (part.cells for part in parts if part.cells[1:]):
+            listed = ", ".join(f"system.main.typeof({cell}\n)" for cell in cells)
+            ((found,),) = self.fetch(f"({source.prefix} SELECT [{listed}])", ["*"])
+            # In a list, a string would take the type of its neighbors instead of the column's.
+            if {*found, '"NULL"'} > {"VARCHAR", '"NULL"'}:
+                raise UnsupportedError("its list mixes strings with other values")
+        values = [part.sql for part in parts]
         has_null = " OR ".join(f"({sql}\n) IS NULL" for sql in values)
         query = source.select([has_null, *(f"system.main.typeof({sql}\n)" for sql in values)])
         for is_null, *types in set(self.fetch(f"({query})", ["*"])):
@@ -318,16 +330,17 @@ class _Values:
 
 def _is_comparable(given: str, column: str) -> bool:
     """Return whether DuckDB compares a value of the type `given` with a column without rounding the column."""
+    if given in ("DATE", "TIMESTAMP") and column in ("TIMESTAMP", "TIMESTAMP WITH TIME ZONE"):
+        return True
     is_number = column == "DOUBLE" or _EXACT_NUMBER.fullmatch(column)
     return given in (column, "VARCHAR", '"NULL"') or bool(is_number and _EXACT_NUMBER.fullmatch(given))
 
 
 def _check_source(context: Context, query: str) -> bool:
-    """Check that a source reads no table and is cheap to begin. Return whether its rows came with the statement."""
+    """Check that a source reads no table, and return whether its rows came with the statement."""
     check_macros(context, query)
     if has_only_given_rows(context, query):
         return True
-    check_streaming(query)
     if context.connections.snapshots.is_held and not identifiers(query).isdisjoint(context.temporaries.names):
         raise UnsupportedError("only the connection with the snapshot has its source")
     return False

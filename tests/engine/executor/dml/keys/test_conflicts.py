@@ -129,6 +129,14 @@ def test_any_unique_expression_is_a_conflict_target(session, prefix, key):
     assert rows(session, f"{insert} DO UPDATE SET v = 2 WHERE e = excluded RETURNING g, v") == [("a", 2)]
 
 
+def test_a_cast_of_text_to_text_does_not_change_a_target(session):
+    session.execute("CREATE UNIQUE INDEX i ON t (lower(b::varchar))")
+    assert (
+        session.execute("INSERT INTO t VALUES (2, 'X', 0) ON CONFLICT (lower(b)::text) DO NOTHING").rowcount
+        == 0
+    )
+
+
 def test_a_target_with_other_grouping_is_another_key(session):
     session.execute("CREATE UNIQUE INDEX i ON t (((a + n) * 2))")
     assert (

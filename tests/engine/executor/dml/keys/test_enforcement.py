@@ -16,7 +16,7 @@ import pytest
 
 from duckraft.engine.database import Database
 from duckraft.engine.errors import IntegrityError
-from duckraft.engine.executor.dml.keys import actions, differences, enforcement
+from duckraft.engine.executor.dml.keys import actions, differences
 from duckraft.engine.gateway.constraints import checks
 from duckraft.engine.session import Session
 from tests.engine.gateway.support import rows
@@ -126,9 +126,9 @@ def play(session: Session, seed: int, steps: int) -> None:
 @pytest.mark.parametrize("seed", range(4))
 def test_random_dml_matches_sqlite(seed: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     if seed % 2:  # Two values are many.
-        for module in (checks, actions, differences, enforcement):
+        for module in (checks, actions, differences):
             monkeypatch.setattr(module, "MAX_LISTED_VALUES", 1)
-        monkeypatch.setattr(differences, "_MAX_ROWS_READ", 2)
+        monkeypatch.setattr(differences, "_ROWS_PER_VALUE", 2)
     with Database.open(tmp_path / "database") as database, database.session() as session:
         play(session, seed, 40)
         shutil.copytree(tmp_path / "database", tmp_path / "crashed")

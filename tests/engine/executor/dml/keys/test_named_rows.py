@@ -83,6 +83,8 @@ CASES = {
         f"{UPDATE} FROM s WHERE {MATCH}",
         begin="CREATE OR REPLACE TEMP TABLE s AS SELECT unnest([1, 1]) AS k; BEGIN",
     ),
+    "rows by an array": Case(f"{UPDATE} WHERE main.t.u IN [1, 2]", rest=GLOBAL),
+    "sorted source": Case(f"{INSERT} SELECT 1, k, k, 1 FROM range(2) s (k) ORDER BY k ON CONFLICT {SET}"),
     "partial key": Case(upsert(), after="CREATE UNIQUE INDEX i ON t (u) WHERE u > 0"),
     "deferrable key": Case(upsert(), rest=f"{GLOBAL} DEFERRABLE"),
     "key on an expression": Case(
@@ -238,6 +240,24 @@ def test_uploaded_rows_are_named_rows(database, session, keys):
         batches = (pa.record_batch({"k": [key]}) for key in keys)
         stream = pa.RecordBatchReader.from_batches(pa.schema({"k": pa.int64()}), batches)
         assert writer.run(writer.prepare(sql), None, stream).rowcount == len(keys)
+
+
+@pytest.mark.quick_cases(3)
+@pytest.mark.parametrize(
+    ("sql", "outcome"),
+    [
+        ("UPDATE t SET u = 2 WHERE tenant = 1 AND k IN (7, '1.5')", "23505"),
+        ("UPDATE t SET u = 7 WHERE tenant == 1 AND k IN (3, '3000000000')", 1),
+        ('UPDATE t SET k = length("user"), u = 2 WHERE tenant = 1 AND k = 1.5', "23505"),
+        ("UPDATE t SET k = z::INT FROM (VALUES (3, '7'), (5, 'x')) s (o, z) WHERE tenant = 1 AND k = o", 1),
+    ],
+)
+def test_keys_that_would_differ_outside_the_statement_are_not_trusted(session, sql, outcome):
+    session.execute(
+        f'CREATE TABLE t (tenant INT, k DECIMAL(14, 2), u INT, "user" TEXT, {GLOBAL}) SHARD BY HASH (tenant)'
+    )
+    session.execute("INSERT INTO t VALUES (1, 1.5, 1, 'a'), (1, 3, 2, 'b')")
+    assert outcome_of(session, sql) == outcome
 
 
 def test_the_source_of_an_insert_is_evaluated_once(session):
