@@ -94,7 +94,7 @@ def _duplicates(unique: BoundUniqueKey) -> Verification:
     hashed = f"system.main.hash({', '.join(key.compared)})"
     suspects = f"SELECT {hashed} FROM {table} WHERE {key.present} GROUP BY 1 HAVING count(*) > 1"
     repeated = (
-        f"SELECT {_display_sql(key)} AS shown, count(*) AS copies FROM {table}"
+        f"SELECT system.main.min({_display_sql(key)}) AS shown, count(*) AS copies FROM {table}"
         f" WHERE {key.present} AND {hashed} IN ({suspects})"
         f" GROUP BY {', '.join(key.texts)} HAVING count(*) > 1"
     )

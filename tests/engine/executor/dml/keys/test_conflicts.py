@@ -181,6 +181,7 @@ def test_nulls_conflict_if_they_are_not_distinct(session, ddl, shard_key):
     assert rows(session, f"{insert} DO UPDATE SET n = e.n + 10 RETURNING n") == [(12,), (11,), (19,)]
     assert error_of(session, "CREATE UNIQUE INDEX j ON e (b) NULLS NOT DISTINCT").sqlstate == "23505"
     session.execute("CREATE UNIQUE INDEX j ON e (b) NULLS DISTINCT")
+    assert all("ok" in row for row in rows(session, "CHECK TABLE e"))
 
 
 @pytest.mark.slow
