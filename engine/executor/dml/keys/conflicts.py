@@ -99,7 +99,10 @@ def as_bindable(gateway: Gateway, sql: str) -> str:
     """
     parts = parse_insert(sql) if "INSERT" in sql.upper() else None
     table = None if parts is None or not parts.handles_conflicts else gateway.find_placed(parts.name)
-    if parts is None or table is None or not (arbiter_keys(gateway, table, parts) or table.local_keys):
+    if parts is None or table is None:
+        return sql
+    # An expression is not looked up, since a caller that infers types has replaced its literals.
+    if not (_NOT_ONLY_COLUMNS.search(parts.tail) or arbiter_keys(gateway, table, parts) or table.local_keys):
         return sql
     name = stub_name(table) if table.is_distributed else user_table(table)
     target = f"{name} AS {quote_identifier(parts.alias or table.name)}"

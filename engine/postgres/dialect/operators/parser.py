@@ -12,6 +12,7 @@ from itertools import pairwise
 
 from ....lazy import dataclass
 from ....parser.lexer import Kind, Lexeme, significant
+from ....parser.names import name_at
 from ....types import fold
 from ..operands import end_of_type
 
@@ -144,6 +145,12 @@ class Expressions:
         block = self.blocks[node.first]
         is_conflict = (self.word(block - 1), self.word(block)) == ("ON", "CONFLICT")
         return is_conflict and "DO" not in self.words[block : node.first]
+
+    def inserted_table(self, node: Node) -> str:
+        """Return the unqualified name of the table into which the last INSERT before a node writes, or ""."""
+        into = next((at for at in reversed(range(node.first)) if self.words[at] == "INTO"), None)
+        found = None if into is None else name_at(self.lexemes, into + 1)
+        return found[0][-1] if found else ""
 
     def _read_groups(self) -> None:
         """Parse the contents of every bracket pair and CASE, innermost first, and record each lexeme's query block."""

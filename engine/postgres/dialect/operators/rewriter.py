@@ -292,6 +292,8 @@ class _Statement:
                 "",
                 *(lexeme.identifier for lexeme in self._expressions.lexemes[node.first : node.last : 2]),
             )
+            if self._expressions.is_in_conflict_target(node):
+                qualifier = self._expressions.inserted_table(node)
             return replace(self.names.column(qualifier, name), sql=text)
         whole = Operand(
             text,

@@ -137,6 +137,14 @@ def test_a_cast_of_text_to_text_does_not_change_a_target(session):
     )
 
 
+def test_a_target_with_a_cast_is_translated_like_its_index(session):
+    session.execute("SET dialect = postgresql")
+    session.execute("CREATE TABLE e (ts TIMESTAMP, tags INT[])")
+    session.execute("CREATE UNIQUE INDEX i ON e ((ts::date))")
+    sql = "INSERT INTO e AS x (ts, tags) VALUES ('2026-01-02', '{1}') ON CONFLICT ((ts::date)) DO NOTHING"
+    assert [session.execute(sql).rowcount for _ in range(2)] == [1, 0]
+
+
 def test_a_target_with_other_grouping_is_another_key(session):
     session.execute("CREATE UNIQUE INDEX i ON t (((a + n) * 2))")
     assert (
