@@ -34,6 +34,8 @@ def main(seconds: float, seed: int, changes: int, layout: str) -> None:
             faults += 1
             click.echo(f"{fault}\n")
         seed += 1
+    for reason, count in tally.reasons.most_common():
+        click.echo(f"{count:6} × {reason}")
     click.echo(f"{seed - first} seeds: {tally}; {faults} faults")
     raise SystemExit(1 if faults else 0)
 

@@ -8,6 +8,7 @@ other layouts, nodes get SIGKILL. A subscriber, the replicas and a restore must 
 from __future__ import annotations
 
 import math
+import re
 import shutil
 import time
 import traceback
@@ -36,17 +37,22 @@ CHANGES_BETWEEN_COPIES, CHANGES_BETWEEN_KILLS = 15, 50
 TRANSACTION_SHARE = 0.2
 THREADS = 2
 _BEGIN: tuple[Change, ...] = (("BEGIN", None),)
+_VARIABLE_PARTS = re.compile(r"""\d+|"[^"]*"|'[^']*'""")
 _Script = tuple[list[str], list[str], Iterator[Change]]
 """A script has DDL, the names of its tables, and an endless stream of statements on them."""
 
 
 @dataclass(slots=True)
 class Tally:
-    """This class counts successful statements (`changes`), failures by SQLSTATE, and the checks by kind."""
+    """This class counts successful statements (`changes`), failures by SQLSTATE, and the checks by kind.
+
+    `reasons` counts the failures by message, which shows whether the workload or the database is to blame.
+    """
 
     changes: int = 0
     failed: Counter[str] = field(default_factory=Counter)
     checks: Counter[str] = field(default_factory=Counter)
+    reasons: Counter[str] = field(default_factory=Counter)
 
     def __str__(self) -> str:
         refused = ", ".join(f"{state} × {count}" for state, count in self.failed.most_common())
@@ -230,6 +236,7 @@ def _run(session: Session, changes: Sequence[Change], tally: Tally) -> None:
             error.add_note(sql)
             raise
         tally.failed[error.sqlstate] += 1
+        tally.reasons[f"{error.sqlstate} {_VARIABLE_PARTS.sub('…', str(error).splitlines()[0])}"] += 1
         if len(changes) > 1:
             session.execute("ROLLBACK").close()
 
