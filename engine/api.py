@@ -1,7 +1,8 @@
 """This is the database's interface for the protocols and the shell: sessions, results and the services of a server.
 
-`node_api.py` adds what a node needs. `parser`, `storage`, `postgres` and `consensus` each have an `api.py` of their
-own. import-linter keeps `proxy` and `shell` out of all other modules, except the foundations, such as `errors.py`.
+`node_api.py` adds what a node needs, and `data_api.py` files and values. `parser`, `postgres` and `consensus` each have
+an `api.py` of their own. import-linter keeps `proxy` and `shell` out of all other modules, except the foundations, such
+as `errors.py`.
 """
 
 from typing import TYPE_CHECKING
@@ -34,16 +35,15 @@ if TYPE_CHECKING:
     from .database import Database
     from .dbapi.executemany import run_many
     from .dispatch.name_resolution.repeatability import VersionStamp, is_repeatable, version_stamp
+    from .dml import on_commit
+    from .dml.events import triggers_by_table
+    from .dml.input_rows import with_defaults
+    from .dml.insert_batches import multirow_inserts
+    from .dml.repeated_writes import MAX_SETS, MIN_SETS
     from .executor.context import Context
-    from .executor.dml.events import triggers_by_table
-    from .executor.dml.input_rows import with_defaults
-    from .executor.dml.insert_batches import multirow_inserts
-    from .executor.dml.repeated_writes import MAX_SETS, MIN_SETS
     from .executor.handles import CachedPlan, Handle
-    from .executor.settings import on_commit
-    from .gateway.columns import Insertable, current_columns
+    from .gateway.catalog_cache import ShapePart
     from .gateway.connections import unions
-    from .gateway.derived import ShapePart
     from .gateway.gateway import Gateway
     from .gateway.instance import initialize_instance
     from .gateway.results.arrow import ArrowRows, array_of, rows_of_values
@@ -54,6 +54,7 @@ if TYPE_CHECKING:
     from .gateway.results.result import Result
     from .gateway.results.row_source import ARROW_BATCH_ROWS, BATCH_ROWS, nests_too_deep
     from .gateway.round_robin import MAX_ROWS
+    from .gateway.schema.columns import Insertable, current_columns
     from .gateway.services.access_control import LOGIN_REVOKED
     from .gateway.services.cluster import Cluster
     from .gateway.services.databases import MAIN, PermissionCheck

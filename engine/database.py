@@ -9,6 +9,7 @@ from functools import cached_property, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from .adapter import duck
 from .admin.measurements.metrics import DATABASE_METRICS
 from .catalog.objects import Table, UniqueKey
 from .dispatch.reconnection import connect_when_up
@@ -22,7 +23,6 @@ from .retry import until
 from .services import BackgroundServices
 from .session import Session
 from .startup import open_gateway
-from .storage import duck
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator

@@ -3,7 +3,7 @@
 Each error carries an SQLSTATE, and optionally a hint, a detail and a position in the statement. The classes follow
 DB-API 2.0 (PEP 249), so that Python programs can catch the standard names.
 
-`storage/duck.py` translates DuckDB's exceptions into these classes, and `shell` and `proxy` display them.
+`adapter/duck.py` translates DuckDB's exceptions into these classes, and `shell` and `proxy` display them.
 """
 
 from __future__ import annotations

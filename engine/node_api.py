@@ -43,6 +43,7 @@ if TYPE_CHECKING:
     from .executor.remote.session import primary_changed
     from .gateway.participants.markers import is_coordinator
     from .gateway.results.shuffle_output import ShuffleOutput, read_pieces, rows_unavailable_error
+    from .gateway.schema.table_format import track_formats
     from .gateway.services.access_control import EMBEDDED
     from .gateway.services.backups import Status
     from .gateway.services.cluster import (
@@ -53,7 +54,6 @@ if TYPE_CHECKING:
         ReplicaState,
     )
     from .gateway.services.groups import GroupSession, GroupState, Offer, groups_used
-    from .gateway.table_format import track_formats
     from .monitoring.alerts.snapshots import decode as decode_alerts
     from .monitoring.alerts.snapshots import encode as encode_alerts
     from .monitoring.alerts.watch import AlertWatch

@@ -4,7 +4,7 @@ The old instance is closed without writing anything. The new one attaches the sh
 global settings again. Sessions, the catalog, prepared transactions and cluster membership survive. Open transactions
 are aborted, and state that only DuckDB had is lost: temporary objects, attached databases and loaded extensions.
 
-`storage_engine/supervisor.py` decides when this runs, and blocks all other threads meanwhile.
+`storage/supervisor.py` decides when this runs, and blocks all other threads meanwhile.
 """
 
 from __future__ import annotations
@@ -13,10 +13,10 @@ import gc
 import time
 from collections.abc import Callable
 
+from .adapter import duck
 from .errors import DirectoryInUseError
 from .gateway.gateway import Gateway
-from .storage import duck
-from .storage_engine.supervisor import RELEASE_WAIT_S
+from .storage.supervisor import RELEASE_WAIT_S
 
 _POLL_S = 0.01
 

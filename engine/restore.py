@@ -13,6 +13,8 @@ from datetime import datetime
 from pathlib import Path
 
 from . import interruption
+from .archive.objects import Objects
+from .archive.timeline import BaseBackup, Timeline, timelines
 from .backup.clusters import ClusterArchive, Restoration
 from .backup.point_in_time import LATEST, Target, choose_base_backup, just_before, position_of
 from .backup.replay import ReplayPolicy, replay_everything
@@ -21,8 +23,6 @@ from .backup.standby.bootstrap import make_standby
 from .errors import DataError
 from .lazy import dataclass
 from .parser.timestamps import parse_timestamp_us
-from .storage.archive.objects import Objects
-from .storage.archive.timeline import BaseBackup, Timeline, timelines
 
 _TRANSACTION = re.compile(r"[0-9a-f]{16}-[0-9a-f]{4}-[0-9a-f]{8}")
 _Location = str | os.PathLike[str]

@@ -91,7 +91,7 @@ class BackgroundServices:
 
     def suggest_views(self) -> list[Row]:
         """Return the rows of `duckraft.view_suggestions`. Raises errors.Error."""
-        from .commands.incremental_views.suggestions import suggest_views
+        from .views.suggestions import suggest_views
 
         return suggest_views(self._gateway)
 

@@ -18,23 +18,23 @@ from types import SimpleNamespace
 from typing import TYPE_CHECKING, Protocol
 
 from . import forking
-from .commands import frame_views
+from .adapter import duck
 from .commands.settings import set_initial
 from .dispatch.context_factory import new_context
 from .dispatch.frontend import SqlFrontend
 from .dispatch.group_writes import run_referencing, stage_batch
 from .dispatch.lifecycle import Lifecycle
+from .dml import frame_views, temporary
 from .errors import Notice, QueryCanceledError
-from .executor.dml import temporary
 from .executor.handles import Handle
 from .executor.privileges import permission
 from .executor.queries import routed_queries
 from .executor.settings import emulated_settings, paths
 from .executor.statement_state import Call, Translated
-from .gateway.global_settings import Value
 from .gateway.results.query_start import WantsArrow
 from .gateway.results.result import Result
 from .gateway.services.sessions import Client
+from .gateway.settings.global_settings import Value
 from .interruption import Running
 from .monitoring.execution import Execution
 from .node_requests import Execute, Request, StageBatch
@@ -42,7 +42,6 @@ from .parser import nesting_limits
 from .parser.dialect import Dialect
 from .parser.statement import Statement
 from .planner.costs import Step, StepState
-from .storage import duck
 from .tasks import BLOCKING, Task
 from .transactions.transaction import State
 from .types import Parameters, quote_string
@@ -52,7 +51,7 @@ if TYPE_CHECKING:
 
     from .catalog.model import Catalog
     from .commands.describe import Described
-    from .executor.dml.point.lookups import Lookup
+    from .dml.point.lookups import Lookup
     from .gateway.gateway import Gateway
     from .parser.search_path import SearchPath
     from .planner.plan import Plan
@@ -420,7 +419,7 @@ class Session:
 
     def lookup(self, sql: str) -> Lookup | None:
         """Return a `Lookup` for SQL that selects one row by the key `$1`, or else None. This method is deprecated."""
-        from .executor.dml.point.lookups import find_lookup  # Imported lazily: it needs sqlglot.
+        from .dml.point.lookups import find_lookup  # Imported lazily: it needs sqlglot.
 
         _warn_of_lookups()
         permission.check(self.context, Statement(sql))
@@ -428,7 +427,7 @@ class Session:
 
     def begin_lookup(self, lookup: Lookup, sql: str) -> bool:
         """Return whether a direct key lookup may replace its query now, and if so start timing it (deprecated)."""
-        from .executor.dml.point.lookups import may_look_up  # Imported lazily: it needs sqlglot.
+        from .dml.point.lookups import may_look_up  # Imported lazily: it needs sqlglot.
 
         _warn_of_lookups()
         if self.closed or not may_look_up(self.context, lookup):

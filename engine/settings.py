@@ -2,7 +2,7 @@
 
 SET, SHOW, `duckdb_settings()` and docs/settings.md are derived from it. A value is stored as canonical text.
 `commands/settings.py` applies those of sessions and nodes, and `consensus/coordination/cluster_settings.py` reads
-those of clusters. The archive's settings are fields of the catalog (`gateway/archive_settings.py`).
+those of clusters. The archive's settings are fields of the catalog (`gateway/settings/archive_settings.py`).
 `postgres/settings/parameters.py` adds those that only PostgreSQL's clients know, which others need not load.
 """
 

@@ -8,14 +8,14 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
+from .adapter import duck
+from .adapter.duck_errors import mentions_memory
 from .catalog.model import Catalog
 from .catalog.store import CatalogStore, MemoryCatalogStore
+from .disk.directory import DataDirectory
 from .errors import Error
 from .gateway.gateway import DEFAULT_SHARDS, Gateway
 from .restart import restart
-from .storage import duck
-from .storage.directory import DataDirectory
-from .storage.duck_errors import mentions_memory
 
 
 def open_gateway(
@@ -60,7 +60,7 @@ def _open_existing(directory: DataDirectory, instance: duck.Connection, shards: 
 
     `shards`, if given, becomes the default shard count, except on a standby.
     """
-    from .gateway.upgrade import upgrade  # Imported lazily: a new database needs no upgrade.
+    from .gateway.shards.upgrade import upgrade  # Imported lazily: a new database needs no upgrade.
 
     store = CatalogStore(directory.path)
     catalog = store.load()
@@ -111,6 +111,6 @@ def _supervise(gateway: Gateway, directory: DataDirectory, *, is_open: bool) -> 
 
 def _recover(gateway: Gateway, directory: DataDirectory, *, is_open: bool) -> None:
     """Attach the shards and replay the WAL. Prepared transactions are loaded too, unless `is_open`."""
-    from .commands.ddl.recovery import recover  # Imported lazily: a new database seldom needs it.
+    from .ddl.recovery import recover  # Imported lazily: a new database seldom needs it.
 
     recover(gateway, directory, loads_prepared=not is_open)

@@ -31,7 +31,7 @@ from .wire_protocol import ConnectionLost, Fatal, M, WireProtocol
 
 if TYPE_CHECKING:
     from duckraft.engine.api import Session
-    from duckraft.engine.storage.api import Piece
+    from duckraft.engine.data_api import Piece
 
     from .server import Server
 

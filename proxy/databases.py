@@ -31,9 +31,9 @@ from duckraft.engine.api import (
     console,
     paused_for_copy,
 )
+from duckraft.engine.data_api import DATABASES_NAME, file_error, sync_directory, sync_tree
 from duckraft.engine.errors import Error, NotSupportedError, OperationalError, ProgrammingError
 from duckraft.engine.retry import Retry
-from duckraft.engine.storage.api import DATABASES_NAME, file_error, sync_directory, sync_tree
 
 from .client_connection import ClientConnection
 

@@ -22,7 +22,7 @@ LOGINS_OFF = Notice(
 def create_first_user(database: Database, name: str | None, password_file: Path | None) -> None:
     """Create the superuser that the options or the environment ask for, unless a user exists. Raises errors.Error."""
     from duckraft.engine.api import Verifier
-    from duckraft.engine.storage.api import file_error, read_small
+    from duckraft.engine.data_api import file_error, read_small
 
     password, access = os.environ.get(PASSWORD_VARIABLE), database.gateway.access
     if access.has_users or (name, password, password_file) == (None, None, None):

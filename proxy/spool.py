@@ -6,7 +6,7 @@ import tempfile
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from duckraft.engine.storage.api import file_error
+from duckraft.engine.data_api import file_error
 
 if TYPE_CHECKING:
     import pyarrow as pa

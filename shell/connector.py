@@ -47,7 +47,7 @@ def _open_embedded(location: Path | None, shards: int | None) -> Database:
 
     DuckDB starts in a thread while Python imports the engine. The two are independent and take about equally long.
     """
-    from duckraft.engine.storage.api import duck
+    from duckraft.engine.data_api import duck
 
     bare = run_in_background(duck.open_instance, "duckraft-opening")
     from duckraft.engine.api import initialize_instance

@@ -159,7 +159,7 @@ class Interpreter:
 
     def run_file(self, path: Path) -> None:
         """Run a script. Raises StopScript, Quit, and CommandError if it cannot be read."""
-        from duckraft.engine.storage.api import read_script
+        from duckraft.engine.data_api import read_script
 
         if self._nesting >= MAX_NESTING:
             raise CommandError(f"{path}: scripts are nested more than {MAX_NESTING} levels deep")

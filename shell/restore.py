@@ -109,7 +109,7 @@ def restore_command(
 def _list(archive: str, timeline: str | None, key_file: str | None) -> None:
     """Print a table of an archive's base backups, with the time range that each can restore."""
     from duckraft.engine.api import list_backups
-    from duckraft.engine.storage.api import format_time
+    from duckraft.engine.data_api import format_time
 
     rows = [
         (
@@ -126,7 +126,7 @@ def _list(archive: str, timeline: str | None, key_file: str | None) -> None:
 
 def _print_summary(done: Restoration, took_s: float, *, follows: bool) -> None:
     """Print what was restored and to which point in time, and the commands that run the copy."""
-    from duckraft.engine.storage.api import format_time
+    from duckraft.engine.data_api import format_time
 
     place = shlex.quote(str(done.path))
     what = f"the cluster with replication groups {', '.join(done.groups)}" if done.groups else "the database"

@@ -8,9 +8,9 @@ import sys
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
+from duckraft.engine.data_api import detect_encoding, not_utf8_error
 from duckraft.engine.errors import Error
 from duckraft.engine.lazy import dataclass
-from duckraft.engine.storage.api import detect_encoding, not_utf8_error
 
 from . import exit_codes
 from .exceptions import CommandError, Quit, StopScript

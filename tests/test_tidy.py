@@ -33,7 +33,7 @@ BEYOND_ONE_MODULE = {
     "tests/engine/access/test_replacement_scans.py",
     "tests/engine/admin/test_surfaces.py",
     "tests/engine/backup/test_faults.py",
-    "tests/engine/commands/ddl/test_keyword_names.py",
+    "tests/engine/ddl/test_keyword_names.py",
     "tests/engine/dispatch/test_leading_comments.py",
     "tests/engine/gateway/test_every_setting.py",
     "tests/engine/postgres/pg_catalog/test_clients.py",
@@ -46,7 +46,7 @@ BEYOND_ONE_MODULE = {
     "tests/engine/cluster/distributed/writes/test_merge.py",
     "tests/engine/cluster/distributed/writes/test_numbering.py",
     "tests/engine/cluster/distributed/writes/test_rekeying.py",
-    "tests/engine/executor/dml/test_moving_rows.py",
+    "tests/engine/dml/test_moving_rows.py",
     "tests/engine/commands/files/test_files.py",
     "tests/engine/cluster/resharding/test_crashes.py",
     "tests/engine/cluster/resharding/test_caches.py",
@@ -64,7 +64,7 @@ BEYOND_ONE_MODULE = {
     "tests/engine/test_placements.py",
     "tests/engine/cluster/replication/test_apply.py",
     "tests/engine/cluster/replication/test_lost_updates.py",
-    "tests/engine/storage/test_log_crashes.py",
+    "tests/engine/wal/test_log_crashes.py",
     "tests/engine/test_upgrade.py",
     "tests/engine/transactions/test_crashes.py",
     "tests/fuzz/test_fuzz.py",
@@ -208,12 +208,12 @@ def bad_imports(file: File) -> Iterator[str]:
             yield f"{where}: imports {module} from inside {file.package}; a relative import does it"
 
 
-def duckdb_outside_storage(file: File) -> Iterator[str]:
+def duckdb_outside_adapter(file: File) -> Iterator[str]:
     """DuckDB's client is used in one place, where its exceptions are turned into ours."""
-    if file.package in PACKAGES and not file.path.startswith("engine/storage/"):
+    if file.package in PACKAGES and not file.path.startswith("engine/adapter/"):
         for line, level, module in file.outline.imports:
             if level == 0 and module.split(".")[0] in ("duckdb", "_duckdb"):
-                yield f"{file.path}:{line}: imports duckdb; engine/storage is the way to it"
+                yield f"{file.path}:{line}: imports duckdb; engine/adapter is the way to it"
 
 
 def needs_whole_client(file: File) -> Iterator[str]:
@@ -229,7 +229,18 @@ def reads_a_statement_again(file: File) -> Iterator[str]:
     if file.path.startswith(
         tuple(
             f"engine/{name}/"
-            for name in ("cluster", "commands", "dispatch", "executor", "gateway", "admin/system_tables")
+            for name in (
+                "admin/system_tables",
+                "cluster",
+                "commands",
+                "ddl",
+                "dispatch",
+                "dml",
+                "executor",
+                "gateway",
+                "row_security",
+                "views",
+            )
         )
     ):
         yield from file.lines_with(
@@ -241,10 +252,7 @@ def reads_a_statement_again(file: File) -> Iterator[str]:
 def lowercases_a_name(file: File) -> Iterator[str]:
     """DuckDB folds only A to Z, as `fold` and `fold_sql` do."""
     if file.path.startswith(
-        tuple(
-            f"engine/{name}/"
-            for name in ("planner", "executor/dml", "transactions", "storage_engine", "gateway/shards")
-        )
+        tuple(f"engine/{name}/" for name in ("planner", "dml", "transactions", "storage", "gateway/shards"))
     ):
         yield from file.lines_with(r"(?:name|identifier|schema|alias)\.lower\(|str\.lower")
     yield from file.lines_with(r"\blower\((?:\w+\.)?(?:(?:table|schema|column|index)_name|relname)\)")
@@ -364,7 +372,7 @@ def headings(text: str) -> set[str]:
 
 RULES: list[tuple[Rule, list[File]]] = [
     (bad_imports, PYTHON),
-    (duckdb_outside_storage, SOURCES),
+    (duckdb_outside_adapter, SOURCES),
     (needs_whole_client, SOURCES),
     (reads_a_statement_again, SOURCES),
     (lowercases_a_name, SOURCES),
@@ -396,8 +404,8 @@ def test_no_file_breaks_the_rule(rule: Rule, files: list[File]) -> None:
         (bad_imports, "shell/a.py", "from ..engine import errors"),
         (bad_imports, "engine/parser/a.py", "from ...shell import cli"),
         (bad_imports, "engine/a.py", "def f():\n    from duckraft.engine.errors import Error"),
-        (duckdb_outside_storage, "engine/planner/a.py", "import duckdb"),
-        (duckdb_outside_storage, "shell/a.py", "from duckdb import connect"),
+        (duckdb_outside_adapter, "engine/planner/a.py", "import duckdb"),
+        (duckdb_outside_adapter, "shell/a.py", "from duckdb import connect"),
         (needs_whole_client, "engine/a.py", "connection.register('rows', reader)"),
         (reads_a_statement_again, "engine/executor/a.py", "kind = classify(sql).kind"),
         (missing_docstring, "engine/a.py", "x = 1"),
@@ -429,12 +437,12 @@ def test_the_rule_finds_an_offence(rule: Rule, path: str, text: str) -> None:
     [
         (bad_imports, "engine/parser/a.py", "from ..errors import Error\nfrom . import b\nimport sqlglot"),
         (bad_imports, "shell/a.py", "from duckraft.engine.errors import Error"),
-        (duckdb_outside_storage, "engine/storage/a.py", "import duckdb"),
+        (duckdb_outside_adapter, "engine/adapter/a.py", "import duckdb"),
         (too_long, "engine/a.py", "def f():\n" + "    x = 1\n" * (FUNCTION_LINES_MAX - 1)),
         (
             names_no_module,
             "engine/parser/a.py",
-            "# See `lexer.py`, `storage/duck.py` and `engine/errors.py`.",
+            "# See `lexer.py`, `adapter/duck.py` and `engine/errors.py`.",
         ),
         (prints, "shell/a.py", "print(1)"),
         (machine_paths, "docs/a.md", "see https://example.org/home/page and docs/work/a and frame/work"),

@@ -4,5 +4,5 @@ Roles and privileges are values stored in the catalog (`roles.py`). `verifiers.p
 password, `masking.py` hides secrets in SQL, and `audit.py` writes the audit log.
 
 Start with `roles.py`.
-It may import `parser` and `storage`.
+It may import `wal` and the layers below.
 """

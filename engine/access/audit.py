@@ -16,9 +16,9 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
+from ..disk.directory import file_error
+from ..disk.json_lines import JsonLines
 from ..errors import OperationalError
-from ..storage.directory import file_error
-from ..storage.json_lines import JsonLines
 from .masking import masked
 
 FILE = "audit.jsonl"

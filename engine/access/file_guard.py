@@ -10,11 +10,11 @@ A query on such a connection never opens a file. Relations and other connections
 
 from __future__ import annotations
 
+from ..adapter import duck
 from ..errors import ProgrammingError
 from ..lazy import regex
 from ..parser.lexer import significant
 from ..parser.text_cache import cached_by_text
-from ..storage import duck
 from .builtin import FILE_READERS
 
 SCHEMA = "memory.duckraft_closed"

@@ -5,8 +5,8 @@ from __future__ import annotations
 from contextlib import closing
 from functools import cache
 
+from ..adapter import duck
 from ..lazy import dataclass
-from ..storage import duck
 
 _RELATIONS = "SELECT lower(view_name) FROM system.main.duckdb_views() WHERE internal"
 _FUNCTIONS = "SELECT DISTINCT lower(function_name), function_type FROM system.main.duckdb_functions()"

@@ -3,7 +3,7 @@
 `Access` is immutable, so every change returns a copy. Role names are case-insensitive. An owner has all privileges on
 its object, and an object without an owner belongs to the superusers.
 
-`codec.py` serializes these values, `commands/ddl/roles.py` changes them, and `executor/privileges/permission.py`
+`codec.py` serializes these values, `ddl/roles.py` changes them, and `executor/privileges/permission.py`
 determines which privileges a statement needs.
 """
 

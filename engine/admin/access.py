@@ -1,6 +1,6 @@
 """`db.access` manages users, roles and privileges, and reads the audit log.
 
-The statements that it sends contain verifiers, never passwords. `commands/ddl/roles.py` executes them, and
+The statements that it sends contain verifiers, never passwords. `ddl/roles.py` executes them, and
 `gateway/services/access_control.py` handles logins.
 """
 

@@ -7,7 +7,7 @@ decides which sessions are in this database, and `access` defines the privileges
 from __future__ import annotations
 
 from ..errors import ProgrammingError
-from ..gateway.setting_macros import READABLE
+from ..gateway.settings.setting_macros import READABLE
 from ..parser.classify import StatementKind, classify
 from ..parser.lexer import Lexeme, significant
 from . import registry

@@ -11,11 +11,11 @@ import re
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
+from ..adapter.checksum import Checksum, TablePart
 from ..consensus.coordination.groups import node_of_member
 from ..errors import Error, InternalError, OperationalError
 from ..gateway.services.group_queries import query_groups
 from ..lazy import dataclass
-from ..storage.checksum import Checksum, TablePart
 from ..types import Row, quote_identifier
 
 if TYPE_CHECKING:

@@ -1,6 +1,6 @@
 """`db.sharding` creates and inspects tables and their shards.
 
-Its results match `duckraft.tables` and `duckraft.shards`. `commands/ddl` executes the DDL, and the `sharding` package
+Its results match `duckraft.tables` and `duckraft.shards`. `ddl` executes the DDL, and the `sharding` package
 implements the strategies.
 """
 

@@ -24,5 +24,5 @@ recovery does the rest when the directory is opened.
 - `RESTORE TABLE` and `VERIFY BACKUP` restore into the scratch directory (`scratch_database.py`).
 
 Start with `archiver.py`.
-It may import `cluster`, `replication` and the layers below.
+It may import `cluster` and the layers below.
 """

@@ -20,6 +20,11 @@ from pathlib import Path
 from typing import Any, cast
 
 from .. import interruption
+from ..archive.objects import Objects, pack
+from ..archive.records import Encoder
+from ..archive.retention import expire
+from ..archive.spool import Spool, remove_spools
+from ..archive.timeline import BaseBackup, Segment, Timeline, new_name
 from ..catalog.archive_settings import ArchiveSettings
 from ..cluster.replication.failures import not_primary
 from ..cluster.replication.shard_log import ClusterLog
@@ -31,14 +36,9 @@ from ..gateway.services.backups import Status
 from ..gateway.services.merged_logs import MergedLogs
 from ..interruption import CancellableLock
 from ..lazy import dataclass
-from ..storage.archive.objects import Objects, pack
-from ..storage.archive.records import Encoder
-from ..storage.archive.retention import expire
-from ..storage.archive.spool import Spool, remove_spools
-from ..storage.archive.timeline import BaseBackup, Segment, Timeline, new_name
-from ..storage.log_clock import CLOCK_LEAD_US, now_us
 from ..threads import start_thread
 from ..transactions.transactions import DDL_WAIT_S
+from ..wal.log_clock import CLOCK_LEAD_US, now_us
 from .base_backups import Backup
 from .companions import combined_status, max_lag_s
 from .error_tracker import ErrorTracker, log

@@ -23,13 +23,13 @@ from pathlib import Path
 from typing import BinaryIO, TypeVar
 
 from .. import interruption
+from ..archive.timeline import BLOCKS, BaseBackup, Piece, ShardFile, Timeline, new_name
 from ..catalog.store import decode, for_archive
+from ..disk.directory import CATALOG_NAME, SHARDS_NAME, file_error
 from ..errors import Error, LogDamagedError, OperationalError
 from ..exiting import delaying_exit
 from ..gateway.gateway import Gateway
-from ..storage.archive.timeline import BLOCKS, BaseBackup, Piece, ShardFile, Timeline, new_name
-from ..storage.directory import CATALOG_NAME, SHARDS_NAME, file_error
-from ..storage_engine.store import ShardStore
+from ..storage.store import ShardStore
 from ..version import __version__
 from .shipper import Shipper
 from .sources import Source

@@ -15,6 +15,9 @@ from functools import partial
 from pathlib import Path
 
 from .. import interruption
+from ..adapter import duck
+from ..archive.objects import Objects
+from ..archive.timeline import BaseBackup, Timeline, format_time
 from ..catalog.store import CatalogStore
 from ..consensus.coordination.outline import (
     GROUPS_NAME,
@@ -24,13 +27,10 @@ from ..consensus.coordination.outline import (
     Outline,
     group_in,
 )
+from ..disk.directory import replace_file
 from ..errors import DataError, Error
 from ..gateway.services.groups import groups_used
 from ..lazy import dataclass
-from ..storage import duck
-from ..storage.archive.objects import Objects
-from ..storage.archive.timeline import BaseBackup, Timeline, format_time
-from ..storage.directory import replace_file
 from ..tasks import complete
 from ..transactions.distributed.names import PREFIX, decider_of
 from ..transactions.distributed.steps import HOME

@@ -10,17 +10,17 @@ from collections.abc import Sequence
 from functools import lru_cache
 from pathlib import Path
 
+from ..archive.changes import Commit
+from ..archive.timeline import Timeline
 from ..catalog.model import Catalog
 from ..catalog.objects import TableState
 from ..catalog.store import decode
-from ..gateway.names import REPLACEMENT
+from ..gateway.schema.names import REPLACEMENT
 from ..gateway.services.backups import CommitInfo
 from ..parser.classify import classify
 from ..parser.lexer import significant
 from ..parser.target import name_of_target, statement_prefix
 from ..parser.timestamps import datetime_of
-from ..storage.archive.changes import Commit
-from ..storage.archive.timeline import Timeline
 from ..storage.operations import RUN_PREPARED, Operation, StoredParts
 from ..types import fold
 from .log_scan import changes_in

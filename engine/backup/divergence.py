@@ -8,10 +8,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 
-from ..storage.archive.objects import unpack
-from ..storage.archive.records import Record, WalRange, decode
-from ..storage.archive.spool import Spool
-from ..storage.archive.timeline import Segment, Timeline
+from ..archive.objects import unpack
+from ..archive.records import Record, WalRange, decode
+from ..archive.spool import Spool
+from ..archive.timeline import Segment, Timeline
 
 RecordHeaders = dict[int, tuple[int, int, str]]
 """This maps each record's position to its time, kind and transaction."""

@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from contextlib import suppress
 
+from ..archive.timeline import BaseBackup, Timeline, timelines
 from ..errors import DataError, Error
-from ..storage.archive.timeline import BaseBackup, Timeline, timelines
 from .point_in_time import Target, choose_base_backup
 
 _OTHER_KEY = "F0000"

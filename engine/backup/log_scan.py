@@ -9,10 +9,10 @@ from collections.abc import Iterable, Iterator
 from pathlib import Path
 
 from .. import interruption
+from ..archive.changes import Change, Changes
+from ..archive.coverage import Coverage
+from ..archive.timeline import Segment, Timeline
 from ..errors import LogDamagedError
-from ..storage.archive.changes import Change, Changes
-from ..storage.archive.coverage import Coverage
-from ..storage.archive.timeline import Segment, Timeline
 
 
 def changes_in(timeline: Timeline, segments: Iterable[Segment], scratch: Path) -> Iterator[Change]:

@@ -11,9 +11,9 @@ from __future__ import annotations
 
 from bisect import bisect_right
 
+from ..archive.retention import remove
+from ..archive.timeline import Timeline
 from ..consensus.coordination.outline import Outline
-from ..storage.archive.retention import remove
-from ..storage.archive.timeline import Timeline
 
 _OUTLINES, _GROUPS = "cluster", "groups"
 

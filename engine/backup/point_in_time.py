@@ -16,17 +16,17 @@ from dataclasses import replace
 from pathlib import Path
 
 from .. import interruption
+from ..archive.changes import Change, Changes, Commit
+from ..archive.objects import Objects
+from ..archive.timeline import BaseBackup, Segment, Timeline, format_time, timelines
 from ..catalog.model import Catalog
 from ..catalog.sources import paused_for_copy
 from ..catalog.store import CatalogStore
 from ..catalog.subscriptions import stopped_for_copy
+from ..disk.directory import SHARDS_NAME, file_error, sync_directory
 from ..errors import DataError, OperationalError
 from ..lazy import dataclass
-from ..storage.archive.changes import Change, Changes, Commit
-from ..storage.archive.objects import Objects
-from ..storage.archive.timeline import BaseBackup, Segment, Timeline, format_time, timelines
-from ..storage.directory import SHARDS_NAME, file_error, sync_directory
-from ..storage.log_clock import CLOCK_LEAD_US, now_us
+from ..wal.log_clock import CLOCK_LEAD_US, now_us
 from .relay import IDLE_S
 from .replay import ArchiveReplayer, BatchReplay
 

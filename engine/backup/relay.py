@@ -16,11 +16,11 @@ import threading
 from collections.abc import Callable, Sequence
 from itertools import chain
 
-from ..storage.archive.coverage import Coverage
-from ..storage.archive.objects import pack
-from ..storage.archive.records import Encoder
-from ..storage.archive.spool import Spool
-from ..storage.archive.timeline import BaseBackup, Segment, Timeline
+from ..archive.coverage import Coverage
+from ..archive.objects import pack
+from ..archive.records import Encoder
+from ..archive.spool import Spool
+from ..archive.timeline import BaseBackup, Segment, Timeline
 from .divergence import has_diverged, last_record_headers, spooled
 from .error_tracker import log
 from .sources import Source

@@ -15,20 +15,21 @@ from functools import partial
 from pathlib import Path
 
 from .. import interruption
+from ..adapter import duck, settings
+from ..archive.changes import CatalogChange, Change, Commit
+from ..archive.timeline import BaseBackup, Timeline
 from ..catalog.model import Catalog
 from ..catalog.store import MemoryCatalogStore, decode
 from ..cluster.replication.catalog_replay import apply_catalog
-from ..commands.ddl.recovery import attach_shards
+from ..ddl.recovery import attach_shards
+from ..disk.directory import DataDirectory
 from ..errors import Error, LogDamagedError, QueryCanceledError
 from ..gateway.gateway import Gateway
 from ..gateway.instance import open_instance
 from ..gateway.shards.definitions import last_change
 from ..gateway.shards.names import use_shard
-from ..storage import duck, operations, settings
-from ..storage.archive.changes import CatalogChange, Change, Commit
-from ..storage.archive.timeline import BaseBackup, Timeline
-from ..storage.directory import DataDirectory
-from ..storage_engine.store import CHECKPOINT_BYTES
+from ..storage import operations
+from ..storage.store import CHECKPOINT_BYTES
 from .base_backups import fetch
 from .error_tracker import log
 

@@ -14,13 +14,13 @@ from functools import partial
 from pathlib import Path
 
 from .. import interruption
+from ..adapter import duck
+from ..archive.timeline import BaseBackup, Timeline
+from ..disk.directory import file_error
 from ..gateway.gateway import Gateway
 from ..gateway.instance import open_instance
 from ..lazy import dataclass
 from ..startup import open_gateway
-from ..storage import duck
-from ..storage.archive.timeline import BaseBackup, Timeline
-from ..storage.directory import file_error
 from .point_in_time import Restored, Target, restore
 
 _MIN_MEMORY_BYTES = 256 << 20

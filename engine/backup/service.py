@@ -9,12 +9,12 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import cast
 
+from ..archive.timeline import BaseBackup, Timeline
 from ..gateway.gateway import Gateway
 from ..gateway.services.backups import ArchiveStatus, BackupInfo, CommitInfo, RestoredTable, Verification
 from ..gateway.services.sessions import Client
 from ..interruption import CancellableLock
 from ..parser.timestamps import datetime_of
-from ..storage.archive.timeline import BaseBackup, Timeline
 from .archiver import Archiver
 from .commit_list import last_commits
 from .lineage import own_timelines

@@ -10,9 +10,9 @@ import time
 from collections.abc import Callable
 
 from .. import interruption
+from ..archive.spool import Spool
+from ..archive.timeline import Segment, Timeline
 from ..errors import OperationalError
-from ..storage.archive.spool import Spool
-from ..storage.archive.timeline import Segment, Timeline
 from ..threads import start_thread
 from .error_tracker import ErrorTracker
 from .relay import DIVERGED_MESSAGE, Relay

@@ -10,14 +10,14 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from typing import Protocol
 
+from ..archive.records import Kind, Record, WalRange
 from ..catalog.model import Catalog
 from ..catalog.store import for_archive
 from ..cluster.replication import records
 from ..cluster.replication.journal import Journal
 from ..consensus.raft.messages import Entry, EntryKind
 from ..errors import OperationalError
-from ..storage.archive.records import Kind, Record, WalRange
-from ..storage_engine.store import ShardStore
+from ..storage.store import ShardStore
 
 _CONFIRM_S = 1.0
 _KINDS = {records.Kind[kind.name]: kind for kind in (Kind.COMMIT, Kind.OPERATIONS, Kind.ABORT, Kind.CATALOG)}

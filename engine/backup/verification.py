@@ -3,7 +3,7 @@
 Every piece and segment that the restore needs is read and checked. The databases are compared at one log position while
 commits continue. A mismatch reveals only row counts.
 
-`storage/checksum.py` defines the checksums. Distributed tables have their own archives and are not verified.
+`adapter/checksum.py` defines the checksums. Distributed tables have their own archives and are not verified.
 """
 
 from __future__ import annotations
@@ -11,18 +11,18 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from .. import interruption
+from ..adapter.checksum import Checksums, TablePart
 from ..admin.measurements.checksums import ChecksumSnapshot
+from ..archive.timeline import BaseBackup, Timeline
 from ..catalog.model import Catalog
 from ..catalog.store import CatalogStore
 from ..catalog.uncommitted import locked_names
 from ..errors import LogDamagedError, OperationalError, ProgrammingError
 from ..gateway.gateway import Gateway
-from ..gateway.names import REPLACEMENT
+from ..gateway.schema.names import REPLACEMENT
 from ..gateway.services.backups import Verification
 from ..parser.mentions import identifiers
 from ..parser.timestamps import datetime_of
-from ..storage.archive.timeline import BaseBackup, Timeline
-from ..storage.checksum import Checksums, TablePart
 from ..types import fold
 from .archiver import Archiver
 from .point_in_time import Target

@@ -1,7 +1,7 @@
 """A table's sharding strategy and placements are derived from the clauses of CREATE TABLE.
 
 The resulting table can always be loaded and routed. Invalid clauses are rejected with a reason and a position. The
-caller's DuckDB evaluates values in the clauses, with the key column's type. `commands/ddl/tables.py` creates the table.
+caller's DuckDB evaluates values in the clauses, with the key column's type. `ddl/tables.py` creates the table.
 """
 
 from __future__ import annotations

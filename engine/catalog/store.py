@@ -6,7 +6,7 @@ After a crash, the file holds either the old or the new catalog. Any outside mod
 on reading. The three outer fields mean the same in every format, so that an old release can distinguish a newer file
 from a damaged one.
 
-Callers must hold the directory lock (`storage/directory.py`), and must not save concurrently. `codec.py` defines the
+Callers must hold the directory lock (`disk/directory.py`), and must not save concurrently. `codec.py` defines the
 JSON.
 """
 
@@ -20,8 +20,8 @@ from pathlib import Path
 from typing import Any
 
 from ..access.privileges import Privilege
+from ..disk.directory import CATALOG_NAME, file_error, sync_directory, write_durably
 from ..errors import CatalogFileError, InternalError, OperationalError, invariant
-from ..storage.directory import CATALOG_NAME, file_error, sync_directory, write_durably
 from ..version import __version__
 from .archive_settings import ArchiveSettings
 from .codec import MalformedCatalogError, catalog_from_json, catalog_pieces

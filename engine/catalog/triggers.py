@@ -1,7 +1,7 @@
 """The catalog stores triggers among its definitions, where they are read and updated.
 
 Triggers are derived from the catalog alone. A trigger whose table or dependency is gone is ignored, though a crash may
-have left its definition. `commands/ddl/triggers.py` creates and drops triggers, and `executor/dml/triggers.py` fires
+have left its definition. `ddl/triggers.py` creates and drops triggers, and `dml/triggers.py` fires
 them.
 """
 

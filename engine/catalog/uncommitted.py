@@ -1,7 +1,7 @@
 """A transaction's undo information (`model.Uncommitted`) shows what its uncommitted DDL has changed.
 
 DDL takes effect immediately, as it does outside a transaction. The catalog saves the undo information along with it, so
-that it survives a crash or failover. `commands/ddl/transactional/` maintains it and performs the rollback.
+that it survives a crash or failover. `ddl/transactional/` maintains it and performs the rollback.
 """
 
 from __future__ import annotations

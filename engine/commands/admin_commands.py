@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
+from ..dml.table_names import resolve_table
 from ..errors import ProgrammingError
 from ..executor.context import Context
 from ..gateway.results.result import Result
 from ..parser.statement import Statement
 from ..types import Parameters
 from . import databases
-from .table_names import resolve_table
 
 _UNKNOWN = ("42601", "42P01")
 """DuckDB raises these SQLSTATEs for an unknown first word and for an unknown SHOW."""

@@ -14,14 +14,15 @@ from contextlib import AbstractContextManager, nullcontext, suppress
 from typing import Any
 
 from ..access import file_guard
+from ..adapter import duck
 from ..admin.system_tables.population import fill_system_tables
 from ..cache import BoundedCache
+from ..dml.keys.bindable_sql import bindable
 from ..errors import Error, ProgrammingError, QueryCanceledError
 from ..executor.context import Context
-from ..executor.dml.keys.bindable_sql import bindable
 from ..executor.privileges import permission
 from ..executor.queries.row_numbers import with_rowids
-from ..gateway.derived import per_catalog_version
+from ..gateway.catalog_cache import per_catalog_version
 from ..gateway.gateway import Gateway
 from ..lazy import dataclass
 from ..parser.classify import ROW_WRITES, StatementKind
@@ -33,7 +34,6 @@ from ..parser.returning import returning_query
 from ..parser.statement import Statement
 from ..parser.uniform_rows import collapse_uniform_rows
 from ..parser.writable_ctes import as_queries, find_writable_ctes, prepend_ctes
-from ..storage import duck
 from ..types import Column
 from .locks import TOKEN
 from .prepared_statements import shard_of_target

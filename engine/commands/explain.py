@@ -14,6 +14,8 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
 
+from ..adapter import duck
+from ..adapter.composed_sql import ComposedSql, at_position, check, numbered_from, part_of_statement
 from ..admin.system_tables.population import fill_system_tables
 from ..errors import DataError, IntegrityError, NotSupportedError, ProgrammingError
 from ..executor.context import Context
@@ -21,7 +23,6 @@ from ..executor.queries.cardinality_feedback import learn_from_costs
 from ..executor.queries.index_scans import run_index_scan
 from ..executor.queries.queries import plan_replica_scan, plan_uncached, shards_read, stream
 from ..executor.queries.row_numbers import with_rowids
-from ..gateway.composed import ComposedSql, at_position, check, numbered_from, part_of_statement
 from ..gateway.gateway import Gateway
 from ..gateway.results.result import Result
 from ..gateway.results.row_source import BATCH_ROWS
@@ -31,7 +32,6 @@ from ..parser.explain import AS_SQL, ExplainParts
 from ..parser.fingerprint import number_parameters
 from ..parser.locks import without_row_locks
 from ..parser.statement import Statement
-from ..storage import duck
 from ..types import Column, Parameters, Row
 from . import prepared_statements
 
@@ -112,8 +112,8 @@ def _explain_other(
 
 def _explain_query(context: Context, body: str, parameters: Parameters, parts: ExplainParts) -> Result:
     """Return a query's plan as an EXPLAIN result. With ANALYZE, run it and add the measured costs."""
+    from ..executor.queries.scan_report import add_scans, scan_values
     from ..planner.explain import explain, plan_values
-    from .scan_report import add_scans, scan_values
 
     start = time.perf_counter()
     plan = plan_uncached(context, body, parameters)
@@ -133,7 +133,7 @@ def _explain_query(context: Context, body: str, parameters: Parameters, parts: E
     if plan.shard is not None:
         _add_path(context, body, lines, values)
     if (cache := context.gateway.result_cache) is not None and cache.size_bytes:
-        from . import result_cache
+        from ..executor.queries import result_cache
 
         values["result_cache"] = result_cache.explain_cache_use(context, cache, body, parameters)
         lines.insert(2, f"  result cache: {values['result_cache']}")
@@ -212,8 +212,8 @@ def _explain_dml(
     context: Context, statement: Statement, parameters: Parameters, parts: ExplainParts
 ) -> Result:
     """Return the shards that a write touches as an EXPLAIN result. With ANALYZE, run the write too."""
-    from ..executor.dml import dml
-    from ..executor.dml.changes import run_write
+    from ..dml import dml
+    from ..dml.changes import run_write
     from ..monitoring.recorder import CHANGE, recording
     from ..planner.costs import Costs
     from ..planner.explain import explain_write, write_plan_values
@@ -250,7 +250,7 @@ def _explain_dml(
 
 def _add_path(context: Context, sql: str, lines: list[str], values: Values) -> None:
     """Add a `path` entry to EXPLAIN's output, which says how the statement runs when it is repeated."""
-    from ..executor.dml.batch_routing import explain_path
+    from ..dml.batch_routing import explain_path
 
     values["path"] = explain_path(context, sql)
     lines.append(f"  path: {values['path']}")
@@ -291,7 +291,7 @@ def explain_route(context: Context, statement: Statement, parameters: Parameters
         check_binds(context, body, statement.body_start, parameters)
         routes = list(plan_uncached(context, body, parameters).routes)
     else:
-        from ..executor.dml import dml
+        from ..dml import dml
 
         with part_of_statement(statement.body_start):
             routes = dml.routes_of_change(context.gateway, context.connections, inner, parameters)

@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING
 from ..catalog.objects import SCHEMA, Table
 from ..catalog.table_options import TableOptions
 from ..catalog.uncommitted import committed_options
+from ..ddl.table_options import with_server_zone
 from ..errors import DataError, as_error
 from ..executor.derived_tables import TTL_JOB, owner_of
 from ..gateway.services.jobs import JobStatus
@@ -26,7 +27,6 @@ from ..gateway.services.sessions import YIELDING_JOB, Client
 from ..gateway.shards.names import user_table
 from ..threads import join_canceling, start_thread
 from ..transactions.lock_manager import blockers_in
-from .ddl.table_options import with_server_zone
 from .job_pacing import Backlog, Contention
 from .ttl import expire
 
@@ -288,7 +288,7 @@ class _Worker:
         The cleanup job instead drops the obsolete tables of such views, and returns None.
         """
         # Imported lazily: few databases have such views.
-        from .incremental_views import maintenance
+        from ..views import maintenance
 
         gateway, catalog = self._gateway, self._gateway.catalog
         if catalog.standby is not None:

@@ -14,9 +14,9 @@ import re
 from collections.abc import Iterator, Sequence
 from contextlib import nullcontext
 
+from ..adapter.composed_sql import at_position
 from ..errors import NotSupportedError
 from ..executor.context import Context
-from ..gateway.composed import at_position
 from ..gateway.results.result import Result
 from ..gateway.results.row_source import BATCH_ROWS
 from ..lazy import dataclass

@@ -10,13 +10,13 @@ from __future__ import annotations
 
 from functools import partial
 
+from ..adapter import composed_sql, duck
+from ..adapter.composed_sql import ComposedSql
 from ..errors import ProgrammingError
 from ..executor.context import Context
 from ..executor.queries import queries
 from ..executor.remote.failover_wait import no_primary_error
 from ..executor.used_tables import uses_of
-from ..gateway import composed
-from ..gateway.composed import ComposedSql
 from ..gateway.connections.table_locks import DdlScope, FindUses
 from ..gateway.results.result import Result
 from ..node_requests import Hint
@@ -24,7 +24,6 @@ from ..parser.advisory import AdvisoryAction, AdvisoryCall, Scope
 from ..parser.locks import LockResource, LockTable, TableMode, UnlockResource, parse_lock
 from ..parser.reader import Piece
 from ..parser.statement import Statement
-from ..storage import duck
 from ..transactions.locks import Mode, Resource
 from ..types import Column, Parameters, quote_string
 
@@ -95,7 +94,7 @@ def advisory(context: Context, statement: Statement, parameters: Parameters) -> 
     if call.action is AdvisoryAction.UNLOCK_ALL:
         _unlock_all(context)
         return _advisory_result(call, "")
-    with composed.numbered_from(statement.text):
+    with composed_sql.numbered_from(statement.text):
         key = _key(context, call, parameters)
     if None in key:
         return _advisory_result(call, None)  # A NULL argument gives NULL, as for any function.
@@ -194,7 +193,7 @@ def _key(context: Context, call: AdvisoryCall, parameters: Parameters) -> tuple[
         pieces += _cast(argument, kind)
     pieces[-1] = (f" AS {kind})", None)
     context.gateway.transactions.show()  # An argument may be a subquery, which runs here unchanged.
-    connection = composed.execute(context.connections.gateway, ComposedSql(tuple(pieces)), parameters)
+    connection = composed_sql.execute(context.connections.gateway, ComposedSql(tuple(pieces)), parameters)
     return tuple(duck.guarded(connection.fetchall)[0])
 
 

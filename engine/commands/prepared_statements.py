@@ -12,15 +12,16 @@ from dataclasses import replace
 from datetime import date
 from typing import Any
 
+from ..adapter import duck
+from ..adapter.composed_sql import ComposedSql, at_position, execute
 from ..admin.system_tables.population import fill_system_tables
 from ..catalog.model import Catalog
+from ..dml.keys.bindable_sql import bindable
 from ..errors import ProgrammingError
 from ..executor.context import Context
-from ..executor.dml.keys.bindable_sql import bindable
 from ..executor.queries.row_numbers import with_rowids
 from ..executor.session_state import Prepared
 from ..executor.translations import has_same_definitions
-from ..gateway.composed import ComposedSql, at_position, execute
 from ..gateway.results.result import Result
 from ..parser.classify import StatementKind
 from ..parser.fingerprint import number_parameters
@@ -30,7 +31,6 @@ from ..parser.prepared import PreparedCommand, parse_prepared
 from ..parser.statement import Statement
 from ..parser.target import name_of_target
 from ..parser.writable_ctes import as_queries
-from ..storage import duck
 from ..types import Parameters, fold, quote_string
 
 VARIABLE = "duckraft_prepared"

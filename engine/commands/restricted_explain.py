@@ -18,8 +18,8 @@ from ..planner.analysis import analyse
 from ..planner.conditions import collect
 from ..planner.explain import Values
 from ..planner.route import routers
+from ..row_security.enforcement import Secured
 from .explain import discard_rows, explain_result, routes_result
-from .row_security.enforcement import Secured
 
 
 def explain_secured(

@@ -4,16 +4,17 @@ from __future__ import annotations
 
 import math
 
+from ..adapter import duck
 from ..admin.system_tables.population import fill_system_tables
 from ..errors import NotSupportedError, ProgrammingError
 from ..executor.context import Context
 from ..executor.queries.queries import stream
-from ..executor.settings import emulated_settings, paths
+from ..executor.settings import emulated_settings, paths, profiling
 from ..executor.settings.duckdb_settings import apply_setting
 from ..executor.settings.security_settings import is_security_setting
-from ..gateway import table_inspection
+from ..gateway.introspection import table_inspection
 from ..gateway.results.result import Result
-from ..gateway.setting_macros import READABLE, VARIABLE
+from ..gateway.settings.setting_macros import READABLE, VARIABLE
 from ..interruption import uninterruptible
 from ..parser.configuration import Configuration
 from ..parser.consistency import Consistency
@@ -22,9 +23,7 @@ from ..parser.durations import milliseconds
 from ..parser.setting_values import size_bytes
 from ..parser.statement import Statement
 from ..settings import SESSION_SETTINGS
-from ..storage import duck
 from ..types import Column, Parameters
-from . import profiling
 
 
 def setting(context: Context, statement: Statement, parameters: Parameters) -> Result:

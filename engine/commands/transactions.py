@@ -13,9 +13,9 @@ from dataclasses import replace
 
 from .. import interruption
 from ..catalog.standby import standby_write_error
+from ..dml.temporary import record_temporaries
 from ..errors import LockTimeoutError, Notice, NotSupportedError, OperationalError, ProgrammingError, Reason
 from ..executor.context import Context
-from ..executor.dml.temporary import record_temporaries
 from ..gateway.gateway import Gateway
 from ..gateway.results.result import Result
 from ..node_requests import Hint, Snapshot

@@ -7,14 +7,14 @@ from contextlib import suppress
 
 from ..catalog import objects
 from ..catalog.objects import Table
+from ..ddl.definitions import locked_for_ddl
+from ..dml import changes
 from ..errors import Error
 from ..executor.context import Context
-from ..executor.dml import changes
 from ..gateway.gateway import Gateway
 from ..gateway.results.result import Result
 from ..parser.statement import Statement
 from ..types import Parameters, quote_identifier
-from .ddl.definitions import locked_for_ddl
 
 
 def truncate(context: Context, statement: Statement, parameters: Parameters) -> Result:
@@ -24,7 +24,7 @@ def truncate(context: Context, statement: Statement, parameters: Parameters) -> 
     """
     if not statement.restarts_identity:
         return changes.run_write(context, statement, parameters)
-    from ..executor.dml.dml import truncated_tables  # Imported lazily: it needs the planner.
+    from ..dml.dml import truncated_tables  # Imported lazily: it needs the planner.
 
     gateway = context.gateway
     tables = truncated_tables(gateway, statement)
@@ -46,7 +46,7 @@ def truncate(context: Context, statement: Statement, parameters: Parameters) -> 
 
 def _restart_identity(context: Context, tables: Sequence[Table]) -> None:
     """Restart the sequences that these tables use. The caller holds the write lock."""
-    from .ddl.sequence_options import change_options
+    from ..ddl.sequence_options import change_options
 
     gateway = context.gateway
     for sequence in restarted_sequences(gateway, tables):
@@ -55,7 +55,7 @@ def _restart_identity(context: Context, tables: Sequence[Table]) -> None:
 
 def restarted_sequences(gateway: Gateway, tables: Sequence[Table]) -> list[objects.Sequence]:
     """Return the sequences that `tables` use, except those owned by another table, whose rows have their values."""
-    from .ddl.sequences import sequences_used_by
+    from ..ddl.sequences import sequences_used_by
 
     owners = {None, *(table.key for table in tables)}
     return [sequence for sequence in sequences_used_by(gateway, tables) if sequence.owner in owners]

@@ -9,17 +9,17 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from ..access.roles import RELATION
+from ..adapter.settings import BASELINE, current_overrides, without_time
 from ..catalog.capture import Key, rollups_of
 from ..catalog.objects import Table
 from ..catalog.table_options import TableOptions
 from ..errors import OperationalError, ProgrammingError
 from ..executor.derived_tables import ROLLUP_ALIAS, check_expiry_is_counted
-from ..gateway.derived import while_unchanged
+from ..gateway.catalog_cache import while_unchanged
 from ..gateway.shards.names import user_table
 from ..parser.edits import Edit, edited
 from ..parser.mentions import references_in
 from ..parser.references import ReferenceKind
-from ..storage.settings import BASELINE, current_overrides, without_time
 from ..types import fold, quote_identifier, quote_string
 
 if TYPE_CHECKING:

@@ -4,24 +4,23 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
+from ..adapter import duck
+from ..adapter.composed_sql import ComposedSql, execute
 from ..admin.system_tables.population import fill_system_table, fill_system_tables
 from ..errors import Notice, ProgrammingError
 from ..executor.context import Context
 from ..executor.queries.memory import single_stream_scans_for
 from ..executor.queries.row_numbers import with_rowids
-from ..executor.settings import paths
-from ..gateway.composed import ComposedSql, execute
-from ..gateway.home import HOME
+from ..executor.settings import paths, profiling
+from ..gateway.default_database import HOME
 from ..gateway.results.result import Result, columns_of
 from ..parser.classify import LIVE_LISTS, StatementKind
 from ..parser.copy_to import parse_copy_to
 from ..parser.maintenance import Maintenance
 from ..parser.show import parse_system_table_show
 from ..parser.statement import Statement
-from ..storage import duck
-from ..storage_engine.compaction.service import Request
+from ..storage.compaction.service import Request
 from ..types import Parameters
-from . import profiling
 from .prepared_statements import deallocate, prepare, run_prepared
 
 

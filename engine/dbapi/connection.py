@@ -9,6 +9,8 @@ from types import TracebackType
 from typing import TYPE_CHECKING, Any
 from weakref import WeakKeyDictionary, proxy
 
+from ..adapter import type_constructors
+from ..adapter.type_constructors import DuckDBPyType
 from ..errors import (
     DatabaseError,
     DataError,
@@ -27,8 +29,6 @@ from ..gateway.results.result import Result
 from ..parser.mentions import references_in
 from ..parser.references import ReferenceKind
 from ..session import Session
-from ..storage import type_constructors
-from ..storage.type_constructors import DuckDBPyType
 from ..types import Parameters, quote_string
 from .appender import Appender
 from .calls import Calls

@@ -15,9 +15,9 @@ from collections.abc import Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Any, cast
 
+from ..dml.insert_batches import from_arrow, has_statement_trigger, multirow_inserts
+from ..dml.repeated_writes import MAX_SETS, MIN_SETS, run_repeated
 from ..errors import DataError, ProgrammingError
-from ..executor.dml.insert_batches import from_arrow, has_statement_trigger, multirow_inserts
-from ..executor.dml.repeated_writes import MAX_SETS, MIN_SETS, run_repeated
 from ..lazy import dataclass
 from ..parser.dialect import Dialect
 from ..parser.edits import without_comments

@@ -15,6 +15,8 @@ from collections.abc import Iterable, Mapping, Sequence
 from contextlib import closing
 from typing import Any
 
+from ..adapter import duck
+from ..adapter.conversion import converter
 from ..errors import NotSupportedError, ProgrammingError
 from ..gateway.connections.transport import decoding_list, encoding_list
 from ..gateway.results.result import columns_of
@@ -24,10 +26,8 @@ from ..parser.mentions import identifiers
 from ..parser.statement import Statement
 from ..parser.target import name_of_target
 from ..session import Session
-from ..storage import duck
-from ..storage.conversion import converter
-from ..storage.rows import INPUT_ROWS
 from ..types import Column, fold, fold_sql, quote_identifier
+from ..wal.rows import INPUT_ROWS
 from . import variables
 from .registered import Registered, Relations
 from .sessions import AnySession

@@ -16,6 +16,7 @@ from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import Any
 
+from ..adapter import duck
 from ..errors import NotSupportedError
 from ..gateway.results.result import Result
 from ..parser.classify import StatementKind
@@ -25,7 +26,6 @@ from ..parser.references import ReferenceKind
 from ..parser.statement import Statement
 from ..parser.target import name_of_target
 from ..session import Session
-from ..storage import duck
 from ..types import fold, quote_identifier
 from .exceptions import InvalidInputException
 from .sessions import AnySession

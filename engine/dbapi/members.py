@@ -9,8 +9,8 @@ from collections.abc import Callable
 from enum import Enum
 from typing import Any
 
+from ..adapter import client_types
 from ..errors import Error
-from ..storage import client_types
 from . import exceptions
 from .appender import Appender
 from .connection import Connection

@@ -1,7 +1,7 @@
 """The connections of a process share on-disk and named in-memory databases.
 
 A directory is one database however its path is spelled. It stays open from its first `DatabaseHandle` until the last
-one is closed or garbage-collected. A forked process inherits none of its parent's databases. `storage/directory.py`
+one is closed or garbage-collected. A forked process inherits none of its parent's databases. `disk/directory.py`
 locks out other processes.
 """
 

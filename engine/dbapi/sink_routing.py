@@ -14,12 +14,12 @@ from typing import TYPE_CHECKING
 import pyarrow as pa
 
 from .. import sharding
+from ..adapter import duck
 from ..catalog.distributed import ByGroup
 from ..errors import Error, QueryCanceledError
 from ..parser.partitions import Verb, partitions_sql
-from ..storage import duck
-from ..storage.rows import without_views
 from ..types import fold
+from ..wal.rows import without_views
 
 if TYPE_CHECKING:
     from .partitions import SessionFactory

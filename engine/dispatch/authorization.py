@@ -7,10 +7,11 @@ from __future__ import annotations
 
 from functools import partial
 
+from ..adapter import duck
 from ..commands.transactions import data_version
+from ..dml import listed_rows
 from ..executor import layout_changes
 from ..executor.context import Context, Handler
-from ..executor.dml import listed_rows
 from ..executor.privileges import permission
 from ..executor.queries import fragments
 from ..executor.queries.asof_joins import check_asof_joins
@@ -21,7 +22,6 @@ from ..node_requests import Call, DataVersion, Handover, LockReferenced
 from ..parser import nesting_limits
 from ..parser.statement import Statement
 from ..parser.value_lists import MIN_LIST_CHARS
-from ..storage import duck
 from ..types import Parameters
 from .group_writes import answer_lock_referenced
 
@@ -62,7 +62,7 @@ def apply_policies(
     if not catalog.access.row_security or context.call.is_secured:
         return proceed(context, statement, parameters)
     # Imported lazily: few databases have policies.
-    from ..commands.row_security import dependencies, enforcement
+    from ..row_security import dependencies, enforcement
 
     if statement.verb in ("CREATE", "ALTER", "DROP"):
         dependencies.check_ddl(context, statement)

@@ -16,7 +16,7 @@ from ..executor.handles import MAX_PLANNED_CHARS, CachedPlan, Handle, Stamp
 from ..executor.privileges import permission
 from ..executor.translations import has_same_definitions
 from ..executor.used_tables import reach_of
-from ..gateway.derived import ShapePart
+from ..gateway.catalog_cache import ShapePart
 from ..gateway.results.result import Result
 from ..parser.transaction import Commit
 from ..tasks import Task
@@ -228,7 +228,7 @@ def _transaction_plan(stamp: Stamp, handle: Handle, tag: str) -> CachedPlan | No
 def _point_plan(context: Context, stamp: Stamp, handle: Handle) -> CachedPlan | None:
     """Build the plan for a statement by primary key, or return None if it may have to block."""
     # Imported lazily: it needs sqlglot.
-    from ..executor.dml.point.execution import find_point, try_point, write_task
+    from ..dml.point.execution import find_point, try_point, write_task
 
     if (point := find_point(context, handle.sql)) is None:
         return None

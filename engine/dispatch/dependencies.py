@@ -8,14 +8,14 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from ..adapter.query_references import Mention
 from ..catalog.objects import Definition
+from ..dml.subtransactions import atomic_block
 from ..errors import ProgrammingError
 from ..executor.context import Context
-from ..executor.dml.subtransactions import atomic_block
 from ..executor.settings import emulated_settings
-from ..gateway.fixed_names import ParsedDefinition, parse_definitions
-from ..gateway.mentions import Mention
 from ..gateway.results.result import Result
+from ..gateway.schema.fixed_names import ParsedDefinition, parse_definitions
 from ..parser.classify import StatementKind
 from ..parser.statement import Statement
 from ..types import fold, quote_identifier

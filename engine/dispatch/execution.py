@@ -12,18 +12,17 @@ from ..catalog.capture import WORK_TABLE
 from ..catalog.objects import REFERENCE_SHARD, SCHEMA
 from ..commands import settings, utility
 from ..commands.transactions import transact
+from ..dml import changes, listed_rows, on_commit, temporary
 from ..errors import Error
 from ..executor import admission
 from ..executor.catalog_names import catalog_names
 from ..executor.context import Context, Handler
-from ..executor.dml import changes, listed_rows, temporary
 from ..executor.privileges import permission
 from ..executor.queries import routed_queries
 from ..executor.queries.own_writes import run_with_own_writes
-from ..executor.settings import on_commit
 from ..gateway.connections.referenced_names import reachable_tables
 from ..gateway.results.result import Result
-from ..gateway.setting_macros import as_written, rewrite_current_setting
+from ..gateway.settings.setting_macros import as_written, rewrite_current_setting
 from ..monitoring.recorder import recording
 from ..parser.classify import CREATE_OBJECT, StatementKind
 from ..parser.fingerprint import without_terminator
@@ -56,7 +55,7 @@ def use_result_cache(
     cache = context.gateway.result_cache
     if cache is None or not cache.size_bytes:
         return proceed(context, statement, parameters)
-    from ..commands.result_cache import run_cached  # Imported lazily: the cache is usually off.
+    from ..executor.queries.result_cache import run_cached  # Imported lazily: the cache is usually off.
 
     arguments = context, statement, parameters
     return run_cached(
@@ -94,7 +93,7 @@ def execute(context: Context, statement: Statement, parameters: Parameters) -> R
     ):
         result = _general_path(context, statement, parameters, is_hidden=is_shadowed)
     if statement.kind is StatementKind.QUERY and context.gateway.catalog.tables and not is_shadowed:
-        from ..executor.dml.point.execution import accept_query  # Imported lazily: it needs sqlglot.
+        from ..dml.point.execution import accept_query  # Imported lazily: it needs sqlglot.
 
         accept_query(context, sql)
     return result
@@ -127,8 +126,8 @@ def _fast_path(context: Context, statement: Statement, parameters: Parameters) -
     if not context.gateway.placed.tables or statement.verb in _NEVER_FAST:
         _spill(context)
         return listed_rows.unless_optional(context)
-    from ..executor.dml import batch_routing, small_writes  # Imported lazily: they need sqlglot.
-    from ..executor.dml.point import execution as point
+    from ..dml import batch_routing, small_writes  # Imported lazily: they need sqlglot.
+    from ..dml.point import execution as point
 
     transaction, result = connections.transactions.current, None
     # In an implicit transaction, this statement is part of another.
@@ -232,7 +231,7 @@ def _may_read_rows(context: Context, statement: Statement) -> bool:
     if statement.kind is StatementKind.LOCK:
         return False
     if statement.kind in (StatementKind.INSERT, StatementKind.COPY_FROM) and context.gateway.catalog.tables:
-        from ..executor.dml.batch_targets import source_tables  # Imported lazily: it needs the planner.
+        from ..dml.batch_targets import source_tables  # Imported lazily: it needs the planner.
 
         return source_tables(context, statement) != set()
     if statement.kind is not StatementKind.QUERY and not _copies_from_views(context, statement):

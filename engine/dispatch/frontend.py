@@ -11,11 +11,11 @@ from functools import partial
 from typing import TYPE_CHECKING, Protocol
 
 from ..commands import prepared_statements
+from ..dml import on_commit
+from ..dml.uploaded_rows import with_received_rows
 from ..executor import last_value
 from ..executor.context import Context
-from ..executor.dml.uploaded_rows import with_received_rows
 from ..executor.queries import fragments
-from ..executor.settings import on_commit
 from ..gateway.results.result import Result
 from ..parser.dialect import Dialect
 from ..parser.show import UNRESERVED_LISTS

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from ..commands import admin_commands, explain, locks, settings, truncate, utility
-from ..commands.ddl import definitions
+from ..ddl import definitions
+from ..dml import changes
 from ..executor.context import Context, Handler
-from ..executor.dml import changes
 from ..executor.queries import queries
 from ..gateway.results.result import Result
 from ..parser.classify import StatementKind
@@ -31,10 +31,10 @@ def _select_locking(context: Context, statement: Statement, parameters: Paramete
 
 def _change_roles(context: Context, statement: Statement, parameters: Parameters) -> Result:
     """Run a statement that changes roles, privileges or row-level security."""
-    from ..commands.ddl.roles import change_roles
+    from ..ddl.roles import change_roles
 
     if statement.object_kind and not parameters:
-        from ..commands.ddl.policies import change_row_security
+        from ..ddl.policies import change_row_security
 
         return change_row_security(context, statement)
     return change_roles(context, statement, parameters)
@@ -58,7 +58,7 @@ def _partitions(context: Context, statement: Statement, parameters: Parameters) 
 
 def _materialize(context: Context, statement: Statement, parameters: Parameters) -> Result:
     """Run a statement that manages a materialized view, such as CREATE or REFRESH."""
-    from ..commands.materialized_views import run as run_materialized
+    from ..views.materialized_views import run as run_materialized
 
     return run_materialized(context, statement, parameters)
 
@@ -81,7 +81,7 @@ def _create_table(context: Context, statement: Statement, parameters: Parameters
 
 def _alter(context: Context, statement: Statement, parameters: Parameters) -> Result:
     """Run an ALTER statement, in several steps if it adds a column that needs a backfill."""
-    from ..commands.ddl.column_backfill import backfill_steps
+    from ..ddl.column_backfill import backfill_steps
 
     add = backfill_steps(context, statement)
     return definitions.define(context, statement, parameters) if add is None else add()

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from ..dml.subtransactions import under_savepoint
 from ..executor.context import Context
-from ..executor.dml.subtransactions import under_savepoint
 from ..executor.settings.emulated_settings import CURRENT_POLICY, DEFAULT_POLICY
 from ..gateway.results.result import Result
 from ..gateway.results.row_source import BATCH_ROWS

@@ -12,13 +12,14 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, cast
 
 from .. import interruption
-from ..commands import prepared_statements, profiling
+from ..commands import prepared_statements
 from ..errors import Error, InterfaceError, QueryCanceledError, as_error, is_bug
 from ..executor.context import Context, parsed_statement
 from ..executor.handles import CachedPlan, Handle
 from ..executor.layout_changes import MovedError
 from ..executor.remote.failover_wait import is_no_primary_error
 from ..executor.remote.session import primary_changed
+from ..executor.settings import profiling
 from ..executor.statement_state import Call
 from ..gateway.results.query_start import AlwaysArrow
 from ..gateway.results.result import Result

@@ -5,10 +5,10 @@ from __future__ import annotations
 import weakref
 from functools import partial
 
+from ..adapter import duck
 from ..executor.context import Context
 from ..gateway.results.result import Result
 from ..gateway.results.row_source import BATCH_ROWS, RowSource
-from ..storage import duck
 
 
 class OpenResults:

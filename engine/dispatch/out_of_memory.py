@@ -9,11 +9,11 @@ from __future__ import annotations
 import time
 
 from .. import interruption
+from ..adapter.error_monitor import OUT_OF_MEMORY
 from ..errors import Error, QueryCanceledError
 from ..executor.context import Context
 from ..parser.classify import ROW_WRITES, StatementKind
 from ..parser.statement import Statement
-from ..storage.error_monitor import OUT_OF_MEMORY
 
 RETRY_S, RETRY_CPU_S = 30.0, 0.5
 """Retries stop after this much elapsed or CPU time, since a statement that has worked longer may be the cause."""

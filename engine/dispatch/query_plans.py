@@ -11,30 +11,30 @@ from contextlib import AbstractContextManager, nullcontext
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
+from ..adapter.composed_sql import at_position
+from ..adapter.error_monitor import OUT_OF_MEMORY
+from ..dml.point.plans import find_plan
 from ..errors import Error, QueryCanceledError
 from ..executor import admission
 from ..executor.context import Context, parsed_statement
-from ..executor.dml.point.plans import find_plan
 from ..executor.handles import CachedPlan, Handle, Stamp
 from ..executor.queries.plan_cache import ROUTE
 from ..executor.queries.routed_queries import may_route, run_on_route
 from ..executor.settings.security_settings import ROW_SECURITY
 from ..executor.uncommitted_ddl import used_names
-from ..gateway.composed import at_position
 from ..gateway.results.result import Result
 from ..gateway.services.access_control import EMBEDDED
 from ..lazy import dataclass
 from ..parser.fingerprint import fingerprint, number_parameters, without_terminator
 from ..parser.statement import Statement
-from ..storage.error_monitor import OUT_OF_MEMORY
-from ..storage_engine.failures import MemtablePinnedError
+from ..storage.failures import MemtablePinnedError
 from ..tasks import BLOCKING, Task, complete
 from .transaction_scope import abort_on_error
 
 if TYPE_CHECKING:
     from ..catalog.model import Catalog
-    from ..commands.row_security.enforcement import Rewrite
     from ..planner.planner import RoutedShape
+    from ..row_security.enforcement import Rewrite
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,7 +68,7 @@ class _Rewrites:
             context.execution.has_policies = True
         if self.may_use_views:
             # Imported lazily: few databases have such views.
-            from ..commands.incremental_views.substitution import Substitution, may_match
+            from ..views.substitution import Substitution, may_match
 
             if may_match(context, numbered := number_parameters(sql), values):
                 yield BLOCKING
@@ -146,9 +146,7 @@ def query_plan(
     """Return the plan of a query that has just run on a cached route, or None if more was done. Raises errors.Error."""
     gateway, statement, rewrite = context.gateway, parsed_statement(handle.sql), None
     if context.execution.has_policies:
-        from ..commands.row_security.enforcement import (
-            cached_rewrite,  # Imported lazily: it is rarely needed.
-        )
+        from ..row_security.enforcement import cached_rewrite  # Imported lazily: it is rarely needed.
 
         rewrite = cached_rewrite(context, statement, parameters)
         if rewrite is None or rewrite.numbered is None or rewrite.count != len(parameters) or rewrite.guards:
@@ -182,9 +180,7 @@ def query_plan(
 
 def _may_aggregate(sql: str) -> bool:
     """Return whether a query is of a kind that incremental views answer."""
-    from ..commands.incremental_views.substitution import (
-        may_aggregate,  # Imported lazily: it is rarely needed.
-    )
+    from ..views.substitution import may_aggregate  # Imported lazily: it is rarely needed.
 
     return may_aggregate(sql)
 

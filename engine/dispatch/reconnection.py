@@ -10,14 +10,14 @@ from functools import partial
 from typing import TypeVar
 
 from .. import interruption
+from ..adapter.duck_errors import is_secondary_error
 from ..errors import Error, OperationalError
 from ..executor.context import Context
 from ..gateway.gateway import Gateway
 from ..interruption import Running
 from ..parser.classify import StatementKind
 from ..parser.statement import Statement
-from ..storage.duck_errors import is_secondary_error
-from ..storage_engine.supervisor import outcome_unknown
+from ..storage.supervisor import outcome_unknown
 from .open_results import OpenResults
 
 _T = TypeVar("_T")

@@ -9,7 +9,7 @@ import json
 from functools import partial
 
 from ..catalog.rows_version import running_ddl
-from ..commands.ddl.source_dependencies import check_keeps_sources
+from ..ddl.source_dependencies import check_keeps_sources
 from ..executor import derived_tables
 from ..executor.context import Context, Handler
 from ..executor.queries import fragments
@@ -57,14 +57,14 @@ def handle_dependents(
         return proceed(context, statement, parameters)
     is_view = statement.verb == "CREATE" and statement.object_kind == "VIEW"
     if statement.object_kind == "POLICY" or (is_view and not statement.keywords.isdisjoint(VIEW_OPTIONS)):
-        from ..commands.ddl import policies
+        from ..ddl import policies
 
         if is_view and (created := policies.create_view_with_options(context, statement)) is not None:
             return created
         if not is_view and not context.client.node:
             statement = policies.translated(context, statement)
     if statement.kind is StatementKind.ALTER and (altered := parse_alter_type(statement.text)) is not None:
-        from ..commands.enums.statement import alter_type
+        from ..ddl.enums.statement import alter_type
 
         return alter_type(context, *altered)
     run_it = partial(proceed, context, statement, parameters)
@@ -90,7 +90,7 @@ def rewrite(proceed: Handler, context: Context, statement: Statement, parameters
     if catalog.subscriptions or catalog.options:
         derived_tables.check_statement(context, statement)
         if any(options.is_incremental for options in catalog.options.values()):
-            from ..commands.incremental_views.query_rewrite import run_on_stored_rows
+            from ..views.query_rewrite import run_on_stored_rows
 
             merged = run_on_stored_rows(
                 context, statement, parameters, lambda inner, step: proceed(inner, step, parameters)

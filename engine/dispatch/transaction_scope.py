@@ -5,10 +5,10 @@ from __future__ import annotations
 from contextlib import suppress
 
 from ..commands import admin_commands
+from ..dml import temporary
 from ..errors import Error, IntegrityError, OperationalError, ProgrammingError, SerializationError
 from ..executor import layout_changes
 from ..executor.context import Context, Handler
-from ..executor.dml import temporary
 from ..executor.privileges import permission
 from ..executor.remote.failover_wait import ATTEMPT_WAIT_S
 from ..gateway.results.result import Result

@@ -13,7 +13,7 @@ from functools import partial
 from .. import interruption
 from ..catalog.objects import Table
 from ..gateway.admission.policy import Quota, Scan
-from ..gateway.derived import ShapePart
+from ..gateway.catalog_cache import ShapePart
 from ..gateway.gateway import Gateway
 from ..gateway.participants.markers import is_coordinator
 from ..gateway.services.access_control import EMBEDDED
@@ -25,8 +25,8 @@ from ..parser.fingerprint import fingerprint
 from ..parser.isolation import Isolation
 from ..parser.row_sources import outer_equalities, row_sources
 from ..parser.statement import Statement
-from ..storage.rows import INPUT_ROWS
 from ..types import fold
+from ..wal.rows import INPUT_ROWS
 from .catalog_names import catalog_names
 from .context import Context
 from .layout_changes import MovedError

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 
 from ..catalog.model import Catalog
-from ..gateway.derived import per_catalog_version
+from ..gateway.catalog_cache import per_catalog_version
 from ..gateway.gateway import Gateway
 from ..lazy import dataclass
 from ..parser.sequences import may_advance_sequence

@@ -273,3 +273,11 @@ def ddl_target_keys(context: Context, statement: Statement) -> list[tuple[str, s
         names = [name] if name and kind is StatementKind.CREATE_TABLE and statement.or_replace else []
     visible = (name for name in names if name[1:] or fold(name[0]) not in context.temporaries.names)
     return [table.key for name in visible if (table := context.gateway.find_listed(name)) is not None]
+
+
+def check_is_query(sql: str) -> None:
+    """Refuse SQL that cannot define a materialized view."""
+    if Statement(sql).kind is not StatementKind.QUERY:
+        raise ProgrammingError(
+            "a materialized view must be defined by a query that only reads", sqlstate="42P17"
+        )

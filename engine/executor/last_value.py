@@ -11,9 +11,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from ..errors import NotSupportedError, OperationalError
-from ..gateway.columns import sequence_defaults
 from ..gateway.connections.referenced_names import name_matcher
 from ..gateway.results.result import Result
+from ..gateway.schema.columns import sequence_defaults
 from ..lazy import regex
 from ..parser.classify import StatementKind
 from ..parser.statement import Statement

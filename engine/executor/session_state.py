@@ -9,10 +9,10 @@ from typing import TYPE_CHECKING
 
 from ..cache import BoundedCache
 from ..gateway.binder import GatewayBinder
-from ..gateway.collations import Collations
 from ..gateway.connections import SessionConnections
 from ..gateway.connections.parse_cache import ParseCache
 from ..gateway.gateway import Gateway
+from ..gateway.schema.collations import Collations
 from ..gateway.services.sessions import Client
 from ..lazy import dataclass
 from ..parser.dialect import Dialect

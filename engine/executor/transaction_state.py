@@ -6,7 +6,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from ..storage.row_buffer import RowBuffer
+    from ..adapter.row_buffer import RowBuffer
     from ..transactions.commit_pauses import CommitPause
     from ..transactions.transaction import Transaction
 

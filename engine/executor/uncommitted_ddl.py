@@ -5,7 +5,7 @@ snapshot.
 
 No other session reads uncommitted rows, columns, views or macros, or writes rows that a rollback would lose. A table
 whose creation is uncommitted is reported as missing immediately, as in PostgreSQL. Catalog listings do show uncommitted
-objects. `commands/ddl/transactional/` applies and rolls back the DDL.
+objects. `ddl/transactional/` applies and rolls back the DDL.
 """
 
 from __future__ import annotations
@@ -18,6 +18,7 @@ from functools import partial
 from itertools import product
 
 from .. import interruption
+from ..adapter.query_references import Mention, mentions
 from ..catalog.model import Catalog, Key
 from ..catalog.uncommitted import closed_names, locked_names
 from ..errors import (
@@ -30,7 +31,6 @@ from ..errors import (
 )
 from ..gateway.connections.referenced_names import name_matcher, reachable_tables
 from ..gateway.connections.table_locks import check_not_redefined
-from ..gateway.mentions import Mention, mentions
 from ..gateway.participants.markers import is_coordinator
 from ..gateway.results.result import Result
 from ..lazy import regex

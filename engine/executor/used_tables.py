@@ -11,14 +11,15 @@ from collections.abc import Iterable, Mapping
 from functools import partial
 from typing import TYPE_CHECKING
 
+from ..adapter import duck
 from ..catalog.capture import is_delta_of
 from ..catalog.model import Catalog, Key
 from ..catalog.objects import SCHEMA, Definition
 from ..catalog.triggers import triggers_of
+from ..gateway.catalog_cache import per_catalog_version
 from ..gateway.connections.referenced_names import name_matcher, reachable_tables
 from ..gateway.connections.table_locks import Uses
-from ..gateway.derived import per_catalog_version
-from ..gateway.home import HOME
+from ..gateway.default_database import HOME
 from ..gateway.participants.markers import NUMBERED
 from ..lazy import dataclass, regex
 from ..node_requests import Hint
@@ -27,7 +28,6 @@ from ..parser.locks import LockTable
 from ..parser.mentions import references_in
 from ..parser.references import ReferenceKind
 from ..parser.statement import Statement
-from ..storage import duck
 from ..types import fold
 
 if TYPE_CHECKING:

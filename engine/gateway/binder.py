@@ -9,12 +9,12 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from .. import interruption
+from ..adapter import duck
 from ..catalog.objects import Table
 from ..errors import Error, QueryCanceledError
 from ..parser.parameters import parameters_in
 from ..planner.binder import Function
 from ..planner.estimates import CardinalitySource, Estimate, Estimates
-from ..storage import duck
 from ..types import Column, Parameters, fold, fold_sql
 
 if TYPE_CHECKING:

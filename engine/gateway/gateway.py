@@ -2,8 +2,8 @@
 
 `write_lock` serializes schema changes, and the connection `instance` belongs to the holder of that lock.
 
-`catalog/catalogs.py` manages the current catalog, `shard_files.py` the shard files, and `views.py` the views of tables.
-`startup.py` opens an existing database. Statements run in higher layers.
+`catalog/catalogs.py` manages the current catalog, `shards/files.py` the shard files, and `schema/views.py` the views of
+tables. `startup.py` opens an existing database. Statements run in higher layers.
 """
 
 from __future__ import annotations
@@ -16,48 +16,48 @@ from dataclasses import replace
 from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
+from ..adapter import duck
+from ..adapter.error_monitor import error_monitor
+from ..adapter.memory_budget import MemoryBudget
 from ..catalog.archive_settings import ArchiveSettings
 from ..catalog.catalogs import Catalogs
 from ..catalog.model import Catalog
 from ..catalog.objects import DistributedTable, Table
 from ..catalog.store import CatalogStore, MemoryCatalogStore
 from ..catalog.uncommitted import closed_tables
+from ..disk.directory import DataDirectory
+from ..disk.scratch import Scratch
 from ..errors import Error, InternalError
 from ..forking import guard_against_fork
 from ..monitoring.monitor import Monitor
 from ..parser.mentions import identifiers
-from ..storage import duck
-from ..storage.directory import DataDirectory
-from ..storage.error_monitor import error_monitor
-from ..storage.memory_budget import MemoryBudget
-from ..storage.scratch import Scratch
-from ..storage_engine.compaction.service import Compactor
+from ..storage.compaction.service import Compactor
 from ..transactions.expression_indexes import ExpressionIndexes
 from ..transactions.transactions import Transactions
 from ..types import fold, fold_sql, quote_string
-from . import user_catalog
 from .admission.scheduler import Scheduler
-from .archive_settings import texts_of
 from .connections.transactions import SessionTransactions
-from .global_settings import GlobalSettings
-from .home import HOME
+from .default_database import HOME
 from .instance import open_instance, restore_settings
+from .introspection import user_catalog
 from .round_robin import RoundRobin
-from .sequence_blocks import SequenceBlocks
+from .schema.views import GatewayViews
+from .sequences.blocks import SequenceBlocks
 from .services.coordinator import CoordinatorState
 from .services.databases import MAIN, Databases
 from .services.jobs import JobBoard
 from .services.sessions import Sessions
-from .shard_files import ShardFiles
-from .statistics import ShardStatistics
-from .versions import ShardVersions, WriteLock
-from .views import GatewayViews
+from .settings.archive_settings import texts_of
+from .settings.global_settings import GlobalSettings
+from .shards.files import ShardFiles
+from .shards.statistics import ShardStatistics
+from .shards.write_counters import ShardVersions, WriteLock
 
 if TYPE_CHECKING:
     from ..access.certificates import Certificate
     from ..consensus.coordination.store import Store
     from ..monitoring.alerts.watch import AlertWatch
-    from ..storage_engine.commit_log import ClusterLog
+    from ..storage.commit_log import ClusterLog
     from .results.cache import ResultCache
     from .services.access_control import AccessControl
     from .services.background import Services
@@ -131,7 +131,7 @@ class Gateway:
         self.names_epoch = object()
         """This token is replaced whenever the names of attached or temporary objects may have changed."""
         self.derived: dict[object, tuple[object, Any]] = {}
-        """Only `derived.py` uses these cached values, each with what it was derived from."""
+        """Only `catalog_cache.py` uses these cached values, each with what it was derived from."""
         self.settings = GlobalSettings()
         self._published_archive = ArchiveSettings()
         self.result_cache: ResultCache | None = None

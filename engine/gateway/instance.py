@@ -7,11 +7,11 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from ..adapter import duck
 from ..errors import Error
 from ..lazy import logger
-from ..storage import duck
 from ..types import quote_identifier, quote_string
-from . import user_catalog
+from .introspection import user_catalog
 
 log = logger("duckraft.recovery")
 

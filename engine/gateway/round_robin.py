@@ -11,8 +11,8 @@ from collections.abc import Callable
 from contextlib import AbstractContextManager
 from itertools import count
 
+from ..adapter import duck
 from ..catalog.objects import Table
-from ..storage import duck
 from .connections.locked_rows import PinnedKey
 from .shards.definitions import row_counts
 

@@ -7,7 +7,7 @@ Logging never blocks or fails a statement. A background thread writes the entrie
 full disk count as lost. A multi-shard query is profiled only after one of the same shape was slow, because profiling
 all would cost several percent.
 
-`monitor.py` supplies the durations, and `gateway/setting_macros.py` the settings.
+`monitor.py` supplies the durations, and `gateway/settings/setting_macros.py` the settings.
 """
 
 from __future__ import annotations
@@ -23,12 +23,12 @@ from reprlib import Repr
 
 from ..access.masking import MASK, is_secret_free
 from ..cache import BoundedCache
+from ..disk.json_lines import JsonLines
 from ..errors import OperationalError
 from ..lazy import dataclass, logger
 from ..parser.fingerprint import fingerprint
 from ..planner.costs import Costs
 from ..planner.tier import Tier
-from ..storage.json_lines import JsonLines
 from ..threads import start_thread
 from .execution import Execution
 from .shapes import MAX_TEXT_LENGTH, shape_of

@@ -1,7 +1,7 @@
 """Foreign keys and unique keys are parsed from CREATE TABLE and ALTER TABLE … ADD.
 
 Each clause carries its span, so that it can be removed from the text. An *item* is one column definition or table
-constraint. DuckDB parses all other constraints, and `commands/ddl` resolves the names.
+constraint. DuckDB parses all other constraints, and `ddl` resolves the names.
 """
 
 from __future__ import annotations

@@ -3,7 +3,7 @@
 The check is conservative. It accepts only constructs and functions on an allowlist, so it may reject deterministic SQL
 but never accepts nondeterministic SQL.
 
-The catalog identifies macros and sequences, and settings travel with the statement (`storage/settings.py`). The caller
+The catalog identifies macros and sequences, and settings travel with the statement (`adapter/settings.py`). The caller
 substitutes values for the calls such as `now()` that `clock_calls` finds.
 """
 

@@ -4,7 +4,7 @@
     ALTER TYPE name RENAME VALUE 'label' TO 'label'
     ALTER TYPE name RENAME TO name
 
-`commands/enums/` executes them.
+`ddl/enums/` executes them.
 """
 
 from __future__ import annotations

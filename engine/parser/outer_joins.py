@@ -1,6 +1,6 @@
 """The outer joins of a text are found by its lexemes, for the workarounds of two bugs in DuckDB 2.0.
 
-A *chain* is an item of a FROM clause: a relation and all that is joined to it. `storage/join_barriers.py` extends the
+A *chain* is an item of a FROM clause: a relation and all that is joined to it. `adapter/join_barriers.py` extends the
 chains that have an outer join, and `executor/queries/asof_joins.py` rejects some ASOF joins.
 """
 

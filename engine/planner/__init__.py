@@ -28,5 +28,5 @@ The planner opens no connection and executes nothing; it consults DuckDB through
 - Caching (`cache.py`). Single-shard routes are cached by statement shape, and complete plans by SQL.
 
 Start with `planner.py`.
-It may import `catalog` and the layers below.
+It may import `storage` and the layers below.
 """

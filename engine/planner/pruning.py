@@ -3,7 +3,7 @@
 The decision holds as of when the statistics were read. The route records what it relied on, and the executor must check
 that this is still current.
 
-`gateway/statistics.py` reads the statistics, `route.py` prunes by shard key, and `cache.py` caches plans.
+`gateway/shards/statistics.py` reads the statistics, `route.py` prunes by shard key, and `cache.py` caches plans.
 """
 
 from __future__ import annotations

@@ -3,7 +3,7 @@
 A rowid is DuckDB's rowid plus `SHARD_STEP` times the shard number. Gapless numbers would be closer to plain DuckDB, but
 every insert would reassign rowids that clients have already read.
 
-The rewrite adds no column to `*`, and leaves the target of a write unchanged; `executor/dml/computed_rows.py` numbers
+The rewrite adds no column to `*`, and leaves the target of a write unchanged; `dml/computed_rows.py` numbers
 that. The caller supplies each shard's relation.
 """
 

@@ -13,7 +13,7 @@ from decimal import Decimal
 from typing import Any
 from uuid import UUID
 
-from ..executor.dml.insert_batches import InsertTarget, target_of
+from ..dml.insert_batches import InsertTarget, target_of
 from ..lazy import dataclass
 from ..parser.insert import parse_insert
 from ..parser.value_rows import Rows

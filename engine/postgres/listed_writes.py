@@ -12,10 +12,10 @@ from functools import cached_property, partial
 from itertools import chain, repeat
 from typing import TYPE_CHECKING, Any, Generic, Protocol, TypeVar
 
+from ..dml.listed_columns import DoubtfulError, ListedColumn, as_array, cast_type, listed_columns
+from ..dml.listed_rows import list_targets, run_short_form
 from ..errors import Error
 from ..executor.context import Context
-from ..executor.dml.listed_rows import list_targets, run_short_form
-from ..gateway.listed_columns import DoubtfulError, ListedColumn, as_array, cast_type, listed_columns
 from ..gateway.results.result import Result
 from ..lazy import dataclass
 from ..parser.classify import StatementKind

@@ -17,13 +17,13 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar
 from ..admin import console
 from ..cache import BoundedCache
 from ..commands.describe import Described, parameter_count
+from ..dml.listed_columns import DoubtfulError
+from ..dml.repeated_writes import run_repeated
 from ..errors import DataError, Error, NotSupportedError
-from ..executor.dml.repeated_writes import run_repeated
 from ..executor.fencing import ROW_STATEMENTS
 from ..executor.handles import Handle
 from ..executor.layout_changes import OutdatedTranslationError
 from ..executor.translations import has_same_definitions
-from ..gateway.listed_columns import DoubtfulError
 from ..gateway.results.result import Result
 from ..lazy import dataclass
 from ..parser.classify import DDL, DML, StatementKind, classify

@@ -16,6 +16,7 @@ from dataclasses import field
 from decimal import Decimal
 from typing import Any
 
+from ..adapter import duck
 from ..cache import BoundedCache
 from ..catalog.objects import Table
 from ..commands.describe import parameter_count
@@ -29,7 +30,6 @@ from ..parser.insert import InsertParts, parse_insert
 from ..parser.lexer import Kind, Lexeme, significant
 from ..parser.names import name_at
 from ..parser.reader import Piece
-from ..storage import duck
 from ..types import Column, fold, quote_identifier, quote_string
 from .assigned_values import WRITES, assigned_values, nested_writes, query_start
 from .client import ClientSession, PostgresClient
@@ -390,7 +390,7 @@ class _CheckBuilder:
         """Return the columns that an INSERT without a column list fills."""
         table = self._target.table
         if table is not None and count != len(table.columns):
-            from ..gateway.columns import current_columns
+            from ..gateway.schema.columns import current_columns
 
             insertable = current_columns(self._session.context.gateway, table).insertable
             return tuple(entry.column.name for entry in insertable)

@@ -11,7 +11,7 @@ at 474 billion.
 `rebalancing/` advises which shards to split or move.
 
 Start with `strategy.py`.
-It may import `parser` and `storage`.
+It may import `wal` and the layers below.
 """
 
 from __future__ import annotations

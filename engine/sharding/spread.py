@@ -1,7 +1,7 @@
 """Round-robin sharding distributes the rows of tables without a shard key.
 
 No expression gives a row's shard: `row_number() OVER ()` would make DuckDB scan with one thread, and `random()` is not
-repeatable and is uneven for few rows. The loader instead distributes slices of its batches (`executor/dml/scatter.py`).
+repeatable and is uneven for few rows. The loader instead distributes slices of its batches (`dml/scatter.py`).
 """
 
 from __future__ import annotations

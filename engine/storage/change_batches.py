@@ -19,8 +19,8 @@ from typing import TYPE_CHECKING, Any
 
 from ..lazy import dataclass, regex
 from ..types import quote_identifier
+from ..wal.rows import ROWS_NAME
 from .key_values import Key, batch_of, plain_keys
-from .rows import ROWS_NAME
 
 if TYPE_CHECKING:
     import numpy as np

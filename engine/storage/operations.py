@@ -1,7 +1,7 @@
 """A WAL *operation* encodes a statement with everything that is needed to replay it identically.
 
     version (1 byte), number of operations (4 bytes), then each operation:
-    SQL, parameters, settings, head: values as in `value_codec.py`
+    SQL, parameters, settings, head: values as in `wal/value_codec.py`
     rows: 0 for none; 1 for Arrow, 2 for a DuckDB file, then their length (8 bytes) and content
 
 Two operations are *directives* instead of SQL. With them, a prepared transaction logs its writes only once:
@@ -19,7 +19,7 @@ Only a body with a directive has `VERSION_WITH_DIRECTIVES`, so earlier releases 
 
 `decode` restores what `encode` was given, as far as DuckDB can distinguish. `apply` runs an operation as it originally
 ran, and `merge_operations` preserves the effect of the operations that it merges. `parser/determinism.py` and
-`executor/dml` ensure determinism, `log.py` stores the bytes, and the caller manages transactions.
+`dml` ensure determinism, `wal/log.py` stores the bytes, and the caller manages transactions.
 """
 
 from __future__ import annotations
@@ -31,15 +31,15 @@ from functools import lru_cache
 from itertools import chain, groupby, islice
 from typing import Any, NamedTuple, cast
 
+from ..adapter import duck
+from ..adapter.settings import Settings, overridden
 from ..errors import LogDamagedError, OperationalError
 from ..lazy import dataclass
 from ..types import Parameters, Row
-from . import duck
+from ..wal.rows import Rows, bound, deserialize_batches
+from ..wal.value_codec import read_value, write_value
 from .change_batches import ChangeBatch, marked_table
 from .row_writes import RowWrites, Step, add_logged, has_row_marker
-from .rows import Rows, bound, deserialize_batches
-from .settings import Settings, overridden
-from .value_codec import read_value, write_value
 
 VERSION = 2
 VERSION_WITH_DIRECTIVES = 3
@@ -61,9 +61,9 @@ _NUMBERS = {name: number for number, name in _FORMATS.items()}
 class Operation:
     """An `Operation` is a logged statement. While it runs, the relation `ROWS_NAME` holds its `rows`.
 
-    `settings` lists the relevant DuckDB settings that differ from those in `settings.py`. For an INSERT that can be
-    merged with others of the same prefix, `head` is the length of the text before its rows, whose parameters must be
-    `?`. Otherwise it is 0.
+    `settings` lists the relevant DuckDB settings that differ from those in `adapter/settings.py`. For an INSERT that
+    can be merged with others of the same prefix, `head` is the length of the text before its rows, whose parameters
+    must be `?`. Otherwise it is 0.
     """
 
     sql: str

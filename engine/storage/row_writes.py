@@ -17,9 +17,9 @@ from itertools import chain, groupby
 from typing import Any, NamedTuple
 
 from ..lazy import dataclass, regex
+from ..wal.rows import Rows, arrow_rows
 from .change_batches import ChangeBatch, TimeRanges, strip_batch_marker
 from .key_values import Key, is_already_plain, plain_value
-from .rows import Rows, arrow_rows
 
 Field = tuple[str, str]
 """A field is the quoted name and the type of a column."""

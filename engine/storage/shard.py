@@ -1,10 +1,11 @@
 """A shard is created as a DuckDB file, and attached to the node's instance.
 
-DuckDB's own WAL is disabled. Commits go to duckraft's WAL (`log.py`), and reach the file at a checkpoint. The file
+DuckDB's own WAL is disabled. Commits go to duckraft's WAL (`wal/log.py`), and reach the file at a checkpoint. The file
 records the last WAL entry that it contains.
 
 A shard file also records its database ID and shard number. If these are wrong or missing, the file is rejected and
-never written. Only `create` creates a file. `catalog` knows a shard's tables, and `directory.py` locks the directory.
+never written. Only `create` creates a file. `catalog` knows a shard's tables, and `disk/directory.py` locks the
+directory.
 """
 
 from __future__ import annotations
@@ -13,11 +14,11 @@ import time
 from contextlib import suppress
 from pathlib import Path
 
+from ..adapter import duck
+from ..adapter.error_monitor import OUT_OF_MEMORY
 from ..errors import CatalogFileError, DirectoryInUseError, Error, MissingShardFileError, invariant
 from ..types import quote_identifier, quote_string
-from . import duck
 from .checkpoint_mark import is_checkpoint_mark
-from .error_monitor import OUT_OF_MEMORY
 
 PREFIX = "duckraft_"
 """Shards are attached under names with this prefix."""

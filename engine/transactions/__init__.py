@@ -9,8 +9,8 @@
 - Readers take no locks, except at `SERIALIZABLE`. `snapshots.py` tracks later changes for `REPEATABLE READ`.
 - A prepared transaction (`prepared.py`) stores its operations and locks as rows of a shard. One commit inserts them,
   and another deletes them and applies the operations. For a large transaction, both commits only refer to the
-  operations already logged (`storage_engine/pinned_parts.py`). Its DuckDB transactions stay open in between
-  (`storage_engine/staged_writes.py`).
+  operations already logged (`storage/pinned_parts.py`). Its DuckDB transactions stay open in between
+  (`storage/staged_writes.py`).
 
 One process runs Python on only one CPU, because DuckDB's module loads neither in free-threaded Python nor in
 subinterpreters.
@@ -18,5 +18,5 @@ subinterpreters.
 `distributed/` has the protocols across replication groups.
 
 Start with `transactions.py`.
-It may import `storage_engine` and the layers below.
+It may import `planner` and the layers below.
 """

@@ -16,9 +16,9 @@ from ..lazy import dataclass
 from ..sharding.arrow_keys import TYPES, halves
 from ..sharding.key_types import KeyType
 from ..sharding.stable_hash import MASK_64, NULL_HASH, NULL_STAND_IN
+from ..storage.hash_runs import NONE, Words, contains
 from ..storage.key_values import Key
-from ..storage_engine.hash_runs import NONE, Words, contains
-from ..storage_engine.mapped_keys import MappedKey
+from ..storage.mapped_keys import MappedKey
 from .locks import NEW_ROW, RowName
 
 _MULTIPLIER = 0x9E37_79B9_7F4A_7C15

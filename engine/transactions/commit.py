@@ -8,7 +8,7 @@ A transaction commits on all its shards or on none. Each shard applies commits o
 shard delays only the commits that write to it. A durable commit always succeeds: if DuckDB fails to apply it, the
 supervisor ensures that it is replayed before anything is read.
 
-See `storage_engine/commit_log.py` for durability, `storage_engine/store.py` for checkpoints, and `recovery.py` for
+See `storage/commit_log.py` for durability, `storage/store.py` for checkpoints, and `recovery.py` for
 replay.
 """
 
@@ -22,16 +22,16 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from .. import crashpoints
+from ..adapter.memory_budget import MemoryBudget
 from ..errors import Error, OperationalError
 from ..lazy import dataclass
-from ..storage.memory_budget import MemoryBudget
-from ..storage_engine.gate import CommitGate
-from ..storage_engine.shard_mutex import ShardMutex
-from ..storage_engine.supervisor import Supervisor
+from ..storage.gate import CommitGate
+from ..storage.shard_mutex import ShardMutex
+from ..storage.supervisor import Supervisor
 from ..tasks import BLOCKING, Signal, Task
 
 if TYPE_CHECKING:
-    from ..storage_engine.commit_log import Wal
+    from ..storage.commit_log import Wal
     from .transaction import Transaction
     from .writer import ShardWriter
 

@@ -14,11 +14,12 @@ from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import replace
 
+from ..adapter import duck, settings
 from ..errors import Error, OperationalError, ProgrammingError, invariant
 from ..lazy import dataclass
 from ..parser.lexer import Kind, Lexeme, matching_parenthesis, significant
 from ..parser.names import object_name
-from ..storage import duck, settings, shard
+from ..storage import shard
 from ..types import fold
 from .locks import Resource, rows_on
 from .transaction import Transaction

@@ -4,7 +4,7 @@ A record is retained while its transaction is open, and until each shard that it
 without commits since its checkpoint retains nothing. Before records are deleted, the shards' checkpoint positions are
 saved, so that an outdated shard file is not mistaken for an idle one.
 
-See `storage/log.py` for segments and fsync, `recovery.py` for replay, and `wal_migration.py` for creation.
+See `wal/log.py` for segments and fsync, `recovery.py` for replay, and `wal_migration.py` for creation.
 """
 
 from __future__ import annotations
@@ -16,12 +16,12 @@ from collections.abc import Callable, Collection, Mapping
 from dataclasses import replace
 from pathlib import Path
 
+from ..disk.directory import check_checkpoint_space, file_error, replace_file
 from ..errors import CatalogFileError, Error, LogDamagedError
 from ..storage import shard
-from ..storage.directory import check_checkpoint_space, file_error, replace_file
-from ..storage.log import Entry, EntryKind, SegmentedLog, Sync
-from ..storage_engine.failures import outcome_unknown
+from ..storage.failures import outcome_unknown
 from ..tasks import Wake
+from ..wal.log import Entry, EntryKind, SegmentedLog, Sync
 from . import records
 from .wal_writer import WalWriter
 

@@ -14,8 +14,7 @@ part of every checkpoint and copy, and cannot end twice or partly. Its locks ens
 rows as when they first ran. The two commits log the operations in one of two ways:
 
 - By reference (head version 2), for large transactions. Their operations are already in the WAL, and both commits log
-  only a directive (`storage/operations.py`). Each shard stores its own, when it has to
-  (`storage_engine/pinned_parts.py`).
+  only a directive (`storage/operations.py`). Each shard stores its own, when it has to (`storage/pinned_parts.py`).
 - By value (head version 1). The home stores all operations, and both commits log them. This saves a small transaction a
   multi-shard commit, and is all that nodes of earlier releases can replay.
 
@@ -37,6 +36,7 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
+from ..adapter import duck
 from ..catalog.capture import PREPARED_TABLE
 from ..catalog.model import Catalog
 from ..catalog.objects import REFERENCE_SHARD
@@ -44,11 +44,11 @@ from ..catalog.stored_keys import table_key
 from ..errors import LogDamagedError, OperationalError, ProgrammingError
 from ..lazy import dataclass
 from ..parser.isolation import Isolation
-from ..storage import duck, shard
+from ..storage import shard
 from ..storage.operations import STORE_PREPARED, MissingPartError, StoredParts, padding
-from ..storage.value_codec import read_value, write_value
-from ..storage_engine.write_set import RowLayout, WriteSet
+from ..storage.write_set import RowLayout, WriteSet
 from ..types import quote_string
+from ..wal.value_codec import read_value, write_value
 from .batch_locks import rows_of_batch
 from .distributed.names import PREFIX, prepared_in, public_name
 from .key_locks import foreign_key_lock_entry
@@ -57,8 +57,8 @@ from .transaction import State, Transaction
 from .writer import LARGE_BYTES, ShardWriter
 
 if TYPE_CHECKING:
-    from ..storage_engine.pinned_parts import Bodies
-    from ..storage_engine.staged_writes import StagedWrites
+    from ..storage.pinned_parts import Bodies
+    from ..storage.staged_writes import StagedWrites
     from .lock_manager import Locks
 
 NAME_BYTES_MAX = 199

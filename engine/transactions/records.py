@@ -1,7 +1,7 @@
 """The body of a COMMIT or OPERATIONS record encodes each shard's number, length and operations.
 
 Encoding is lossless, and a malformed body raises LogDamagedError. `storage/operations.py` interprets the operations,
-and `storage/log.py` adds checksums and headers.
+and `wal/log.py` adds checksums and headers.
 """
 
 from __future__ import annotations

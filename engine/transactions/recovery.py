@@ -3,7 +3,7 @@
 Afterwards, every transaction is on all its shards or on none. Nothing is logged, so a crash during recovery changes
 nothing. An index that rejects committed rows is dropped, because it holds nothing that its table lacks.
 
-`storage` manages the files, and `commands/ddl/recovery.py` recovers the catalog.
+`storage` manages the files, and `ddl/recovery.py` recovers the catalog.
 """
 
 from __future__ import annotations
@@ -14,13 +14,14 @@ from functools import partial
 from typing import NamedTuple
 
 from .. import crashpoints
+from ..adapter import duck, settings
+from ..adapter.memory_budget import MemoryBudget
 from ..errors import Error, LogDamagedError
-from ..storage import duck, settings, shard
-from ..storage.log import EntryKind
-from ..storage.memory_budget import MemoryBudget
+from ..storage import shard
+from ..storage.keyed_writes import KeyedWrites
 from ..storage.operations import Operation, merge_operations, of_commit
-from ..storage_engine.keyed_writes import KeyedWrites
-from ..storage_engine.store import ShardStore
+from ..storage.store import ShardStore
+from ..wal.log import EntryKind
 from . import records
 from .expression_indexes import ExpressionIndex, rejecting_indexes
 from .local_wal import LocalWal, unlisted_shard

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 from ..errors import OperationalError
 from ..lazy import dataclass
 from ..parser.isolation import Isolation
-from ..storage_engine.write_set import WriteSet
+from ..storage.write_set import WriteSet
 
 if TYPE_CHECKING:
     from .writer import ShardWriter
@@ -87,7 +87,7 @@ class Transaction:
     """This is the supervisor's generation at the start. The transaction cannot commit in another."""
     redefined: set[tuple[str, str]] | None = None
     pinned_shards: frozenset[int] = frozenset()
-    """Compaction must leave these shards alone while the transaction is open (`storage_engine/rowid_pins.py`)."""
+    """Compaction must leave these shards alone while the transaction is open (`storage/rowid_pins.py`)."""
 
     def __post_init__(self) -> None:
         self.log_id = self.log_id or self.id

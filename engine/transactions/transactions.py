@@ -18,20 +18,20 @@ from threading import Lock
 from typing import TYPE_CHECKING, Protocol
 
 from .. import interruption
+from ..adapter import duck
+from ..adapter.memory_budget import MemoryBudget
 from ..catalog.model import Catalog
 from ..catalog.objects import REFERENCE_SHARD, Table
 from ..catalog.standby import standby_write_error
 from ..errors import Error, OperationalError, SerializationError
 from ..parser.isolation import Isolation
 from ..retry import until
-from ..storage import duck
-from ..storage.memory_budget import MemoryBudget
+from ..storage.failures import MemtablePinnedError
+from ..storage.gate import CommitGate
+from ..storage.rowid_pins import RowidPins
 from ..storage.shard import alias
-from ..storage_engine.failures import MemtablePinnedError
-from ..storage_engine.gate import CommitGate
-from ..storage_engine.rowid_pins import RowidPins
-from ..storage_engine.staged_writes import StagedWrites
-from ..storage_engine.supervisor import Supervisor, outcome_unknown
+from ..storage.staged_writes import StagedWrites
+from ..storage.supervisor import Supervisor, outcome_unknown
 from ..tasks import BLOCKING, Task, complete
 from ..threads import run_in_background
 from .commit import CommitPipeline
@@ -54,10 +54,10 @@ from .transaction import State, Transaction
 from .watches import Watches
 
 if TYPE_CHECKING:
+    from ..storage.commit_log import ClusterLog, Wal
     from ..storage.row_writes import Filters
-    from ..storage_engine.commit_log import ClusterLog, Wal
-    from ..storage_engine.store import ShardStore
-    from ..storage_engine.write_set import WriteSet
+    from ..storage.store import ShardStore
+    from ..storage.write_set import WriteSet
     from .local_wal import LocalWal
     from .writer import ShardWriter
 
@@ -172,9 +172,7 @@ class Transactions:
         if (store := self.stores.get(number)) is not None:
             store.use(instance)
             return store
-        from ..storage_engine.store import (
-            ShardStore,  # Imported lazily: a database without shards opens faster.
-        )
+        from ..storage.store import ShardStore  # Imported lazily: a database without shards opens faster.
 
         log = None if self.wal is None else self.wal.shard_log(number)
         store = ShardStore(

@@ -20,10 +20,10 @@ from pathlib import Path
 
 from .. import crashpoints
 from ..catalog.objects import REFERENCE_SHARD
+from ..disk.directory import DataDirectory, file_error, replace_file, sync_directory
 from ..errors import CatalogFileError, LogDamagedError
-from ..storage.directory import DataDirectory, file_error, replace_file, sync_directory
-from ..storage.log import Entry, EntryKind, SegmentedLog
-from ..storage.log_segment import GUARD_HEADER
+from ..wal.log import Entry, EntryKind, SegmentedLog
+from ..wal.log_segment import GUARD_HEADER
 from . import records
 from .local_wal import ALL_SHARDS, check_position, save_checkpoints, unlisted_shard
 

@@ -16,7 +16,7 @@ from ..tasks import Wake
 from ..threads import start_thread
 
 if TYPE_CHECKING:
-    from ..storage.log import SegmentedLog
+    from ..wal.log import SegmentedLog
 
 _IDLE_S = 0.5
 

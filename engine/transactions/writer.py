@@ -4,7 +4,7 @@ Running the operations in order on the rows that the transaction found reproduce
 both as its WAL content and to rebuild it on a newer snapshot. Large operations go to the WAL at once, and are not kept
 in memory.
 
-`storage_engine/store.py` and `commit.py` perform the commit. The caller holds the locks that keep those rows unchanged.
+`storage/store.py` and `commit.py` perform the commit. The caller holds the locks that keep those rows unchanged.
 """
 
 from __future__ import annotations
@@ -14,21 +14,21 @@ from dataclasses import replace
 from functools import cached_property
 from typing import TYPE_CHECKING
 
+from ..adapter import duck
+from ..adapter.error_monitor import error_monitor
+from ..adapter.settings import Settings
 from ..errors import Error, OperationalError, SerializationError
 from ..parser.target import name_of_target, statement_prefix
-from ..storage import duck
-from ..storage.error_monitor import error_monitor
-from ..storage.log import EntryKind
+from ..storage.keyed_writes import KeyedWrites
 from ..storage.operations import Operation, decode, encode, merge_operations
 from ..storage.row_writes import strip_row_marker
-from ..storage.settings import Settings
-from ..storage_engine.keyed_writes import KeyedWrites
-from ..storage_engine.staged_writes import roll_back_and_close
-from ..storage_engine.write_set import TableKey, WriteSet
+from ..storage.staged_writes import roll_back_and_close
+from ..storage.write_set import TableKey, WriteSet
 from ..types import Parameters
+from ..wal.log import EntryKind
 
 if TYPE_CHECKING:
-    from ..storage_engine.store import ShardStore
+    from ..storage.store import ShardStore
 
 LARGE_BYTES = 1 << 18
 """Rows of this size are logged as they arrive, instead of with the commit."""

@@ -12,8 +12,8 @@ from typing import IO
 
 import pyarrow as pa
 
+from duckraft.engine.data_api import file_error
 from duckraft.engine.errors import DataError
-from duckraft.engine.storage.api import file_error
 
 from .messages import HttpError, Request, too_large_error
 

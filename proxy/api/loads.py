@@ -10,8 +10,8 @@ from contextlib import closing, suppress
 from typing import IO
 
 from duckraft.engine.api import Presence, Session, Target, formats, screening, writable_target
+from duckraft.engine.data_api import BatchAction
 from duckraft.engine.errors import DataError, Error, IntegrityError, ProgrammingError
-from duckraft.engine.storage.api import BatchAction
 
 from ..spool import Spool
 from .columnar import columnar_fields

@@ -11,9 +11,9 @@ import msgspec
 import pyarrow as pa
 
 from duckraft.engine.api import Result, Session, always
+from duckraft.engine.data_api import texts
 from duckraft.engine.errors import Error, NotSupportedError, ProgrammingError
 from duckraft.engine.parser.api import ROW_WRITES, Statement, StatementKind
-from duckraft.engine.storage.api import texts
 
 from ..lines.rows import decode_tagged, row_encoder
 from .messages import ARROW, CSV, JSON, Request, Response, encoded, error_fields

@@ -10,8 +10,8 @@ from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Any, Protocol
 
 from duckraft.engine.api import ARROW_BATCH_ROWS, are_exact
+from duckraft.engine.data_api import Piece
 from duckraft.engine.errors import Error, InterfaceError, QueryCanceledError
-from duckraft.engine.storage.api import Piece
 from duckraft.engine.types import Column, Row
 
 from ..lines.framing import Frame

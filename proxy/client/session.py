@@ -43,7 +43,7 @@ from .wire import Wire
 if TYPE_CHECKING:
     import pyarrow as pa
 
-    from duckraft.engine.storage.api import Piece
+    from duckraft.engine.data_api import Piece
 
 _UNBLOCKED_BYTES = 1 << 14
 """An idle socket accepts this many bytes without blocking."""

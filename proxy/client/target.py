@@ -28,9 +28,9 @@ from dataclasses import field, replace
 from pathlib import Path
 from urllib.parse import parse_qsl, quote, unquote, urlsplit
 
+from duckraft.engine.data_api import read_small
 from duckraft.engine.errors import DataError, OperationalError, ProgrammingError
 from duckraft.engine.lazy import dataclass
-from duckraft.engine.storage.api import read_small
 
 SCHEME = "duckraft://"
 DEFAULT_PORT = 5433

@@ -25,7 +25,7 @@ from ..tls import client_context
 from .target import Target, check_private
 
 if TYPE_CHECKING:
-    from duckraft.engine.storage.api import Piece
+    from duckraft.engine.data_api import Piece
 
 _READ_BYTES = 1 << 18
 _AFTER_FRAME_BYTES = 1 << 12

@@ -12,8 +12,8 @@ from collections.abc import Iterator
 
 import pyarrow as pa
 
+from duckraft.engine.data_api import Piece, deserialize_batches, stream_pieces, without_views
 from duckraft.engine.errors import ProgrammingError
-from duckraft.engine.storage.api import Piece, deserialize_batches, stream_pieces, without_views
 
 from .framing import Frame, frame_header
 from .requests import rows_request

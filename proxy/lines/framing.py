@@ -20,7 +20,7 @@ from typing import TYPE_CHECKING, NoReturn, TypeAlias
 from duckraft.engine.errors import OperationalError
 
 if TYPE_CHECKING:
-    from duckraft.engine.storage.api import Piece
+    from duckraft.engine.data_api import Piece
 
 Frame: TypeAlias = memoryview
 """A received frame is represented by its body. A line is `bytes`, without its line feed."""

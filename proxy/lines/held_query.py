@@ -10,8 +10,8 @@ read the same data as the first. Otherwise the client gets the first execution's
 from __future__ import annotations
 
 from duckraft.engine.api import Result, Session, VersionStamp, is_repeatable, nests_too_deep
+from duckraft.engine.data_api import duck
 from duckraft.engine.errors import Error
-from duckraft.engine.storage.api import duck
 
 from .requests import Id
 

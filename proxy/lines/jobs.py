@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from duckraft.engine.api import WantsArrow, always, exact_arrow, lossless
+from duckraft.engine.data_api import texts
 from duckraft.engine.errors import ProgrammingError, QueryCanceledError
 from duckraft.engine.lazy import dataclass
 from duckraft.engine.parser.api import StatementText, split_script
-from duckraft.engine.storage.api import texts
 
 from . import requests
 

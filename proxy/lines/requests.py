@@ -24,7 +24,7 @@ from .framing import Frame, Splitter, frame_header
 from .rows import decode_tagged
 
 if TYPE_CHECKING:
-    from duckraft.engine.storage.api import Piece
+    from duckraft.engine.data_api import Piece
 
 Id: TypeAlias = str | int | None
 """A client may give a request an ID. None means that it has none."""

@@ -20,9 +20,9 @@ from types import GenericAlias
 from typing import Any
 from uuid import UUID
 
+from duckraft.engine.data_api import duck
 from duckraft.engine.errors import DataError, ProgrammingError
 from duckraft.engine.parser.api import Type, parse_type
-from duckraft.engine.storage.api import duck
 from duckraft.engine.types import Column, Row
 
 from . import values

@@ -13,8 +13,8 @@ from pathlib import Path
 import pyarrow as pa
 
 from duckraft.engine.api import Context, referenced_rows
+from duckraft.engine.data_api import deserialize_batches, file_error
 from duckraft.engine.errors import DataError, Error
-from duckraft.engine.storage.api import deserialize_batches, file_error
 
 from .framing import Frame
 

@@ -15,8 +15,8 @@ from math import isfinite
 from typing import Any
 from uuid import UUID
 
+from duckraft.engine.data_api import duck
 from duckraft.engine.errors import ProgrammingError
-from duckraft.engine.storage.api import duck
 from duckraft.engine.types import Parameters
 
 SAFE_INTEGER = (1 << 53) - 1

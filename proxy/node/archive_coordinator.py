@@ -32,8 +32,8 @@ from .groups.groups import NodeGroups
 from .periodic_task import PeriodicTask
 
 if TYPE_CHECKING:
+    from duckraft.engine.data_api import Timeline
     from duckraft.engine.node_api import Status
-    from duckraft.engine.storage.api import Timeline
 
 _POLL_S = 1.0
 _IDLE_FLUSH_S = 0.5

@@ -11,9 +11,9 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 
 from duckraft.engine.consensus.api import ClusterConfiguration, Member, MemberState
+from duckraft.engine.data_api import VERSION_WITH_DIRECTIVES, duck
 from duckraft.engine.node_api import NEWEST_FORMAT, Replica, track_formats
 from duckraft.engine.parser.api import milliseconds
-from duckraft.engine.storage.api import VERSION_WITH_DIRECTIVES, duck
 from duckraft.engine.version import __version__
 
 from ..memory import trim_malloc

@@ -24,9 +24,9 @@ from duckraft.engine.consensus.api import (
     group_in,
     home_in,
 )
+from duckraft.engine.data_api import replace_file
 from duckraft.engine.errors import ProgrammingError, StoreUnavailableError
 from duckraft.engine.node_api import base_backup, bootstrap_from, check_source
-from duckraft.engine.storage.api import replace_file
 
 from .directory import COORDINATION_NAME, DATABASE_NAME, GROUPS_NAME, make_directory
 from .groups.restore_placement import begin_spreading

@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import socket
 
-from duckraft.engine.storage.api import LogClock, Piece
+from duckraft.engine.data_api import LogClock, Piece
 
 from ..client.target import Target
 from ..client.wire import Wire

@@ -18,6 +18,7 @@ from pathlib import Path
 
 from duckraft.engine.api import Database
 from duckraft.engine.consensus.api import Change, ChangeKind, DiskLog, RaftMembership, Settings
+from duckraft.engine.data_api import JOURNAL_NAME
 from duckraft.engine.errors import Error, OperationalError
 from duckraft.engine.node_api import (
     SETTINGS,
@@ -27,7 +28,6 @@ from duckraft.engine.node_api import (
     base_backup,
     not_primary,
 )
-from duckraft.engine.storage.api import JOURNAL_NAME
 
 from .clock_propagation import CLOCK
 from .high_water import HighWaterMarks

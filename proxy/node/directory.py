@@ -26,8 +26,8 @@ from dataclasses import replace
 from pathlib import Path
 
 from duckraft.engine.consensus.api import home_in
+from duckraft.engine.data_api import CATALOG_NAME, file_error, lock_directory, replace_file, sync_directory
 from duckraft.engine.errors import OperationalError
-from duckraft.engine.storage.api import CATALOG_NAME, file_error, lock_directory, replace_file, sync_directory
 
 from .links.identity import JOINING, NodeIdentity
 

@@ -29,8 +29,8 @@ from duckraft.engine.consensus.api import (
     claim,
     owner,
 )
+from duckraft.engine.data_api import as_text
 from duckraft.engine.errors import Error, ProgrammingError, StoreUnavailableError
-from duckraft.engine.storage.api import as_text
 
 from ..tls import client_context
 from .coordination import Coordination

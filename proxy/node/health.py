@@ -11,9 +11,9 @@ import time
 
 from duckraft.engine.api import Gateway
 from duckraft.engine.consensus.api import Status
+from duckraft.engine.data_api import duck
 from duckraft.engine.errors import Error
 from duckraft.engine.node_api import HealthProblem, host_health_problems
-from duckraft.engine.storage.api import duck
 from duckraft.engine.threads import start_thread
 
 SLOW_S = 2.0

@@ -11,8 +11,8 @@ from dataclasses import replace
 from math import ceil
 
 from duckraft.engine.api import Gateway
+from duckraft.engine.data_api import OUT_OF_MEMORY
 from duckraft.engine.errors import OperationalError
-from duckraft.engine.storage.api import OUT_OF_MEMORY
 
 from .options import MemberOptions
 

@@ -10,9 +10,9 @@ from collections.abc import Iterable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import TYPE_CHECKING
 
+from duckraft.engine.data_api import read_value, write_value
 from duckraft.engine.errors import Error, OperationalError, ProgrammingError
 from duckraft.engine.node_api import LOCAL_TABLES, PER_NODE_TABLES, take_reading
-from duckraft.engine.storage.api import read_value, write_value
 from duckraft.engine.types import Row
 
 from .links.links import Links

@@ -58,16 +58,25 @@ _SESSION_RANGE, _SESSION_RANGES = 10_000_000, 100
 """Nodes behind one port number their sessions from different multiples of the first number, all within 32 bits."""
 _DISK_FULL = "53100"
 _PRELOADED = (
+    "adapter",
     "admin.measurements",
+    "archive",
     "cluster",
     "commands",
+    "ddl",
+    "disk",
     "dispatch",
+    "dml",
     "executor",
+    "file_formats",
     "gateway",
     "monitoring.alerts",
     "planner",
+    "row_security",
     "storage",
     "transactions",
+    "views",
+    "wal",
 )
 SWITCH_S = 0.0005
 """This is Python's thread switch interval in a node.

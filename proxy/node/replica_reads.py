@@ -18,9 +18,9 @@ from contextlib import closing
 from typing import TYPE_CHECKING
 
 from duckraft.engine.consensus.api import MemberState
+from duckraft.engine.data_api import deserialize_batches, serialize_batch
 from duckraft.engine.errors import OperationalError
 from duckraft.engine.node_api import Balancer, Kind, Reader, Record, Replica
-from duckraft.engine.storage.api import deserialize_batches, serialize_batch
 
 from .background_tasks import BackgroundTasks
 from .links.links import Links

@@ -14,8 +14,8 @@ from collections import deque
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import field, fields
 
+from duckraft.engine.data_api import operations
 from duckraft.engine.lazy import dataclass
-from duckraft.engine.storage.api import operations
 
 from .high_water import Mark, Marks, marks_of
 from .links.links import Links

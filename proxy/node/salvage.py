@@ -22,6 +22,7 @@ from duckraft.engine.consensus.api import (
     read_copy,
     replay_log,
 )
+from duckraft.engine.data_api import CATALOG_NAME, JOURNAL_NAME, locked_for_reading, replace_file
 from duckraft.engine.errors import DataError, OperationalError
 from duckraft.engine.node_api import (
     DirectoryCopier,
@@ -30,7 +31,6 @@ from duckraft.engine.node_api import (
     read_raft_log,
     salvage_into,
 )
-from duckraft.engine.storage.api import CATALOG_NAME, JOURNAL_NAME, locked_for_reading, replace_file
 
 from .directory import COORDINATION_NAME, DATABASE_NAME, FILE_NAME, GROUPS_NAME, read_node_file
 from .etcd import COPY_NAME

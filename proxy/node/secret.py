@@ -10,8 +10,8 @@ import os
 import secrets
 from pathlib import Path
 
+from duckraft.engine.data_api import file_error, sync_directory
 from duckraft.engine.errors import OperationalError
-from duckraft.engine.storage.api import file_error, sync_directory
 
 SECRET_NAME = "secret"
 

@@ -36,6 +36,7 @@ from duckraft.engine.api import (
     exact_arrow,
     lossless,
 )
+from duckraft.engine.data_api import INPUT_ROWS, Piece, deserialize_batches, stream_pieces
 from duckraft.engine.errors import Error, InterfaceError, OperationalError, ProgrammingError
 from duckraft.engine.node_api import (
     LoadStream,
@@ -47,7 +48,6 @@ from duckraft.engine.node_api import (
 )
 from duckraft.engine.node_requests import Execute, Request
 from duckraft.engine.parser.api import Statement, first_word
-from duckraft.engine.storage.api import INPUT_ROWS, Piece, deserialize_batches, stream_pieces
 from duckraft.engine.tasks import BLOCKING, Task, complete
 from duckraft.engine.types import Column, Parameters, Row
 

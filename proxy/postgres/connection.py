@@ -34,7 +34,7 @@ from .state import ClientState
 from .states import ProtocolStateMachine, State
 
 if TYPE_CHECKING:
-    from duckraft.engine.storage.api import Piece
+    from duckraft.engine.data_api import Piece
 
     from ..server import Server
 

@@ -14,9 +14,9 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from duckraft.engine.api import Context, ShapePart
+from duckraft.engine.data_api import duck
 from duckraft.engine.errors import Error
 from duckraft.engine.postgres.api import INFORMATION, SCHEMA, column_names, relations
-from duckraft.engine.storage.api import duck
 from duckraft.engine.types import Column, fold, fold_sql
 
 if TYPE_CHECKING:

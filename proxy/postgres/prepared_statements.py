@@ -8,6 +8,7 @@ from dataclasses import field
 from functools import partial
 from typing import TYPE_CHECKING, Any, NoReturn
 
+from duckraft.engine.data_api import typed_value
 from duckraft.engine.errors import OperationalError
 from duckraft.engine.lazy import dataclass
 from duckraft.engine.parser.api import Dialect
@@ -29,7 +30,6 @@ from duckraft.engine.postgres.api import (
     preparation,
     types_of,
 )
-from duckraft.engine.storage.api import typed_value
 from duckraft.engine.types import Column
 
 from .messages import Bind

@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from duckraft.engine.storage.client_types import sqltypes as _types
+from duckraft.engine.adapter.client_types import sqltypes as _types
 
 __all__ = list(_types.__all__)
 

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any
 import pyarrow as pa
 
 from duckraft.engine.api import Result
+from duckraft.engine.data_api import INPUT_ROWS, BatchWrite
 from duckraft.engine.errors import Error, NotSupportedError, OperationalError
 from duckraft.engine.parser.api import (
     Isolation,
@@ -24,7 +25,6 @@ from duckraft.engine.parser.api import (
     several_statements,
     significant,
 )
-from duckraft.engine.storage.api import INPUT_ROWS, BatchWrite
 from duckraft.engine.types import fold, quote_identifier
 
 from ..server import RUN_WHILE_PAUSED

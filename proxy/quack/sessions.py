@@ -12,8 +12,8 @@ import sys
 from typing import TYPE_CHECKING
 
 from duckraft.engine.cache import BoundedCache
+from duckraft.engine.data_api import duck
 from duckraft.engine.errors import Error, NotSupportedError
-from duckraft.engine.storage.api import duck
 
 from . import wire
 from .attachment import Attachment, invalid_id

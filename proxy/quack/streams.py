@@ -17,10 +17,10 @@ from pathlib import Path
 
 import pyarrow as pa
 
+from duckraft.engine.data_api import file_error
 from duckraft.engine.errors import OperationalError, ProgrammingError
 from duckraft.engine.lazy import dataclass
 from duckraft.engine.parser.api import matching_parenthesis, significant
-from duckraft.engine.storage.api import file_error
 from duckraft.engine.types import fold
 
 from . import wire

@@ -15,8 +15,8 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
+from duckraft.engine.data_api import read_small
 from duckraft.engine.errors import DataError, OperationalError, ProgrammingError
-from duckraft.engine.storage.api import read_small
 
 from ..messages import describe_os_error
 from .settings import SETTINGS, Setting

@@ -24,9 +24,9 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
+from duckraft.engine.data_api import file_error
 from duckraft.engine.errors import OperationalError, ProgrammingError
 from duckraft.engine.lazy import dataclass
-from duckraft.engine.storage.api import file_error
 from duckraft.proxy.address import Address
 from duckraft.proxy.node.directory import GROUPS_NAME, is_member_directory, make_directory, was_removed
 from duckraft.proxy.node.groups.fork_server import SERVER_NAME

@@ -23,7 +23,7 @@ from .command import ArgumentStyle, Command, Group, Names, always
 
 if TYPE_CHECKING:
     from duckraft.engine.api import Session
-    from duckraft.engine.storage.api import Sample
+    from duckraft.engine.data_api import Sample
     from duckraft.proxy.client import RemoteSession
 
     from ..interpreter import Interpreter
@@ -149,7 +149,7 @@ def _local_path(copy: Copy) -> Iterator[str]:
 
 def _download(shell: Interpreter, copy: Copy, path: str) -> int:
     """Write a server's rows to a local file, and return their count."""
-    from duckraft.engine.storage.api import write_file
+    from duckraft.engine.data_api import write_file
 
     result = shell.session.execute(copy.query)
     try:
@@ -212,7 +212,7 @@ def _insert_values(
 
 def _import(shell: Interpreter, words: list[str]) -> None:
     """Run `.import`: load a local file into a table, first creating a missing table from the file's columns."""
-    from duckraft.engine.storage.api import lines_above_header, spaced_delimiter, take_sample
+    from duckraft.engine.data_api import lines_above_header, spaced_delimiter, take_sample
 
     from ..local_rows import LocalFile
 
@@ -248,7 +248,7 @@ def _clauses_from_header(
 
     `delimiter` is None if DuckDB can detect it. Raises CommandError for an unknown or repeated column name.
     """
-    from duckraft.engine.storage.api import find_header, manual_format_options
+    from duckraft.engine.data_api import find_header, manual_format_options
 
     name, listed, options = Path(sample.path).name, "", ["SKIP_BLANK_LINES"]
     options += [f"DELIMITER {quote_string(delimiter)}"] if delimiter and len(columns) > 1 else []

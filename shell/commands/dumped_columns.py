@@ -10,9 +10,9 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from duckraft.engine.api import unions
+from duckraft.engine.data_api import has_type, replace_with_varchar
 from duckraft.engine.errors import NotSupportedError
 from duckraft.engine.lazy import dataclass
-from duckraft.engine.storage.api import has_type, replace_with_varchar
 from duckraft.engine.types import quote_identifier, quote_string
 
 from ..formats.insert import has_literal

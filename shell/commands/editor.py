@@ -10,7 +10,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from duckraft.engine.storage.api import read_script
+from duckraft.engine.data_api import read_script
 
 from ..exceptions import CommandError
 from ..foreground import wait_for_exit

@@ -20,8 +20,8 @@ from typing import Any
 import click
 from platformdirs import user_config_path
 
+from duckraft.engine.data_api import read_small
 from duckraft.engine.errors import DataError, Error, ProgrammingError
-from duckraft.engine.storage.api import read_small
 
 OPTIONS = ("color", "format", "no-header", "null", "quiet", "theme", "timing")
 """The `shell` section allows only these display options, so it cannot change what a statement does."""

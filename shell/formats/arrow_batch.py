@@ -13,7 +13,7 @@ from typing import Any
 
 import pyarrow as pa
 
-from duckraft.engine.storage.api import Printer
+from duckraft.engine.data_api import Printer
 from duckraft.engine.types import Column
 
 from .batch import Batch, Texts

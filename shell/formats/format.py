@@ -2,7 +2,7 @@
 
 Formats perform no I/O. They yield newline-terminated text as rows arrive, so a large result needs memory for only a few
 batches, apart from the sample in `aligned.py`. `output.py` writes the text, and `values.py` and
-`engine/storage/printer.py` format single values.
+`engine/adapter/printer.py` format single values.
 """
 
 from __future__ import annotations

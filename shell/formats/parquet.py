@@ -13,7 +13,7 @@ if TYPE_CHECKING:
 
 def write(schema: pa.Schema, batches: Iterator[pa.RecordBatch], path: str) -> None:
     """Write the batches to `path` as a Parquet file."""
-    from duckraft.engine.storage.api import write_file
+    from duckraft.engine.data_api import write_file
 
     write_file(schema, batches, path, "(FORMAT parquet)")
 

@@ -11,9 +11,9 @@ from pathlib import Path
 import click
 import duckdb
 
+from duckraft.engine.adapter import duck
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
-from duckraft.engine.storage import duck
 
 from .measure import percentile
 from .sessions import RunStats, run_concurrently

@@ -14,7 +14,7 @@ from time import perf_counter
 import click
 
 from duckraft.proxy.client import connect_remote
-from tests.engine.commands.incremental_views import time_queries
+from tests.engine.views import time_queries
 
 from .keyed_table import LAYOUTS, LOAD_ROWS, START, connect, deployed
 from .tenants import TABLE, Events

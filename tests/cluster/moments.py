@@ -25,11 +25,11 @@ import click
 import duckdb
 
 import duckraft
+from duckraft.engine.archive.timeline import format_time, to_datetime
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
-from duckraft.engine.storage.archive.timeline import format_time, to_datetime
-from duckraft.engine.storage.log_clock import now_us
 from duckraft.engine.types import Parameters, Row, quote_string
+from duckraft.engine.wal.log_clock import now_us
 from tests.engine.consensus.coordination.wait import until
 from tests.isolation import bank
 from tests.isolation.clients import transaction

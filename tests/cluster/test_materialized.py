@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from duckraft.proxy.client import connect_remote
-from tests.engine.commands.incremental_views.model import assert_current, assert_equal, is_stored, rows
+from tests.engine.views.model import assert_current, assert_equal, is_stored, rows
 
 from .operations import operated_cluster, wait_for
 from .processes import WAIT_TIMEOUT_S

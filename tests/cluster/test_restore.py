@@ -13,8 +13,8 @@ import pytest
 
 import duckraft
 from duckraft.engine.errors import Error
-from duckraft.engine.storage.log_clock import now_us
 from duckraft.engine.types import Row
+from duckraft.engine.wal.log_clock import now_us
 from duckraft.shell.cluster.local import find_node
 from tests.engine.consensus.coordination.wait import until
 from tests.shell.support import environment

@@ -12,11 +12,11 @@ from contextlib import ExitStack, suppress
 from dataclasses import replace
 from enum import StrEnum
 
+from duckraft.engine.adapter import duck
 from duckraft.engine.catalog.model import Catalog
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
 from duckraft.engine.session import Session
-from duckraft.engine.storage import duck
 from duckraft.engine.types import Row, quote_identifier
 from duckraft.proxy.client import connect_remote
 from duckraft.proxy.client.session import RemoteSession

@@ -19,12 +19,12 @@ from typing import Any
 
 import duckdb
 
+from duckraft.engine.adapter.duck import translate
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, InternalError
 from duckraft.engine.planner.plan import ExchangeKind, Plan
 from duckraft.engine.planner.tier import Tier
 from duckraft.engine.session import Session
-from duckraft.engine.storage.duck import translate
 from duckraft.engine.types import Parameters
 from tests.engine.planner.distributed.estimates import JOINS, favoring
 

@@ -14,10 +14,10 @@ from unittest.mock import patch
 
 import click
 
+from duckraft.engine.adapter.duck import typed_value
 from duckraft.engine.database import Database
+from duckraft.engine.dml.point import execution
 from duckraft.engine.errors import Error
-from duckraft.engine.executor.dml.point import execution
-from duckraft.engine.storage.duck import typed_value
 from duckraft.engine.types import quote_string
 
 _KEYS = ["a"] * 8 + ["b"] * 4 + ["0", "é", "a b", "long", "a/b", "~", "", "-", "*", 'q"', "$x", "a.b", "🦆"]

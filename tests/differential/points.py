@@ -21,8 +21,8 @@ from uuid import UUID
 import click
 
 from duckraft.engine.database import Database
+from duckraft.engine.dml.point import execution
 from duckraft.engine.errors import Error
-from duckraft.engine.executor.dml.point import execution
 
 _INTEGERS = (
     [0, 1, 7, -3, 100, "12"],

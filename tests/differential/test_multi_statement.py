@@ -6,7 +6,7 @@ from contextlib import closing
 
 import pytest
 
-from duckraft.engine.executor.dml import events
+from duckraft.engine.dml import events
 
 from .multi_statement.comparison import THEMES, Pair, hunt, shrink
 from .multi_statement.references import Step

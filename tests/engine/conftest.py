@@ -7,9 +7,9 @@ from collections.abc import Iterator
 import duckdb
 import pytest
 
+from duckraft.engine.adapter import duck
 from duckraft.engine.session import Session
-from duckraft.engine.storage import duck
-from tests.engine.storage.archive.seaweed import Seaweed, seaweed
+from tests.engine.archive.seaweed import Seaweed, seaweed
 from tests.engine.two_nodes import Node, two_nodes
 
 

@@ -15,9 +15,9 @@ import pytest
 
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
-from duckraft.engine.gateway.shard_files import ShardFiles
+from duckraft.engine.gateway.shards.files import ShardFiles
 from duckraft.engine.session import Session
-from duckraft.engine.storage.log import SegmentedLog
+from duckraft.engine.wal.log import SegmentedLog
 
 _CAPABILITY_VERSION = 0x20080522
 _IGNORE_FILE_MODES = 0b110

@@ -27,12 +27,12 @@ from unittest.mock import patch
 
 import _duckdb
 
-from duckraft.engine.commands.ddl import recovery
+from duckraft.engine.adapter import duck
+from duckraft.engine.adapter.duck_errors import translated
 from duckraft.engine.database import Database
+from duckraft.engine.ddl import recovery
 from duckraft.engine.errors import Error
 from duckraft.engine.gateway.instance import open_instance
-from duckraft.engine.storage import duck
-from duckraft.engine.storage.duck_errors import translated
 
 from .cluster.replication.in_process import Members, others
 

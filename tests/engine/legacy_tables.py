@@ -9,7 +9,7 @@ from unittest.mock import patch
 
 from duckraft.engine.catalog.model import Catalog
 from duckraft.engine.catalog.store import encode
-from duckraft.engine.gateway import table_format
+from duckraft.engine.gateway.schema import table_format
 
 
 def legacy_tables() -> AbstractContextManager[object]:

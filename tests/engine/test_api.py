@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).parents[2]
-INTERFACES = ["api", "node_api", "consensus.api", "parser.api", "postgres.api", "storage.api"]
+INTERFACES = ["api", "node_api", "data_api", "consensus.api", "parser.api", "postgres.api"]
 
 
 def declared_names(interface):

@@ -379,7 +379,7 @@ class DeadlineError(Exception):
 
 
 @pytest.mark.parametrize(
-    "where", ["duckraft.engine.dispatch.pipeline.run", "duckraft.engine.storage.duck.guarded"]
+    "where", ["duckraft.engine.dispatch.pipeline.run", "duckraft.engine.adapter.duck.guarded"]
 )
 def test_an_internal_exception_is_an_internal_error(where: str, monkeypatch: pytest.MonkeyPatch) -> None:
     raised: list[Exception] = [DeadlineError(), IndexError("out of range")]

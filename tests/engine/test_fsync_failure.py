@@ -12,8 +12,8 @@ import pytest
 
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
-from duckraft.engine.gateway import shard_files
-from duckraft.engine.storage.log import EntryKind
+from duckraft.engine.gateway.shards import files as shard_files
+from duckraft.engine.wal.log import EntryKind
 
 from .damage import FailingDisk, create_database, error_of, lose_last_entry, values, values_in, wal_of
 

@@ -9,8 +9,8 @@ import duckdb
 import pytest
 
 from duckraft.engine.admin.measurements import checksums
-from duckraft.engine.commands.ddl import tables
 from duckraft.engine.database import Database
+from duckraft.engine.ddl import tables
 from duckraft.engine.errors import IntegrityError
 from duckraft.engine.gateway.shards.names import table_on
 from duckraft.engine.session import Session

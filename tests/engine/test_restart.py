@@ -16,8 +16,8 @@ from duckraft.engine.errors import Error, OperationalError
 from duckraft.engine.gateway.services.sessions import Client
 from duckraft.engine.node_requests import Execute
 from duckraft.engine.postgres.pg_catalog.population import refresh
-from duckraft.engine.storage_engine import supervisor
-from duckraft.engine.storage_engine.store import ShardStore
+from duckraft.engine.storage import supervisor
+from duckraft.engine.storage.store import ShardStore
 from duckraft.engine.tasks import complete
 from duckraft.engine.transactions.prepared import PreparedTransactions
 from tests.engine import duckdb_faults

@@ -8,6 +8,8 @@ from pathlib import Path
 
 import pytest
 
+from duckraft.engine.archive.changes import Changes, Commit
+from duckraft.engine.archive.timeline import to_datetime
 from duckraft.engine.backup.archiver import Archiver
 from duckraft.engine.backup.outlines import (
     add_outline,
@@ -20,10 +22,8 @@ from duckraft.engine.cluster.distributed.connections.step_requests import DECISI
 from duckraft.engine.consensus.coordination.outline import GroupOutline, Outline
 from duckraft.engine.database import Database
 from duckraft.engine.restore import list_backups, restore
-from duckraft.engine.storage.archive.changes import Changes, Commit
-from duckraft.engine.storage.archive.timeline import to_datetime
-from duckraft.engine.storage.log_clock import now_us
 from duckraft.engine.transactions.distributed.names import name_for
+from duckraft.engine.wal.log_clock import now_us
 
 GROUPS = (GroupOutline("East", "e", 3), GroupOutline("west", "w", 3), GroupOutline("unused", "u", 1))
 

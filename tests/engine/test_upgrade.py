@@ -43,7 +43,7 @@ import os, signal, sys
 from duckraft.engine.catalog.store import CatalogStore
 from duckraft.engine.database import Database
 from duckraft.engine.storage import duck, shard
-from duckraft.engine.storage.log import SegmentedLog
+from duckraft.engine.wal.log import SegmentedLog
 
 left = int(sys.argv[2])
 

@@ -26,8 +26,8 @@ from duckraft.engine.gateway.services.cluster import Cluster, PrimarySession
 from duckraft.engine.gateway.services.sessions import Client
 from duckraft.engine.parser.consistency import Consistency
 from duckraft.engine.session import Session
-from duckraft.engine.storage.rows import INPUT_ROWS
 from duckraft.engine.types import Parameters, quote_identifier, quote_string
+from duckraft.engine.wal.rows import INPUT_ROWS
 
 
 class FakePrimarySession:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from duckraft.engine.catalog.archive_settings import ArchiveSettings
-from duckraft.engine.gateway.archive_settings import ARCHIVE_SETTINGS
+from duckraft.engine.gateway.settings.archive_settings import ARCHIVE_SETTINGS
 from duckraft.engine.settings import CLUSTER_SETTINGS, SESSION_SETTINGS
 from duckraft.shell.cluster.settings import GROUPS
 

@@ -14,10 +14,10 @@ from typing import Protocol
 
 import duckdb
 
+from duckraft.engine.adapter import duck
 from duckraft.engine.cluster.distributed.transactions.deadlocks import break_deadlocks
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
-from duckraft.engine.storage import duck
 from duckraft.engine.types import Parameters, Row
 from tests.engine.cluster.distributed.in_process import InProcess
 

@@ -23,10 +23,10 @@ from functools import partial
 from pathlib import Path
 
 from duckraft.engine.database import Database
+from duckraft.engine.disk.directory import replace_file
 from duckraft.engine.errors import Error
-from duckraft.engine.storage.directory import replace_file
-from duckraft.engine.storage_engine import extent_cache, key_map
-from duckraft.engine.storage_engine.compaction import policy, service
+from duckraft.engine.storage import extent_cache, key_map
+from duckraft.engine.storage.compaction import policy, service
 from duckraft.engine.transactions import transactions
 from duckraft.proxy.client import connect_remote
 from tests.replay.observers import Subscriber, catalog_scans, check_replicas, check_restore

@@ -9,7 +9,7 @@ from unittest.mock import patch
 
 from duckraft.engine.executor.privileges.object_checks import ObjectChecker
 from duckraft.engine.gateway.connections import session_connections
-from duckraft.engine.gateway.fixed_names import KnownNames
+from duckraft.engine.gateway.schema.fixed_names import KnownNames
 
 GUARDS: Mapping[str, tuple[tuple[object, str, Callable[..., Any]], ...]] = {
     "names": ((KnownNames, "qualifier", lambda *_: ""),),

@@ -37,16 +37,16 @@ from duckraft.engine.catalog.store import (
     FORMAT_WITH_TASKS,
 )
 from duckraft.engine.cluster.distributed.transactions.commit_driver import resolve_abandoned
-from duckraft.engine.commands.incremental_views.storage import stored_tables
 from duckraft.engine.database import Database
 from duckraft.engine.session import Session
+from duckraft.engine.views.storage import stored_tables
 from duckraft.proxy.client.reach import Reach
 from duckraft.proxy.client.target import Target
 from tests.cluster.processes import Cluster
 from tests.engine.cluster.distributed.in_process import InProcess
-from tests.engine.commands.incremental_views.model import assert_current
 from tests.engine.executor.support import until
 from tests.engine.gateway.support import error_of, rows
+from tests.engine.views.model import assert_current
 
 
 def unpack(name: str, folder: Path) -> None:

@@ -13,8 +13,8 @@ from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager
 
+from duckraft.engine.adapter.returning import texts
 from duckraft.engine.errors import Error
-from duckraft.engine.storage.returning import texts
 
 _SCANS = (
     "SELECT count(*) FROM duckdb_tables(), range(100000) r(i) WHERE hash(i, table_name) = 0",

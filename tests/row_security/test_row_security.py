@@ -6,9 +6,9 @@ import psycopg
 import pytest
 
 from duckraft.engine.access.roles import Access
-from duckraft.engine.executor.dml.policy_checks import PolicyChecks
+from duckraft.engine.dml.policy_checks import PolicyChecks
 from duckraft.engine.executor.privileges.columns import ColumnSearch
-from tests.engine.commands.row_security.support import AS_TENANT, SETUP
+from tests.engine.row_security.support import AS_TENANT, SETUP
 
 from .comparison import compare
 from .layouts import deployed
@@ -17,7 +17,7 @@ from .leaks import search
 pytestmark = pytest.mark.slow
 
 PLANTED = {
-    "statistics": ("duckraft.engine.commands.row_security.rewriter.READING_STATISTICS", frozenset()),
+    "statistics": ("duckraft.engine.row_security.rewriter.READING_STATISTICS", frozenset()),
     "MERGE": (PolicyChecks, "visible", lambda _self, rows, _verb: rows),
     "views": (Access, "reader_of", lambda *_: ""),
     "RETURNING": (ColumnSearch, "_is_hidden", lambda *_: False),

@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 
 import duckraft
+from duckraft.engine.archive.changes import Changes, Commit
 from duckraft.engine.backup.service import archiver_of
 from duckraft.engine.database import Database
-from duckraft.engine.storage.archive.changes import Changes, Commit
 from duckraft.shell import cli, exit_codes
 
 Capture = pytest.CaptureFixture[str]

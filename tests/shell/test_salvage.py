@@ -13,7 +13,7 @@ import pyarrow as pa
 import pytest
 
 import duckraft
-from duckraft.engine.storage.directory import DataDirectory
+from duckraft.engine.disk.directory import DataDirectory
 from duckraft.shell import cli, exit_codes
 from tests.released.test_released import unpack
 

@@ -163,7 +163,7 @@ def test_two_servers_do_not_share_an_address_or_a_directory(tmp_path: Path) -> N
 _UNRECOVERABLE = """
 import sys
 from duckraft.engine.errors import OperationalError
-from duckraft.engine.storage_engine import store, supervisor
+from duckraft.engine.storage import store, supervisor
 from duckraft.shell.__main__ import main
 
 def fail(*_):

@@ -23,6 +23,9 @@ from contextlib import contextmanager, suppress
 from enum import Enum, auto
 from unittest.mock import patch
 
+from duckraft.engine.archive.changes import Changes
+from duckraft.engine.archive.objects import Objects
+from duckraft.engine.archive.timeline import Timeline
 from duckraft.engine.backup import relay
 from duckraft.engine.backup.relay import Relay
 from duckraft.engine.backup.sources import JournalSource
@@ -30,9 +33,6 @@ from duckraft.engine.cluster.replication import records
 from duckraft.engine.cluster.replication.records import Kind, Record
 from duckraft.engine.consensus.raft.messages import EntryKind
 from duckraft.engine.errors import LogDamagedError, OperationalError
-from duckraft.engine.storage.archive.changes import Changes
-from duckraft.engine.storage.archive.objects import Objects
-from duckraft.engine.storage.archive.timeline import Timeline
 
 from .archive_fakes import Cluster, Disk, Journal, Store
 from .events import Violation

@@ -11,10 +11,10 @@ from contextlib import contextmanager, nullcontext
 from pathlib import Path
 from types import SimpleNamespace
 
+from duckraft.engine.archive.timeline import Segment
 from duckraft.engine.consensus.raft.messages import Entry, EntryKind
 from duckraft.engine.errors import OperationalError
-from duckraft.engine.storage.archive.timeline import Segment
-from duckraft.engine.storage.log_clock import LogClock
+from duckraft.engine.wal.log_clock import LogClock
 
 _BEGINS_US = 1_800_000_000_000_000
 _SKEWS_US = (0, 0, 3_000_000, -40_000_000)

@@ -23,10 +23,10 @@ from unittest.mock import patch
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, QueryCanceledError
 from duckraft.engine.session import Session
-from duckraft.engine.storage_engine import extent_cache, extents, key_map
-from duckraft.engine.storage_engine.compaction import steps
-from duckraft.engine.storage_engine.compaction.policy import EAGER
-from duckraft.engine.storage_engine.compaction.rounds import Round, ShardHistory
+from duckraft.engine.storage import extent_cache, extents, key_map
+from duckraft.engine.storage.compaction import steps
+from duckraft.engine.storage.compaction.policy import EAGER
+from duckraft.engine.storage.compaction.rounds import Round, ShardHistory
 
 from .events import Violation
 

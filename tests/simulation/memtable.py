@@ -25,19 +25,20 @@ from unittest.mock import patch
 
 import pyarrow as pa
 
+from duckraft.engine.adapter import duck
 from duckraft.engine.database import Database
+from duckraft.engine.dml.batches.tables import describe as describe_for_batches
+from duckraft.engine.dml.point.tables import describe
 from duckraft.engine.errors import OperationalError
-from duckraft.engine.executor.dml.batches.tables import describe as describe_for_batches
-from duckraft.engine.executor.dml.point.tables import describe
 from duckraft.engine.gateway.connections import memtable_overlay
 from duckraft.engine.gateway.connections.memtable_overlay import MemtableOverlay
 from duckraft.engine.gateway.shards.snapshot_start import start_snapshot
-from duckraft.engine.storage import duck, operations, shard
+from duckraft.engine.storage import operations, shard
 from duckraft.engine.storage.change_batches import ChangeBatch, Chunk
 from duckraft.engine.storage.key_values import batch_of
+from duckraft.engine.storage.row_cache import RowCache
 from duckraft.engine.storage.row_writes import RowFilter
-from duckraft.engine.storage_engine.row_cache import RowCache
-from duckraft.engine.storage_engine.write_set import UNKNOWN, WriteSet
+from duckraft.engine.storage.write_set import UNKNOWN, WriteSet
 
 from .events import Violation
 

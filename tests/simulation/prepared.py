@@ -32,7 +32,7 @@ from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, LockTimeoutError
 from duckraft.engine.gateway.connections.snapshots import SessionSnapshots
 from duckraft.engine.storage.operations import Operation, of_commit
-from duckraft.engine.storage_engine.pinned_parts import PinnedParts
+from duckraft.engine.storage.pinned_parts import PinnedParts
 from duckraft.engine.transactions import prepared, recovery, writer
 from duckraft.engine.transactions.prepared import Head, ending_rows
 

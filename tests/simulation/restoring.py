@@ -18,7 +18,6 @@ from enum import Enum, auto
 
 from duckraft.engine.cluster.distributed.connections.step_requests import drive_blocking
 from duckraft.engine.errors import OperationalError
-from duckraft.engine.storage.log_clock import LogClock
 from duckraft.engine.transactions.distributed import two_phase_commit
 from duckraft.engine.transactions.distributed.steps import (
     HOME,
@@ -29,6 +28,7 @@ from duckraft.engine.transactions.distributed.steps import (
     RecordDecision,
     StepRequest,
 )
+from duckraft.engine.wal.log_clock import LogClock
 
 from .events import Violation
 from .group_model import in_any_order

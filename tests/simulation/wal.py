@@ -27,12 +27,11 @@ from typing import Any
 from unittest.mock import patch
 
 from duckraft.engine import crashpoints
+from duckraft.engine.adapter import duck
 from duckraft.engine.catalog.objects import REFERENCE_SHARD
 from duckraft.engine.errors import Error
-from duckraft.engine.storage import duck, shard
-from duckraft.engine.storage import log as shard_log
-from duckraft.engine.storage.log import EntryKind, SegmentedLog
-from duckraft.engine.storage_engine.write_set import RowLayout, WriteSet
+from duckraft.engine.storage import shard
+from duckraft.engine.storage.write_set import RowLayout, WriteSet
 from duckraft.engine.tasks import BLOCKING, Signal, complete
 from duckraft.engine.transactions import commit
 from duckraft.engine.transactions.local_wal import ALL_SHARDS, LocalWal, save_checkpoints
@@ -40,6 +39,8 @@ from duckraft.engine.transactions.transaction import Transaction
 from duckraft.engine.transactions.transactions import Transactions
 from duckraft.engine.transactions.wal_writer import WalWriter
 from duckraft.engine.transactions.writer import ShardWriter
+from duckraft.engine.wal import log as shard_log
+from duckraft.engine.wal.log import EntryKind, SegmentedLog
 from tests.engine.crashing_disk import CrashingDisk, KilledError
 
 from .events import Violation

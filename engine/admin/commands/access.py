@@ -1,6 +1,6 @@
 """The role and privilege statements are registered for HELP and the reference.
 
-`access/statements.py` parses them, and `commands/ddl/roles.py` executes them.
+`access/statements.py` parses them, and `ddl/roles.py` executes them.
 """
 
 from __future__ import annotations

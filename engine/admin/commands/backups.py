@@ -9,13 +9,13 @@ from dataclasses import astuple
 from functools import partial
 
 from ...access.privileges import Privilege
+from ...adapter import duck
 from ...errors import Notice, NotSupportedError, ProgrammingError
-from ...gateway.archive_settings import ARCHIVE_SETTINGS, ArchiveSetting
 from ...gateway.results.result import Result
 from ...gateway.services.backups import Backups
+from ...gateway.settings.archive_settings import ARCHIVE_SETTINGS, ArchiveSetting
 from ...parser.lexer import significant
 from ...parser.timestamps import parse_timestamp_us
-from ...storage import duck
 from ...types import Column
 from ..command import Call, Command, rows_result
 from ..system_tables.backups import BACKUPS

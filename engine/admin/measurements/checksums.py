@@ -15,9 +15,9 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from ... import interruption
+from ...adapter import duck, settings
+from ...adapter.checksum import Checksum, Checksums, TablePart, checksum
 from ...gateway.shards.names import table_on
-from ...storage import duck, settings
-from ...storage.checksum import Checksum, Checksums, TablePart, checksum
 
 if TYPE_CHECKING:
     from ...catalog.objects import Table

@@ -10,7 +10,7 @@ import time
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
-from ...gateway.derived import per_catalog_version
+from ...gateway.catalog_cache import per_catalog_version
 from ...gateway.services.group_queries import query_available_groups
 
 if TYPE_CHECKING:

@@ -15,9 +15,9 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from ...errors import Error
-from ...gateway.derived import per_catalog_version
+from ...gateway.catalog_cache import per_catalog_version
 from ...lazy import dataclass
-from ...storage.value_codec import read_value, write_value
+from ...wal.value_codec import read_value, write_value
 from .accesses import AccessAnalyzer, TableAccess
 
 if TYPE_CHECKING:

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from ...gateway.services.sources import PartitionStatus
     from ...gateway.services.standby import StandbyStatus
     from ...gateway.services.subscriptions import SubscriptionStatus
-    from ...storage_engine.memtable import Memtable
+    from ...storage.memtable import Memtable
 
 
 def read_sessions(gateway: Gateway) -> Readings:

@@ -6,7 +6,7 @@ import platform
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from ...storage import duck
+from ...adapter import duck
 from ...types import Row
 from ...version import __version__
 from .table import SystemColumn, SystemTable

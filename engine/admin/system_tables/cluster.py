@@ -8,9 +8,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
+from ...adapter import duck
 from ...catalog.objects import LOCAL_NODE
 from ...settings import CLUSTER_SETTINGS
-from ...storage import duck
 from ...types import Row
 from ...version import __version__
 from ..measurements.group_replicas import group_replicas

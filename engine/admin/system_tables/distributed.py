@@ -10,12 +10,12 @@ import re
 from collections.abc import Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING
 
+from ...adapter import duck
 from ...catalog.colocation import colocated
 from ...catalog.distributed import planner_catalog
+from ...gateway.introspection.user_catalog import row_counts_sql
 from ...gateway.services.group_queries import query_available_groups
-from ...gateway.user_catalog import row_counts_sql
 from ...sharding.values import name_list
-from ...storage import duck
 from ...types import Row, fold_sql, quote_string
 
 if TYPE_CHECKING:

@@ -11,9 +11,9 @@ import re
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
+from ...adapter import duck
 from ...catalog import objects
 from ...parser.text_cache import cached_by_text
-from ...storage import duck
 from ...types import fold
 from . import shards
 

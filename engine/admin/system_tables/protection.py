@@ -10,8 +10,8 @@ from ...catalog import objects
 from ...catalog.catalogs import CREATOR_ROLE
 from ...catalog.sources import INGEST_SCHEMA
 from ...errors import ProgrammingError
-from ...gateway.home import HOME
-from ...gateway.user_catalog import FUNCTIONS
+from ...gateway.default_database import HOME
+from ...gateway.introspection.user_catalog import FUNCTIONS
 from ...parser.classify import StatementKind
 from ...parser.lexer import Kind, Lexeme
 from ...parser.names import name_at

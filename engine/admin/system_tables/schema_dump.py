@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 
 from ...catalog.table_options import set_clause
 from ...consensus.coordination.cluster_settings import replicas_of
-from ...gateway.outline import (
+from ...gateway.introspection.outline import (
     Definition,
     bare_table,
     comments,

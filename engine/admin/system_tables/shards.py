@@ -10,12 +10,12 @@ from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Iterable, Sequence
 from typing import TYPE_CHECKING, TypeVar
 
+from ...adapter import duck
 from ...catalog.colocation import colocation_key
 from ...catalog.objects import SCHEMA, Table
 from ...errors import Error
 from ...gateway.shards.definitions import row_counts
 from ...gateway.shards.names import shard_table
-from ...storage import duck
 from ...types import Row, fold, quote_identifier, quote_string
 from .table import Content, SystemColumn, SystemTable
 

@@ -54,9 +54,9 @@ def _rows(gateway: Gateway) -> Sequence[Row]:
 
 def _local_shards(gateway: Gateway) -> Iterator[Row]:
     """Scan each local shard of each sorted table, and yield (schema, name, rows, sorted rows, runs)."""
-    from ...storage_engine.compaction.merge import blocks_by_group  # Imported lazily: rarely needed.
-    from ...storage_engine.compaction.row_groups import locate_row_groups, row_groups, tables_on
-    from ...storage_engine.compaction.sorted_runs import rows_in, runs_of
+    from ...storage.compaction.merge import blocks_by_group  # Imported lazily: rarely needed.
+    from ...storage.compaction.row_groups import locate_row_groups, row_groups, tables_on
+    from ...storage.compaction.sorted_runs import rows_in, runs_of
 
     tables = {table.key: table for table in gateway.catalog.ready_tables() if table.sort_key}
     for number in {home for table in tables.values() for home in table.shard_numbers}:

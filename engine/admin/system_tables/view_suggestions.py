@@ -1,4 +1,4 @@
-"""`duckraft.view_suggestions` gets its rows from `commands/incremental_views/suggestions.py`."""
+"""`duckraft.view_suggestions` gets its rows from `views/suggestions.py`."""
 
 from __future__ import annotations
 

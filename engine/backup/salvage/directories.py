@@ -13,13 +13,13 @@ from contextlib import closing, contextmanager
 from functools import partial
 from pathlib import Path
 
+from ...archive.changes import ChangeAssembler
+from ...archive.records import Kind, Record
 from ...catalog.store import CatalogStore
 from ...consensus.raft.disk_log import DiskLog
 from ...consensus.raft.membership import Membership
 from ...consensus.raft.messages import Persisted
-from ...storage.archive.changes import ChangeAssembler
-from ...storage.archive.records import Kind, Record
-from ...storage.directory import (
+from ...disk.directory import (
     CATALOG_NAME,
     DATABASES_NAME,
     LOGS_NAME,
@@ -28,9 +28,9 @@ from ...storage.directory import (
     locked_for_reading,
     sync_tree,
 )
-from ...storage.log import EntryKind
 from ...transactions import records
 from ...transactions.local_wal import LocalWal, unlisted_shard
+from ...wal.log import EntryKind
 from ..point_in_time import catalog_for_copy
 from ..replay import ArchiveReplayer, ReplayPolicy
 from ..sources import records_in

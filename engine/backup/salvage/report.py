@@ -10,8 +10,8 @@ from dataclasses import asdict
 from enum import StrEnum
 from pathlib import Path
 
+from ...disk.directory import replace_file
 from ...lazy import dataclass
-from ...storage.directory import replace_file
 from ...types import Parameters
 
 REPORT_NAME = "salvage.json"

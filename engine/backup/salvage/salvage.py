@@ -12,12 +12,12 @@ from functools import partial
 from pathlib import Path
 from typing import TypeVar
 
+from ...adapter import duck
 from ...catalog.objects import SCHEMA, Table
 from ...catalog.store import CatalogStore
 from ...gateway.constraints.verification import verifications
 from ...gateway.gateway import Gateway
 from ...parser.subscribe import format_table_name
-from ...storage import duck
 from ..point_in_time import clear_directory, new_directory
 from ..replay import ArchiveReplayer, BatchReplay, ReplayPolicy
 from ..scratch_database import ScratchDatabase

@@ -15,17 +15,18 @@ from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
+from ...adapter import duck, hidden_databases
+from ...archive.changes import Commit
 from ...catalog.capture import DECISIONS_TABLE, PREPARED_TABLE, Key
 from ...errors import Error, InternalError, LogDamagedError
 from ...parser.alter import Action, parse_alter
 from ...parser.subscribe import format_table_name
-from ...storage import duck, hidden_databases, operations
-from ...storage.archive.changes import Commit
+from ...storage import operations
 from ...storage.operations import Operation
-from ...storage.rows import MissingRowsError, deserialize_batches
 from ...transactions.distributed.names import PREFIX
 from ...transactions.distributed.steps import HOME
 from ...types import Parameters, quote_identifier
+from ...wal.rows import MissingRowsError, deserialize_batches
 from ..replay import ArchiveReplayer, is_environment_error
 from .effects import Effect, Verb, effect_of
 from .losses import Loss, Losses

@@ -17,14 +17,15 @@ from dataclasses import astuple, replace
 from itertools import groupby
 
 from ... import crashpoints
+from ...archive.changes import CatalogChange, Change, Commit
 from ...catalog.model import Catalog
 from ...catalog.objects import REFERENCE_SHARD, PendingChange, TableState
 from ...catalog.standby import ReplayPosition, Source
 from ...catalog.store import decode, encode
 from ...cluster.replication.catalog_replay import apply_catalog
-from ...commands.ddl.objects import checkpoint_before_drop
-from ...commands.ddl.shard_changes import settled_in_standby
-from ...commands.ddl.tables import replacement
+from ...ddl.objects import checkpoint_before_drop
+from ...ddl.shard_changes import settled_in_standby
+from ...ddl.tables import replacement
 from ...errors import Error, LockTimeoutError, LogDamagedError, NotSupportedError, SerializationError
 from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
@@ -35,14 +36,13 @@ from ...gateway.shards.standby_position import (
     read_standby_position,
 )
 from ...parser.lexer import first_word
-from ...storage.archive.changes import CatalogChange, Change, Commit
 from ...storage.operations import Operation, expanded, merge_operations
-from ...storage.rows import MissingRowsError
 from ...transactions.lock_resources import rows_of
 from ...transactions.locks import Mode
 from ...transactions.transaction import Transaction
 from ...transactions.transactions import STANDBY
 from ...transactions.writer import LARGE_BYTES, ShardWriter
+from ...wal.rows import MissingRowsError
 
 BATCH_COMMITS = 512
 BATCH_BYTES = 1 << 20

@@ -11,14 +11,14 @@ from functools import partial
 from pathlib import Path
 
 from ... import interruption
+from ...archive.changes import CatalogChange, Changes
+from ...archive.objects import Objects
+from ...archive.timeline import BaseBackup, Timeline
 from ...catalog.model import Catalog
 from ...catalog.standby import ReplayPosition, Source
 from ...consensus.coordination.outline import OUTLINE_NAME, Outline
+from ...disk.directory import replace_file
 from ...errors import OperationalError
-from ...storage.archive.changes import CatalogChange, Changes
-from ...storage.archive.objects import Objects
-from ...storage.archive.timeline import BaseBackup, Timeline
-from ...storage.directory import replace_file
 from ..clusters import Restoration
 from ..outlines import outlines_from
 from ..point_in_time import LATEST, Restored, Target, choose_base_backup, new_directory, restore

@@ -19,20 +19,20 @@ from contextlib import suppress
 from dataclasses import replace
 
 from ... import crashpoints, interruption
+from ...archive.changes import Change, Changes
+from ...archive.objects import Objects
+from ...archive.timeline import Timeline, timelines
 from ...catalog.sources import paused_for_copy
 from ...catalog.standby import ReplayPosition, Source, not_standby_error
 from ...catalog.subscriptions import stopped_for_copy
-from ...commands.ddl.recovery import resolve_uncommitted_ddl, resolve_unfinished_tables
-from ...commands.ddl.transactional.rollback import CatalogUndo
+from ...ddl.recovery import resolve_uncommitted_ddl, resolve_unfinished_tables
+from ...ddl.transactional.rollback import CatalogUndo
 from ...errors import Error, InternalError, LogDamagedError, OperationalError, QueryCanceledError, as_error
 from ...forking import guard_against_fork
 from ...gateway.gateway import Gateway
 from ...gateway.services.standby import StandbyStatus
 from ...lazy import dataclass
 from ...retry import attempts
-from ...storage.archive.changes import Change, Changes
-from ...storage.archive.objects import Objects
-from ...storage.archive.timeline import Timeline, timelines
 from ...threads import start_thread
 from .applier import Applier, replay_position, resolve_interrupted_ddl
 

@@ -8,14 +8,15 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 
+from ...adapter import duck
 from ...catalog.model import Catalog
 from ...catalog.objects import KeyKind, Sequence, Table, UniqueKey
 from ...catalog.triggers import Trigger, triggers_of
-from ...commands.ddl.blueprints import Blueprint, declared_blueprint
-from ...commands.ddl.sequences import sequences_used_by
+from ...ddl.blueprints import Blueprint, declared_blueprint
+from ...ddl.sequences import sequences_used_by
+from ...gateway.default_database import HOME
 from ...gateway.gateway import Gateway
-from ...gateway.home import HOME
-from ...gateway.outline import Definition, foreign_keys
+from ...gateway.introspection.outline import Definition, foreign_keys
 from ...gateway.shards.declarations import declared_constraints
 from ...gateway.shards.definitions import Constraint, default_name
 from ...gateway.shards.names import table_on
@@ -23,7 +24,6 @@ from ...lazy import dataclass
 from ...parser.constraints import without_foreign_keys
 from ...parser.declared_types import POSTGRESQL, declared_types, with_declared_types
 from ...parser.sequences import rename_sequences
-from ...storage import duck
 from ...types import Column, fold, fold_sql, quote_identifier, quote_string
 
 Name = tuple[str, str]

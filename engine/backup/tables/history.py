@@ -13,12 +13,12 @@ from pathlib import Path
 from ...access.policies import RowSecurity
 from ...access.privileges import TablePrivilege
 from ...access.roles import PUBLIC, RELATION, Access, Object
+from ...archive.changes import CatalogChange
+from ...archive.timeline import Timeline
 from ...catalog.model import Catalog
 from ...catalog.store import decode
-from ...gateway.sequence_blocks import BLOCK_SIZE
+from ...gateway.sequences.blocks import BLOCK_SIZE
 from ...lazy import dataclass
-from ...storage.archive.changes import CatalogChange
-from ...storage.archive.timeline import Timeline
 from ..log_scan import changes_in
 from ..point_in_time import Restored
 from .former_table import FormerSequence, FormerTable, Name

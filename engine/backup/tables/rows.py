@@ -16,14 +16,14 @@ from pathlib import Path
 import pyarrow as pa
 
 from ... import interruption
-from ...executor.dml.load import BATCH_ROWS
-from ...executor.dml.staged_load import are_arrow_safe
+from ...adapter import duck, hidden_databases, settings
+from ...dml.batch_writes import BatchWrite
+from ...dml.load import BATCH_ROWS
+from ...dml.staged_load import are_arrow_safe
 from ...gateway.gateway import Gateway
 from ...gateway.results.result import Result
-from ...storage import duck, hidden_databases, settings
-from ...storage.batch_writes import BatchWrite
-from ...storage.rows import INPUT_ROWS
 from ...types import Parameters, quote_identifier
+from ...wal.rows import INPUT_ROWS
 from .former_table import FormerTable, Name, sql_name
 
 Execute = Callable[[str, Parameters, pa.RecordBatchReader | None], Result]

@@ -19,11 +19,13 @@ from typing import TYPE_CHECKING, Protocol
 
 from ... import interruption
 from ...access.roles import RELATION
+from ...adapter import duck
+from ...archive.timeline import Timeline
 from ...catalog.objects import KeyKind, Table
-from ...commands.ddl.constraint_names import stored_names
-from ...commands.ddl.definitions import locked_for_ddl
-from ...commands.ddl.local_keys import with_name
 from ...consensus.coordination.outline import GroupOutline, group_in
+from ...ddl.constraint_names import stored_names
+from ...ddl.definitions import locked_for_ddl
+from ...ddl.local_keys import with_name
 from ...errors import DataError, Error, IntegrityError, NotSupportedError, OperationalError, ProgrammingError
 from ...executor.context import Context
 from ...gateway.gateway import Gateway
@@ -35,8 +37,6 @@ from ...gateway.shards.definitions import constraints_of
 from ...parser.lexer import significant
 from ...parser.statement import Statement
 from ...parser.timestamps import datetime_of
-from ...storage import duck
-from ...storage.archive.timeline import Timeline
 from ...types import Parameters, fold, quote_identifier
 from ..clusters import ClusterArchive
 from ..lineage import base_for

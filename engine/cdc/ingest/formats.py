@@ -13,8 +13,8 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.csv
 
+from ...adapter.arrow_types import compute
 from ...errors import DataError, Error, ProgrammingError
-from ...storage.arrow_types import compute
 from ...types import fold
 
 Record = dict[str, Any]

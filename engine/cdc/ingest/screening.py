@@ -13,8 +13,8 @@ import pyarrow as pa
 from ...errors import DataError, Error, IntegrityError
 from ...gateway.shards.names import user_table
 from ...parser.constraints import uses_column
-from ...storage.rows import INPUT_ROWS
 from ...types import Row, fold, quote_identifier
+from ...wal.rows import INPUT_ROWS
 from ..sessions import LocalSession
 from .formats import Faults
 from .targets import IS_DELETED, NUMBER, Target, without_records

@@ -13,21 +13,21 @@ from typing import TYPE_CHECKING
 
 import pyarrow as pa
 
+from ...adapter.arrow_types import compute
 from ...cluster.forwarding.collations import collations_of
-from ...commands.table_names import resolve_table
+from ...dml.batch_writes import BatchAction, BatchWrite
+from ...dml.table_names import resolve_table
 from ...errors import DataError, ProgrammingError
-from ...gateway.columns import current_columns
-from ...gateway.derived import per_catalog_version
+from ...gateway.catalog_cache import per_catalog_version
+from ...gateway.schema.columns import current_columns
 from ...gateway.shards.definitions import constraints_of, nullable_columns, table_ddl
 from ...gateway.shards.names import user_table
 from ...parser.constraints import uses_column
 from ...postgres.column_bounds import bound_of
 from ...postgres.values.columns import check_bound, column_sql, normalized_column
 from ...postgres.values.options import options_of
-from ...storage.arrow_types import compute
-from ...storage.batch_writes import BatchAction, BatchWrite
-from ...storage.rows import INPUT_ROWS
 from ...types import Column, fold, quote_identifier
+from ...wal.rows import INPUT_ROWS
 from .formats import Faults, Fields, texts_of, unknown_column_error
 
 if TYPE_CHECKING:

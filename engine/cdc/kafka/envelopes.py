@@ -16,8 +16,8 @@ import pyarrow as pa
 from ...catalog.sources import KafkaSource
 from ...errors import DataError, NotSupportedError
 from ...gateway.results.query_start import always
-from ...storage.rows import INPUT_ROWS
 from ...types import fold, quote_identifier
+from ...wal.rows import INPUT_ROWS
 from ..ingest.formats import (
     Faults,
     Fields,

@@ -15,10 +15,10 @@ import numpy as np
 import pyarrow as pa
 
 from ... import crashpoints
+from ...adapter.arrow_types import compute
 from ...catalog.sources import KafkaSource
+from ...dml.batch_writes import BatchAction, BatchWrite
 from ...errors import Error, SerializationError, invariant
-from ...storage.arrow_types import compute
-from ...storage.batch_writes import BatchAction, BatchWrite
 from ..ingest.formats import Faults
 from ..ingest.screening import KEY_VIOLATIONS, find_bad_keys, find_bad_values
 from ..ingest.state import transaction

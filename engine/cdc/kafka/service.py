@@ -13,15 +13,15 @@ from dataclasses import replace
 from functools import partial
 
 from ... import interruption
+from ...adapter.composed_sql import at_position
 from ...catalog.sources import INGEST_SCHEMA, KafkaSource
 from ...catalog.standby import standby_write_error
 from ...catalog.store import FORMAT_WITH_SOURCES
 from ...errors import ProgrammingError
 from ...executor.derived_tables import check_write
-from ...gateway.composed import at_position
 from ...gateway.gateway import Gateway
+from ...gateway.schema.table_format import check_upgraded
 from ...gateway.services.sources import PartitionStatus
-from ...gateway.table_format import check_upgraded
 from ..ingest.state import create_table
 from ..ingest.targets import target_of
 from ..sessions import LocalSession, OpenSession, source_session

@@ -12,12 +12,12 @@ from dataclasses import replace
 import pyarrow as pa
 
 from ...catalog.subscriptions import MirroredTable, SourceColumn
+from ...dml.batch_writes import BatchAction, BatchWrite
 from ...errors import DataError, ProgrammingError
 from ...gateway.results.result import Result
 from ...gateway.shards.names import user_table
-from ...storage.batch_writes import BatchAction, BatchWrite
-from ...storage.rows import INPUT_ROWS
 from ...types import fold, quote_identifier
+from ...wal.rows import INPUT_ROWS
 from ..sessions import LocalSession
 from . import records
 from .changes import NetChanges

@@ -8,7 +8,7 @@ from dataclasses import replace
 from ...catalog.subscriptions import MirroredTable, SourceTable, Subscription, need_newest_format
 from ...errors import ProgrammingError
 from ...gateway.gateway import Gateway
-from ...gateway.table_format import check_upgraded
+from ...gateway.schema.table_format import check_upgraded
 
 
 def find(gateway: Gateway, name: str) -> Subscription:

@@ -12,7 +12,7 @@ from ...catalog.objects import Table
 from ...catalog.subscriptions import MirroredTable, SourceColumn, SourceTable, Staleness
 from ...catalog.triggers import triggers_of
 from ...errors import DataError, NotSupportedError, ProgrammingError
-from ...gateway.home import HOME
+from ...gateway.default_database import HOME
 from ...parser.mentions import identifiers
 from ...types import fold, fold_sql, quote_identifier, quote_string
 from ..sessions import LocalSession

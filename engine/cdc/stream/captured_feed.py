@@ -13,16 +13,16 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
 
+from ...adapter import settings
+from ...archive.changes import CatalogChange, Change
 from ...backup.replay import BATCH_BYTES
 from ...catalog.capture import is_streamed, lowered
 from ...catalog.model import Key
 from ...errors import InternalError
-from ...gateway.columns import described_columns
-from ...storage import settings
-from ...storage.archive.changes import CatalogChange, Change
-from ...storage.rows import MissingRowsError
+from ...gateway.schema.columns import described_columns
 from ...transactions.distributed.steps import HOME
 from ...types import Row
+from ...wal.rows import MissingRowsError
 from . import net_changes, positions
 from .copies import missing_table_error, shown_name, wait_for_archive
 from .feed import Decoded, StartPoint, definition_of, is_changing
@@ -31,9 +31,9 @@ from .row_buffer import ChangeBuffer
 from .snapshots import read_snapshot
 
 if TYPE_CHECKING:
+    from ...archive.timeline import Timeline
     from ...catalog.model import Catalog
     from ...catalog.objects import Table
-    from ...storage.archive.timeline import Timeline
     from .privileges import Subscriber
 
 _BATCH = 4096

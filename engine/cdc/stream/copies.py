@@ -14,6 +14,9 @@ from contextlib import ExitStack, closing, contextmanager
 from functools import partial
 
 from ... import interruption
+from ...adapter import duck
+from ...archive.changes import Changes
+from ...archive.timeline import BaseBackup, Timeline
 from ...backup.replay import ArchiveReplayer
 from ...backup.service import archiver_of
 from ...catalog.model import Catalog, Key
@@ -21,9 +24,6 @@ from ...catalog.objects import Table
 from ...errors import OperationalError, ProgrammingError
 from ...gateway.gateway import Gateway
 from ...parser.subscribe import format_table_name
-from ...storage import duck
-from ...storage.archive.changes import Changes
-from ...storage.archive.timeline import BaseBackup, Timeline
 from ...types import fold
 from . import positions
 from .decoder import Decoder

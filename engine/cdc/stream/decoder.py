@@ -16,16 +16,16 @@ from collections.abc import Sequence
 from enum import Enum, auto
 
 from ... import interruption
+from ...adapter import duck
+from ...archive.changes import CatalogChange, Change, Changes, Commit
+from ...archive.timeline import BaseBackup
 from ...backup.replay import BATCH_BYTES, BATCH_COMMITS, ArchiveReplayer, decode_catalog
 from ...catalog.model import Catalog, Key
 from ...catalog.objects import REFERENCE_SHARD, Table
 from ...catalog.uncommitted import closed_tables
-from ...gateway.columns import without_generated_columns
+from ...gateway.schema.columns import without_generated_columns
 from ...gateway.shards.definitions import last_ddl_commit
 from ...lazy import dataclass
-from ...storage import duck
-from ...storage.archive.changes import CatalogChange, Change, Changes, Commit
-from ...storage.archive.timeline import BaseBackup
 from ...types import quote_identifier
 from . import net_changes
 from .feed import Decoded, definition_of, is_changing

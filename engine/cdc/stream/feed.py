@@ -12,10 +12,10 @@ from ...parser.lexer import significant
 from ...types import fold
 
 if TYPE_CHECKING:
+    from ...adapter import duck
+    from ...archive.changes import Change
     from ...catalog.model import Catalog
     from ...catalog.objects import Table
-    from ...storage import duck
-    from ...storage.archive.changes import Change
 
 POLL_S = 0.25
 """The archive is polled at this interval."""

@@ -17,20 +17,20 @@ from pathlib import Path
 from typing import cast
 
 from ... import interruption
+from ...archive.changes import CatalogChange, Change, Changes, Commit
+from ...archive.objects import Objects
+from ...archive.timeline import BaseBackup, Timeline, timelines
 from ...backup.outlines import group_location, outlines_from
 from ...backup.replay import decode_catalog
 from ...catalog.capture import DECISIONS_TABLE, PREPARED_TABLE
 from ...catalog.model import Catalog
 from ...errors import OperationalError
 from ...lazy import dataclass
-from ...storage.archive.changes import CatalogChange, Change, Changes, Commit
-from ...storage.archive.objects import Objects
-from ...storage.archive.timeline import BaseBackup, Timeline, timelines
 from ...storage.operations import Operation
-from ...storage.rows import deserialize_batches
 from ...transactions.distributed.names import decider_of, prepared_in
 from ...transactions.distributed.steps import HOME
 from ...types import Row
+from ...wal.rows import deserialize_batches
 
 _MAX_CACHED_BYTES = 1 << 20
 """The captured rows of a larger commit are read again when they are needed."""

@@ -9,14 +9,14 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import groupby
 
 from ... import interruption
+from ...adapter import duck, settings
+from ...archive.changes import Commit
 from ...catalog.objects import Table
 from ...gateway.gateway import Gateway
 from ...gateway.participants import affected_rows
 from ...gateway.participants.row_changes import BEFORE_NEW_ROWS, RowChanges
 from ...gateway.shards.names import table_on, use_shard
 from ...parser.target import name_of_target
-from ...storage import duck, settings
-from ...storage.archive.changes import Commit
 from ...storage.operations import (
     MAX_MERGED_INSERTS,
     RUN_PREPARED,
@@ -25,8 +25,8 @@ from ...storage.operations import (
     expanded,
     merge_operations,
 )
-from ...storage.rows import CHUNK_BYTES
 from ...types import fold, quote_identifier
+from ...wal.rows import CHUNK_BYTES
 from .row_buffer import ChangeBuffer
 
 _Numbered = tuple[int, Operation]

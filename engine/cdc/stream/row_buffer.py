@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from ...adapter import duck
 from ...catalog.objects import Table
-from ...storage import duck
 from ...storage.row_writes import batch_insert
-from ...storage.rows import ROWS_NAME, Rows, bound
 from ...types import Row, quote_identifier
+from ...wal.rows import ROWS_NAME, Rows, bound
 from .net_changes import value_columns
 
 

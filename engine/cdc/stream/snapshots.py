@@ -11,14 +11,14 @@ from ...backup.outlines import outlines_from
 from ...backup.point_in_time import Target, choose_base_backup
 from ...backup.scratch_database import scratch_database
 from ...consensus.coordination.outline import group_in
-from ...storage import rows
 from ...transactions.distributed.steps import HOME
+from ...wal import rows
 from .replayed_rows import rows_of
 
 if TYPE_CHECKING:
+    from ...archive.timeline import Timeline
     from ...catalog.model import Key
     from ...gateway.gateway import Gateway
-    from ...storage.archive.timeline import Timeline
     from .row_buffer import ChangeBuffer
 
 

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from contextlib import closing, suppress
 from functools import partial
 
+from ...archive.timeline import Timeline
 from ...backup.service import archiver_of
 from ...catalog.capture import capture_setting, is_streamed, streamed_keys
 from ...catalog.model import Key
@@ -25,7 +26,6 @@ from ...parser.subscribe import (
     parse_subscribe,
 )
 from ...parser.target import name_of_target
-from ...storage.archive.timeline import Timeline
 from ...types import Column, Parameters, fold, quote_identifier
 from .copies import wait_for_archive
 from .feed import StartPoint

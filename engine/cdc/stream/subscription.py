@@ -19,16 +19,16 @@ from itertools import groupby
 from operator import itemgetter
 
 from ... import interruption
+from ...adapter import duck
+from ...adapter.error_monitor import OUT_OF_MEMORY
+from ...adapter.returning import texts
+from ...archive.changes import Change, Commit
+from ...archive.timeline import Timeline, to_datetime
 from ...catalog.capture import is_streamed
 from ...catalog.objects import Table
 from ...errors import Error, ProgrammingError, QueryCanceledError
 from ...gateway.results.row_source import BATCH_ROWS
 from ...parser.subscribe import METADATA_COLUMNS, RESUME_DETAIL_PREFIX, RowKind, format_table_name
-from ...storage import duck
-from ...storage.archive.changes import Change, Commit
-from ...storage.archive.timeline import Timeline, to_datetime
-from ...storage.error_monitor import OUT_OF_MEMORY
-from ...storage.returning import texts
 from ...types import Column, Row
 from . import copies, net_changes, positions
 from .captured_feed import CapturedFeed, UncapturedError

@@ -1,6 +1,6 @@
 """A statement that uses distributed tables runs on the node that coordinates it.
 
-Queries are handled in this package. Writes, locks and DDL go to the common executor (`executor/dml`, `commands/ddl`),
+Queries are handled in this package. Writes, locks and DDL go to the common executor (`dml`, `ddl`),
 for which this module provides a transaction that commits in the groups. A statement that was planned with an outdated
 schema is retried if it has had no effect, and fails otherwise.
 """
@@ -10,17 +10,16 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import contextmanager, nullcontext
 
-from ...commands.ddl import ddl
-from ...commands.ddl.column_backfill import backfill_steps
-from ...commands.ddl.user_types import inline_user_types
 from ...commands.files.input_files import reading_files
 from ...commands.transactions import own_transaction
 from ...commands.utility import database_maintenance
+from ...ddl import ddl
+from ...ddl.column_backfill import backfill_steps
+from ...dml.batch_routing import names_rows_by_value
+from ...dml.listed_rows import unless_optional
 from ...errors import Error, Notice, ProgrammingError, Reason, SerializationError
 from ...executor.admission import admit, is_scan
 from ...executor.context import Context, Handler
-from ...executor.dml.batch_routing import names_rows_by_value
-from ...executor.dml.listed_rows import unless_optional
 from ...executor.layout_changes import MovedError
 from ...executor.queries.row_numbers import with_rowids
 from ...executor.remote.failover_wait import no_primary_error
@@ -29,6 +28,7 @@ from ...executor.remote.session import unknown_outcome
 from ...executor.remote.stale_plans import MovedPlanError, OutdatedPlanError
 from ...executor.used_tables import lock_used
 from ...gateway.results.result import Result
+from ...gateway.schema.user_types import inline_user_types
 from ...parser.classify import StatementKind
 from ...parser.isolation import Isolation
 from ...parser.parameters import parameters_in

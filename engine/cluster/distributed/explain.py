@@ -12,6 +12,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from ...adapter.composed_sql import at_position, part_of_statement
 from ...commands.explain import (
     check_binds,
     discard_rows,
@@ -20,11 +21,10 @@ from ...commands.explain import (
     key_value_result,
     routes_result,
 )
-from ...commands.scan_report import add_scans, scan_values
 from ...executor.context import Context
 from ...executor.queries.row_numbers import with_rowids
 from ...executor.queries.scan_counts import counting_scans, scans_of
-from ...gateway.composed import at_position, part_of_statement
+from ...executor.queries.scan_report import add_scans, scan_values
 from ...gateway.results.result import Result
 from ...gateway.shards.names import user_table
 from ...monitoring.recorder import recording

@@ -9,8 +9,8 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from ...catalog.model import Key
-from ...executor.dml.events import needs_several_statements
-from ...executor.dml.shapes import write_shape
+from ...dml.events import needs_several_statements
+from ...dml.shapes import write_shape
 from ...executor.used_tables import nested_writes, reach_of, targets_of
 from ...lazy import dataclass
 from ...parser.classify import DML, StatementKind

@@ -14,12 +14,14 @@ from contextlib import closing, contextmanager
 from dataclasses import astuple, replace
 from typing import TYPE_CHECKING, Any
 
+from ...adapter import duck
+from ...adapter.composed_sql import ComposedSql, at_position, in_statement
+from ...adapter.input_stream import registered_stream
+from ...adapter.returning import ReturnedArrow, run_returning
 from ...catalog.capture import lowered
-from ...commands.ddl.user_types import inline_user_types
 from ...errors import invariant
 from ...executor import statement_state
 from ...executor.remote.group_sessions import GroupSessions
-from ...gateway.composed import ComposedSql, at_position, in_statement
 from ...gateway.connections.row_transfer import BATCH_ROWS, create_table_like
 from ...gateway.connections.transport import decoding_list, encoding_list
 from ...gateway.participants.interface import (
@@ -42,6 +44,7 @@ from ...gateway.participants.time_literals import with_time_literals
 from ...gateway.results.lossless import lossless
 from ...gateway.results.query_start import exact_arrow
 from ...gateway.results.result import Result
+from ...gateway.schema.user_types import inline_user_types
 from ...gateway.shards.aggregate_states import has_states
 from ...gateway.shards.names import user_table
 from ...gateway.shards.stub_tables import rowid_view, stub_name
@@ -49,13 +52,10 @@ from ...monitoring.recorder import CHANGE, work
 from ...node_requests import MISSING_REFERENCE, Call, Execute, Hint, LockReferenced, StageBatch
 from ...parser.parameters import parameters_in
 from ...planner.rowids import group_and_rowid
-from ...storage import duck
-from ...storage.input_stream import registered_stream
-from ...storage.returning import ReturnedArrow, run_returning
-from ...storage.rows import INPUT_ROWS, ROWS_NAME
 from ...tasks import complete
 from ...transactions.locks import Mode
 from ...types import Column, Parameters, Row, quote_identifier
+from ...wal.rows import INPUT_ROWS, ROWS_NAME
 from . import serial_keys
 from .connections import loads
 from .names.named_tables import called_macro, calls_sequence

@@ -13,17 +13,17 @@ from typing import Any
 
 from ...catalog.model import Catalog
 from ...catalog.objects import DistributedTable
-from ...commands.ddl.user_types import inline_user_types
+from ...dml.pinned_keys import PinnedRows
+from ...dml.shapes import WriteShape, write_shape
 from ...errors import Error
 from ...executor import derived_tables
 from ...executor.admission import classify_scan, is_scan, issue_ticket
 from ...executor.context import Context
-from ...executor.dml.pinned_keys import PinnedRows
-from ...executor.dml.shapes import WriteShape, write_shape
 from ...executor.remote.group_sessions import GroupSessions
 from ...executor.used_tables import reach_of
 from ...gateway.results.encoded import EncodedResult
 from ...gateway.results.result import Result
+from ...gateway.schema.user_types import inline_user_types
 from ...lazy import dataclass
 from ...node_requests import MISSING_REFERENCE, Begin, Execute
 from ...parser.consistency import Consistency

@@ -8,9 +8,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from ...dml.generated_keys import MAX_SQL_CHARS, omitted_serial_columns, serial_key_rows
 from ...executor.catalog_names import catalog_names
-from ...executor.dml.generated_keys import MAX_SQL_CHARS, omitted_serial_columns, serial_key_rows
-from ...gateway.columns import current_columns
+from ...gateway.schema.columns import current_columns
 from ...parser.classify import DML, StatementKind
 from ...parser.clauses import parse_create_table
 from ...parser.declared_types import as_duckdb

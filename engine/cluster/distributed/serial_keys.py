@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING
 
 from ...access.privileges import TablePrivilege
 from ...access.roles import RELATION
-from ...executor import last_value
-from ...executor.dml.generated_keys import (
+from ...adapter.composed_sql import at_position
+from ...dml.generated_keys import (
     GeneratedValue,
     omitted_serial_columns,
     only_sequence,
@@ -20,16 +20,16 @@ from ...executor.dml.generated_keys import (
     values_query,
     with_generated_keys,
 )
-from ...executor.dml.uploaded_rows import with_uploaded_rows
-from ...gateway.columns import Insertable, described_columns
-from ...gateway.composed import at_position
-from ...gateway.listed_columns import as_array
-from ...gateway.sequence_ranges import Source
+from ...dml.listed_columns import as_array
+from ...dml.uploaded_rows import with_uploaded_rows
+from ...executor import last_value
+from ...gateway.schema.columns import Insertable, described_columns
+from ...gateway.sequences.ranges import Source
 from ...lazy import dataclass, regex
 from ...parser.statement import Statement
 from ...planner.mergeable import AGGREGATES
-from ...storage.rows import INPUT_ROWS
 from ...types import fold, quote_identifier
+from ...wal.rows import INPUT_ROWS
 from .connections.metadata_group import is_primary
 
 if TYPE_CHECKING:

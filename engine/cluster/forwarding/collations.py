@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
-from ...commands.ddl.shape import shape_of
+from ...ddl.shape import shape_of
 from ...gateway.connections.referenced_names import name_matcher
-from ...gateway.setting_macros import rewrite_current_setting
+from ...gateway.settings.setting_macros import rewrite_current_setting
 from ...parser.clauses import parse_create_table
 from ...types import Parameters, quote_identifier
 

@@ -13,10 +13,10 @@ from enum import Enum
 from typing import TYPE_CHECKING
 
 from ...admin.system_tables.population import system_tables_in
-from ...commands.ddl.objects import is_elsewhere
+from ...ddl.objects import is_elsewhere
+from ...dml.changes import has_dml_ctes
+from ...dml.temporary import targets_temporary
 from ...executor.catalog_names import catalog_names, words_of
-from ...executor.dml.changes import has_dml_ctes
-from ...executor.dml.temporary import targets_temporary
 from ...parser.classify import DDL, StatementKind
 from ...parser.literals import selects_literals
 from ...parser.statement import Statement

@@ -23,12 +23,11 @@ from ...admin.system_tables.population import fill_system_tables
 from ...catalog.uncommitted import changed_distributed_tables
 from ...commands import locks, prepared_statements
 from ...commands.files.input_files import reading_files
-from ...commands.row_security.enforcement import apply_policies
+from ...dml.listed_rows import unless_optional
+from ...dml.uploaded_rows import with_uploaded_rows
 from ...errors import NotSupportedError, OperationalError
 from ...executor.catalog_names import catalog_names
 from ...executor.context import Context, Handler
-from ...executor.dml.listed_rows import unless_optional
-from ...executor.dml.uploaded_rows import with_uploaded_rows
 from ...executor.privileges import permission
 from ...executor.remote.failover_wait import (
     ATTEMPT_WAIT_S,
@@ -41,7 +40,7 @@ from ...gateway.connections.uploaded_rows import NO_BATCH, UploadedRows
 from ...gateway.results.result import Result
 from ...gateway.results.row_source import BATCH_ROWS
 from ...gateway.services.cluster import Cluster
-from ...gateway.setting_macros import rewrite_current_setting
+from ...gateway.settings.setting_macros import rewrite_current_setting
 from ...node_requests import Call, Execute
 from ...parser.advisory import AdvisoryAction, Scope
 from ...parser.classify import ADMIN_WORDS, LIST_ALIASES, LIVE_LISTS, StatementKind
@@ -62,9 +61,10 @@ from ...parser.transaction import (
     SetConstraints,
     SetTransaction,
 )
-from ...storage.rows import CHUNK_BYTES, INPUT_ROWS, slice_batch
+from ...row_security.enforcement import apply_policies
 from ...transactions.transaction import State, Transaction
 from ...types import Parameters
+from ...wal.rows import CHUNK_BYTES, INPUT_ROWS, slice_batch
 from .destination import CATALOG_CHANGES, Destination
 from .replica_lag import can_read_on_primary, resolve_destination
 from .row_shipping import Source, shipped_to_primary, sources_of
@@ -368,7 +368,7 @@ def _forward_with_local_rows(
     rest = statement.with_text(storing_sql(context, statement, fed))
     if not is_file:
         return _forward(context, cluster, rest, fed.rest_parameters, [rows])
-    from ...executor.dml.copy_from import reporting_rejects
+    from ...dml.copy_from import reporting_rejects
 
     with reporting_rejects(context.gateway, context.connections, statement.numbered, parameters):
         result = _forward(context, cluster, rest, fed.rest_parameters, [rows])

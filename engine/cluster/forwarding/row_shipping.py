@@ -15,13 +15,13 @@ from contextlib import contextmanager, suppress
 from functools import partial
 from typing import TYPE_CHECKING, TypeAlias
 
+from ...adapter import duck
 from ...errors import Error, NotSupportedError
 from ...gateway.results.result import Result
 from ...lazy import dataclass
 from ...parser.lexer import significant
-from ...storage import duck
-from ...storage.rows import INPUT_ROWS, compact, round_trips_in_arrow
 from ...types import Parameters, fold, fold_sql, quote_identifier
+from ...wal.rows import INPUT_ROWS, compact, round_trips_in_arrow
 from .collations import collations_of
 
 if TYPE_CHECKING:

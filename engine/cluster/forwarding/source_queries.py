@@ -13,7 +13,7 @@ import re
 from typing import TYPE_CHECKING
 
 from ...access.roles import RELATION
-from ...commands.ddl.declared_types import copied_columns, origin_comment
+from ...ddl.declared_types import copied_columns, origin_comment
 from ...errors import ProgrammingError
 from ...executor.catalog_names import catalog_names
 from ...executor.privileges.uses import Name, uses_of_query
@@ -21,8 +21,8 @@ from ...lazy import dataclass
 from ...parser.classify import StatementKind
 from ...parser.parameters import parameters_in
 from ...parser.statement import Statement
-from ...storage.rows import INPUT_ROWS
 from ...types import Parameters, fold, quote_identifier
+from ...wal.rows import INPUT_ROWS
 from .collations import collations_of, with_collations
 
 if TYPE_CHECKING:
@@ -55,7 +55,7 @@ def split_off_query(context: Context, statement: Statement, parameters: Paramete
         case StatementKind.CREATE_TABLE:
             found = _split_create_table(statement.numbered)
         case StatementKind.COPY_FROM:
-            from ...executor.dml.copy_from import as_insert
+            from ...dml.copy_from import as_insert
 
             found = as_insert(context.gateway, context.connections, statement.numbered, parameters, ALL_ROWS)
         case _:

@@ -17,27 +17,27 @@ from typing import TYPE_CHECKING
 import pyarrow as pa
 
 from ...catalog.distributed import ByGroup
+from ...disk.row_files import RowFiles, spool_closed_error
+from ...dml.conflict import conflict_columns
+from ...dml.duplicate_keys import report_duplicates
+from ...dml.replayability import volatile_defaults
+from ...dml.uploaded_rows import with_uploaded_rows
 from ...errors import Error, OperationalError, QueryCanceledError
-from ...executor.dml.conflict import conflict_columns
-from ...executor.dml.duplicate_keys import report_duplicates
-from ...executor.dml.replayability import volatile_defaults
-from ...executor.dml.uploaded_rows import with_uploaded_rows
 from ...executor.layout_changes import MovedError
 from ...executor.privileges.permission import may_have_policies
 from ...executor.remote.group_sessions import GroupSessions, is_node_unavailable
 from ...executor.used_tables import reach_of
-from ...gateway.columns import insertable_columns, sequence_defaults
 from ...gateway.constraints.enforced_keys import enforced_keys
 from ...gateway.results.query_start import exact_arrow
 from ...gateway.results.result import Result
+from ...gateway.schema.columns import insertable_columns, sequence_defaults
 from ...lazy import dataclass
 from ...node_requests import Execute
 from ...parser.partitions import Verb, malformed, partitions_sql
 from ...parser.statement import Statement
-from ...storage.row_files import RowFiles, spool_closed_error
-from ...storage.rows import INPUT_ROWS
 from ...transactions.locks import Mode
 from ...types import fold, quote_identifier
+from ...wal.rows import INPUT_ROWS
 from ..distributed import coordinator
 from ..distributed.connections.loads import send_ahead
 from ..distributed.remote import attach

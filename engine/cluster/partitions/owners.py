@@ -12,14 +12,14 @@ import time
 from typing import TYPE_CHECKING, Any
 
 from ...catalog.distributed import ByGroup
+from ...dml.pinned_keys import PinnedRows
+from ...dml.shapes import write_shape
 from ...errors import Error
 from ...executor.catalog_names import catalog_names
-from ...executor.dml.pinned_keys import PinnedRows
-from ...executor.dml.shapes import write_shape
 from ...executor.queries.plan_cache import GROUP_ROUTE
 from ...executor.remote.forwarded_settings import settings_with_role
-from ...gateway.columns import sequence_defaults
-from ...gateway.derived import per_catalog_version
+from ...gateway.catalog_cache import per_catalog_version
+from ...gateway.schema.columns import sequence_defaults
 from ...parser.consistency import Consistency
 from ...version import __version__
 from .addresses import addresses, is_local_client

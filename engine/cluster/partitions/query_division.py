@@ -14,15 +14,14 @@ from typing import TYPE_CHECKING
 from ... import interruption
 from ...catalog.distributed import groups_for, planner_catalog
 from ...catalog.objects import Table, TableState
-from ...commands.ddl.user_types import inline_user_types
-from ...commands.row_security.enforcement import apply_policies
+from ...dml import temporary
 from ...errors import Error, Notice, ProgrammingError
 from ...executor.context import Context
-from ...executor.dml import temporary
 from ...executor.privileges import permission
-from ...gateway.fixed_names import query_of_view
 from ...gateway.results.query_start import always
 from ...gateway.results.result import Result
+from ...gateway.schema.fixed_names import query_of_view
+from ...gateway.schema.user_types import inline_user_types
 from ...gateway.services.access_control import EMBEDDED
 from ...lazy import dataclass
 from ...parser.classify import StatementKind
@@ -30,6 +29,7 @@ from ...parser.fingerprint import number_parameters
 from ...parser.statement import Statement
 from ...planner.analysis import analyse
 from ...planner.shardwise import shardwise
+from ...row_security.enforcement import apply_policies
 from ...sharding import SpreadStrategy
 from ...types import Column, Parameters, quote_identifier
 from ..distributed.connections.metadata_group import is_participant

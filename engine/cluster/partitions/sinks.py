@@ -15,18 +15,18 @@ from typing import TYPE_CHECKING
 
 import pyarrow as pa
 
-from ...commands.table_names import resolve_table
 from ...commands.transactions import own_transaction
-from ...executor.dml.uploaded_rows import with_uploaded_rows
+from ...disk.row_files import RowFiles, spool_closed_error
+from ...dml.batch_writes import BatchAction, BatchWrite
+from ...dml.table_names import resolve_table
+from ...dml.uploaded_rows import with_uploaded_rows
 from ...executor.privileges import permission
-from ...gateway.home import HOME
+from ...gateway.default_database import HOME
 from ...gateway.results.result import Result
 from ...gateway.services.access_control import EMBEDDED
 from ...lazy import dataclass
 from ...parser.partitions import malformed
 from ...parser.statement import Statement
-from ...storage.batch_writes import BatchAction, BatchWrite
-from ...storage.row_files import RowFiles, spool_closed_error
 from ...types import Column, quote_identifier
 from . import registry
 from .addresses import addresses

@@ -25,16 +25,9 @@ from ...catalog.store import CatalogStore
 from ...consensus.raft.disk_log import DiskLog
 from ...consensus.raft.membership import Malformed, Membership, decode_membership
 from ...consensus.raft.messages import Snapshot
+from ...disk.directory import CATALOG_NAME, JOURNAL_NAME, LOGS_NAME, SHARDS_NAME, file_error, sync_directory
 from ...errors import Error, OperationalError
 from ...gateway.gateway import DEFAULT_SHARDS
-from ...storage.directory import (
-    CATALOG_NAME,
-    JOURNAL_NAME,
-    LOGS_NAME,
-    SHARDS_NAME,
-    file_error,
-    sync_directory,
-)
 from .replica import Replica
 
 _CHUNK_BYTES = 1 << 20

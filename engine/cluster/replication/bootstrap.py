@@ -20,11 +20,7 @@ from ...consensus.coordination.outline import Outline, group_in, home_in
 from ...consensus.raft.disk_log import DiskLog
 from ...consensus.raft.membership import Membership
 from ...consensus.raft.messages import Snapshot
-from ...errors import OperationalError, invariant
-from ...gateway.instance import open_instance
-from ...gateway.services.groups import groups_used
-from ...startup import open_gateway
-from ...storage.directory import (
+from ...disk.directory import (
     CATALOG_NAME,
     DATABASES_NAME,
     JOURNAL_NAME,
@@ -34,6 +30,10 @@ from ...storage.directory import (
     file_error,
     sync_tree,
 )
+from ...errors import OperationalError, invariant
+from ...gateway.instance import open_instance
+from ...gateway.services.groups import groups_used
+from ...startup import open_gateway
 from .base_backup import create_staging_directory, install_directory
 
 log = logging.getLogger("duckraft.replica")

@@ -12,10 +12,10 @@ from dataclasses import replace
 
 from ...catalog.model import Catalog
 from ...catalog.uncommitted import redefined_objects
-from ...commands.ddl.objects import may_appear_in_wal
+from ...ddl.objects import may_appear_in_wal
 from ...errors import Error
-from ...gateway.catalog_sync import create_schemas, drop_removed_objects, sync_with_catalog
 from ...gateway.gateway import Gateway
+from ...gateway.schema.catalog_sync import create_schemas, drop_removed_objects, sync_with_catalog
 
 
 def apply_catalog(gateway: Gateway, after: Catalog, save: Callable[[], None], *, is_shown: bool) -> None:

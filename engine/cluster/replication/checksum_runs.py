@@ -10,10 +10,10 @@ import threading
 from concurrent.futures import Future, ThreadPoolExecutor, wait
 from typing import TYPE_CHECKING
 
+from ...adapter.checksum import Checksums
 from ...admin.measurements.checksums import ChecksumSnapshot
 from ...cache import BoundedCache
 from ...errors import Error, OperationalError
-from ...storage.checksum import Checksums
 
 if TYPE_CHECKING:
     from ...gateway.gateway import Gateway

@@ -23,8 +23,8 @@ from ...consensus.raft.driver import TICK_S, Driver, Status, Storage, Transport
 from ...consensus.raft.messages import Entry, EntryKind, Snapshot
 from ...consensus.raft.state import Reason, Refused, Settings
 from ...errors import Error, InternalError, OperationalError
-from ...storage.log_clock import LogClock
 from ...tasks import Wake
+from ...wal.log_clock import LogClock
 from .ack_policy import AckPolicy
 from .barriers import Barriers
 from .failures import BaseBackupNeededError, not_primary, not_yet_visible, too_few_acknowledged

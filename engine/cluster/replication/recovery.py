@@ -9,12 +9,12 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from functools import partial
 
-from ...commands.ddl.dropped_indexes import warn
-from ...commands.ddl.recovery import attach_shards
 from ...consensus.raft.messages import Entry, EntryKind
+from ...ddl.dropped_indexes import warn
+from ...ddl.recovery import attach_shards
+from ...disk.directory import DataDirectory
 from ...errors import LogDamagedError, invariant
 from ...gateway.gateway import Gateway
-from ...storage.directory import DataDirectory
 from ...transactions.recovery import Commit, replay
 from .failures import SALVAGE_HINT, BaseBackupNeededError
 from .journal import Journal

@@ -17,19 +17,20 @@ from contextlib import ExitStack, suppress
 from functools import partial
 from itertools import groupby
 
+from ...adapter import duck, settings
+from ...adapter.error_monitor import OUT_OF_MEMORY
 from ...catalog.model import Catalog
 from ...catalog.store import decode as decode_catalog
-from ...commands.ddl.dropped_indexes import warn
-from ...commands.ddl.row_versions import is_about_rows, may_be_from_old_versions, rewrite
+from ...ddl.dropped_indexes import warn
+from ...ddl.row_versions import is_about_rows, may_be_from_old_versions, rewrite
 from ...errors import Error, LogDamagedError
 from ...gateway.gateway import Gateway
 from ...parser.lexer import first_word
 from ...parser.target import name_of_target
-from ...storage import duck, settings, shard
-from ...storage.error_monitor import OUT_OF_MEMORY
+from ...storage import shard
+from ...storage.keyed_writes import KeyedWrites
 from ...storage.operations import Operation, merge_operations, of_commit
-from ...storage_engine.keyed_writes import KeyedWrites
-from ...storage_engine.store import ShardStore
+from ...storage.store import ShardStore
 from ...transactions.expression_indexes import ExpressionIndex
 from .failures import SALVAGE_HINT, BaseBackupNeededError
 from .journal import Journal

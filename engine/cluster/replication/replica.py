@@ -19,20 +19,20 @@ from functools import partial
 from pathlib import Path
 
 from ...catalog.model import Catalog
-from ...commands.ddl.recovery import (
+from ...consensus.raft.driver import Status
+from ...ddl.recovery import (
     attach_shards,
     create_gateway_objects,
     resolve_uncommitted_ddl,
     resolve_unfinished_tables,
 )
-from ...commands.ddl.shard_changes import redo
-from ...consensus.raft.driver import Status
+from ...ddl.shard_changes import redo
+from ...disk.directory import DataDirectory
 from ...errors import Error, LockTimeoutError, QueryCanceledError, as_error
 from ...executor.queries.replica_snapshots import MarkedSnapshots
-from ...gateway.catalog_sync import sync_with_catalog
 from ...gateway.gateway import Gateway
+from ...gateway.schema.catalog_sync import sync_with_catalog
 from ...restart import restart
-from ...storage.directory import DataDirectory
 from ...threads import start_thread
 from .catalog_replay import apply_catalog, drop_sequences_and_macros
 from .catalog_store import ClusterCatalogStore

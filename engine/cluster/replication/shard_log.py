@@ -1,4 +1,4 @@
-"""The shard log adapts the Raft log to the WAL interface of `storage_engine/commit_log.py`.
+"""The shard log adapts the Raft log to the WAL interface of `storage/commit_log.py`.
 
 `journal.py` manages the log, and `replica.py` decides when to compact it.
 """
@@ -8,9 +8,9 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Mapping
 from pathlib import Path
 
-from ...storage.directory import check_checkpoint_space
-from ...storage.log import Entry, EntryKind
+from ...disk.directory import check_checkpoint_space
 from ...tasks import BLOCKING, Task, Wake
+from ...wal.log import Entry, EntryKind
 from .journal import Journal
 from .records import Kind, Record
 

@@ -1,7 +1,7 @@
 """The sharding clauses of ALTER TABLE determine the requested layout. Unspecified parts are kept.
 
 A layout that cannot preserve every key and constraint of its tables is rejected with the reason.
-`commands/ddl/shape.py` interprets the clauses, and `planner.py` checks that every row has a shard.
+`ddl/shape.py` interprets the clauses, and `planner.py` checks that every row has a shard.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 from ...catalog.definition import Shape, check_keys
 from ...catalog.objects import Table
 from ...catalog.resharding import Layout
-from ...commands.ddl import shape
+from ...ddl import shape
 from ...errors import NotSupportedError, ProgrammingError
 from ...parser.clauses import CreateTable, ShardClause
 from ...parser.constraints import indexed_columns

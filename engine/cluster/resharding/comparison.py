@@ -8,9 +8,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
-from ...storage import duck
-from ...storage.input_stream import registered_stream
-from ...storage.rows import deserialize_batches
+from ...adapter import duck
+from ...adapter.input_stream import registered_stream
+from ...wal.rows import deserialize_batches
 
 if TYPE_CHECKING:
     from ...gateway.gateway import Gateway

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 from ...catalog.model import Catalog
 from ...catalog.objects import DistributedTable
 from ...catalog.resharding import Layout, Outcome, Stage, Task, TaskProblem
-from ...commands.ddl.local_keys import without_local_keys
+from ...ddl.local_keys import without_local_keys
 from ...errors import Error, InternalError
 from ...transactions.distributed.steps import HOME
 from ...types import quote_identifier

@@ -11,9 +11,9 @@ from ...catalog.distributed import ByGroup
 from ...catalog.model import Catalog
 from ...catalog.objects import DistributedTable, Table
 from ...catalog.resharding import Layout, TableKey
-from ...commands.ddl.foreign_keys import foreign_keys_to
+from ...ddl.foreign_keys import foreign_keys_to
+from ...dml.targets import related_tables
 from ...errors import NotSupportedError, ProgrammingError
-from ...executor.dml.targets import related_tables
 from ...transactions.distributed.steps import HOME
 from ...types import quote_identifier
 

@@ -9,17 +9,17 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from ...adapter.composed_sql import ComposedSql
 from ...catalog import objects
 from ...catalog.objects import Table
 from ...catalog.resharding import Layout, TableKey
-from ...commands.ddl.blueprints import blueprint_of, declared_blueprint
-from ...commands.ddl.definitions import locked_for_ddl
-from ...commands.ddl.shard_changes import change_shards
+from ...ddl.blueprints import blueprint_of, declared_blueprint
+from ...ddl.definitions import locked_for_ddl
+from ...ddl.shard_changes import change_shards
 from ...errors import Notice, NotSupportedError, OperationalError
-from ...gateway.composed import ComposedSql
+from ...gateway.schema.table_format import check_upgraded
 from ...gateway.shards.definitions import linked_tables
 from ...gateway.shards.names import user_table
-from ...gateway.table_format import check_upgraded
 from ...parser.statement import Statement
 from . import clauses, layouts, tasks
 

@@ -16,7 +16,7 @@ from dataclasses import field, replace
 from graphlib import TopologicalSorter
 
 from ...catalog.resharding import Layout, Progress, RetainedShard
-from ...commands.ddl.blueprints import Blueprint
+from ...ddl.blueprints import Blueprint
 from ...lazy import dataclass
 from ...sharding import HashStrategy, ReferenceStrategy, SpreadStrategy, Strategy
 from ...transactions.distributed.steps import HOME

@@ -16,9 +16,9 @@ from ...catalog.colocation import are_equivalent
 from ...catalog.definition import placements_for
 from ...catalog.objects import KeyKind
 from ...catalog.resharding import Layout, Stage, Task, TaskProblem
-from ...commands.ddl.local_keys import without_local_keys
-from ...commands.ddl.user_types import inline_user_types
+from ...ddl.local_keys import without_local_keys
 from ...errors import Error, NotSupportedError
+from ...gateway.schema.user_types import inline_user_types
 from ...transactions.distributed.steps import HOME
 from ...types import quote_identifier
 from ..distributed.connections.step_requests import DECISIONS

@@ -3,7 +3,7 @@
 As with any CREATE TABLE AS, the new table has the columns and rows, but no keys, defaults or indexes.
 `statement_timeout` and `lock_timeout` cancel the statement and leave the table unchanged.
 
-`commands/ddl/tables.py` handles every other CREATE TABLE, and this one if a task cannot.
+`ddl/tables.py` handles every other CREATE TABLE, and this one if a task cannot.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from ... import interruption
 from ...access.roles import RELATION
 from ...catalog.resharding import UNDECIDED
 from ...catalog.triggers import triggers_of
-from ...commands.ddl.tables import create_table_result
+from ...ddl.tables import create_table_result
 from ...errors import Error, LockTimeoutError, Notice, QueryCanceledError
 from ...parser.clauses import CreateTable
 from ...parser.lexer import significant

@@ -10,14 +10,14 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from ...adapter import duck
+from ...adapter.composed_sql import at_position
 from ...catalog.resharding import Layout, TableKey
 from ...consensus.coordination.cluster_settings import replicas_of
 from ...errors import NotSupportedError, OperationalError, ProgrammingError
-from ...gateway.composed import at_position
 from ...parser.clauses import ShardClause
 from ...parser.resharding import Request, Verb
 from ...sharding import DirectoryStrategy, RangeStrategy
-from ...storage import duck
 from ...types import quote_identifier
 from ..distributed.ddl.placement import least_loaded, named_groups
 from . import clauses, layouts, parts

@@ -8,8 +8,8 @@ from __future__ import annotations
 import time
 from typing import TYPE_CHECKING, Any
 
-from ...storage.value_codec import read_value
 from ...transactions.distributed.steps import HOME
+from ...wal.value_codec import read_value
 from .site.requests import STEP, Site, packed
 
 if TYPE_CHECKING:

@@ -5,13 +5,13 @@ from __future__ import annotations
 import tempfile
 from pathlib import Path
 
+from ...adapter import duck
 from ...executor.context import Context
 from ...executor.uncommitted_ddl import all_committed
-from ...gateway.home import HOME
-from ...gateway.outline import OutlineTable, comments, export_outline, outline, scratch
+from ...gateway.default_database import HOME
+from ...gateway.introspection.outline import OutlineTable, comments, export_outline, outline, scratch
 from ...gateway.results.result import Result
 from ...parser.statement import Statement
-from ...storage import duck
 from ...types import fold, quote_identifier, quote_string
 from .distributed_rows import database_snapshot, rows_of
 from .import_database import all_or_nothing, run_all, run_schema

@@ -10,15 +10,15 @@ from collections.abc import Iterable, Iterator
 from contextlib import closing, contextmanager
 
 from ... import interruption
+from ...adapter import duck
+from ...adapter.input_stream import registered_stream
 from ...executor.context import Context
 from ...gateway.connections.transport import decoding_list, encoding_list
-from ...gateway.home import HOME
-from ...gateway.outline import OutlineTable
+from ...gateway.default_database import HOME
+from ...gateway.introspection.outline import OutlineTable
 from ...gateway.results.query_start import exact_arrow
-from ...storage import duck
-from ...storage.input_stream import registered_stream
-from ...storage.rows import INPUT_ROWS
 from ...types import quote_identifier
+from ...wal.rows import INPUT_ROWS
 
 
 @contextmanager

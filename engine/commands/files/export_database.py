@@ -16,12 +16,17 @@ from collections.abc import Iterator
 from contextlib import contextmanager, nullcontext, suppress
 from pathlib import Path
 
+from ...adapter import duck, hidden_databases
 from ...admin.system_tables.distributed import sharding_clause_of
+from ...ddl.definitions import locked_for_ddl
+from ...disk.directory import file_error
 from ...errors import NotSupportedError, ProgrammingError
 from ...executor.context import Context
 from ...executor.uncommitted_ddl import all_committed
-from ...gateway.home import HOME
-from ...gateway.outline import (
+from ...file_formats.file_types import export_expression, is_lossy
+from ...file_formats.small_files import read_script
+from ...gateway.default_database import HOME
+from ...gateway.introspection.outline import (
     OutlineTable,
     comments,
     export_outline,
@@ -42,13 +47,8 @@ from ...parser.names import object_name
 from ...parser.sort_keys import sort_clause
 from ...parser.split import split_script
 from ...parser.statement import Statement
-from ...storage import duck, hidden_databases
-from ...storage.directory import file_error
-from ...storage.file_types import export_expression, is_lossy
-from ...storage.text_files.small_files import read_script
 from ...transactions.transaction import Transaction
 from ...types import Parameters, fold, quote_identifier, quote_string
-from ..ddl.definitions import locked_for_ddl
 from .copy_database import copy_database
 from .distributed_rows import database_snapshot, rows_of
 from .import_database import (

@@ -1,6 +1,6 @@
 """Notices report what DuckDB has to guess in the CSV and JSON files that a statement reads.
 
-Inputs that cannot be read twice, such as pipes and remote files, are not inspected. `storage/text_files` detects the
+Inputs that cannot be read twice, such as pipes and remote files, are not inspected. `file_formats` detects the
 guesses.
 """
 
@@ -10,9 +10,12 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from functools import partial
 
+from ...adapter import duck
+from ...dml.copy_from import copied_file
 from ...errors import Error
 from ...executor.context import Context
-from ...executor.dml.copy_from import copied_file
+from ...file_formats.ambiguities import FileRead, notices
+from ...file_formats.sample import matching_files, take_sample
 from ...gateway.gateway import Gateway
 from ...gateway.results.result import columns_of
 from ...parser.classify import StatementKind
@@ -20,9 +23,6 @@ from ...parser.files import file_sources
 from ...parser.insert import parse_insert
 from ...parser.parameters import parameters_in
 from ...parser.statement import Statement
-from ...storage import duck
-from ...storage.text_files.ambiguities import FileRead, notices
-from ...storage.text_files.sample import matching_files, take_sample
 from ...types import Column, Parameters, Row, fold
 
 _DELIMITERS = ("delim", "delimiter", "sep", "separator")

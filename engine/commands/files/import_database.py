@@ -14,13 +14,15 @@ from contextlib import contextmanager, nullcontext
 from pathlib import PurePath
 
 from ... import interruption
+from ...adapter import duck, hidden_databases
+from ...adapter.composed_sql import at_position
+from ...dml.copy_from import format_of
+from ...dml.subtransactions import atomic_block, under_savepoint
 from ...errors import DataError, Error, Notice, NotSupportedError, OperationalError, ProgrammingError
 from ...executor.context import Context
-from ...executor.dml.copy_from import format_of
-from ...executor.dml.subtransactions import atomic_block, under_savepoint
-from ...gateway.composed import at_position
-from ...gateway.home import HOME
-from ...gateway.outline import parse_load_statement
+from ...file_formats import blank_lines
+from ...gateway.default_database import HOME
+from ...gateway.introspection.outline import parse_load_statement
 from ...gateway.results.result import Result
 from ...parser.classify import CREATE_OBJECT, StatementKind
 from ...parser.constraints import without_foreign_keys
@@ -32,8 +34,6 @@ from ...parser.split import StatementText, split_script
 from ...parser.statement import Statement
 from ...parser.target import name_of_target
 from ...sharding.values import name_list
-from ...storage import duck, hidden_databases
-from ...storage.text_files import blank_lines
 from ...types import fold, quote_identifier, quote_string
 
 SCHEMA, LOAD, EXACT = "schema.sql", "load.sql", "exact.duckdb"

@@ -5,7 +5,7 @@ at most until the next copy is made or the session ends. An undeclared encoding 
 reported as notices. COPY … FROM skips blank lines, honours AM and PM, and matches columns by header name on
 request.
 
-`storage/text_files` detects the irregularities, and `parser/files.py` finds the files in a statement.
+`file_formats` detects the irregularities, and `parser/files.py` finds the files in a statement.
 """
 
 from __future__ import annotations
@@ -20,23 +20,23 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
+from ...adapter import duck
+from ...disk.directory import file_error
+from ...dml.copy_from import filled_columns, format_of, names_in_file
+from ...dml.rejected_lines import is_on
 from ...errors import DataError, Error, OperationalError, ProgrammingError
 from ...executor.context import Context
-from ...executor.dml.copy_from import filled_columns, format_of, names_in_file
-from ...executor.dml.rejected_lines import is_on
+from ...file_formats import blank_lines, load_errors, meridiems
+from ...file_formats.clean_copy import check_is_text, mixes_line_ends, needs_copy, write_copy
+from ...file_formats.encoding import FALLBACK_ENCODING, UTF_8, codec_of, detect_encoding, not_utf8_error
+from ...file_formats.grid import parse_csv_grid
+from ...file_formats.sample import Sample, local_name, matching_files, take_sample
 from ...parser.classify import StatementKind
 from ...parser.files import FileSource, file_sources
 from ...parser.fingerprint import number_parameters
 from ...parser.insert import CopyParts, parse_copy
 from ...parser.parameters import parameters_in
 from ...parser.statement import Statement
-from ...storage import duck
-from ...storage.directory import file_error
-from ...storage.text_files import blank_lines, load_errors, meridiems
-from ...storage.text_files.clean_copy import check_is_text, mixes_line_ends, needs_copy, write_copy
-from ...storage.text_files.encoding import FALLBACK_ENCODING, UTF_8, codec_of, detect_encoding, not_utf8_error
-from ...storage.text_files.grid import parse_csv_grid
-from ...storage.text_files.sample import Sample, local_name, matching_files, take_sample
 from ...types import Column, Parameters, fold, quote_identifier, quote_string
 from .file_notices import add_notices, delimiter_of, file_name_of
 

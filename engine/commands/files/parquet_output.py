@@ -3,7 +3,7 @@
 DuckDB writes a HUGEINT as a DOUBLE, an INTERVAL without its microseconds and a time without its offset. A column is
 written that way if none of its values changes, and otherwise as text, with a notice.
 
-`utility.py` handles other formats, and `storage/file_types.py` knows the affected types.
+`utility.py` handles other formats, and `file_formats/file_types.py` knows the affected types.
 """
 
 from __future__ import annotations
@@ -12,13 +12,13 @@ import re
 import uuid
 from collections.abc import Callable
 
+from ...adapter import duck
 from ...errors import Error, Notice
 from ...executor.context import Context
+from ...file_formats.file_types import replace_with_varchar
 from ...gateway.results.result import Result, columns_of
 from ...parser.copy_to import parse_copy_to
 from ...parser.parameters import parameters_in
-from ...storage import duck
-from ...storage.file_types import replace_with_varchar
 from ...types import Column, Parameters, fold, quote_identifier, quote_string
 
 _LOSSY_TYPES = "U?HUGEINT|INTERVAL|TIME WITH TIME ZONE"

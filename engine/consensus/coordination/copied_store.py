@@ -14,8 +14,8 @@ from collections.abc import Iterable
 from dataclasses import astuple
 from pathlib import Path
 
+from ...disk.directory import replace_file
 from ...errors import OperationalError
-from ...storage.directory import replace_file
 from .mirror import Mirror
 from .mirror_thread import MirrorThread
 from .ownership import KEY, cluster_of, restore_count, restore_owner_put

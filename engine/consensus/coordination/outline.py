@@ -15,10 +15,10 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import asdict, field
 from pathlib import Path
 
+from ...disk.directory import file_error
 from ...errors import LogDamagedError
 from ...lazy import dataclass
 from ...settings import CLUSTER_SETTINGS
-from ...storage.directory import file_error
 from .configuration import PREFIX, decode_configuration
 from .groups import Group, decode_groups
 from .store import KeyValue

@@ -1,6 +1,6 @@
 """A Raft server's hard state, log and latest snapshot are persisted on disk.
 
-    log/                  sequential records, in the segment format of the WAL (`storage/log.py`)
+    log/                  sequential records, in the segment format of the WAL (`wal/log.py`)
     <index>.snapshot      the snapshot that the last snapshot record names (`snapshot_file.py`)
 
 The log is append-only. On replay, an entry replaces all entries from its index on, and the last hard state wins. A
@@ -20,10 +20,10 @@ from contextlib import contextmanager
 from enum import IntEnum
 from pathlib import Path
 
+from ...disk.directory import file_error, sync_directory
 from ...errors import LogDamagedError, LogFailedError
-from ...storage.directory import file_error, sync_directory
-from ...storage.log import EntryKind as RecordKind
-from ...storage.log import SegmentedLog
+from ...wal.log import EntryKind as RecordKind
+from ...wal.log import SegmentedLog
 from .codec import decode_entry, encode_entry
 from .membership import Malformed, Membership
 from .messages import Entry, HardState, Persisted, Snapshot

@@ -14,7 +14,7 @@ from pathlib import Path
 from zlib import crc32
 
 from ...errors import LogDamagedError
-from ...storage.log_segment import write_atomically
+from ...wal.log_segment import write_atomically
 from .membership import Malformed, decode_membership
 from .messages import Snapshot
 

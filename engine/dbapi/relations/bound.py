@@ -13,15 +13,15 @@ from contextlib import AbstractContextManager, closing
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
+from ...adapter.type_constructors import DuckDBPyType, sqltype
 from ...errors import Error, NotSupportedError
 from ...gateway.results.query_start import always
 from ...gateway.results.result import Result
 from ...session import Session
-from ...storage.previews import PREVIEW_ROWS, Preview, transport_type
-from ...storage.type_constructors import DuckDBPyType, sqltype
 from ...types import Column, Parameters, Row
 from ..exceptions import InvalidInputException
 from ..fetch_methods import FetchMethods
+from ..previews import PREVIEW_ROWS, Preview, transport_type
 from . import files, snippets
 from .literals import inline_parameters
 from .query import Query

@@ -13,9 +13,9 @@ from collections.abc import Callable, Iterable
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, NoReturn
 
+from ...adapter.type_constructors import DuckDBPyType
 from ...lazy import dataclass
 from ...parser.lexer import Kind, significant
-from ...storage.type_constructors import DuckDBPyType
 from ...types import quote_identifier
 from ..exceptions import InvalidInputException
 from ..missing import Missing

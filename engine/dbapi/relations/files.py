@@ -11,8 +11,8 @@ from collections.abc import Mapping
 from tempfile import NamedTemporaryFile
 from typing import IO, TYPE_CHECKING, Any
 
-from ...storage import duck
-from ...storage.conversion import converter
+from ...adapter import duck
+from ...adapter.conversion import converter
 from ...types import quote_identifier
 from ..exceptions import InvalidInputException
 from .expressions import type_text

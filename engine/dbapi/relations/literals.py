@@ -14,10 +14,10 @@ from collections.abc import Mapping
 from contextlib import suppress
 from typing import Any
 
+from ...adapter import duck
+from ...adapter.conversion import converter
 from ...errors import Error
 from ...parser.lexer import Kind, significant
-from ...storage import duck
-from ...storage.conversion import converter
 from ...types import Parameters, fold, quote_string
 from ..exceptions import InvalidInputException
 

@@ -6,11 +6,11 @@ from collections.abc import Sequence
 from contextlib import ExitStack
 from typing import TYPE_CHECKING
 
+from ...adapter import duck
+from ...adapter.conversion import converter
 from ...gateway.results.frames import zone_of
 from ...gateway.results.query_start import QueryStart, always
 from ...gateway.results.result import Result
-from ...storage import duck
-from ...storage.conversion import converter
 from ...types import Column, Row, quote_identifier, quote_string
 from .literals import literal
 from .query import Query, opaque

@@ -9,10 +9,10 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Iterator
 
+from ...adapter.composed_sql import at_position
 from ...catalog.objects import Definition
 from ...errors import NotSupportedError
 from ...executor.context import Context
-from ...gateway.composed import at_position
 from ...parser.brackets import arguments
 from ...parser.edits import Edit
 from ...parser.lexer import Kind, Lexeme, significant

@@ -5,12 +5,12 @@ DuckDB is queried only for what the catalog does not track, and its answer is ca
 
 from __future__ import annotations
 
+from ...adapter import duck
 from ...catalog.model import Catalog
 from ...executor.context import Context
-from ...gateway.home import HOME
-from ...gateway.user_catalog import SCHEMA as LISTS
+from ...gateway.default_database import HOME
+from ...gateway.introspection.user_catalog import SCHEMA as LISTS
 from ...parser.references import ReferenceKind
-from ...storage import duck
 from ...types import fold
 
 Names = frozenset[tuple[str, str, str]]

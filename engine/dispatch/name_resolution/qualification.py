@@ -10,7 +10,7 @@ import re
 from collections.abc import Iterator, Sequence
 
 from ...errors import ProgrammingError
-from ...gateway.home import HOME
+from ...gateway.default_database import HOME
 from ...parser.edits import Edit
 from ...parser.references import Reference, ReferenceKind
 from ...parser.search_path import MAIN, PathEntry, SearchPath

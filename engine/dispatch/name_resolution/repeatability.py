@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from ...executor.dml.volatility import volatile_call
+from ...dml.volatility import volatile_call
 from ...executor.privileges.permission import may_have_policies
 from ...lazy import dataclass
 from ...parser.determinism import GENERATORS

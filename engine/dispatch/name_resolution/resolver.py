@@ -10,12 +10,13 @@ import re
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 
+from ...adapter import duck
 from ...cache import BoundedCache
 from ...commands.prepared_statements import executed_by
 from ...errors import Error
 from ...executor.context import Context
 from ...executor.settings import emulated_settings
-from ...gateway.home import HOME
+from ...gateway.default_database import HOME
 from ...lazy import dataclass
 from ...parser.classify import StatementKind
 from ...parser.dialect import Dialect
@@ -29,7 +30,6 @@ from ...parser.statement import Statement
 from ...parser.target import start_of_target
 from ...parser.value_rows import before_constants
 from ...postgres.dialect.translation import Translation, translation_of
-from ...storage import duck
 from ...types import fold, quote_identifier, quote_string
 from . import arguments, schema_statements, setting_functions
 from .namespace import Namespace

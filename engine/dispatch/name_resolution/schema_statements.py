@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from ...gateway.home import HOME
+from ...gateway.default_database import HOME
 from ...parser.edits import Edit
 from ...parser.lexer import Lexeme
 from ...parser.search_path import SearchPath

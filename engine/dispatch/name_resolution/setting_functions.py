@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
-from ...gateway.global_settings import Value
-from ...gateway.home import HOME
+from ...gateway.default_database import HOME
+from ...gateway.settings.global_settings import Value
 from ...parser.edits import Edit, folded_at, text_at
 from ...parser.lexer import Lexeme, matching_parenthesis
 from ...parser.search_path import MAIN, SearchPath

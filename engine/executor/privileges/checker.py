@@ -11,9 +11,9 @@ from typing import TYPE_CHECKING
 from ...access.native import native_names
 from ...access.principal import Principal
 from ...access.privileges import Privilege
+from ...adapter import duck
 from ...parser.mentions import calls_in_definition
 from ...parser.statement import Statement
-from ...storage import duck
 from ...types import fold
 from .object_checks import ObjectChecker
 from .uses import Name, Trace, unanalyzable_error, uses_of_expressions, uses_of_query

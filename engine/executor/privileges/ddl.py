@@ -5,13 +5,13 @@ from __future__ import annotations
 from ...access.native import native_names
 from ...access.privileges import Privilege, TablePrivilege
 from ...access.roles import RELATION
+from ...adapter import duck
 from ...errors import Error, NotSupportedError, ProgrammingError
 from ...parser.bodies import enum_query
 from ...parser.classify import StatementKind
 from ...parser.mentions import calls_and_operators, referenced_tables
 from ...parser.on_commit import extract_on_commit
 from ...parser.statement import Statement
-from ...storage import duck
 from ...types import fold, fold_sql
 from .checker import Checker, schema_qualified
 from .refusals import denied

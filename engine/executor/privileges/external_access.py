@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING
 from ...access.builtin import FILE_READERS, SUPERUSER_SCALARS, privilege_to_call
 from ...access.privileges import Privilege
 from ...access.roles import RELATION
+from ...adapter import duck
 from ...errors import Error
 from ...parser.bodies import macro_bodies
 from ...parser.classify import StatementKind
@@ -23,7 +24,6 @@ from ...parser.locks import without_row_locks
 from ...parser.mentions import first_parentheses
 from ...parser.show import parse_system_table_show
 from ...parser.statement import Statement
-from ...storage import duck
 from ...types import fold, fold_sql
 from .uses import (
     Call,

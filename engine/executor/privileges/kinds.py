@@ -6,10 +6,10 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from ...access.principal import Principal
+from ...adapter import duck
 from ...errors import Error
 from ...parser.classify import StatementKind
 from ...parser.statement import Statement
-from ...storage import duck
 from . import ddl, queries_and_dml, settings, triggers
 from .checker import Checker
 from .refusals import denied

@@ -27,16 +27,16 @@ from ...access.principal import Principal, RolePrincipal
 from ...access.privileges import Privilege, TablePrivilege
 from ...access.roles import RELATION, Object
 from ...access.visibility import sees_all_roles
+from ...adapter import duck
 from ...errors import ProgrammingError
-from ...gateway.columns import relation_columns
 from ...gateway.participants.markers import NUMBERED
-from ...gateway.setting_macros import READER
+from ...gateway.schema.columns import relation_columns
+from ...gateway.settings.setting_macros import READER
 from ...gateway.shards.binding import ROWS_PREFIX
 from ...parser.lexer import significant
 from ...parser.names import name_at
-from ...storage import duck
-from ...storage.rows import INPUT_ROWS
 from ...types import fold, fold_sql, quote_identifier
+from ...wal.rows import INPUT_ROWS
 from .columns import ColumnSearch
 from .refusals import denied, denied_on, missing_table_error
 from .statistics import check_shows_no_values, check_statistics, reads_statistics

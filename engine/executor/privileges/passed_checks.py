@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from ...cache import BoundedCache
-from ...gateway.derived import per_catalog_version
+from ...gateway.catalog_cache import per_catalog_version
 from ...gateway.gateway import Gateway
 
 _CAPACITY = 10_000

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from ...access.privileges import Privilege, TablePrivilege
 from ...access.roles import RELATION
+from ...adapter import duck
 from ...parser.insert import with_one_row, without_conflict_target
 from ...parser.lexer import matching_parenthesis
 from ...parser.locks import LockTable, without_row_locks
 from ...parser.show import parse_system_table_show
 from ...parser.statement import Statement
 from ...parser.table_lists import truncations
-from ...storage import duck
 from .checker import Checker, schema_qualified
 from .uses import unanalyzable_error, uses_of_dml, uses_of_merge, uses_of_query
 

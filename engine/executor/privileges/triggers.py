@@ -12,13 +12,13 @@ from ...access.native import native_names
 from ...access.principal import RolePrincipal
 from ...access.privileges import Privilege, TablePrivilege
 from ...access.roles import RELATION
+from ...adapter import duck
 from ...catalog.triggers import TRIGGER, Trigger, trigger_catalog_name
 from ...errors import NotSupportedError, ProgrammingError
 from ...parser.classify import StatementKind
 from ...parser.dml import parse_dml
 from ...parser.statement import Statement
 from ...parser.triggers import TriggerParts
-from ...storage import duck
 from ...types import fold
 from .checker import Checker
 from .object_checks import ObjectChecker

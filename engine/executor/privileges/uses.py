@@ -13,13 +13,13 @@ from typing import Any
 
 from ...access.privileges import TablePrivilege
 from ...access.roles import Object
+from ...adapter import duck
 from ...errors import ProgrammingError
 from ...lazy import dataclass
 from ...parser.bodies import view_body
 from ...parser.dml import Action, DmlParts
 from ...parser.duckdb_tree import name_in, scoped_children
 from ...parser.reader import Piece
-from ...storage import duck
 from ...types import fold, quote_identifier
 
 Name = tuple[str, ...]

@@ -7,7 +7,7 @@ equivalent query needs an additional column, which `*` would show, so the user h
 from __future__ import annotations
 
 from ...errors import NotSupportedError
-from ...gateway.derived import while_unchanged
+from ...gateway.catalog_cache import while_unchanged
 from ...gateway.gateway import Gateway
 from ...parser.classify import ROW_WRITES, StatementKind
 from ...parser.outer_joins import find_right_asof_join

@@ -10,6 +10,7 @@ import re
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
+from ...adapter import duck
 from ...gateway.participants.markers import (
     NUMBERED,
 )
@@ -20,9 +21,8 @@ from ...lazy import regex
 from ...node_requests import Hint, LastScans
 from ...parser.isolation import Isolation
 from ...parser.statement import Statement
-from ...storage import duck
-from ...storage.rows import INPUT_ROWS
 from ...types import Column
+from ...wal.rows import INPUT_ROWS
 from ..admission import wait_for_slot
 from ..context import Context
 from ..layout_changes import MovedError
@@ -111,7 +111,7 @@ def receive_rows(context: Context, sql: str, rows: pa.RecordBatchReader) -> Resu
         or not _enter_snapshot(context, sql)
     ):
         return rows
-    from ...storage.row_buffer import BufferedRows, RowBuffer  # Imported lazily: it needs Arrow.
+    from ...adapter.row_buffer import BufferedRows, RowBuffer  # Imported lazily: it needs Arrow.
 
     transaction = context.connections.transactions.explicit
     buffer = context.transaction.moved_rows(transaction, lambda: RowBuffer(limit_bytes(context.connections)))

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from ...adapter.composed_sql import ComposedSql, in_statement, numbered_from
 from ...catalog.objects import Table
-from ...gateway.composed import ComposedSql, in_statement, numbered_from
 from ...gateway.results.result import Result
 from ...lazy import regex
 from ...parser.filtered_tables import FilteredTable, filtered_tables
 from ...parser.fingerprint import number_parameters
-from ...storage_engine.key_lookups import find_candidates
+from ...storage.key_lookups import find_candidates
 from ...types import Parameters, fold, quote_identifier
 from ..context import Context
 

@@ -12,9 +12,9 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
+from ...adapter.composed_sql import ComposedSql
 from ...catalog.objects import Table
 from ...errors import NoShardError, NotSupportedError, ProgrammingError
-from ...gateway.composed import ComposedSql
 from ...gateway.connections.locked_rows import naming_columns, row_name
 from ...gateway.gateway import Gateway
 from ...lazy import dataclass

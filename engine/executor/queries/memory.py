@@ -17,10 +17,12 @@ from contextlib import closing, contextmanager, suppress
 from functools import partial
 from typing import TYPE_CHECKING
 
+from ...adapter import duck
+from ...adapter.error_monitor import OUT_OF_MEMORY
 from ...cache import BoundedCache
 from ...errors import Error, OperationalError, ProgrammingError, QueryCanceledError
+from ...gateway.catalog_cache import per_catalog_version
 from ...gateway.connections.referenced_names import reachable_tables
-from ...gateway.derived import per_catalog_version
 from ...gateway.results.query_start import QueryStart
 from ...gateway.shards.binding import row_view_name
 from ...node_requests import Hint
@@ -28,8 +30,6 @@ from ...parser.fingerprint import fingerprint, number_parameters
 from ...parser.parameters import parameters_in
 from ...parser.sequences import may_advance_sequence
 from ...planner.replica_scan_cost import bytes_read
-from ...storage import duck
-from ...storage.error_monitor import OUT_OF_MEMORY
 from ...types import Parameters, quote_identifier
 
 if TYPE_CHECKING:

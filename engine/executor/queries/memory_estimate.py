@@ -11,7 +11,7 @@ import re
 from collections.abc import Callable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any, TypeAlias
 
-from ...storage import duck
+from ...adapter import duck
 
 if TYPE_CHECKING:
     from ...catalog.objects import Table

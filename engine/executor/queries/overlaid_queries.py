@@ -11,12 +11,12 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
+from ...adapter.arrow_queries import BoundBatches
 from ...gateway.connections.transport import decoding_list
 from ...parser.edits import Edit, edited
 from ...parser.filtered_tables import scanned_tables
 from ...parser.fingerprint import number_parameters
 from ...parser.parameters import parameter_names
-from ...storage.arrow_queries import BoundBatches
 from ...storage.row_writes import Field, RowFilter, numbered_rows_query
 from ...types import Parameters, quote_identifier
 
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     import pyarrow as pa
 
     from ...catalog.objects import Table
-    from ...storage_engine.write_set import SelectedWrites, TableKey
+    from ...storage.write_set import SelectedWrites, TableKey
     from ..context import Context
 
 

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from ...gateway.derived import ShapePart, per_catalog_version
+from ...gateway.catalog_cache import ShapePart, per_catalog_version
 from ...gateway.gateway import Gateway
 from ...parser.fingerprint import fingerprint
 

@@ -10,12 +10,13 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import Any
 
+from ...adapter import duck
 from ...cache import BoundedCache
 from ...catalog.model import Catalog
 from ...catalog.objects import Table
 from ...errors import Error, QueryCanceledError
+from ...gateway.catalog_cache import per_catalog_version
 from ...gateway.connections.referenced_names import name_matcher, reachable_tables
-from ...gateway.derived import per_catalog_version
 from ...gateway.gateway import Gateway
 from ...gateway.shards import stub_tables
 from ...gateway.shards.binding import view_name
@@ -28,7 +29,6 @@ from ...planner.distributed.environment import BoundTable, ExchangeContext
 from ...planner.distributed.expression_reader import CLOCK_FUNCTIONS
 from ...planner.distributed.operators import UnsupportedError
 from ...planner.plan import Plan
-from ...storage import duck
 from ...types import Parameters, fold, quote_string
 from ..context import Context
 from .sampling import Samples

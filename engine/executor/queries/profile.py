@@ -15,12 +15,12 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import Any
 
+from ...adapter import duck
 from ...gateway.results.result import Result
 from ...gateway.shards.names import shard_table, table_key_of
 from ...lazy import dataclass
 from ...planner.costs import Cost, Costs, Scans, TableScan, total_scans
 from ...planner.plan import Fragment, Plan, TableSlot
-from ...storage import duck
 from ...types import Column, Parameters
 
 _NO_COST = Cost(0, 0.0, 0, 0)

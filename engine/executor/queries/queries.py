@@ -6,13 +6,15 @@ import time
 from functools import partial
 from typing import TYPE_CHECKING
 
+from ...adapter import duck
+from ...adapter.composed_sql import at_position
+from ...adapter.settings import without_time
 from ...admin.system_tables.population import fill_system_tables
 from ...catalog.objects import Table
 from ...errors import DataError, Error, IntegrityError, ProgrammingError
-from ...gateway import table_inspection
-from ...gateway.composed import at_position
 from ...gateway.connections.referenced_names import reachable_tables
-from ...gateway.described_keys import with_key_marks
+from ...gateway.introspection import table_inspection
+from ...gateway.introspection.described_keys import with_key_marks
 from ...gateway.results.query_start import QueryStart
 from ...gateway.results.result import Result
 from ...gateway.shards.binding import attached_sql
@@ -20,10 +22,8 @@ from ...node_requests import Hint
 from ...parser.isolation import Isolation
 from ...parser.statement import Statement
 from ...planner.tier import Tier
-from ...storage import duck
+from ...storage.failures import MemtablePinnedError
 from ...storage.row_writes import Filters, RowFilter
-from ...storage.settings import without_time
-from ...storage_engine.failures import MemtablePinnedError
 from ...transactions.transaction import Transaction
 from ...types import Parameters
 from ..context import Context

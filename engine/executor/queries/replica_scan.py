@@ -16,13 +16,13 @@ from contextlib import closing
 from dataclasses import field
 from typing import TYPE_CHECKING
 
+from ...adapter import duck
 from ...errors import OperationalError
 from ...gateway.services.cluster import SharedReads
 from ...gateway.shards.binding import attached_text
 from ...lazy import dataclass
 from ...node_requests import LastScans
 from ...planner.load_balancer import Reader
-from ...storage import duck
 from ...storage.operations import Operation, encode
 from ...types import Parameters
 from .replica_snapshots import Request

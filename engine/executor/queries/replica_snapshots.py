@@ -21,12 +21,12 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from ... import interruption
+from ...adapter import duck
 from ...errors import Error, OperationalError, as_error
 from ...gateway.shards.names import use_shard
 from ...gateway.shards.snapshot_start import start_snapshot
 from ...lazy import dataclass
 from ...node_requests import LastScans
-from ...storage import duck
 from ...storage.operations import Operation, decode
 from ...threads import start_thread
 from .channel import Channel

@@ -6,18 +6,18 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import TYPE_CHECKING
 
+from ...adapter import duck
+from ...adapter.composed_sql import at_position
+from ...adapter.returning import Texts
 from ...catalog.objects import REFERENCE_SHARD
 from ...errors import DataError, ProgrammingError
-from ...gateway.composed import at_position
 from ...gateway.results.query_start import AlwaysArrow, QueryStart
 from ...gateway.results.result import Result
 from ...node_requests import Hint
 from ...parser.isolation import Isolation
 from ...planner.tier import Tier
-from ...storage import duck
-from ...storage.returning import Texts
+from ...storage.failures import MemtablePinnedError
 from ...storage.row_writes import Filters, RowFilter
-from ...storage_engine.failures import MemtablePinnedError
 from ...transactions.transaction import State, Transaction
 from ...types import Parameters
 from ..context import Context
@@ -28,7 +28,7 @@ from .queries import plan
 
 if TYPE_CHECKING:
     from ...planner.plan import Plan
-    from ...storage_engine.memtable import Selection
+    from ...storage.memtable import Selection
 
 
 def run_routed(context: Context, sql: str, parameters: Parameters) -> Result | None:
@@ -120,7 +120,7 @@ def _start_overlaid(
 ) -> Result | None:
     """Start a query over a shard and the selected writes of its memtable, or return None if it needs a flush."""
     # Imported lazily: it may need Arrow.
-    from ...storage.arrow_queries import BoundBatches
+    from ...adapter.arrow_queries import BoundBatches
     from .overlaid_queries import overlaid_query
 
     if context.gateway.sequences.may_advance(sql):  # The query may have to run again.

@@ -14,7 +14,7 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import field
 from typing import Any
 
-from ...gateway.composed import in_statement, numbered_from
+from ...adapter.composed_sql import in_statement, numbered_from
 from ...gateway.connections.locked_rows import LockedRows
 from ...gateway.participants.interface import Participant
 from ...gateway.participants.lookup import participant_of

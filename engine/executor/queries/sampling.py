@@ -10,7 +10,7 @@ from collections.abc import Callable, Hashable, Iterable, Sequence
 from typing import TYPE_CHECKING
 
 from ...cache import BoundedCache
-from ...gateway.derived import while_unchanged
+from ...gateway.catalog_cache import while_unchanged
 from ...gateway.gateway import Gateway
 from ...gateway.shards.names import shard_table
 from ...types import quote_identifier

@@ -12,9 +12,9 @@ from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 from dataclasses import astuple
 
+from ...adapter import duck
 from ...errors import Error
 from ...planner.costs import Scans, TableScan, total_scans
-from ...storage import duck
 from .profile import last_scans
 
 PROFILING_ON = "SET enable_profiling = 'no_output'"

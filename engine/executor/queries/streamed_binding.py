@@ -26,6 +26,7 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Protocol
 
+from ...adapter import duck, hidden_databases
 from ...catalog.objects import REFERENCE_SHARD, Table
 from ...errors import Error, QueryCanceledError, invariant
 from ...gateway.connections import SessionConnections
@@ -36,7 +37,6 @@ from ...gateway.shards.stub_tables import ROWID, rowid_view_name, stub_name
 from ...monitoring.recorder import expect, work
 from ...parser.parameters import check_parameters, parameters_in
 from ...planner.plan import ExchangeKind, Fragment, Plan, PlannedExchange
-from ...storage import duck, hidden_databases
 from ...threads import start_thread
 from ...types import Parameters, Row, quote_identifier
 from ..remote.fragment_schemas import FragmentSchemas, describe_fragment
@@ -47,7 +47,7 @@ from .scan_counts import FragmentRun, counted_run
 if TYPE_CHECKING:
     import pyarrow as pa
 
-    from ...storage.row_buffer import RowBuffer
+    from ...adapter.row_buffer import RowBuffer
 
 BATCH_ROWS = 32_768
 QUEUED_BATCHES = 4
@@ -174,7 +174,7 @@ class Streams:
         buffer = None
         # A copy stands for a table, so it needs statistics: `bitstring_agg` fails without.
         if materializes and not plan.copies and not plan.needs_statistics:
-            from ...storage.row_buffer import RowBuffer  # Imported lazily: it needs Arrow.
+            from ...adapter.row_buffer import RowBuffer  # Imported lazily: it needs Arrow.
 
             buffer = RowBuffer(limit_bytes(self._connections))
         bound = {fragment.name: self._bind_fragment(fragment, materializes, buffer) for fragment in fragments}

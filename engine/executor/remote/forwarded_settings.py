@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from ...adapter import duck
 from ...parser.configuration import parse_configuration
 from ...parser.lexer import first_word
-from ...storage import duck
 from ...types import Parameters, quote_identifier, quote_string
 from ..settings.security_settings import NO_ROLE, ROLE, ROW_SECURITY, variable_sql
 

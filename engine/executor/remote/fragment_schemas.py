@@ -8,12 +8,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from ...adapter import duck
 from ...cache import BoundedCache
 from ...gateway.connections.transport import decoding_list, encoding_list, is_transferable, select_lists
 from ...gateway.shards.aggregate_states import has_states
 from ...lazy import dataclass
 from ...parser.parameters import parameters_in
-from ...storage import duck
 from ...types import Column, Parameters
 
 if TYPE_CHECKING:

@@ -19,10 +19,10 @@ from ...gateway.services.sessions import Client
 from ...node_requests import MISSING_REFERENCE, Begin, End, Execute, Hint, Prepare, Request, Snapshot, Ticket
 from ...parser.isolation import Isolation
 from ...retry import Retry
-from ...storage.rows import INPUT_ROWS
 from ...tasks import BLOCKING, Task, complete, complete_all
 from ...transactions.distributed.steps import HOME
 from ...types import Parameters, quote_identifier
+from ...wal.rows import INPUT_ROWS
 from .. import fencing
 from .failover_wait import ATTEMPT_WAIT_S, is_no_primary_error, retry_during_failover
 from .forwarded_settings import Setting, settings, statement

@@ -6,7 +6,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from ...errors import NotSupportedError
-from ...gateway.sequence_ranges import SequenceRanges
+from ...gateway.sequences.ranges import SequenceRanges
 from .failover_wait import retry_during_failover
 from .primary_session import PrimaryConnection
 from .read_consistency import ReadConsistency

@@ -16,12 +16,12 @@ from functools import partial
 from typing import TYPE_CHECKING, TypeVar
 
 from ... import interruption
+from ...adapter.returning import texts
 from ...errors import Error, InterfaceError, OperationalError
 from ...gateway.results.query_start import AlwaysArrow, WantsArrow
 from ...gateway.results.result import Result
 from ...node_requests import Execute, Request
 from ...parser.consistency import Consistency
-from ...storage.returning import texts
 from ...tasks import complete
 from ...transactions.transaction import Transaction
 from ...types import Parameters, Row, quote_identifier

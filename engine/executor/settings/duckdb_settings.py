@@ -11,14 +11,14 @@ from contextlib import closing
 from pathlib import Path
 from tempfile import TemporaryFile
 
+from ...adapter import duck
+from ...adapter.settings import BASELINE
+from ...disk.directory import file_error
 from ...errors import NotSupportedError, OperationalError, ProgrammingError
 from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
 from ...gateway.results.result import Result, columns_of
 from ...parser.configuration import Configuration
-from ...storage import duck
-from ...storage.directory import file_error
-from ...storage.settings import BASELINE
 from ...types import quote_identifier, quote_string
 from .setting_classes import NEUTRAL, REFUSED, SESSION_ONLY, canonical
 

@@ -9,11 +9,11 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from contextlib import closing, contextmanager
 
+from ...adapter import duck
 from ...errors import DataError, Notice
-from ...gateway.global_settings import Value
-from ...gateway.user_catalog import EMULATED_SETTINGS_VARIABLE, SEARCHED
+from ...gateway.introspection.user_catalog import EMULATED_SETTINGS_VARIABLE, SEARCHED
+from ...gateway.settings.global_settings import Value
 from ...parser.search_path import SearchPath, names_in_path
-from ...storage import duck
 from ...types import fold, quote_string
 from ..context import Context
 from .setting_classes import ALIASES, WITHOUT_EFFECT, canonical

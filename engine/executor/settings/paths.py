@@ -5,14 +5,14 @@
 
 from __future__ import annotations
 
+from ...adapter import duck
 from ...errors import ProgrammingError
-from ...gateway.home import HOME
-from ...gateway.user_catalog import SCHEMA as LISTS
+from ...gateway.default_database import HOME
+from ...gateway.introspection.user_catalog import SCHEMA as LISTS
 from ...parser.configuration import Configuration
 from ...parser.names import name_at
 from ...parser.search_path import MAIN, PathEntry, SearchPath, names_in_path
 from ...parser.statement import Statement
-from ...storage import duck
 from ...types import fold
 from ..context import Context
 from . import emulated_settings

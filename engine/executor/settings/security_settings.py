@@ -13,13 +13,13 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from ...access.visibility import VISIBLE_ROLES
+from ...adapter import duck
 from ...errors import NotSupportedError, ProgrammingError
 from ...lazy import regex
 from ...parser.configuration import Configuration
 from ...parser.session_functions import CURRENT_USER, SESSION_USER
 from ...parser.setting_values import boolean
 from ...settings import Setting
-from ...storage import duck
 from ...types import quote_identifier, quote_string
 
 if TYPE_CHECKING:

@@ -12,8 +12,8 @@ from ...parser.isolation import Isolation
 from ...settings import SESSION_SETTINGS
 
 if TYPE_CHECKING:
-    from ...gateway.global_settings import Value
     from ...gateway.results.query_start import WantsArrow
+    from ...gateway.settings.global_settings import Value
     from ...parser.search_path import SearchPath
     from ...planner.tier import Tier
 
@@ -40,7 +40,7 @@ class SessionSettings:
         """A statement waits this long for a new primary."""
         self.default_isolation = Isolation.READ_COMMITTED
         self.binding = "auto"
-        """This says how fragments reach the merge SQL (`gateway/setting_macros.py`)."""
+        """This says how fragments reach the merge SQL (`gateway/settings/setting_macros.py`)."""
         self.allowed_tiers: frozenset[Tier] | None = None
         """Tests allow only these planner tiers besides gather. None allows all."""
         self.catalog_version: int | None = None

@@ -70,7 +70,7 @@ _VALUES = """
 """
 """These settings change what an expression returns.
 
-The WAL records them with each write (`storage/settings.py`). The subquery setting is an exception, because a write with
+The WAL records them with each write (`adapter/settings.py`). The subquery setting is an exception, because a write with
 a subquery is logged as rows.
 """
 

@@ -1,6 +1,6 @@
 """A transaction's key constraint checks run after the statement, or are deferred until COMMIT.
 
-`executor/dml/keys/` decides which checks are needed, and `constraints/checks.py` implements them.
+`dml/keys/` decides which checks are needed, and `constraints/checks.py` implements them.
 """
 
 from __future__ import annotations

@@ -7,7 +7,7 @@ from contextlib import AbstractContextManager
 from typing import TYPE_CHECKING, Protocol
 
 if TYPE_CHECKING:
-    from ...storage import duck, settings
+    from ...adapter import duck, settings
     from ...storage.row_writes import Filters
     from ...transactions.transaction import Transaction
     from ...transactions.transactions import Transactions

@@ -38,7 +38,7 @@ class LockedRows:
     """This is a set of rows to lock in one table.
 
     `shards` lists placements in ascending order. `keys` identifies the rows, or is None for all rows of these shards.
-    `is_narrowed` means that the rows, which have these keys, are locked already (`executor/dml/keys/lock_scope.py`).
+    `is_narrowed` means that the rows, which have these keys, are locked already (`dml/keys/lock_scope.py`).
     `is_batch` means that a load locks its keys once it has read its rows, and has only intention locks until
     then. If `rows` are given, only these rows of the `keys` are locked, on local shards.
     """

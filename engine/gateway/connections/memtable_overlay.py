@@ -12,16 +12,16 @@ import os
 from collections.abc import Collection, Mapping, Sequence
 from typing import TYPE_CHECKING
 
+from ...adapter import duck
+from ...adapter.input_stream import register_batch
 from ...catalog.model import Catalog
 from ...catalog.objects import Table
 from ...errors import InternalError
 from ...parser.target import find_target
-from ...storage import duck
 from ...storage.change_batches import ChangeBatch
-from ...storage.input_stream import register_batch
 from ...storage.key_values import Key
 from ...storage.row_writes import Field, Values, rows_query
-from ...storage_engine.write_set import WriteSet
+from ...storage.write_set import WriteSet
 from ...types import Parameters, quote_identifier
 from ..shards.binding import ROWS_PREFIX, row_view_name
 from ..shards.definitions import table_ddl

@@ -28,12 +28,12 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack, suppress
 from typing import Protocol
 
+from ...adapter import duck
 from ...catalog.model import Catalog
 from ...catalog.objects import REFERENCE_SHARD, Table
 from ...errors import Error, NotSupportedError
 from ...parser.parameters import check_parameters, parameters_in
 from ...planner.plan import Fragment, Plan, TableSlot
-from ...storage import duck
 from ...types import Parameters, quote_identifier
 from ..shards.aggregate_states import cast_list, has_states, with_value_types
 from ..shards.binding import attached_sql, attached_text, row_view_name, union_of

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from collections import OrderedDict
 
-from ...storage import duck
+from ...adapter import duck
 from ..gateway import Gateway
 
 CAPACITY = 262_144

@@ -13,11 +13,11 @@ from functools import partial
 from typing import Protocol
 
 from ... import interruption
+from ...adapter.settings import Settings
 from ...catalog.capture import PREPARED_TABLE
 from ...errors import Error, SerializationError
 from ...storage.operations import CAPTURED, RUN_PREPARED, Operation, decode, merge_operations
-from ...storage.settings import Settings
-from ...storage_engine.pinned_parts import Bodies
+from ...storage.pinned_parts import Bodies
 from ...tasks import BLOCKING, Task
 from ...transactions import prepared as stored
 from ...transactions.distributed.names import PREFIX

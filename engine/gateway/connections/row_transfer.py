@@ -13,9 +13,9 @@ from collections.abc import Generator, Sequence
 from contextlib import closing
 from typing import TYPE_CHECKING
 
+from ...adapter import duck
+from ...adapter.input_stream import registered_stream
 from ...parser.parameters import parameters_in
-from ...storage import duck
-from ...storage.input_stream import registered_stream
 from ...types import Column, Parameters
 from .transport import States, decoding_list, encoding_list
 

@@ -15,14 +15,15 @@ from contextlib import closing, contextmanager, suppress
 from typing import TYPE_CHECKING
 
 from ...access.file_guard import guarded_search_path
+from ...adapter import duck, settings
+from ...adapter.error_monitor import OUT_OF_MEMORY
+from ...adapter.returning import WantsExact
 from ...errors import Error, Notice
-from ...storage import duck, settings, shard
-from ...storage.error_monitor import OUT_OF_MEMORY
-from ...storage.returning import WantsExact
-from ...storage.rows import INPUT_ROWS
+from ...storage import shard
 from ...transactions.transactions import Transactions
 from ...types import Parameters
-from ..user_catalog import SEARCH_PATH
+from ...wal.rows import INPUT_ROWS
+from ..introspection.user_catalog import SEARCH_PATH
 from .transactions import SessionTransactions
 
 if TYPE_CHECKING:

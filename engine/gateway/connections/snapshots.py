@@ -19,11 +19,11 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING
 
+from ...adapter import duck, scratch_drops
 from ...catalog.objects import REFERENCE_SHARD
 from ...errors import Error, SerializationError, invariant
 from ...parser.isolation import Isolation
-from ...storage import duck, scratch_drops
-from ...storage_engine.failures import MemtablePinnedError
+from ...storage.failures import MemtablePinnedError
 from ...transactions.lock_resources import tables_of
 from ...transactions.locks import Mode, relation
 from ...transactions.transaction import State, Transaction

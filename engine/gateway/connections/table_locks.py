@@ -7,7 +7,7 @@ transaction ends. A READ COMMITTED query takes none.
 
 A snapshot may be older than DDL on a table that its transaction had not locked yet. That table is refused with 40001.
 
-Which tables a statement uses is decided in `executor/used_tables.py`, and for DDL in `commands/ddl/lock_scope.py`.
+Which tables a statement uses is decided in `executor/used_tables.py`, and for DDL in `ddl/lock_scope.py`.
 """
 
 from __future__ import annotations

@@ -15,6 +15,8 @@ from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING
 
 from ... import interruption
+from ...adapter import duck
+from ...adapter.settings import Settings
 from ...catalog.objects import Table
 from ...errors import (
     DeadlockError,
@@ -26,9 +28,7 @@ from ...errors import (
 )
 from ...monitoring.recorder import record_commit_phases
 from ...parser.isolation import Isolation
-from ...storage import duck
-from ...storage.settings import Settings
-from ...storage_engine import key_map
+from ...storage import key_map
 from ...tasks import Task, complete
 from ...transactions.expression_indexes import check_new_rows
 from ...transactions.lock_resources import is_table_lock, rows_of

@@ -13,7 +13,7 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping, Sequence
 
-from ...storage import duck
+from ...adapter import duck
 from ...types import Column, Parameters, quote_identifier
 from ..results.row_source import nests_too_deep
 from ..shards.aggregate_states import has_states, typed_nulls, with_value_types

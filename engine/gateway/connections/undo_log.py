@@ -13,9 +13,9 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 
 from ... import interruption
+from ...adapter import duck
 from ...errors import Error
 from ...lazy import dataclass
-from ...storage import duck
 from ...types import fold, fold_sql, quote_identifier
 from ..shards.definitions import defaults_and_generated
 

@@ -12,11 +12,11 @@ from contextlib import ExitStack, contextmanager, suppress
 from typing import TYPE_CHECKING
 
 from ... import interruption
+from ...adapter import duck
+from ...adapter.input_stream import registered_stream
 from ...errors import Error, QueryCanceledError
 from ...node_requests import Hint
-from ...storage import duck
-from ...storage.input_stream import registered_stream
-from ...storage.rows import INPUT_ROWS, empty_batch
+from ...wal.rows import INPUT_ROWS, empty_batch
 
 if TYPE_CHECKING:
     import pyarrow as pa

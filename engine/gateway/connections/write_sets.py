@@ -1,16 +1,16 @@
 """A transaction buffers its point writes in write sets, until it commits or needs them in DuckDB.
 
 Any other statement first *spills* them into the transaction's writers. After that, only runs of inserts are buffered.
-`executor/dml/point` decides which statements qualify, and `dispatch/execution.py` triggers the spill.
+`dml/point` decides which statements qualify, and `dispatch/execution.py` triggers the spill.
 """
 
 from __future__ import annotations
 
 from functools import partial
 
-from ...storage import duck
-from ...storage_engine.memtable import FLUSH_BYTES
-from ...storage_engine.row_cache import RowCache
+from ...adapter import duck
+from ...storage.memtable import FLUSH_BYTES
+from ...storage.row_cache import RowCache
 from ...transactions.transaction import State
 from ...transactions.writer import ShardWriter
 from .interfaces import Connections, Scope

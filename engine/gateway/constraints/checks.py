@@ -8,7 +8,7 @@ Each replication group has its own lock table. A check locks its values in the g
 that it will read, all before it reads. A lock in a written group lasts until the write is visible there, even across a
 failover, so it does not matter when the other locks end, and any node can coordinate.
 
-Committed data has no duplicates and no orphans, at any isolation level. `executor/dml/keys/` finds the values that a
+Committed data has no duplicates and no orphans, at any isolation level. `dml/keys/` finds the values that a
 statement has changed, and `connections/deferred_checks.py` decides when checks run.
 """
 
@@ -93,7 +93,7 @@ class UniqueCheck:
         """Return the new values whose hashes repeat or are in a shard's key index, or None to check the whole table."""
         import numpy as np
 
-        from ...storage_engine.hash_runs import NONE, duplicates
+        from ...storage.hash_runs import NONE, duplicates
 
         finder, table = self.finder, self.unique.key.table
         if (

@@ -14,16 +14,16 @@ from functools import cached_property
 from typing import TYPE_CHECKING, Any
 from uuid import UUID
 
+from ...adapter import duck
 from ...catalog.objects import ForeignKey, Table, UniqueKey
 from ...errors import ProgrammingError
 from ...lazy import dataclass
 from ...parser.mentions import identifiers
 from ...sharding import UNDECIDED
 from ...sharding.keys import coerce
-from ...storage import duck
 from ...types import INTEGER_TYPES, fold, quote_identifier
-from ..collations import Collations
-from ..derived import while_unchanged
+from ..catalog_cache import while_unchanged
+from ..schema.collations import Collations
 from ..shards.definitions import defaults_and_generated
 from ..shards.stub_tables import defining_table
 

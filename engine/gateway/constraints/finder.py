@@ -12,11 +12,11 @@ from contextlib import contextmanager
 from itertools import count
 from typing import TYPE_CHECKING, Any
 
+from ...adapter import duck
 from ...catalog.objects import Table
 from ...errors import InternalError, NoShardError
 from ...sharding import UNDECIDED
 from ...sharding.keys import coerce
-from ...storage import duck
 from ...types import Parameters, Row, fold
 from ..participants.interface import Mark, Participant, Remote, Scan, Scans
 from ..participants.lookup import participant_of

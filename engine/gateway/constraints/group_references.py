@@ -15,8 +15,8 @@ from typing import TYPE_CHECKING
 from ...catalog.capture import lowered
 from ...catalog.stored_keys import table_key
 from ...node_requests import MISSING_REFERENCE
+from ..catalog_cache import per_catalog_version
 from ..connections.table_locks import Uses
-from ..derived import per_catalog_version
 from ..results.result import Result
 from .checks import ForeignKeyCheck
 from .enforced_keys import MAX_LISTED_VALUES, BoundForeignKey, Key, Value, key_of

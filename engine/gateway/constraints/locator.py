@@ -9,17 +9,17 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Sequence
 from typing import TYPE_CHECKING, Any
 
+from ...adapter import duck
 from ...catalog.objects import Table, UniqueKey
 from ...lazy import dataclass
-from ...storage import duck
-from ...storage_engine.duckdb_hash import hash_value, is_computable
-from ...storage_engine.key_map import Connect, KeyMaps, TableMaps
-from ...storage_engine.mapped_keys import MappedKey, mapped_key
+from ...storage.duckdb_hash import hash_value, is_computable
+from ...storage.key_map import Connect, KeyMaps, TableMaps
+from ...storage.mapped_keys import MappedKey, mapped_key
 from ..participants.unique_checks import rows_with_hashes
 from .enforced_keys import BoundUniqueKey, Value, enforced_keys
 
 if TYPE_CHECKING:
-    from ...storage_engine.hash_runs import Words
+    from ...storage.hash_runs import Words
     from ..gateway import Gateway
 
 

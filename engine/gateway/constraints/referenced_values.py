@@ -11,9 +11,9 @@ from collections.abc import Hashable, Set
 from dataclasses import field
 from typing import TYPE_CHECKING
 
+from ...adapter import duck
 from ...lazy import dataclass
-from ...storage import duck
-from ..derived import per_catalog_version
+from ..catalog_cache import per_catalog_version
 from ..shards.names import shard_table
 from .enforced_keys import Key, Value
 

@@ -9,9 +9,9 @@ from __future__ import annotations
 from ...catalog.objects import KeyKind, Table
 from ...lazy import dataclass
 from ...parser.constraints import text_after_name
-from ..columns import unstable_column_in
 from ..gateway import Gateway
 from ..participants.unique_checks import format_key_parts, keys_on_shards
+from ..schema.columns import unstable_column_in
 from ..shards.binding import view_name
 from ..shards.definitions import linked_tables, native_foreign_keys
 from ..shards.stub_tables import index_names

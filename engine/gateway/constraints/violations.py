@@ -8,13 +8,13 @@ from __future__ import annotations
 
 import re
 
+from ...adapter import duck
 from ...catalog.objects import Table
 from ...errors import IntegrityError, Violated
 from ...parser.constraints import indexed_columns
 from ...parser.lexer import significant
 from ...parser.target import name_of_target
 from ...parser.writable_ctes import find_writable_ctes
-from ...storage import duck
 from ..gateway import Gateway
 from ..participants.unique_checks import duplicate_detail
 from ..shards.definitions import Constraint, constraints_of, indexes_of

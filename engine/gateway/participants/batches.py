@@ -1,7 +1,7 @@
 """Bulk loads into a local table can lock their keys instead of the table, so that they run concurrently.
 
 A load locks all its keys at once, or none. A large one does so after it has written its rows, which no other
-transaction can see until then. Smaller loads are usually change batches (`executor/dml/batches`), which lock alike.
+transaction can see until then. Smaller loads are usually change batches (`dml/batches`), which lock alike.
 """
 
 from __future__ import annotations
@@ -12,9 +12,9 @@ from typing import TYPE_CHECKING
 import numpy as np
 import pyarrow as pa
 
-from ...storage import duck
-from ...storage_engine.hash_runs import NONE, Words
-from ...storage_engine.mapped_keys import mapped_key
+from ...adapter import duck
+from ...storage.hash_runs import NONE, Words
+from ...storage.mapped_keys import mapped_key
 from ...transactions.batch_keys import BatchKeys
 from ...transactions.lock_resources import note_append, rows_of
 from ...transactions.locks import Mode

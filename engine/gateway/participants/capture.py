@@ -1,6 +1,6 @@
 """Change capture records the changes of statements that DuckDB runs (see `catalog/capture.py`).
 
-`executor/dml/point` captures those of point statements. Captured rows are part of the transaction that wrote them, and
+`dml/point` captures those of point statements. Captured rows are part of the transaction that wrote them, and
 are logged as values. Appending to a delta table takes no lock, so a view never makes writers wait for each other or for
 a compaction.
 """
@@ -15,11 +15,11 @@ from typing import TYPE_CHECKING
 
 from ...catalog.capture import Capture, capture_of, delta_columns, delta_id, lowered
 from ...storage.operations import CAPTURED, Operation, apply
-from ...storage.rows import ROWS_NAME, Rows, arrow_batches, arrow_rows, chunked, round_trips_in_arrow
 from ...threads import run_in_background
 from ...transactions.lock_resources import note_append
-from ..columns import without_generated_columns
-from ..derived import while_unchanged
+from ...wal.rows import ROWS_NAME, Rows, arrow_batches, arrow_rows, chunked, round_trips_in_arrow
+from ..catalog_cache import while_unchanged
+from ..schema.columns import without_generated_columns
 from ..shards.names import table_on
 from .logged_rows import logged_rows
 from .row_changes import RowChanges

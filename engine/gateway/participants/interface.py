@@ -12,20 +12,20 @@ from typing import TYPE_CHECKING, Any, Literal, NamedTuple, Protocol, TypeAlias
 
 from ...lazy import dataclass
 from ...node_requests import Execute
-from ...storage.value_codec import read_value, write_value
 from ...types import Column, Parameters, Row, quote_identifier
+from ...wal.value_codec import read_value, write_value
 from ..results.result import Result
 
 if TYPE_CHECKING:
     import pyarrow as pa
 
+    from ...adapter import duck
+    from ...adapter.composed_sql import ComposedSql
     from ...catalog.objects import Table
     from ...parser.statement import Statement
-    from ...storage import duck
     from ...transactions.key_locks import ValueLock
     from ...transactions.lock_manager import WaitPolicy
     from ...transactions.locks import Mode
-    from ..composed import ComposedSql
     from ..connections.locked_rows import Key, LockedRows
 
 SHARD = '"duckraft shard"'

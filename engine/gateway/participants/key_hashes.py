@@ -13,6 +13,7 @@ import numpy as np
 import pyarrow as pa
 from numpy.typing import NDArray
 
+from ...adapter.input_stream import projected
 from ...catalog.distributed import ByGroup
 from ...catalog.objects import Table
 from ...lazy import dataclass
@@ -20,11 +21,10 @@ from ...sharding import HashStrategy
 from ...sharding.arrow_keys import TYPES, hashed_in_arrow, shard_numbers
 from ...sharding.key_types import KeyType
 from ...sharding.keys import types_of
-from ...storage.input_stream import projected
-from ...storage_engine.duckdb_hash import hash_columns, is_computable
-from ...storage_engine.hash_runs import Words
-from ...storage_engine.key_map import Connect
-from ...storage_engine.mapped_keys import MappedKey, as_uint64
+from ...storage.duckdb_hash import hash_columns, is_computable
+from ...storage.hash_runs import Words
+from ...storage.key_map import Connect
+from ...storage.mapped_keys import MappedKey, as_uint64
 from ...transactions.batch_keys import combine_hashes, part_hash_sql, part_hashes
 from ...types import fold, quote_identifier
 from .placed_rows import shard_sql

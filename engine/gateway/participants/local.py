@@ -15,25 +15,25 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, cast
 
+from ...adapter import duck
+from ...adapter.composed_sql import ComposedSql
+from ...adapter.input_stream import registered_stream
+from ...adapter.settings import Settings, without_time
 from ...monitoring.recorder import CHANGE, work
 from ...parser.determinism import mentions_time_zone
 from ...parser.equalities import Equalities, equalities
 from ...parser.parameters import parameters_in
 from ...parser.reader import Reader
 from ...planner.rowids import rowid_sql
-from ...storage import duck
-from ...storage.input_stream import registered_stream
+from ...storage.key_lookups import find_candidates
+from ...storage.key_map import KeyMaps
+from ...storage.mapped_keys import hides_rowid
 from ...storage.operations import Operation
-from ...storage.rows import ROWS_NAME, Rows, arrow_rows, bound, compact, slice_batch, split_stream
-from ...storage.settings import Settings, without_time
-from ...storage_engine.key_lookups import find_candidates
-from ...storage_engine.key_map import KeyMaps
-from ...storage_engine.mapped_keys import hides_rowid
 from ...transactions import key_locks
 from ...transactions.lock_resources import rows_of
 from ...transactions.locks import Mode
 from ...types import Parameters, Row, quote_identifier
-from ..composed import ComposedSql
+from ...wal.rows import ROWS_NAME, Rows, arrow_rows, bound, compact, slice_batch, split_stream
 from ..connections.row_transfer import BATCH_ROWS, create_table_like, describe_query, transfer_rows
 from ..results.result import Result
 from ..shards.definitions import indexes_of, row_counts, unique_keys

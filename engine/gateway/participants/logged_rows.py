@@ -1,7 +1,7 @@
 """Rows are serialized for the WAL even if only one connection's open transaction can see them.
 
 Types that Arrow cannot carry are logged as a DuckDB file, which another connection writes. That connection cannot see
-uncommitted tables, so it gets a copy. The guarantees are those of `storage/rows.py`.
+uncommitted tables, so it gets a copy. The guarantees are those of `wal/rows.py`.
 """
 
 from __future__ import annotations
@@ -9,9 +9,9 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from contextlib import closing
 
-from ...storage import duck, hidden_databases
-from ...storage.rows import Rows, round_trips_in_arrow, rows_of
+from ...adapter import duck, hidden_databases
 from ...types import quote_identifier
+from ...wal.rows import Rows, round_trips_in_arrow, rows_of
 from ..connections.row_transfer import describe_query, transfer_rows
 from ..connections.transport import is_transferable
 

@@ -13,14 +13,14 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from ...adapter import duck
+from ...adapter.composed_sql import at_position
 from ...parser.fingerprint import number_parameters
 from ...parser.parameters import parameters_in
-from ...storage import duck
 from ...storage.operations import Operation, apply
 from ...types import Column, fold, quote_identifier
-from ..columns import equal_is_same, insertable_columns
-from ..composed import at_position
-from ..derived import per_catalog_version
+from ..catalog_cache import per_catalog_version
+from ..schema.columns import equal_is_same, insertable_columns
 from ..shards.definitions import unique_keys
 from ..shards.names import table_on
 from . import affected_rows

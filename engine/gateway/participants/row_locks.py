@@ -10,9 +10,9 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from math import inf
 from typing import TYPE_CHECKING
 
+from ...adapter import duck
 from ...catalog.objects import KeyKind, Table
 from ...sharding.keys import types_of
-from ...storage import duck
 from ...storage.key_values import Key, has_plain_form, plain_keys
 from ...transactions.key_locks import Value
 from ...transactions.lock_resources import note_append, rows_of

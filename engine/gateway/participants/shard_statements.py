@@ -5,16 +5,16 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
+from ...adapter.composed_sql import ComposedSql, in_statement
 from ...catalog.objects import Table, UniqueKey
 from ...errors import ProgrammingError
 from ...lazy import regex
 from ...parser.insert import parse_insert
 from ...parser.xmax import with_merge_xmax
-from ...storage.rows import ROWS_NAME
-from ...storage_engine.keyed_writes import effect_of
-from ...storage_engine.mapped_keys import mapped_key
+from ...storage.keyed_writes import effect_of
+from ...storage.mapped_keys import mapped_key
 from ...types import Parameters
-from ..composed import ComposedSql, in_statement
+from ...wal.rows import ROWS_NAME
 from ..results.result import Result
 from .affected_rows import verb_of
 from .statements import run_on_connection

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from ...storage import duck
-from ...storage.returning import run_returning
+from ...adapter import duck
+from ...adapter.composed_sql import ComposedSql, execute_whole, in_statement
+from ...adapter.returning import run_returning
 from ...types import Parameters
-from ..composed import ComposedSql, execute_whole, in_statement
 from ..connections import SessionConnections
 from ..results.result import Result
 

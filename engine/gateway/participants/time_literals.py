@@ -6,11 +6,11 @@ refer to the user's text.
 
 from __future__ import annotations
 
+from ...adapter import duck
+from ...adapter.composed_sql import ComposedSql, composed_of
 from ...parser.determinism import clock_calls
 from ...parser.edits import Edit
-from ...storage import duck
 from ...types import quote_string
-from ..composed import ComposedSql, composed_of
 
 
 def with_time_literals(connection: duck.Connection, text: str) -> ComposedSql:

@@ -11,19 +11,19 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
+from ...adapter import duck, settings
 from ...catalog.objects import KeyKind, Table, UniqueKey
 from ...errors import Error, IntegrityError, Violated
 from ...parser.reader import Reader
-from ...storage import duck, settings
-from ...storage_engine import key_map
-from ...storage_engine.mapped_keys import MappedKey, mapped_key
+from ...storage import key_map
+from ...storage.mapped_keys import MappedKey, mapped_key
 from ...types import quote_identifier
-from ..columns import described_columns
+from ..schema.columns import described_columns
 from ..shards.definitions import constraints_of, unique_indexes
 from ..shards.names import table_on
 
 if TYPE_CHECKING:
-    from ...storage_engine.hash_runs import Words
+    from ...storage.hash_runs import Words
     from ...transactions.writer import ShardWriter
     from ..gateway import Gateway
 
@@ -121,7 +121,7 @@ def _possible_duplicates(writer: ShardWriter, known: key_map.KeyMap, key: Mapped
     """Return those hashes of the writer's new rows that another row may have."""
     import numpy as np
 
-    from ...storage_engine.hash_runs import NONE, duplicates
+    from ...storage.hash_runs import NONE, duplicates
 
     found = [NONE]
     for hashes, earlier in writer.keyed.new_hashes(known.table, key):

@@ -10,6 +10,8 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from ...adapter import duck
+from ...adapter.composed_sql import ComposedSql, check, numbered_from
 from ...catalog.objects import Table, UniqueKey
 from ...errors import NotSupportedError
 from ...lazy import dataclass
@@ -20,11 +22,9 @@ from ...parser.insert import InsertParts
 from ...parser.reader import Reader
 from ...parser.target import find_target
 from ...parser.xmax import with_merge_xmax
-from ...storage import duck
-from ...storage_engine.mapped_keys import bytewise, mapped_key
+from ...storage.mapped_keys import bytewise, mapped_key
 from ...types import Parameters, fold, quote_identifier
-from ..columns import TableColumns, described_columns, stand_in, with_generated
-from ..composed import ComposedSql, check, numbered_from
+from ..schema.columns import TableColumns, described_columns, stand_in, with_generated
 from ..shards.names import user_table
 
 if TYPE_CHECKING:

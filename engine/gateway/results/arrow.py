@@ -23,10 +23,10 @@ import pyarrow as pa
 import pyarrow.types as kinds
 
 from ... import interruption
+from ...adapter import duck
+from ...adapter.conversion import exported_schema
+from ...disk.directory import file_error
 from ...errors import NotSupportedError
-from ...storage import duck
-from ...storage.conversion import exported_schema
-from ...storage.directory import file_error
 from ...types import Column, Row
 from .row_source import ARROW_BATCH_ROWS
 

@@ -1,7 +1,7 @@
 """The result cache stores query results, each with the database state that produced it.
 
 The cache is thread-safe, never exceeds its size (keys included), and evicts the least recently used entry first.
-`commands/result_cache.py` builds the keys and decides whether an entry is still valid.
+`executor/queries/result_cache.py` builds the keys and decides whether an entry is still valid.
 """
 
 from __future__ import annotations

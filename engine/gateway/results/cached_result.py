@@ -16,8 +16,8 @@ from dataclasses import replace
 from operator import itemgetter
 from typing import TYPE_CHECKING
 
+from ...adapter.returning import Texts
 from ...lazy import dataclass
-from ...storage.returning import Texts
 from ...types import Column, Row
 from .exact import are_exact
 from .query_start import WantsArrow

@@ -12,9 +12,9 @@ from collections.abc import Callable, Iterable, Sequence
 from types import ModuleType
 from typing import TYPE_CHECKING, Any
 
+from ...adapter import duck
+from ...adapter.conversion import converter
 from ...errors import NotSupportedError
-from ...storage import duck
-from ...storage.conversion import converter
 from ...types import Column, fold, quote_string
 from .result import Result
 

@@ -10,12 +10,12 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from ...adapter import duck
+from ...adapter.error_monitor import OUT_OF_MEMORY
+from ...adapter.returning import Texts
 from ...errors import Error, NotSupportedError, QueryCanceledError
 from ...lazy import dataclass
 from ...parser.sequences import may_advance_sequence
-from ...storage import duck
-from ...storage.error_monitor import OUT_OF_MEMORY
-from ...storage.returning import Texts
 from ...types import Column, Parameters
 from .result import Result, columns_of
 from .row_source import ARROW_NESTING, RowSource, nests_too_deep

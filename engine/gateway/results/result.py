@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from ... import interruption
+from ...adapter import duck
 from ...errors import (
     Error,
     InterfaceError,
@@ -28,7 +29,6 @@ from ...errors import (
 )
 from ...parser.sequences import may_advance_sequence
 from ...retry import until
-from ...storage import duck
 from ...types import Column, Row
 from .exact import are_exact
 from .row_source import ARROW_BATCH_ROWS, BATCH_ROWS, RowObserver, RowSource, nests_too_deep

@@ -18,9 +18,9 @@ from typing import IO
 
 import pyarrow as pa
 
+from ...disk.directory import file_error
 from ...errors import OperationalError
-from ...storage.directory import file_error
-from ...storage.rows import deserialize_batches, empty_batch, serialize_batch, slice_batch, without_views
+from ...wal.rows import deserialize_batches, empty_batch, serialize_batch, slice_batch, without_views
 
 _IN_MEMORY_BYTES = 8 << 20
 _FAILED = "could not buffer rows for a join on other nodes"

@@ -8,8 +8,8 @@ from __future__ import annotations
 import numpy as np
 import pyarrow as pa
 
-from ...storage import duck
-from ...storage.conversion import converter
+from ...adapter import duck
+from ...adapter.conversion import converter
 
 _BATCH_BYTES = 64 << 20
 _BATCH_ROWS = 1 << 20

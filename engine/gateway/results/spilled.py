@@ -10,7 +10,7 @@ import tempfile
 from pathlib import Path
 
 from ... import interruption
-from ...storage.directory import file_error
+from ...disk.directory import file_error
 from ...types import Row
 from .row_source import BATCH_ROWS, RowSource
 

@@ -3,7 +3,7 @@
 A role change applies to the next statement of every session. A login attempt does not reveal whether a user exists.
 
 Other modules handle the login exchange (`proxy/authentication.py`), the privileges that a statement needs
-(`executor/privileges/permission.py`), and role DDL (`commands/ddl/roles.py`).
+(`executor/privileges/permission.py`), and role DDL (`ddl/roles.py`).
 """
 
 from __future__ import annotations
@@ -23,11 +23,11 @@ from ...access.principal import RolePrincipal
 from ...access.privileges import Privilege
 from ...access.roles import COLUMN, NO_USER, PUBLIC, RELATION, Access, Role
 from ...access.visibility import VISIBLE_ROLES, sees_all_roles, visible_roles
+from ...adapter import duck
 from ...catalog.model import Catalog
 from ...errors import OperationalError, ProgrammingError, QueryCanceledError
 from ...lazy import dataclass
 from ...parser.session_functions import CURRENT_USER, SESSION_USER
-from ...storage import duck
 from ..admission.policy import Quota
 from .sessions import Client
 
@@ -36,7 +36,7 @@ if TYPE_CHECKING:
 
     from ...access.verifiers import Verifier
     from ...catalog.catalogs import Catalogs
-    from ...storage.directory import DataDirectory
+    from ...disk.directory import DataDirectory
     from .cluster import Cluster
     from .sessions import Sessions
 

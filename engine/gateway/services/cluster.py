@@ -21,11 +21,11 @@ from ...tasks import Task
 if TYPE_CHECKING:
     import pyarrow as pa
 
+    from ...adapter.checksum import Checksums
     from ...consensus.coordination.store import Store
     from ...errors import Error, Notice
     from ...planner.load_balancer import Reader
     from ...settings import Balancer
-    from ...storage.checksum import Checksums
     from ...types import Parameters, Row
     from ..results.query_start import WantsArrow
     from ..results.result import Result

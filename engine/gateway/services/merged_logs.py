@@ -17,19 +17,19 @@ from contextlib import ExitStack, contextmanager, nullcontext, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Protocol
 
+from ...archive.records import Kind, Record, WalRange
+from ...archive.spool import FOLDER, Spool
 from ...catalog.model import Catalog
 from ...catalog.store import encode, for_archive
+from ...disk.directory import CATALOG_NAME, file_error, sync_directory, write_durably
 from ...errors import Error, InternalError, OperationalError
-from ...storage.archive.records import Kind, Record, WalRange
-from ...storage.archive.spool import FOLDER, Spool
-from ...storage.directory import CATALOG_NAME, file_error, sync_directory, write_durably
-from ...storage.log import EntryKind
-from ...storage.log_clock import LogClock
 from ...transactions import records
+from ...wal.log import EntryKind
+from ...wal.log_clock import LogClock
 
 if TYPE_CHECKING:
     from ...catalog.catalogs import Catalogs
-    from ...storage_engine.store import ShardStore
+    from ...storage.store import ShardStore
     from ...transactions.transactions import Transactions
 
 

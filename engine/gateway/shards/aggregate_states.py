@@ -10,11 +10,11 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from itertools import pairwise
 
+from ...adapter import duck
+from ...adapter.state_types import STATE, value_type
 from ...catalog.objects import Table
 from ...errors import NotSupportedError
 from ...parser.lexer import Kind, significant
-from ...storage import duck
-from ...storage.state_types import STATE, value_type
 from ...types import Column, Parameters, quote_identifier
 
 

@@ -1,7 +1,7 @@
 """A table's declared definition is reconstructed from its shards and the catalog's local keys.
 
 The results match what DuckDB reports for a legacy table with the same definition, so users and nodes of earlier
-releases cannot tell the two apart. `key_descriptions.py` handles global and foreign keys.
+releases cannot tell the two apart. `introspection/key_descriptions.py` handles global and foreign keys.
 """
 
 from __future__ import annotations
@@ -10,11 +10,11 @@ import re
 from collections.abc import Iterator
 from itertools import zip_longest
 
+from ...adapter import duck
 from ...catalog.declarations import LocalDeclaration
 from ...catalog.objects import KeyKind, Table, UniqueKey
 from ...parser.constraints import column_list_offset, is_table_constraint, items_of, keyword_spans
 from ...parser.lexer import Lexeme, significant
-from ...storage import duck
 from ...types import fold, quote_identifier
 from .definitions import Constraint, constraints_of
 

@@ -1,7 +1,7 @@
 """Table definitions are read from DuckDB, which stores what the catalog's columns and placement omit.
 
 All shards of a table have the same definition, so the first shard is queried, or the empty stub of a distributed table.
-Names match case-insensitively, as in DuckDB. `user_catalog.py` presents definitions to users, and `commands/ddl/`
+Names match case-insensitively, as in DuckDB. `introspection/user_catalog.py` presents definitions to users, and `ddl/`
 changes them.
 """
 
@@ -9,13 +9,14 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 
+from ...adapter import duck
+from ...adapter.table_info import generated_columns
 from ...catalog.model import Catalog
 from ...catalog.objects import ForeignKey, KeyKind, Table, UniqueKey
 from ...lazy import dataclass
 from ...parser.constraints import index_clause, indexed_columns
 from ...parser.lexer import significant
-from ...storage import duck, shard
-from ...storage.table_info import generated_columns
+from ...storage import shard
 from ...transactions.writer import ShardWriter
 from ...types import fold, fold_sql, quote_string
 from .names import shard_table

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+from ...adapter import duck
 from ...catalog.objects import Table
 from ...parser.lexer import significant
 from ...parser.names import name_at
-from ...storage import duck, shard
+from ...storage import shard
 from ...types import fold, quote_identifier
 
 

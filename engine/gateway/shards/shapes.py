@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from ...adapter import duck
+from ...adapter.table_info import generated_columns
 from ...catalog.definition import ForeignKey, Shape
 from ...catalog.objects import Table
-from ...storage import duck, shard
-from ...storage.table_info import generated_columns
+from ...storage import shard
 from ...types import Column
 from .aggregate_states import has_states, with_value_types
 from .definitions import OF_TABLE

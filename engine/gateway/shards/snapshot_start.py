@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
+from ...adapter import duck
 from ...catalog.objects import REFERENCE_SHARD
-from ...storage import duck, shard
+from ...storage import shard
 
 
 def start_snapshot(connection: duck.Connection, numbers: Collection[int]) -> None:

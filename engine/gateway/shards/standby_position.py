@@ -11,10 +11,11 @@ from __future__ import annotations
 from dataclasses import astuple
 from typing import TYPE_CHECKING
 
+from ...adapter import duck
 from ...catalog.objects import REFERENCE_SHARD
 from ...catalog.standby import ReplayPosition
 from ...errors import SerializationError
-from ...storage import duck, shard
+from ...storage import shard
 
 if TYPE_CHECKING:
     from ...transactions.writer import ShardWriter

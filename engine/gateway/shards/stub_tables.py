@@ -13,12 +13,12 @@ from contextlib import closing, suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from ...adapter import duck
 from ...errors import Error
 from ...lazy import logger
 from ...parser.collations import collations_in
 from ...parser.names import object_name
 from ...parser.sequences import mask_nextval
-from ...storage import duck
 from ...storage.shard import PREFIX
 from ...types import Column, fold, quote_identifier, quote_string
 from .aggregate_states import typed_nulls_of

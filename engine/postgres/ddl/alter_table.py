@@ -16,8 +16,8 @@ from contextlib import contextmanager
 from dataclasses import replace
 
 from ...access.roles import RELATION
+from ...adapter.composed_sql import ComposedSql, composed_of, in_statement
 from ...errors import DataError, ProgrammingError
-from ...gateway.composed import ComposedSql, composed_of, in_statement
 from ...gateway.results.result import Result
 from ...lazy import dataclass
 from ...parser.alter import Action, Alteration, parse_alter

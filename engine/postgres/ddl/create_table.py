@@ -11,8 +11,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
-from ...commands.ddl.unique_keys import index_sql
-from ...gateway.composed import composed_of, in_statement
+from ...adapter.composed_sql import composed_of, in_statement
+from ...ddl.unique_keys import index_sql
 from ...gateway.results.result import Result
 from ...lazy import dataclass
 from ...parser.brackets import arguments, outermost

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from ...catalog.objects import Sequence
 from ...errors import Notice, ProgrammingError
-from ...gateway.column_sequences import column_sequences
+from ...gateway.sequences.auto_increment import column_sequences
 from ...lazy import dataclass
 from ...parser.reader import Reader
 from ...types import fold, quote_identifier

@@ -12,8 +12,8 @@ from __future__ import annotations
 import re
 from itertools import count
 
+from ...adapter.composed_sql import ComposedSql, in_statement
 from ...errors import Notice, NotSupportedError, ProgrammingError
-from ...gateway.composed import ComposedSql, in_statement
 from ...gateway.results.result import Result
 from ...lazy import dataclass
 from ...parser.classify import StatementKind

@@ -13,8 +13,8 @@ from dataclasses import replace
 
 from ...catalog.objects import Sequence, Table
 from ...errors import ProgrammingError
-from ...gateway.column_sequences import column_sequences
 from ...gateway.results.result import Result
+from ...gateway.sequences.auto_increment import column_sequences
 from ...parser.classify import StatementKind
 from ...parser.dialect import Dialect
 from ...parser.names import name_at

@@ -9,8 +9,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from ...gateway.user_catalog import SCHEMA as LISTS
-from ...gateway.user_catalog import table_lists
+from ...gateway.introspection.user_catalog import SCHEMA as LISTS
+from ...gateway.introspection.user_catalog import table_lists
 from ...types import fold_sql, quote_string
 from .layout import SCHEMA as S
 

@@ -6,7 +6,7 @@ same name and behavior are omitted. `dialect/additions` redirects calls to the m
 
 from __future__ import annotations
 
-from ...gateway.user_catalog import EMULATED_SETTINGS_VARIABLE, SEARCHED
+from ...gateway.introspection.user_catalog import EMULATED_SETTINGS_VARIABLE, SEARCHED
 from ...parser.full_names import qualify_builtin_calls
 from ...types import fold_sql
 from .contents import DATABASE

@@ -13,14 +13,14 @@ import threading
 from dataclasses import field
 from weakref import WeakKeyDictionary
 
+from ...adapter import duck
 from ...errors import ProgrammingError
-from ...gateway.column_sequences import column_sequences
 from ...gateway.gateway import Gateway
+from ...gateway.introspection.user_catalog import HOMES
+from ...gateway.sequences.auto_increment import column_sequences
 from ...gateway.shards.declarations import local_constraints
-from ...gateway.user_catalog import HOMES
 from ...lazy import dataclass
 from ...parser.full_names import qualify_builtin_calls
-from ...storage import duck
 from ...types import fold, quote_string
 from . import activity, contents, databases, functions, information, roles, static
 from .layout import INFORMATION, SCHEMA, relations

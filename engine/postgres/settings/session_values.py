@@ -15,11 +15,11 @@ from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Protocol
 
 from ...access.builtin import LOCAL_SETTINGS
+from ...adapter import duck
 from ...errors import ProgrammingError
 from ...executor.settings.security_settings import ROLE, is_security_setting
 from ...lazy import dataclass
 from ...settings import SESSION_SETTINGS, invalid_value_error
-from ...storage import duck
 from ...types import quote_string
 from ..client import ClientSession, PostgresClient
 from . import search_path

@@ -13,8 +13,8 @@ from contextlib import suppress
 import numpy as np
 import pyarrow as pa
 
+from ...adapter.arrow_types import compute, joined, parse_uuids
 from ...errors import DataError
-from ...storage.arrow_types import compute, joined, parse_uuids
 from ...types import INTEGER_TYPES, Column
 from ..column_bounds import bound_of
 from . import scalars

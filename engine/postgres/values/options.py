@@ -6,8 +6,8 @@ from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
+from ...adapter import duck
 from ...parser.dialect import Dialect
-from ...storage import duck
 
 if TYPE_CHECKING:
     from ...executor.context import Context

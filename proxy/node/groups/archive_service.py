@@ -150,8 +150,8 @@ class ArchiveService:
         if not archive_request.settings.location:
             self._configure(gateway, {"location": ""})
             return None
+        from duckraft.engine.data_api import Objects
         from duckraft.engine.node_api import group_location
-        from duckraft.engine.storage.api import Objects
 
         home = archive_request.settings
         location = Objects.open(group_location(home.location, home.timeline, id_)).location

@@ -7,8 +7,8 @@ group's data is not touched.
 from __future__ import annotations
 
 from duckraft.engine.api import Database
+from duckraft.engine.data_api import duck
 from duckraft.engine.node_api import native_names
-from duckraft.engine.storage.api import duck
 
 _WARMUP_STATEMENTS = (
     ("CREATE TABLE t (id BIGINT PRIMARY KEY, v VARCHAR) SHARD BY HASH (id)", None),

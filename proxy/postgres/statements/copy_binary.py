@@ -12,6 +12,7 @@ from datetime import date, datetime, time
 from decimal import Decimal
 from typing import TYPE_CHECKING, Any
 
+from duckraft.engine.data_api import Value
 from duckraft.engine.errors import DataError, Error
 from duckraft.engine.postgres.api import (
     FLOAT4,
@@ -26,7 +27,6 @@ from duckraft.engine.postgres.api import (
     blob_text,
     pg_type_and_modifier,
 )
-from duckraft.engine.storage.api import Value
 from duckraft.engine.types import Column
 
 from ..values.decoding import decode

@@ -13,8 +13,8 @@ import re
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
+from duckraft.engine.data_api import detect_encoding, not_utf8_error, strip_eof_padding
 from duckraft.engine.errors import DataError
-from duckraft.engine.storage.api import detect_encoding, not_utf8_error, strip_eof_padding
 
 from .copy_rows import LINE, bad_line, column_name
 from .copy_syntax import CopyOptions

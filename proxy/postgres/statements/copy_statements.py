@@ -13,10 +13,7 @@ from contextlib import closing
 from typing import TYPE_CHECKING
 
 from duckraft.engine.api import Insertable, Result, current_columns, with_defaults
-from duckraft.engine.errors import DataError, Error, IntegrityError, ProgrammingError
-from duckraft.engine.parser.api import significant
-from duckraft.engine.postgres.api import Statement, engine_name_of, translated
-from duckraft.engine.storage.api import (
+from duckraft.engine.data_api import (
     HEAD_BYTES,
     INPUT_ROWS,
     BatchWrite,
@@ -27,6 +24,9 @@ from duckraft.engine.storage.api import (
     header_fault,
     skipped_lines_notice,
 )
+from duckraft.engine.errors import DataError, Error, IntegrityError, ProgrammingError
+from duckraft.engine.parser.api import significant
+from duckraft.engine.postgres.api import Statement, engine_name_of, translated
 from duckraft.engine.types import Column, fold, quote_identifier
 
 from ...spool import Spool

@@ -9,11 +9,11 @@ import codecs
 from dataclasses import field, replace
 from typing import Any
 
+from duckraft.engine.data_api import codec_of
 from duckraft.engine.errors import NotSupportedError, ProgrammingError
 from duckraft.engine.lazy import dataclass
 from duckraft.engine.parser.api import Kind, Words, is_on, matching_parenthesis
 from duckraft.engine.postgres.api import text_of
-from duckraft.engine.storage.api import codec_of
 
 _USAGE = (
     "COPY table [(column, …)] FROM STDIN [WITH (option, …)] [WHERE condition], or COPY {table | (query)} TO STDOUT"

@@ -19,6 +19,7 @@ from typing import Any
 
 import msgspec
 
+from duckraft.engine.data_api import typed_value
 from duckraft.engine.errors import DataError, NotSupportedError
 from duckraft.engine.lazy import dataclass
 from duckraft.engine.postgres.api import (
@@ -36,7 +37,6 @@ from duckraft.engine.postgres.api import (
     temporal,
     types,
 )
-from duckraft.engine.storage.api import typed_value
 
 from .arrays import parse_array_binary
 from .numbers import parse_numeric_binary

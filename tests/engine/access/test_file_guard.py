@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from duckraft.engine.access import file_guard
+from duckraft.engine.adapter import duck
 from duckraft.engine.errors import Error, ProgrammingError
-from duckraft.engine.storage import duck
 
 
 @pytest.fixture

@@ -16,12 +16,12 @@ from duckraft.engine.access.audit import FILE, FILES, AuditLog
 from duckraft.engine.access.login import check_exposure
 from duckraft.engine.access.verifiers import Verifier
 from duckraft.engine.database import Database
+from duckraft.engine.disk.json_lines import JsonLines
 from duckraft.engine.errors import Error, OperationalError, ProgrammingError
 from duckraft.engine.gateway.services.access_control import AccessControl
 from duckraft.engine.gateway.services.server import Listener, ServerControl
 from duckraft.engine.gateway.services.sessions import Client
 from duckraft.engine.session import Session
-from duckraft.engine.storage.json_lines import JsonLines
 from tests.engine.access.conftest import SessionFactory, refused
 
 

@@ -6,7 +6,7 @@ import pytest
 
 from duckraft.engine.postgres.pg_catalog.layout import relations
 from duckraft.engine.postgres.pg_catalog.roles import role_oid
-from tests.engine.commands.row_security.support import SETUP, error_of, run
+from tests.engine.row_security.support import SETUP, error_of, run
 
 pytestmark = pytest.mark.sql
 

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import pytest
 
+from duckraft.engine.adapter.checksum import Checksum, TablePart
 from duckraft.engine.admin.replica_checks import Difference
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, OperationalError
 from duckraft.engine.gateway.services.cluster import ReplicaChecksums
 from duckraft.engine.session import Session
-from duckraft.engine.storage.checksum import Checksum, TablePart
 from tests.engine.admin.fake_cluster import FakeCluster, FakeGroups
 from tests.engine.admin.support import sqlstate_of
 

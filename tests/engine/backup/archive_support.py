@@ -7,12 +7,12 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+from duckraft.engine.archive.objects import Objects
 from duckraft.engine.backup import service
 from duckraft.engine.backup.archiver import Archiver
 from duckraft.engine.backup.point_in_time import LATEST, Target, choose_base_backup, restore
 from duckraft.engine.database import Database
 from duckraft.engine.session import Session
-from duckraft.engine.storage.archive.objects import Objects
 
 
 def archiver_of(database: Database) -> Archiver:

@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
+from duckraft.engine.archive.objects import Objects
 from duckraft.engine.backup import base_backups
 from duckraft.engine.errors import Error
-from duckraft.engine.storage.archive.objects import Objects
 from tests.engine.backup.archive_support import archiver_of, open_archived, restored, rows
 
 

@@ -19,18 +19,18 @@ from pathlib import Path
 
 import pytest
 
+from duckraft.engine.archive.directory_store import DirectoryStore
+from duckraft.engine.archive.objects import Objects
 from duckraft.engine.backup import archiver, shipper
 from duckraft.engine.backup.archiver import Archiver
 from duckraft.engine.backup.point_in_time import LATEST, Target, choose_base_backup, restore
 from duckraft.engine.backup.service import archiver_of
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
-from duckraft.engine.storage.archive.directory_store import DirectoryStore
-from duckraft.engine.storage.archive.objects import Objects
-from duckraft.engine.storage.log_clock import now_us
+from duckraft.engine.wal.log_clock import now_us
 from tests.cluster.disks import Disk, can_mount
+from tests.engine.archive.seaweed import use_fake_credentials
 from tests.engine.consensus.coordination.wait import WAIT_TIMEOUT_S, until
-from tests.engine.storage.archive.seaweed import use_fake_credentials
 
 pytestmark = pytest.mark.timed
 

@@ -9,12 +9,12 @@ from pathlib import Path
 
 import pytest
 
+from duckraft.engine.archive.changes import Changes, Commit
+from duckraft.engine.archive.objects import Objects
 from duckraft.engine.backup.point_in_time import LATEST, Target, choose_base_backup, position_of, restore
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
-from duckraft.engine.storage.archive.changes import Changes, Commit
-from duckraft.engine.storage.archive.objects import Objects
-from duckraft.engine.storage.log_clock import now_us
+from duckraft.engine.wal.log_clock import now_us
 from tests.engine.backup.archive_support import archiver_of, contents, open_archived, restored, rows
 
 TABLE = "CREATE TABLE t (k INTEGER PRIMARY KEY, v VARCHAR) SHARD BY HASH (k)"

@@ -7,13 +7,13 @@ from pathlib import Path
 
 import pytest
 
+from duckraft.engine.archive.timeline import timelines
 from duckraft.engine.backup import relay, shipper
 from duckraft.engine.backup.point_in_time import Target
 from duckraft.engine.cluster.replication import journal, replica
 from duckraft.engine.consensus.raft.state import Settings
 from duckraft.engine.errors import Error
-from duckraft.engine.storage.archive.timeline import timelines
-from duckraft.engine.storage.log_clock import now_us
+from duckraft.engine.wal.log_clock import now_us
 from tests.engine.backup.archive_support import (
     archive_unavailable,
     archiver_of,

@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
+from duckraft.engine.adapter import duck
 from duckraft.engine.gateway.shards.names import shard_table
-from duckraft.engine.storage import duck
 from tests.engine.backup.command_support import Archived, archived_in, error_of
 
 

@@ -5,7 +5,7 @@ import json
 from duckraft.engine.catalog.store import FORMAT_WITH_CASE_VARIANTS
 from duckraft.engine.catalog.stored_keys import table_key
 from duckraft.engine.database import Database
-from duckraft.engine.gateway.table_format import track_formats
+from duckraft.engine.gateway.schema.table_format import track_formats
 from tests.engine.gateway.support import error_of, rows
 
 

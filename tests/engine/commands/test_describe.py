@@ -7,10 +7,10 @@ from typing import Any
 
 import pytest
 
+from duckraft.engine.adapter import duck
 from duckraft.engine.database import Database
 from duckraft.engine.errors import ProgrammingError
 from duckraft.engine.session import Session
-from duckraft.engine.storage import duck
 
 pytestmark = pytest.mark.sql("embedded", "distributed")
 

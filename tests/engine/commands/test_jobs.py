@@ -221,7 +221,7 @@ def test_a_snapshot_from_before_a_view_can_read_its_table_but_not_write_it(datab
 
 
 def test_a_session_with_advisory_locks_leaves_a_blocked_build_to_the_job(database, session, monkeypatch):
-    monkeypatch.setattr("duckraft.engine.commands.materialized_views.DDL_WAIT_S", 0.02)
+    monkeypatch.setattr("duckraft.engine.views.materialized_views.DDL_WAIT_S", 0.02)
     writer = database.session()
     rows(session, TABLE.format("DATE"), "SELECT pg_advisory_lock(1)")
     rows(writer, "BEGIN", ROWS)

@@ -7,10 +7,10 @@ from pathlib import Path
 import duckdb
 import pytest
 
+from duckraft.engine.adapter import duck
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
 from duckraft.engine.session import Session
-from duckraft.engine.storage import duck
 from tests.engine.gateway.support import error_of, rows
 
 pytestmark = pytest.mark.sql

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
+from duckraft.engine.adapter import duck
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
 from duckraft.engine.executor.layout_changes import OutdatedTranslationError
 from duckraft.engine.gateway.services.sessions import Client
-from duckraft.engine.storage import duck
 from tests.engine.executor.support import until
 
 READ, WRITE = "SELECT v FROM t WHERE k = ?", "UPDATE t SET v = v + ? WHERE k = ?"

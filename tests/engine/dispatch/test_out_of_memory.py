@@ -8,11 +8,11 @@ from unittest.mock import Mock
 import pyarrow as pa
 import pytest
 
+from duckraft.engine.adapter import duck
 from duckraft.engine.database import Database
+from duckraft.engine.dml.batch_writes import BatchWrite
 from duckraft.engine.errors import Error, QueryCanceledError
 from duckraft.engine.gateway.results.query_start import always
-from duckraft.engine.storage import duck
-from duckraft.engine.storage.batch_writes import BatchWrite
 from duckraft.proxy.spool import Spool
 from tests.engine.damage import error_of
 from tests.engine.duckdb_faults import Injection, call_filter, is_statement_thread, out_of_memory

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from duckraft.engine.commands.ddl import ddl
-from duckraft.engine.commands.ddl.transactional import rollback
 from duckraft.engine.database import Database
+from duckraft.engine.ddl import ddl
+from duckraft.engine.ddl.transactional import rollback
 from duckraft.engine.dispatch import execution
 from duckraft.engine.session import Session
-from tests.engine.commands.ddl.transactional.migration import run
+from tests.engine.ddl.transactional.migration import run
 from tests.engine.executor.support import BackgroundSession, until
 from tests.engine.gateway.support import error_of, rows
 

@@ -25,14 +25,15 @@ from typing import Any
 import numpy
 import pyarrow
 
+from duckraft.engine.adapter import duck
+
 # The children are forked from this process, so they need not import these modules again.
 from duckraft.engine.catalog import store
-from duckraft.engine.commands.ddl import ddl, recovery
 from duckraft.engine.database import Database
+from duckraft.engine.ddl import ddl, recovery
+from duckraft.engine.dml import dml, scatter
 from duckraft.engine.errors import Error
-from duckraft.engine.executor.dml import dml, scatter
 from duckraft.engine.planner import cache, explain
-from duckraft.engine.storage import duck
 
 IMPORTED_BEFORE_FORKING = (ddl, dml, recovery, scatter, cache, explain, numpy, pyarrow)
 _STEP = re.compile(r"CREATE|DROP|ALTER|COMMIT")

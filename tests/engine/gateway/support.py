@@ -8,13 +8,13 @@ from typing import Any
 
 import pytest
 
+from duckraft.engine.adapter import duck
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, OperationalError
 from duckraft.engine.gateway.shards.names import shard_table
 from duckraft.engine.session import Session
-from duckraft.engine.storage import duck
-from duckraft.engine.storage.log import SegmentedLog
 from duckraft.engine.types import Parameters, Row
+from duckraft.engine.wal.log import SegmentedLog
 from tests.configurations.groups import with_groups
 from tests.engine.legacy_tables import legacy_tables
 
@@ -99,5 +99,5 @@ def create_legacy_table(session: Session, sql: str) -> None:
     The tables that it references must be legacy tables too.
     """
     with legacy_tables(), pytest.MonkeyPatch.context() as patch:
-        patch.setattr("duckraft.engine.commands.ddl.tables.strip_foreign_keys", lambda create: (create, []))
+        patch.setattr("duckraft.engine.ddl.tables.strip_foreign_keys", lambda create: (create, []))
         session.execute(sql)

@@ -8,9 +8,9 @@ from pathlib import Path
 import duckdb
 import pytest
 
+from duckraft.engine.adapter import duck
 from duckraft.engine.database import Database
 from duckraft.engine.session import Session
-from duckraft.engine.storage import duck
 
 
 def test_a_new_session_need_not_ask_for_duckdbs_functions(

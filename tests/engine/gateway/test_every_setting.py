@@ -10,11 +10,11 @@ from typing import Any
 import duckdb
 import pytest
 
+from duckraft.engine.adapter import duck
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
 from duckraft.engine.session import Session
 from duckraft.engine.settings import SESSION_SETTINGS
-from duckraft.engine.storage import duck
 from tests.engine.gateway.support import error_of, rows
 
 pytestmark = pytest.mark.slow

@@ -12,12 +12,12 @@ from typing import Any
 import pytest
 
 from duckraft.engine.database import Database
+from duckraft.engine.disk.json_lines import JsonLines
 from duckraft.engine.errors import Error, ProgrammingError
 from duckraft.engine.monitoring import slow_queries
 from duckraft.engine.monitoring.execution import Execution
 from duckraft.engine.monitoring.slow_queries import FILE, SlowQueries
 from duckraft.engine.session import Session
-from duckraft.engine.storage.json_lines import JsonLines
 
 
 @pytest.fixture

@@ -5,9 +5,9 @@ from __future__ import annotations
 import duckdb
 import pytest
 
+from duckraft.engine.adapter.join_barriers import BARRIER
 from duckraft.engine.parser.edits import Edit, edited
 from duckraft.engine.parser.outer_joins import find_outer_joins, find_right_asof_join, may_have_outer_join
-from duckraft.engine.storage.join_barriers import BARRIER
 
 
 @pytest.mark.parametrize(

@@ -7,7 +7,7 @@ import pytest
 from duckraft.engine.parser.show import parse_system_table_show
 from duckraft.engine.parser.statement import Statement
 from duckraft.engine.types import fold_sql
-from tests.engine.commands.row_security.support import run
+from tests.engine.row_security.support import run
 
 OF_ORDERS = f"({fold_sql('table_schema')}, {fold_sql('table_name')}) = "
 

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
+from duckraft.engine.adapter import duck
 from duckraft.engine.sharding import ConsistentHashStrategy, HashStrategy, KeyColumn
 from duckraft.engine.sharding.arrow_keys import TYPES, shard_numbers
-from duckraft.engine.storage import duck
 
 
 @pytest.mark.parametrize("kind", sorted(TYPES))

@@ -9,7 +9,8 @@ from pathlib import Path
 import duckdb
 import pytest
 
-from duckraft.engine.storage import duck, shard
+from duckraft.engine.adapter import duck
+from duckraft.engine.storage import shard
 from duckraft.engine.storage.checkpoint_mark import is_checkpoint_mark
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from duckraft.engine.storage import duck
+from duckraft.engine.adapter import duck
 from duckraft.engine.storage.key_values import batch_of, has_plain_form, plain_keys, plain_value
 
 VALUES = {

@@ -14,8 +14,9 @@ import duckdb
 import numpy as np
 import pytest
 
+from duckraft.engine.adapter import duck
+from duckraft.engine.adapter.settings import BASELINE, apply_baseline, current_overrides
 from duckraft.engine.errors import LogDamagedError, NotSupportedError, ProgrammingError
-from duckraft.engine.storage import duck
 from duckraft.engine.storage.operations import (
     VERSION_WITH_DIRECTIVES,
     Operation,
@@ -24,8 +25,7 @@ from duckraft.engine.storage.operations import (
     encode,
     merge_operations,
 )
-from duckraft.engine.storage.rows import CHUNK_BYTES, ROWS_NAME, rows_of
-from duckraft.engine.storage.settings import BASELINE, apply_baseline, current_overrides
+from duckraft.engine.wal.rows import CHUNK_BYTES, ROWS_NAME, rows_of
 
 
 class _Number(IntEnum):

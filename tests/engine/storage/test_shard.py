@@ -8,8 +8,9 @@ from pathlib import Path
 
 import pytest
 
+from duckraft.engine.adapter import duck
 from duckraft.engine.errors import CatalogFileError, Error, MissingShardFileError
-from duckraft.engine.storage import duck, shard
+from duckraft.engine.storage import shard
 
 
 @pytest.fixture

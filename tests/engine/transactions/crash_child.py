@@ -17,8 +17,8 @@ from typing import Any
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, OperationalError
 from duckraft.engine.session import Session
-from duckraft.engine.storage.log import EntryKind, SegmentedLog
 from duckraft.engine.transactions import writer
+from duckraft.engine.wal.log import EntryKind, SegmentedLog
 
 SHARDS = 3
 PARTS = 8

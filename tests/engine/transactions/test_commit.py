@@ -11,10 +11,10 @@ from unittest.mock import MagicMock, Mock
 
 import pytest
 
+from duckraft.engine.adapter import duck
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, OperationalError
-from duckraft.engine.storage import duck
-from duckraft.engine.storage_engine.store import ShardStore
+from duckraft.engine.storage.store import ShardStore
 from duckraft.engine.transactions.transaction import State
 from tests.engine.cluster.replication.in_process import wait_for
 from tests.engine.damage import create_database, error_of, values, values_in, wal_of

@@ -16,12 +16,12 @@ import pytest
 from duckraft.engine import crashpoints
 from duckraft.engine.database import Database
 from duckraft.engine.errors import LockTimeoutError
-from duckraft.engine.storage.log import EntryKind
+from duckraft.engine.wal.log import EntryKind
 from tests.cluster.mirror import CRASH_POINTS
 from tests.cluster.operations import DDL_STEPS
 from tests.engine.backup.standby import pair
-from tests.engine.commands.ddl.transactional.migration import DEADLY
 from tests.engine.damage import wal_of
+from tests.engine.ddl.transactional.migration import DEADLY
 from tests.engine.transactions import crash_child
 from tests.engine.transactions.crash_child import PARTS, SHARDS, TABLES, write_rows
 

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from duckraft.engine.database import Database
-from duckraft.engine.storage_engine import store
+from duckraft.engine.storage import store
 from duckraft.engine.transactions import writer
 from tests.engine.damage import create_database, values, values_in, wal_of
 

@@ -10,14 +10,14 @@ from unittest.mock import patch
 
 import pytest
 
+from duckraft.engine.adapter import duck
 from duckraft.engine.backup.point_in_time import Target
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, LockTimeoutError, OperationalError
-from duckraft.engine.storage import duck, operations
-from duckraft.engine.storage.log import EntryKind, SegmentedLog
-from duckraft.engine.storage_engine import store
-from duckraft.engine.storage_engine.keyed_writes import KeyedWrites
+from duckraft.engine.storage import operations, store
+from duckraft.engine.storage.keyed_writes import KeyedWrites
 from duckraft.engine.transactions import prepared, writer
+from duckraft.engine.wal.log import EntryKind, SegmentedLog
 from tests.engine.backup.archive_support import archiver_of, open_archived, restored, rows
 from tests.engine.backup.standby.pair import Pair, run
 from tests.engine.cdc.stream import consumer

@@ -8,15 +8,15 @@ from pathlib import Path
 
 import pytest
 
+from duckraft.engine.adapter import duck
 from duckraft.engine.database import Database
 from duckraft.engine.errors import LogDamagedError, OperationalError
 from duckraft.engine.session import Session
-from duckraft.engine.storage import duck, shard
-from duckraft.engine.storage.log import EntryKind
+from duckraft.engine.storage import shard, store
 from duckraft.engine.storage.operations import Operation, encode
-from duckraft.engine.storage_engine import store
 from duckraft.engine.transactions import records, transactions
 from duckraft.engine.types import Row
+from duckraft.engine.wal.log import EntryKind
 from tests.engine.damage import wal_of
 
 TABLE = "CREATE TABLE t (k INT PRIMARY KEY, v INT) SHARD BY HASH (k) SHARDS 2"

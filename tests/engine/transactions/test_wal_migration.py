@@ -19,12 +19,12 @@ from unittest.mock import Mock
 
 import pytest
 
+from duckraft.engine.archive.objects import Objects
 from duckraft.engine.backup.point_in_time import LATEST, choose_base_backup, restore
 from duckraft.engine.catalog.store import CatalogStore
 from duckraft.engine.database import Database
 from duckraft.engine.errors import LogDamagedError
-from duckraft.engine.storage.archive.objects import Objects
-from duckraft.engine.storage.log import SegmentedLog
+from duckraft.engine.wal.log import SegmentedLog
 from tests.engine.damage import open_error
 from tests.engine.transactions.crash_child import write_rows
 from tests.engine.transactions.test_crashes import IN_MIGRATION, look, run

@@ -7,8 +7,8 @@ from collections.abc import Iterator
 import psycopg
 import pytest
 
+from duckraft.engine.adapter.returning import texts
 from duckraft.engine.database import Database
-from duckraft.engine.storage.returning import texts
 from duckraft.proxy.client import RemoteSession, connect_remote
 from duckraft.proxy.lines.connection import LinesConnection
 from duckraft.proxy.postgres.connection import PostgresConnection

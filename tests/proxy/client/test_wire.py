@@ -11,7 +11,7 @@ import pytest
 
 from duckraft.engine.errors import OperationalError
 from duckraft.engine.gateway.results.query_start import always
-from duckraft.engine.storage.rows import serialize_batch
+from duckraft.engine.wal.rows import serialize_batch
 from duckraft.proxy.client.session import RemoteSession
 from duckraft.proxy.client.target import Target
 from duckraft.proxy.client.wire import Wire

@@ -54,7 +54,7 @@ def test_a_node_is_ready_once_it_has_caught_up_and_knows_a_primary(
 def test_the_probes_show_a_restart_of_duckdb_and_its_failure(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("duckraft.engine.storage_engine.supervisor.RETRY_PAUSES_S", (0,))
+    monkeypatch.setattr("duckraft.engine.storage.supervisor.RETRY_PAUSES_S", (0,))
     with Database.open(tmp_path) as database, serve_dashboard(database) as node:
         supervisor, may_fail = database.gateway.transactions.supervisor, threading.Event()
         failures: list[Error] = []

@@ -16,7 +16,7 @@ import pyarrow as pa
 import pytest
 
 from duckraft.engine.database import Database
-from duckraft.engine.storage.rows import serialize_batch
+from duckraft.engine.wal.rows import serialize_batch
 from duckraft.proxy.address import Address
 from duckraft.proxy.limits import Limits
 from duckraft.proxy.lines import connection

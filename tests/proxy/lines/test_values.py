@@ -12,8 +12,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from duckraft.engine.adapter.duck import typed_value
 from duckraft.engine.errors import DataError, Error, ProgrammingError
-from duckraft.engine.storage.duck import typed_value
 from duckraft.proxy.lines import values
 from duckraft.proxy.lines.rows import decode_tagged
 

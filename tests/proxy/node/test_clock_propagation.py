@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import socket
 
-from duckraft.engine.storage.log_clock import LogClock
+from duckraft.engine.wal.log_clock import LogClock
 from duckraft.proxy.client.target import Target
 from duckraft.proxy.node.clock_propagation import ClockPropagator, ClockWire
 

@@ -11,9 +11,9 @@ from typing import Any, NoReturn
 
 import pytest
 
+from duckraft.engine.adapter import duck
 from duckraft.engine.database import Database
 from duckraft.engine.errors import OperationalError
-from duckraft.engine.storage import duck
 from duckraft.proxy.node.health import Health
 from tests.engine.consensus.coordination.wait import until
 

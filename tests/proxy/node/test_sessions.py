@@ -20,7 +20,7 @@ from duckraft.engine.gateway.results.lossless import lossless
 from duckraft.engine.gateway.results.query_start import exact_arrow
 from duckraft.engine.gateway.services.sessions import Client
 from duckraft.engine.node_requests import Execute
-from duckraft.engine.storage.log_clock import LogClock
+from duckraft.engine.wal.log_clock import LogClock
 from duckraft.proxy.address import Address
 from duckraft.proxy.client.session import RemoteSession
 from duckraft.proxy.limits import Limits

@@ -15,8 +15,8 @@ from ....errors import Error
 from ....executor.remote.group_sessions import GroupSessions
 from ....executor.remote.session import primary_changed
 from ....node_requests import Execute
-from ....storage.rows import slice_batch, without_views
 from ....tasks import complete_all
+from ....wal.rows import slice_batch, without_views
 from .fan_out import run_in_parallel
 
 if TYPE_CHECKING:

@@ -21,7 +21,7 @@ from typing import TYPE_CHECKING, TypeVar
 
 from ....errors import Error
 from ....executor.remote.group_sessions import GroupSessions, is_node_unavailable
-from ....gateway.derived import per_catalog_version
+from ....gateway.catalog_cache import per_catalog_version
 from ....node_requests import Begin, Execute, Hint
 from ....parser.consistency import Consistency
 from ....parser.isolation import Isolation

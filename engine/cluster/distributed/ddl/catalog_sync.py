@@ -6,11 +6,12 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
-from ....commands.ddl.alter import with_columns
-from ....commands.ddl.catalog_foreign_keys import with_column_renamed, with_table_renamed
-from ....commands.ddl.constraint_names import stored_names
-from ....commands.ddl.declared_types import with_declared
-from ....commands.ddl.sequences import with_owner_renamed
+from ....adapter.state_types import STATE
+from ....ddl.alter import with_columns
+from ....ddl.catalog_foreign_keys import with_column_renamed, with_table_renamed
+from ....ddl.constraint_names import stored_names
+from ....ddl.declared_types import with_declared
+from ....ddl.sequences import with_owner_renamed
 from ....gateway.participants.interface import decoded, encoded
 from ....gateway.shards.aggregate_states import create_statements
 from ....gateway.shards.definitions import constraints_of
@@ -19,7 +20,6 @@ from ....parser.alter import parse_alter
 from ....parser.clauses import parse_sort_change
 from ....parser.declared_types import as_duckdb
 from ....parser.sequences import unmask_group_nextval
-from ....storage.state_types import STATE
 from ....tasks import complete
 from ....types import Column, quote_identifier, quote_string
 

@@ -13,10 +13,10 @@ from contextlib import contextmanager
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from ....commands.ddl.definitions import locked_for_ddl
-from ....commands.ddl.foreign_keys import foreign_keys_to
-from ....commands.ddl.lock_scope import scope_of
-from ....commands.ddl.unique_keys import is_global, is_global_index
+from ....ddl.definitions import locked_for_ddl
+from ....ddl.foreign_keys import foreign_keys_to
+from ....ddl.lock_scope import scope_of
+from ....ddl.unique_keys import is_global, is_global_index
 from ....gateway.connections.referenced_names import reachable_tables
 from ....gateway.connections.table_locks import DdlScope
 from ....gateway.participants.markers import TABLE_FENCE

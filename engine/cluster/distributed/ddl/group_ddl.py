@@ -1,4 +1,4 @@
-"""DDL on existing distributed tables is applied in their groups, on behalf of `commands/ddl`."""
+"""DDL on existing distributed tables is applied in their groups, on behalf of `ddl`."""
 
 from __future__ import annotations
 
@@ -7,10 +7,10 @@ from contextlib import contextmanager
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from ....commands.ddl.distributed_tables import drops_shadowing_macro
-from ....commands.ddl.sequences import dependents_of
-from ....commands.ddl.user_types import inline_user_types
+from ....ddl.distributed_tables import drops_shadowing_macro
+from ....ddl.sequences import dependents_of
 from ....executor.layout_changes import MovedError
+from ....gateway.schema.user_types import inline_user_types
 from ....parser.classify import StatementKind
 from ....types import fold
 from ..names.named_tables import distributed_tables_of

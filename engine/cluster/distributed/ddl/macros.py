@@ -14,9 +14,9 @@ from typing import TYPE_CHECKING
 from ....access.native import native_names
 from ....catalog.model import Catalog
 from ....catalog.objects import Definition, DistributedDdl, DistributedTable
-from ....commands.ddl.user_types import inline_user_types
 from ....errors import DataError, Error, IntegrityError, NotSupportedError, ProgrammingError
 from ....executor.remote.group_sessions import GroupSessions, groups_of
+from ....gateway.schema.user_types import inline_user_types
 from ....gateway.shards.stub_tables import index_names
 from ....node_requests import Execute, Macros
 from ....parser.mentions import references_in

@@ -12,7 +12,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from ....catalog.objects import DistributedDdl, DistributedTable, Table
-from ....commands.ddl.distributed_tables import staging_name
+from ....ddl.distributed_tables import staging_name
 from ....errors import Error, OperationalError
 from ....executor.remote.group_sessions import GroupSessions
 from ....types import quote_identifier

@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING
 
 from .... import crashpoints
 from ....catalog.objects import DistributedDdl, DistributedTable, Table
-from ....commands.ddl.alter import keeps_type
+from ....ddl.alter import keeps_type
 from ....errors import Error, OperationalError, SerializationError
 from ....executor.context import Context
 from ....executor.layout_changes import MovedError

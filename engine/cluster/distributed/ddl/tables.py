@@ -6,7 +6,7 @@ table only when all its groups have it, with its rows. Until then, a table that 
 A group's table is recorded in `Catalog.strays` before it is created or dropped, so that `sweep` can drop it after a
 crash. CREATE TABLE AS therefore needs no transaction: each group commits its own rows into a still invisible table.
 
-Other modules choose the groups (`placement.py`), define columns, keys and the strategy (`commands/ddl/tables.py`), run
+Other modules choose the groups (`placement.py`), define columns, keys and the strategy (`ddl/tables.py`), run
 a distributed source query (`queries/query_sinks.py`) and swap in a replacement (`replacement.py`).
 """
 
@@ -20,24 +20,24 @@ from math import ceil
 from typing import TYPE_CHECKING
 
 from .... import interruption
+from ....adapter.composed_sql import at_position, numbered_from, shown_as
 from ....admin.system_tables.population import fill_system_tables
 from ....catalog.definition import Shape
 from ....catalog.distributed import executor_table
 from ....catalog.objects import DistributedTable, Stray, Table, TableState
-from ....commands.ddl.definitions import define
-from ....commands.ddl.distributed_tables import staging_name, without_distributed_table
-from ....commands.ddl.tables import Creation, create_table_result, plan_table, should_create
-from ....commands.ddl.tables import sweep as sweep_shards
-from ....commands.ddl.triggers import maintaining_triggers
-from ....commands.ddl.user_types import inline_user_types
+from ....ddl.definitions import define
+from ....ddl.distributed_tables import staging_name, without_distributed_table
+from ....ddl.tables import Creation, create_table_result, plan_table, should_create
+from ....ddl.tables import sweep as sweep_shards
+from ....ddl.triggers import maintaining_triggers
+from ....dml.job import Load
+from ....dml.load import load
 from ....errors import Error, NotSupportedError, ProgrammingError, QueryCanceledError
 from ....executor.context import Context
-from ....executor.dml.job import Load
-from ....executor.dml.load import load
 from ....executor.remote.group_sessions import GroupSessions
-from ....gateway.composed import at_position, numbered_from, shown_as
 from ....gateway.participants.lookup import participant_of
 from ....gateway.results.result import Result
+from ....gateway.schema.user_types import inline_user_types
 from ....gateway.shards.names import user_table
 from ....parser.clauses import CreateTable, ShardClause, parse_create_table
 from ....parser.declared_types import as_duckdb

@@ -1,7 +1,7 @@
 """DDL on a distributed table becomes part of the session's transaction.
 
 The transaction is open in the table's groups. Each of them can roll back its part like any database
-(`commands/ddl/transactional/`), as can the metadata group with the catalog, and two-phase commit makes them agree. DDL
+(`ddl/transactional/`), as can the metadata group with the catalog, and two-phase commit makes them agree. DDL
 runs on the primary, which coordinates the transaction from then on (`handover.py`).
 """
 
@@ -12,7 +12,7 @@ from contextlib import contextmanager
 from functools import partial
 from itertools import product
 
-from ....commands.ddl.definitions import locked_for_ddl
+from ....ddl.definitions import locked_for_ddl
 from ....errors import ProgrammingError
 from ....executor.context import Context
 from ....gateway.connections.table_locks import DdlScope

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from ....catalog.objects import DistributedTable
-from ....commands.ddl.distributed_tables import distributed_table_of_index
+from ....ddl.distributed_tables import distributed_table_of_index
 from ....executor.context import Context
 from ....gateway.connections.referenced_names import reachable_tables
-from ....gateway.fixed_names import query_of_view
+from ....gateway.introspection.table_inspection import inspection_sql
+from ....gateway.schema.fixed_names import query_of_view
 from ....gateway.shards.binding import ROWS_PREFIX
-from ....gateway.table_inspection import inspection_sql
 from ....parser.bodies import expanded_call, qualified, view_query
 from ....parser.classify import ROW_WRITES, StatementKind
 from ....parser.lexer import significant

@@ -14,7 +14,8 @@ from itertools import chain
 from typing import TYPE_CHECKING
 
 from .... import interruption
-from ....executor.dml.staged_load import are_arrow_safe
+from ....adapter import duck
+from ....dml.staged_load import are_arrow_safe
 from ....executor.queries.scan_counts import FragmentRun, counted_run
 from ....executor.remote.fragment_schemas import FragmentSchema, describe_fragment
 from ....gateway.connections.transport import are_changed_by_arrow
@@ -27,10 +28,9 @@ from ....node_requests import Execute, Hint, LastScans
 from ....parser.parameters import parameters_in
 from ....planner.plan import ExchangeKind
 from ....planner.rowids import rowid_across_groups
-from ....storage import duck
-from ....storage.rows import INPUT_ROWS, empty_batch, slice_batch, without_views
 from ....tasks import complete
 from ....types import Column, Parameters, quote_identifier
+from ....wal.rows import INPUT_ROWS, empty_batch, slice_batch, without_views
 from ..connections.fan_out import run_in_parallel
 
 if TYPE_CHECKING:

@@ -13,16 +13,16 @@ from typing import TYPE_CHECKING
 from ....cache import BoundedCache
 from ....catalog.distributed import groups_for, planner_catalog
 from ....catalog.objects import REFERENCE_SHARD, DistributedTable, Table
-from ....commands.ddl.user_types import inline_user_types
 from ....commands.explain import check_binds
+from ....dml.pinned_keys import PinnedRows
 from ....executor.context import Context
-from ....executor.dml.pinned_keys import PinnedRows
 from ....executor.queries.plan_cache import GROUP_ROUTE, keep_route
 from ....executor.queries.planner_environment import SessionEnvironment, has_stable_binding
 from ....executor.remote.group_sessions import GroupSessions
+from ....gateway.catalog_cache import ShapePart, per_catalog_version
 from ....gateway.connections.transport import are_plain
-from ....gateway.derived import ShapePart, per_catalog_version
 from ....gateway.gateway import Gateway
+from ....gateway.schema.user_types import inline_user_types
 from ....gateway.shards.stub_tables import rowid_view_name, with_rowid
 from ....lazy import dataclass
 from ....node_requests import Hint

@@ -17,26 +17,26 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from .... import interruption
+from ....adapter import duck
+from ....adapter.composed_sql import at_position
 from ....admin.system_tables.population import fill_system_tables
-from ....commands.ddl.user_types import inline_user_types
 from ....errors import Error, OperationalError, ProgrammingError
 from ....executor.context import Context
 from ....executor.queries import streamed_binding
 from ....executor.queries.cardinality_feedback import learn_from_run
 from ....executor.remote.failover_wait import is_no_primary_error
 from ....executor.remote.group_sessions import GroupSessions, is_node_unavailable
-from ....gateway.composed import at_position
 from ....gateway.results.query_start import AlwaysArrow, always, exact_arrow
 from ....gateway.results.result import Result
+from ....gateway.schema.user_types import inline_user_types
 from ....lazy import logger
 from ....monitoring.recorder import recording
 from ....node_requests import Hint
 from ....parser.pivots import with_values
 from ....planner.replica_scan_cost import bytes_read
 from ....planner.tier import Tier
-from ....storage import duck
-from ....storage.rows import INPUT_ROWS
 from ....types import Parameters
+from ....wal.rows import INPUT_ROWS
 from ..connections import replicas
 from ..names.named_tables import distributed_tables_of
 from ..transactions import consistent_snapshots

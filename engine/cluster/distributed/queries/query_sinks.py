@@ -11,9 +11,9 @@ from collections.abc import Callable
 from contextlib import closing
 from functools import partial
 
+from ....dml.uploaded_rows import with_uploaded_rows
 from ....errors import InternalError
 from ....executor.context import Context
-from ....executor.dml.uploaded_rows import with_uploaded_rows
 from ....gateway.connections.transport import decoding_list, select_lists
 from ....gateway.connections.unions import has_union
 from ....gateway.results.query_start import exact_arrow
@@ -23,8 +23,8 @@ from ....gateway.shards.aggregate_states import has_states
 from ....parser.classify import StatementKind
 from ....parser.parameters import parameters_in
 from ....parser.statement import Statement
-from ....storage.rows import INPUT_ROWS
 from ....types import Parameters, fold, quote_identifier
+from ....wal.rows import INPUT_ROWS
 from ...forwarding.source_queries import ALL_ROWS, SplitStatement, split_off_query, storing_sql
 
 

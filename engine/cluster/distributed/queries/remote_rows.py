@@ -21,18 +21,20 @@ from typing import TYPE_CHECKING
 
 from sqlglot import exp
 
-from ....commands.ddl.user_types import inline_user_types
+from ....adapter import duck
+from ....adapter.composed_sql import ComposedSql, at_position, check, numbered_from
+from ....adapter.input_stream import registered_stream
+from ....dml.input_rows import typed_rows
+from ....dml.volatility import volatile_call
 from ....errors import Error, ProgrammingError
-from ....executor.dml.input_rows import typed_rows
-from ....executor.dml.volatility import volatile_call
 from ....executor.queries.row_numbers import with_rowids
-from ....gateway.composed import ComposedSql, at_position, check, numbered_from
 from ....gateway.connections.row_transfer import create_table_like
+from ....gateway.introspection.table_inspection import inspection_sql
 from ....gateway.results.query_start import WantsArrow, exact_arrow
 from ....gateway.results.row_source import BATCH_ROWS
+from ....gateway.schema.user_types import inline_user_types
 from ....gateway.shards.names import user_table
 from ....gateway.shards.stub_tables import stub_name
-from ....gateway.table_inspection import inspection_sql
 from ....parser.classify import StatementKind
 from ....parser.dml import Match, parse_dml
 from ....parser.insert import parse_insert
@@ -47,10 +49,8 @@ from ....planner.analysis import analyse
 from ....planner.gather import mentioned_names, needed_columns
 from ....planner.rowids import with_table_rowids
 from ....planner.target_keys import member_condition, semi_join_filters
-from ....storage import duck
-from ....storage.input_stream import registered_stream
-from ....storage.rows import ROWS_NAME
 from ....types import Parameters, quote_identifier, quote_string
+from ....wal.rows import ROWS_NAME
 from ...forwarding.collations import collations_of, with_collations
 from ..connections.metadata_group import is_primary
 from ..names.named_tables import called_macro, read_by_query

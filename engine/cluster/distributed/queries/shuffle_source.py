@@ -10,10 +10,10 @@ from pathlib import Path
 
 import pyarrow as pa
 
-from ....executor.dml.scatter import scatter
+from ....dml.scatter import scatter
 from ....gateway.results.result import Result
 from ....gateway.results.shuffle_output import ShuffleOutput
-from ....storage.rows import coalesced, without_views
+from ....wal.rows import coalesced, without_views
 
 _BATCH_ROWS, _BATCH_BYTES = 65_536, 1 << 20
 

@@ -11,7 +11,7 @@ from .... import interruption
 from ....errors import Error
 from ....executor.queries.sampling import Counts, SampleQuery, Samples
 from ....executor.remote.group_sessions import is_node_unavailable
-from ....gateway.derived import per_catalog_version
+from ....gateway.catalog_cache import per_catalog_version
 from ....gateway.gateway import Gateway
 from ....gateway.shards.binding import view_name
 from ....types import fold, quote_identifier

@@ -14,6 +14,8 @@ from contextlib import ExitStack, closing, contextmanager, suppress
 from functools import partial
 from typing import TYPE_CHECKING
 
+from ....adapter import duck
+from ....adapter.input_stream import registered_stream
 from ....errors import Error
 from ....executor.queries.own_writes import own_writes_overlay
 from ....executor.remote.group_sessions import open_metadata_session
@@ -28,8 +30,6 @@ from ....gateway.shards.names import shard_table, user_table
 from ....gateway.shards.stub_tables import rowid_view_name, with_rowid
 from ....parser.isolation import Isolation
 from ....planner.rowids import rowid_subquery
-from ....storage import duck
-from ....storage.input_stream import registered_stream
 from ....transactions.distributed.steps import HOME
 from ....types import quote_identifier
 from ...forwarding.forwarding import begin_at_primary

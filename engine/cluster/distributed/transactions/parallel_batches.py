@@ -20,7 +20,7 @@ from .... import interruption
 from ....errors import Error, OperationalError
 from ....executor.remote.forwarded_settings import settings
 from ....executor.remote.session import unknown_outcome
-from ....gateway.derived import per_catalog_version
+from ....gateway.catalog_cache import per_catalog_version
 from ....gateway.participants.interface import BatchPart
 from ....lazy import dataclass
 from ....node_requests import Begin, StageBatch

@@ -10,15 +10,15 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from ....executor.dml.job import SHARD
-from ....executor.dml.scatter import scatter
+from ....adapter import duck, settings
+from ....dml.job import SHARD
+from ....dml.scatter import scatter
 from ....gateway.connections.table_locks import Uses
 from ....gateway.shards.names import shard_table, table_on
-from ....storage import duck, settings
 from ....storage.operations import Operation
-from ....storage.rows import ROWS_NAME, Rows, arrow_rows, round_trips_in_arrow, rows_of, without_views
 from ....transactions.prepared import MAJORITY_MODE
 from ....types import fold, quote_identifier
+from ....wal.rows import ROWS_NAME, Rows, arrow_rows, round_trips_in_arrow, rows_of, without_views
 from ..protocol.steps import Scope
 from .routes import KEPT_PLACE, NO_PLACE, MovedTable, Route, no_shard_error, outdated_task_error
 

@@ -16,22 +16,22 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
+from ....adapter import duck, settings
 from ....catalog.codec import table_from_json
 from ....catalog.resharding import Shadow, TableKey
-from ....commands.ddl.blueprints import Blueprint, declared_blueprint
+from ....ddl.blueprints import Blueprint, declared_blueprint
 from ....errors import Error, IntegrityError, LockTimeoutError, OperationalError, ProgrammingError
-from ....gateway import table_format
 from ....gateway.results.result import Result
+from ....gateway.schema import table_format
 from ....gateway.services.access_control import EMBEDDED
 from ....gateway.shards.aggregate_states import check_has_no_states
 from ....gateway.shards.names import shard_table
 from ....lazy import dataclass
 from ....monitoring.host.cpu import CpuHeadroom
-from ....storage import duck, settings
-from ....storage.value_codec import read_value, write_value
 from ....transactions.lock_resources import CATALOG
 from ....transactions.locks import Mode
 from ....types import Column, Parameters
+from ....wal.value_codec import read_value, write_value
 from ..protocol.steps import Scope
 from . import shadows
 from .copies import Cursor, Piece, RowCopier

@@ -182,7 +182,7 @@ def _listed(places: Collection[int]) -> str:
 def _normalized(column: Column) -> str:
     """Return SQL for a column that normalizes equal floats and intervals, such as -0.0 and 0.0, for hashing.
 
-    Replicas may store different ones (`storage/checksum.py`).
+    Replicas may store different ones (`adapter/checksum.py`).
     """
     name = quote_identifier(column.name)
     if column.type in ("FLOAT", "DOUBLE"):

@@ -19,15 +19,15 @@ from ....catalog.model import Catalog
 from ....catalog.objects import REFERENCE_SHARD, Table
 from ....catalog.resharding import Resharding, Shadow
 from ....errors import Error
-from ....gateway import table_format
-from ....gateway.names import full_type_names
+from ....gateway.schema import table_format
+from ....gateway.schema.names import full_type_names
 from ....gateway.shards.names import schema_on, table_on
 from ....parser.sequences import mask_group_nextval, mask_nextval
 from ....storage.operations import Operation
 from .copies import apply_operations, writing
 
 if TYPE_CHECKING:
-    from ....commands.ddl.blueprints import Blueprint
+    from ....ddl.blueprints import Blueprint
     from ....executor.context import Context
     from ....gateway.gateway import Gateway
 

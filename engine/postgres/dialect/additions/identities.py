@@ -15,7 +15,7 @@ from collections.abc import Iterator, Sequence
 from ....catalog.objects import Table
 from ....errors import NotSupportedError, ProgrammingError
 from ....executor.context import Context
-from ....gateway.column_sequences import column_sequences
+from ....gateway.sequences.auto_increment import column_sequences
 from ....parser.dml import Action, parse_dml
 from ....parser.edits import Edit, edited
 from ....parser.insert import InsertParts, parse_conflict, parse_insert

@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from ....access.builtin import SEQUENCE_FUNCTIONS
 from ....errors import ProgrammingError
 from ....executor.context import Context
-from ....gateway.column_sequences import column_sequences
+from ....gateway.sequences.auto_increment import column_sequences
 from ....parser.edits import Edit, edited, folded_at, text_at
 from ....parser.lexer import Lexeme, matching_parenthesis, significant
 from ....parser.names import name_at

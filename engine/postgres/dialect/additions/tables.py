@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
+from ....adapter import duck
 from ....catalog.objects import Sequence, Table
 from ....executor.context import Context
-from ....gateway.columns import current_columns
-from ....gateway.home import HOME as HOME_DATABASE
+from ....gateway.default_database import HOME as HOME_DATABASE
+from ....gateway.schema.columns import current_columns
 from ....parser.lexer import Lexeme
 from ....parser.names import name_at
 from ....parser.search_path import MAIN, SearchPath
-from ....storage import duck
 from ....types import Column, fold, quote_identifier
 from ...pg_catalog.contents import PUBLIC_SCHEMA
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from ....catalog.objects import Table
-from ....commands.ddl.foreign_keys import foreign_keys_to
+from ....ddl.foreign_keys import foreign_keys_to
 from ....executor.context import Context
 from ....gateway.shards.definitions import referencing_tables
 from ....parser.edits import Edit, edited

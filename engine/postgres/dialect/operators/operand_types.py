@@ -21,7 +21,7 @@ from ....catalog.objects import Table
 from ....commands.describe import binder_errors
 from ....errors import Error, QueryCanceledError
 from ....executor.context import Context
-from ....gateway.derived import per_catalog_version
+from ....gateway.catalog_cache import per_catalog_version
 from ....gateway.gateway import Gateway
 from ....lazy import dataclass
 from ....parser.classify import StatementKind, classify

@@ -11,8 +11,8 @@ import pytest
 from duckraft.engine.catalog.store import FORMAT_WITH_ARCHIVE, CatalogStore
 from duckraft.engine.commands.describe import describe
 from duckraft.engine.database import Database
-from duckraft.engine.gateway.archive_settings import ARCHIVE_SETTINGS
 from duckraft.engine.gateway.services.sessions import Client
+from duckraft.engine.gateway.settings.archive_settings import ARCHIVE_SETTINGS
 from duckraft.engine.monitoring.alerts.builtin import BUILT_IN
 from duckraft.engine.monitoring.alerts.conditions import Conditions
 from duckraft.engine.session import Session

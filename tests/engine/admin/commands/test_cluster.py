@@ -7,6 +7,7 @@ from functools import partial
 
 import pytest
 
+from duckraft.engine.adapter.checksum import Checksum, TablePart
 from duckraft.engine.admin import console, registry
 from duckraft.engine.admin.command import Command
 from duckraft.engine.admin.commands.cluster import COMMANDS
@@ -14,7 +15,6 @@ from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
 from duckraft.engine.gateway.services.cluster import ReplicaChecksums
 from duckraft.engine.session import Session
-from duckraft.engine.storage.checksum import Checksum, TablePart
 from tests.engine.admin.fake_cluster import FakeCluster, FakeGroups
 from tests.engine.admin.support import sqlstate_of
 

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
+from duckraft.engine.adapter import duck
 from duckraft.engine.gateway.services.sessions import Client
 from duckraft.engine.gateway.shards.names import shard_table
-from duckraft.engine.storage import duck
 from tests.configurations.groups import with_groups
 from tests.engine.gateway.support import create_legacy_table, error_of, rows
 

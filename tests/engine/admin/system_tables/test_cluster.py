@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 
+from duckraft.engine.adapter import duck
 from duckraft.engine.admin.measurements import machine
 from duckraft.engine.database import Database
 from duckraft.engine.session import Session
-from duckraft.engine.storage import duck
 from duckraft.engine.version import __version__
 from tests.engine.admin.fake_cluster import FakeCluster
 

@@ -9,7 +9,7 @@ from duckraft.engine.admin.system_tables.registry import LOCAL_TABLES
 from duckraft.engine.database import Database
 from duckraft.engine.errors import OperationalError
 from duckraft.engine.session import Session
-from duckraft.engine.storage.value_codec import read_value, write_value
+from duckraft.engine.wal.value_codec import read_value, write_value
 from tests.engine.admin.fake_cluster import FakeCluster
 
 

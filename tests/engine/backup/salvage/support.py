@@ -9,8 +9,8 @@ from dataclasses import replace
 from functools import cache
 from pathlib import Path
 
-from duckraft.engine.storage import duck, hidden_databases
-from duckraft.engine.storage.rows import Rows
+from duckraft.engine.adapter import duck, hidden_databases
+from duckraft.engine.wal.rows import Rows
 
 
 @cache

@@ -14,8 +14,8 @@ from duckraft.engine.errors import OperationalError
 from duckraft.engine.storage import operations
 from duckraft.engine.transactions.writer import ShardWriter
 from duckraft.proxy.node.salvage import salvage
-from tests.engine.commands.incremental_views.model import assert_current, assert_equal
 from tests.engine.gateway.support import rows
+from tests.engine.views.model import assert_current, assert_equal
 
 from .support import without_rows
 

@@ -15,13 +15,13 @@ from dataclasses import replace
 import pytest
 
 from duckraft.engine import crashpoints
+from duckraft.engine.archive.changes import CatalogChange, Change, Changes, Commit, TransactionBuffer
 from duckraft.engine.backup.standby import standby
 from duckraft.engine.backup.standby.applier import BATCH_BYTES, Applier
 from duckraft.engine.catalog.objects import DistributedTable
 from duckraft.engine.catalog.store import encode
 from duckraft.engine.errors import NotSupportedError, SerializationError
 from duckraft.engine.storage import operations
-from duckraft.engine.storage.archive.changes import CatalogChange, Change, Changes, Commit, TransactionBuffer
 from tests.engine.backup.standby import workload
 from tests.engine.backup.standby.pair import DEFINED, SAVED, Pair, contents, run
 

@@ -12,13 +12,13 @@ from pathlib import Path
 import pytest
 
 from duckraft.engine import crashpoints
+from duckraft.engine.archive.timeline import Timeline
 from duckraft.engine.backup.service import archiver_of
 from duckraft.engine.backup.standby import standby
 from duckraft.engine.backup.standby.bootstrap import make_standby
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, LockTimeoutError
 from duckraft.engine.gateway.services.sessions import Client
-from duckraft.engine.storage.archive.timeline import Timeline
 from tests.engine.backup.standby.pair import PROMOTED, TIMEOUT_S, Pair, contents, run
 
 pytestmark = pytest.mark.slow

@@ -11,7 +11,7 @@ import fastavro
 import pyarrow as pa
 import pytest
 
-from duckraft.engine.storage.rows import INPUT_ROWS
+from duckraft.engine.wal.rows import INPUT_ROWS
 
 pytestmark = pytest.mark.sql
 

@@ -11,7 +11,7 @@ import pytest
 from duckraft.engine.cdc.mirror import apply_loop, batch, worker
 from duckraft.engine.errors import OperationalError
 from duckraft.engine.retry import until
-from tests.engine.commands.incremental_views.model import assert_current, create
+from tests.engine.views.model import assert_current, create
 
 from .publisher import TIMEOUT_S
 

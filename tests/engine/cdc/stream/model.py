@@ -13,10 +13,10 @@ from pathlib import Path
 from random import Random
 from tempfile import TemporaryDirectory
 
+from duckraft.engine.adapter.returning import texts
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, InternalError, ProgrammingError
 from duckraft.engine.session import Session
-from duckraft.engine.storage.returning import texts
 from tests.replay.observers import contents, image
 from tests.replay.workload import Workload, schema_ddl
 

@@ -8,12 +8,12 @@ from random import Random
 
 import pytest
 
+from duckraft.engine.archive.objects import Objects
+from duckraft.engine.archive.records import Encoder, Kind
+from duckraft.engine.archive.timeline import Segment, Timeline
 from duckraft.engine.catalog.capture import DECISIONS_TABLE, PREPARED_TABLE
 from duckraft.engine.cdc.stream import logs
 from duckraft.engine.errors import OperationalError
-from duckraft.engine.storage.archive.objects import Objects
-from duckraft.engine.storage.archive.records import Encoder, Kind
-from duckraft.engine.storage.archive.timeline import Segment, Timeline
 from duckraft.engine.storage.operations import CAPTURED, Operation, encode
 from duckraft.engine.transactions.distributed.names import name_for
 from duckraft.engine.transactions.distributed.steps import HOME

@@ -8,9 +8,9 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 import duckraft
+from duckraft.engine.adapter.returning import texts
 from duckraft.engine.cdc.stream import subscription
 from duckraft.engine.gateway.services.sessions import Client
-from duckraft.engine.storage.returning import texts
 
 from .consumer import archived, changes_since, copies, current_position, run
 

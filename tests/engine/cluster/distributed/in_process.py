@@ -19,8 +19,8 @@ from duckraft.engine.gateway.services.groups import GroupState
 from duckraft.engine.gateway.services.sessions import Client
 from duckraft.engine.node_requests import Execute
 from duckraft.engine.parser.statement import Statement
-from duckraft.engine.storage.rows import INPUT_ROWS
 from duckraft.engine.tasks import BLOCKING, complete
+from duckraft.engine.wal.rows import INPUT_ROWS
 
 
 class InProcess:

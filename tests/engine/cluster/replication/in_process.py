@@ -17,8 +17,8 @@ from duckraft.engine.cluster.replication.replica import Replica
 from duckraft.engine.consensus.raft.disk_log import DiskLog
 from duckraft.engine.consensus.raft.membership import Change, ChangeKind, Membership
 from duckraft.engine.database import Database
+from duckraft.engine.disk.directory import JOURNAL_NAME
 from duckraft.engine.errors import Error
-from duckraft.engine.storage.directory import JOURNAL_NAME
 
 T = TypeVar("T")
 

@@ -13,7 +13,7 @@ from duckraft.engine.errors import (
     LockTimeoutError,
     OperationalError,
 )
-from tests.engine.commands.ddl.transactional import migration
+from tests.engine.ddl.transactional import migration
 
 from .helper_nodes import FakeReadCluster
 from .in_process import Members, others, wait_for

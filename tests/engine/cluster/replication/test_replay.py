@@ -14,7 +14,7 @@ from duckraft.engine.cluster.replication import replay
 from duckraft.engine.cluster.replication.records import Change, Kind, Record, encode
 from duckraft.engine.cluster.replication.replay import Replay
 from duckraft.engine.errors import LogDamagedError, OperationalError
-from duckraft.engine.storage_engine.supervisor import Supervisor
+from duckraft.engine.storage.supervisor import Supervisor
 
 
 def test_waiting_for_disk_space_does_not_consume_the_conflict_timeout(

@@ -13,7 +13,7 @@ from duckraft.engine.catalog.model import Catalog
 from duckraft.engine.cluster.replication import replica
 from duckraft.engine.cluster.replication.base_backup import fetch, send
 from duckraft.engine.cluster.replication.failures import BaseBackupNeededError, NotPrimaryError
-from duckraft.engine.commands.ddl.shard_changes import redo
+from duckraft.engine.ddl.shard_changes import redo
 from duckraft.engine.errors import (
     Error,
     IntegrityError,

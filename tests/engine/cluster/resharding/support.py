@@ -9,13 +9,13 @@ from contextlib import contextmanager
 
 import pytest
 
+from duckraft.engine.adapter import duck
 from duckraft.engine.cluster.resharding.sites import Sites
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
 from duckraft.engine.gateway.shards.definitions import estimated_rows
 from duckraft.engine.gateway.shards.names import shard_table
 from duckraft.engine.session import Session
-from duckraft.engine.storage import duck
 
 RANGES = "RANGE (id) (VALUES LESS THAN (300), (600), MAXVALUE)"
 

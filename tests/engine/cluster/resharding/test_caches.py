@@ -9,7 +9,7 @@ import threading
 import pytest
 
 from duckraft.engine.cluster.distributed.queries import query_execution
-from duckraft.engine.executor.dml import insert
+from duckraft.engine.dml import insert
 from tests.engine.cluster.resharding.support import RANGES, check_row_placement, rows, session_with_table
 
 pytestmark = pytest.mark.slow

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from duckraft.engine.gateway.table_format import track_formats
+from duckraft.engine.gateway.schema.table_format import track_formats
 from tests.engine.cluster.resharding.support import (
     RANGES,
     check_row_placement,

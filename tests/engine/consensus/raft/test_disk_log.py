@@ -12,7 +12,7 @@ from duckraft.engine.consensus.raft.disk_log import DiskLog
 from duckraft.engine.consensus.raft.membership import Membership
 from duckraft.engine.consensus.raft.messages import Entry, EntryKind, HardState, Persisted, Snapshot
 from duckraft.engine.errors import OperationalError
-from duckraft.engine.storage import log as shard_log
+from duckraft.engine.wal import log as shard_log
 from tests.engine.crashing_disk import CrashingDisk
 from tests.simulation.raft_disk import apply_writes
 

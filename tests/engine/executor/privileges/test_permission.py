@@ -4,8 +4,8 @@ from unittest.mock import patch
 
 import pytest
 
+from duckraft.engine.adapter import duck
 from duckraft.engine.gateway.services.sessions import Client
-from duckraft.engine.storage import duck
 from tests.engine.access.conftest import made
 from tests.engine.gateway.support import error_of
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.engine.commands.row_security.support import SETUP, run
+from tests.engine.row_security.support import SETUP, run
 
 pytestmark = pytest.mark.sql
 

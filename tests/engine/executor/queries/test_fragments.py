@@ -9,6 +9,7 @@ from unittest.mock import patch
 import pyarrow as pa
 import pytest
 
+from duckraft.engine.adapter import row_buffer
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, QueryCanceledError
 from duckraft.engine.executor.privileges import permission
@@ -16,9 +17,8 @@ from duckraft.engine.executor.queries.fragments import over_shards
 from duckraft.engine.gateway.services.sessions import Client
 from duckraft.engine.node_requests import Execute, Hint
 from duckraft.engine.session import Session
-from duckraft.engine.storage import row_buffer
-from duckraft.engine.storage.rows import INPUT_ROWS
 from duckraft.engine.tasks import complete
+from duckraft.engine.wal.rows import INPUT_ROWS
 from tests.engine.executor.support import until
 
 COORDINATOR = Client("", "lines", identity="", node="n1")

@@ -9,7 +9,7 @@ import pytest
 from duckraft.engine.database import Database
 from duckraft.engine.errors import DataError, Error
 from duckraft.engine.executor.queries import overlaid_queries
-from duckraft.engine.storage_engine.memtable import Memtable
+from duckraft.engine.storage.memtable import Memtable
 
 COLUMNS = {
     "numbers": ("tenant INT, id BIGINT, v INT", "{}", "{}", "{}"),

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
+from duckraft.engine.adapter import duck
 from duckraft.engine.database import Database
 from duckraft.engine.executor.queries import queries
 from duckraft.engine.gateway.shards.binding import attached_sql
 from duckraft.engine.planner.plan import ExchangeKind
-from duckraft.engine.storage import duck
 from tests.engine.planner.distributed.estimates import JOINS, favoring, misestimated
 
 MOVING = (

@@ -7,12 +7,12 @@ import threading
 import pytest
 
 from duckraft.engine import interruption
+from duckraft.engine.adapter import duck
 from duckraft.engine.database import Database
 from duckraft.engine.errors import DataError, ProgrammingError, QueryCanceledError
 from duckraft.engine.executor.queries.streamed_binding import Streams
 from duckraft.engine.planner.plan import ExchangeKind
 from duckraft.engine.session import Session
-from duckraft.engine.storage import duck
 from tests.engine.gateway.support import error_of, rows
 from tests.engine.planner.distributed.estimates import JOINS, favoring
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
+from duckraft.engine.adapter import duck
 from duckraft.engine.session import Session
-from duckraft.engine.storage import duck
 from tests.engine.gateway.support import rows
 
 pytestmark = pytest.mark.sql

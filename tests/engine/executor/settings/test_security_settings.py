@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from duckraft.engine.gateway.services.sessions import Client
-from tests.engine.commands.row_security.support import SETUP, error_of, run
+from tests.engine.row_security.support import SETUP, error_of, run
 
 pytestmark = pytest.mark.sql
 

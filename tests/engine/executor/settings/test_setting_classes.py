@@ -11,6 +11,7 @@ from unittest.mock import Mock
 import duckdb
 import pytest
 
+from duckraft.engine.adapter import duck
 from duckraft.engine.cluster.replication.replay import Replay
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, OperationalError
@@ -23,7 +24,6 @@ from duckraft.engine.executor.settings.setting_classes import (
     canonical,
 )
 from duckraft.engine.session import Session
-from duckraft.engine.storage import duck
 from tests.engine.cluster.replication.in_process import Members, others, wait_for
 from tests.engine.gateway.support import error_of, rows
 

@@ -9,7 +9,7 @@ import duckdb
 import pytest
 
 from duckraft.engine.errors import DataError
-from duckraft.engine.storage_engine.memtable import Memtable
+from duckraft.engine.storage.memtable import Memtable
 from tests.configurations.groups import with_groups
 
 pytestmark = pytest.mark.sql

@@ -7,6 +7,7 @@ from contextlib import closing, contextmanager
 
 import pytest
 
+from duckraft.engine.adapter import duck
 from duckraft.engine.catalog.objects import Table
 from duckraft.engine.database import Database
 from duckraft.engine.errors import DataError, ProgrammingError
@@ -15,7 +16,6 @@ from duckraft.engine.gateway.connections.overlay import Overlay
 from duckraft.engine.planner.plan import Plan
 from duckraft.engine.planner.tier import Tier
 from duckraft.engine.session import Session
-from duckraft.engine.storage import duck
 from duckraft.engine.types import Parameters, Row
 from tests.engine.gateway.support import rows
 

@@ -7,12 +7,12 @@ from pathlib import Path
 
 import pytest
 
+from duckraft.engine.adapter import duck
+from duckraft.engine.adapter.settings import Settings
 from duckraft.engine.database import Database
 from duckraft.engine.errors import QueryCanceledError
 from duckraft.engine.gateway.connections import snapshots
 from duckraft.engine.session import Session
-from duckraft.engine.storage import duck
-from duckraft.engine.storage.settings import Settings
 from duckraft.engine.transactions.writer import ShardWriter
 from duckraft.engine.types import Row
 from tests.engine.executor.support import BackgroundSession

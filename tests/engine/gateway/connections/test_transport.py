@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
+from duckraft.engine.adapter import duck
 from duckraft.engine.database import Database
 from duckraft.engine.gateway.connections.transport import decoding_list, encoding_list, is_transferable
 from duckraft.engine.session import Session
-from duckraft.engine.storage import duck
 from duckraft.engine.types import Column
 from tests.engine.gateway.support import rows
 

@@ -8,10 +8,10 @@ import numpy as np
 import pyarrow as pa
 import pytest
 
+from duckraft.engine.adapter import duck
 from duckraft.engine.database import Database
 from duckraft.engine.errors import IntegrityError, NotSupportedError, ProgrammingError
-from duckraft.engine.storage import duck
-from duckraft.engine.storage.rows import INPUT_ROWS
+from duckraft.engine.wal.rows import INPUT_ROWS
 
 
 @pytest.fixture

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
+from duckraft.engine.adapter import duck
+from duckraft.engine.adapter.composed_sql import execute
 from duckraft.engine.errors import ProgrammingError
-from duckraft.engine.gateway.composed import execute
 from duckraft.engine.gateway.participants.time_literals import with_time_literals
 from duckraft.engine.parser.determinism import is_replayable
-from duckraft.engine.storage import duck
 
 _CALLS = [
     "now()",

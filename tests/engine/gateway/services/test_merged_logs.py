@@ -11,8 +11,8 @@ from duckraft.engine.backup import shipper
 from duckraft.engine.catalog.store import CatalogStore, encode
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, OperationalError
-from duckraft.engine.storage import log_clock
-from duckraft.engine.storage.log_clock import LogClock
+from duckraft.engine.wal import log_clock
+from duckraft.engine.wal.log_clock import LogClock
 from tests.engine.backup.archive_support import archiver_of, contents, open_archived, restored, rows
 from tests.engine.damage import wal_of
 from tests.engine.transactions.crash_child import SHARDS, TABLES

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from duckraft.engine.commands.ddl.blueprints import declared_blueprint
 from duckraft.engine.database import Database
+from duckraft.engine.ddl.blueprints import declared_blueprint
 from duckraft.engine.errors import Error
 from tests.engine.gateway.support import rows
 from tests.engine.legacy_tables import legacy_tables

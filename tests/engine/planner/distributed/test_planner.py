@@ -7,10 +7,10 @@ from unittest.mock import patch
 
 import pytest
 
+from duckraft.engine.adapter.row_buffer import RowBuffer
 from duckraft.engine.errors import Error
 from duckraft.engine.executor.queries.sampling import Samples
 from duckraft.engine.planner.plan import ExchangeKind
-from duckraft.engine.storage.row_buffer import RowBuffer
 from tests.engine.cluster.distributed.both import Both, opened
 from tests.engine.cluster.distributed.random_queries import Queries, fill
 from tests.engine.planner.distributed import statements

@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager, nullcontext
 from typing import Any
 
+from duckraft.engine.adapter import duck
 from duckraft.engine.catalog.model import Catalog
 from duckraft.engine.catalog.objects import Table, TableState
 from duckraft.engine.gateway.binder import GatewayBinder
@@ -15,7 +16,6 @@ from duckraft.engine.planner.analysis import DIALECT, analyse
 from duckraft.engine.planner.estimates import Estimates
 from duckraft.engine.planner.rewrite.rules import Rewritten, rewrite
 from duckraft.engine.sharding import HashStrategy, KeyColumn
-from duckraft.engine.storage import duck
 from duckraft.engine.types import Column
 
 TABLES: dict[str, dict[str, str]] = {

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.engine.commands.row_security.support import run
+from tests.engine.row_security.support import run
 
 ANSWERS = {
     "pg_index_column_has_property(indexrelid, 1, 'asc')": True,

@@ -10,13 +10,13 @@ from typing import Any
 
 import pytest
 
+from duckraft.engine.archive.objects import Objects
 from duckraft.engine.backup import archiver
 from duckraft.engine.catalog.archive_settings import ArchiveSettings
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
 from duckraft.engine.gateway.services.backups import Status
-from duckraft.engine.storage.archive.objects import Objects
-from duckraft.engine.storage.log_clock import LogClock, now_us
+from duckraft.engine.wal.log_clock import LogClock, now_us
 from duckraft.proxy.node.groups import archive_service
 from duckraft.proxy.node.groups.archive_service import (
     ArchiveRequest,

@@ -7,9 +7,9 @@ from collections.abc import Iterator
 import psycopg
 import pytest
 
+from duckraft.engine.adapter import duck
 from duckraft.engine.gateway.results.result import columns_of
 from duckraft.engine.postgres.pg_catalog.types import PgType, by_oid, pg_type
-from duckraft.engine.storage import duck
 from duckraft.proxy.postgres.values import RowEncoder, wants_arrow
 from tests.proxy import postgresql
 from tests.proxy.postgres.values.cases import CASES

@@ -8,10 +8,10 @@ from typing import Any
 
 import pytest
 
+from duckraft.engine.adapter import duck
 from duckraft.engine.errors import DataError, OperationalError
 from duckraft.engine.gateway.results.result import columns_of
 from duckraft.engine.postgres.pg_catalog.types import pg_type
-from duckraft.engine.storage import duck
 from duckraft.engine.types import Column
 from duckraft.proxy.postgres.values import RowEncoder, decode, fields, takes_arrow, wants_arrow
 from duckraft.proxy.postgres.values.rows import arrow_types

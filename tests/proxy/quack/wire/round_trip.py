@@ -8,9 +8,9 @@ from functools import cache
 
 import pyarrow as pa
 
+from duckraft.engine.adapter import duck
 from duckraft.engine.gateway.results.query_start import QueryStart
 from duckraft.engine.gateway.results.result import Result
-from duckraft.engine.storage import duck
 from duckraft.proxy.quack import wire
 from duckraft.proxy.quack.wire.chunks import ChunkReader
 from duckraft.proxy.quack.wire.serial import Reader

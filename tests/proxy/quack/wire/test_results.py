@@ -10,7 +10,7 @@ import pytest
 from duckraft.engine.database import Database
 from duckraft.engine.errors import NotSupportedError
 from duckraft.engine.session import Session
-from duckraft.engine.storage.rows import INPUT_ROWS
+from duckraft.engine.wal.rows import INPUT_ROWS
 from duckraft.proxy.quack import wire
 from tests.engine.cluster.distributed.both import opened
 from tests.proxy.quack.wire.round_trip import ODD_VALUES, all_chunks, arrived, expected, query_chunks, read

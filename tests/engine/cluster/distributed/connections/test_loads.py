@@ -8,10 +8,10 @@ from unittest.mock import patch
 import pytest
 
 from duckraft.engine.cluster.distributed.connections import loads
+from duckraft.engine.dml import load
+from duckraft.engine.dml.batches import evaluation
+from duckraft.engine.dml.job import Load
 from duckraft.engine.errors import Error
-from duckraft.engine.executor.dml import load
-from duckraft.engine.executor.dml.batches import evaluation
-from duckraft.engine.executor.dml.job import Load
 from duckraft.engine.gateway.participants import requests
 from tests.engine.cluster.distributed.both import Both, opened
 

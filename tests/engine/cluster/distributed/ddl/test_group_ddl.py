@@ -7,7 +7,7 @@ import pytest
 from duckraft.engine.errors import OperationalError
 from duckraft.engine.gateway.shards.definitions import constraints_of
 from tests.engine.cluster.distributed.ddl.test_schema_changes import definitions
-from tests.engine.commands.ddl.transactional.migration import run
+from tests.engine.ddl.transactional.migration import run
 from tests.engine.gateway.support import error_of, rows
 
 pytestmark = pytest.mark.slow

@@ -7,7 +7,7 @@ import pytest
 from duckraft.engine.database import Database
 from tests.engine.cluster.distributed.ddl.test_schema_changes import lose_at_each_step
 from tests.engine.cluster.distributed.in_process import InProcess
-from tests.engine.commands.ddl.transactional.migration import run
+from tests.engine.ddl.transactional.migration import run
 from tests.engine.gateway.support import error_of, rows
 
 pytestmark = pytest.mark.slow

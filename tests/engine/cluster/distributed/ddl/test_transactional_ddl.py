@@ -8,7 +8,7 @@ from duckraft.engine.cluster.distributed.transactions import commit_driver
 from duckraft.engine.database import Database
 from duckraft.engine.session import Session
 from duckraft.engine.transactions.distributed.steps import HOME, Commit, End
-from tests.engine.commands.ddl.transactional.migration import orphaned_objects, run
+from tests.engine.ddl.transactional.migration import orphaned_objects, run
 from tests.engine.gateway.support import error_of, rows
 
 pytestmark = pytest.mark.slow

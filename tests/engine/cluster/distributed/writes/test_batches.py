@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from duckraft.engine.dbapi.executemany import run_many
-from duckraft.engine.executor.dml.repeated_writes import run_repeated
+from duckraft.engine.dml.repeated_writes import run_repeated
 from duckraft.engine.node_requests import Call, Execute, Hint, LockReferenced
 from tests.engine.cluster.distributed import in_process
 from tests.engine.cluster.replication.in_process import wait_for

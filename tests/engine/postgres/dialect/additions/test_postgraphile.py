@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from tests.engine.commands.row_security.support import SETUP, run
+from tests.engine.row_security.support import SETUP, run
 
 pytestmark = pytest.mark.sql
 

@@ -1,0 +1,71 @@
+"""Arrays that a source unnests are passed as Arrow, because DuckDB converts a parameter element by element."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from functools import lru_cache
+
+import pyarrow as pa
+
+from ...adapter import duck
+from ...parser.edits import with_parameters_replaced
+from ...parser.lexer import Kind, significant
+from ...parser.text_cache import cached_by_text
+from ...types import Parameters, fold, quote_identifier
+from ...wal.rows import INPUT_ROWS
+from ..listed_columns import DoubtfulError, parameter_texts
+
+_TEXTS = pa.list_(pa.string())
+
+
+def unnested_arrays(query: str, parameters: Parameters) -> tuple[str, pa.RecordBatch] | None:
+    """Return a query that reads its parameters from one row of `INPUT_ROWS`, and that row.
+
+    The result is None unless each parameter is an argument of `unnest`, and a list whose values equal their texts.
+    """
+    if not parameters or isinstance(parameters, Mapping) or not (numbers := _unnested(query)):
+        return None
+    try:
+        texts, kinds = zip(*(_elements(parameters[int(number) - 1]) for number in numbers), strict=True)
+        columns = [pa.array([array], _TEXTS) for array in texts]
+    except (DoubtfulError, pa.ArrowException, UnicodeError):
+        return None
+    return _with_columns(query, kinds), pa.RecordBatch.from_arrays(
+        columns, [f"p{number}" for number in numbers]
+    )
+
+
+@cached_by_text
+def _unnested(query: str) -> tuple[str, ...]:
+    """Return the numbers of a query's parameters if all are unnested, with or without a cast, and otherwise none."""
+    lexemes, numbers = significant(query), set[str]()
+    for at, lexeme in enumerate(lexemes):
+        if lexeme.kind is Kind.PARAMETER:
+            before = "".join(fold(lexeme.text) for lexeme in lexemes[max(at - 4, 0) : at])
+            if not before.endswith(("unnest(", "unnest(cast(")) or not lexeme.text[1:].isdigit():
+                return ()
+            numbers.add(lexeme.text[1:])
+    return tuple(sorted(numbers))
+
+
+def _elements(value: object) -> tuple[Sequence[str | None], str]:
+    """Return the elements of a list as texts, and their type. Raises DoubtfulError."""
+    kind = ""
+    if isinstance(value, duck.Value):  # A server binds an array of JSON so.
+        value, kind = value.object, str(value.type)
+        if kind != "JSON[]":
+            raise DoubtfulError
+    if not isinstance(value, list) or all(item is None for item in value):
+        raise DoubtfulError
+    if kind and not set(map(type, value)) <= {str, type(None)}:
+        raise DoubtfulError
+    return parameter_texts(value, kind.removesuffix("[]"))
+
+
+@lru_cache(256)
+def _with_columns(query: str, kinds: tuple[str, ...]) -> str:
+    """Replace each parameter by its column, cast to a list of its type. A subquery would turn -0.0 into 0.0."""
+    kind_of, rows = dict(zip(_unnested(query), kinds, strict=True)), quote_identifier(INPUT_ROWS)
+    return with_parameters_replaced(
+        query, lambda number: f"CAST((SELECT p{number} FROM {rows}) AS {kind_of[number]}[])"
+    )

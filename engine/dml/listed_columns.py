@@ -1,0 +1,254 @@
+"""The literals or parameters of one column are converted to texts and a type, which mean the same in Arrow.
+
+A literal is not its text: into an integer, `2.5e0` is 2 and `'2.5e0'` is 3, and into a string, `007` is `'7'`. A column
+is therefore converted by the type that it is written to or compared with, and not at all if any cell is in doubt.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping, Sequence
+from datetime import date, datetime
+from decimal import Decimal
+from functools import partial
+from itertools import count, product
+from types import MappingProxyType
+from typing import TYPE_CHECKING, Any
+from uuid import UUID
+
+from ..adapter import duck
+from ..lazy import dataclass
+from ..parser.value_lists import NOW, STRING, ValueList
+from ..types import INTEGER_TYPES, Column, fold
+
+if TYPE_CHECKING:
+    import pyarrow as pa
+
+_UNQUOTED = {
+    "TINYINT": r"-?(?:1[01][0-9]|[0-9]{1,2})",
+    "SMALLINT": r"-?[0-2]?[0-9]{1,4}",
+    "INTEGER": r"-?(?:20[0-9]{8}|[01]?[0-9]{1,9})",
+    "BIGINT": r"-?[0-8]?[0-9]{1,18}",
+    # Negative zero loses its sign as a literal, but not as text.
+    "DOUBLE": r"(?:-(?=[0-9.]*[1-9]))?(?:[0-9.]{1,24}|[0-9.]++e[-+]?[0-9]{1,2})",
+    "BOOLEAN": "true|false",
+}
+"""A literal of such a form is in the range of its type, and equals its text cast to that."""
+_DECIMAL = re.compile(r"DECIMAL\(([0-9]+),([0-9]+)\)")
+_TYPE_NAMES = {
+    name: kind
+    for kind, names in {
+        "SMALLINT": "int2 smallint",
+        "INTEGER": "int int4 integer",
+        "BIGINT": "int8 bigint",
+        "DOUBLE": "float8 double doubleprecision",
+        "BOOLEAN": "bool boolean",
+        "VARCHAR": "text varchar",
+        "JSON": "json",
+        "UUID": "uuid",
+        "DATE": "date",
+        "TIME": "time timewithouttimezone",
+        "TIMESTAMP": "timestamp timestampwithouttimezone",
+        "TIMESTAMP WITH TIME ZONE": "timestamptz timestampwithtimezone",
+    }.items()
+    for name in names.split()
+}
+_PARAMETER_TYPES: Mapping[type, tuple[str, ...]] = {
+    bool: ("BOOLEAN",),
+    int: (*INTEGER_TYPES, "DECIMAL", "DOUBLE"),
+    float: ("DOUBLE",),
+    Decimal: ("DECIMAL",),
+    UUID: ("UUID",),
+    date: ("DATE",),
+    datetime: ("TIMESTAMP", "TIMESTAMP WITH TIME ZONE"),
+}
+"""A parameter of a Python type equals its text cast to one of these types."""
+_INTEGER_DIGITS, _DECIMAL_DIGITS = 10, 38
+_NULLS = frozenset(map("".join, product("nN", "uU", "lL", "lL")))
+
+
+class DoubtfulError(Exception):
+    """A value might mean something else as text."""
+
+
+@dataclass(frozen=True, slots=True)
+class ListedColumn:
+    """A `ListedColumn` has the `texts` to cast to `type`, or None for `now()`.
+
+    `target` is the column that they are written to or compared with, if any.
+    """
+
+    texts: Sequence[str | None] | None
+    type: str
+    target: Column | None
+    has_strings: bool = False
+
+
+def listed_columns(
+    listed: ValueList,
+    targets: Sequence[Column | None],
+    parameters: Sequence[Any],
+    aliases: Mapping[str, str] = MappingProxyType({}),
+) -> list[ListedColumn]:
+    """Return the columns of a list, which must use all of `parameters`. Raises DoubtfulError.
+
+    `aliases` has the DuckDB types for the type names of another dialect.
+    """
+    given = _given(listed, parameters) if parameters else [None] * len(targets)
+    return list(map(partial(_column, aliases), listed.cells, listed.strings_by_column(), given, targets))
+
+
+def _column(
+    aliases: Mapping[str, str],
+    cells: Sequence[str],
+    strings: Sequence[str | None] | None,
+    values: Sequence[Any] | None,
+    target: Column | None,
+) -> ListedColumn:
+    """Convert one column of a list, given its strings and the values of its parameters."""
+    kind, distinct = "" if target is None else target.type, set(cells)
+    if len(distinct) == 1 and fold(cells[0]) == NOW:
+        return ListedColumn(None, kind, target)
+    if "::" in "".join(distinct):
+        kind = cast_type(distinct, kind, aliases)
+        bare = {cell: cell.partition("::")[0] for cell in distinct if "::" in cell}
+        cells = [*map(bare.get, cells, cells)]
+        distinct = set(cells)
+    texts, kind = (
+        _literal_texts(cells, distinct, strings, kind) if values is None else parameter_texts(values, kind)
+    )
+    return ListedColumn(texts, kind, target, strings is not None or str in map(type, values or ()))
+
+
+def cast_type(cells: set[str], target: str, aliases: Mapping[str, str]) -> str:
+    """Return the one type to which some cells of a column are cast. The others must take that type in any case.
+
+    Raises DoubtfulError, also if that is not the type `target`.
+    """
+    name, *others = {fold(cell.partition("::")[2]) for cell in cells if "::" in cell}
+    name = name.replace(" ", "").replace("<", "(").replace(";", ",").replace(">", ")")
+    kind = (
+        aliases.get(name)
+        or _TYPE_NAMES.get(name)
+        or (name.upper() if _DECIMAL.fullmatch(name.upper()) else "")
+    )
+    has_numbers = any("::" not in cell and cell[0] not in "'nN" for cell in cells)
+    is_widened = has_numbers and kind == "SMALLINT"
+    if others or not kind or (kind != target if target else is_widened):
+        raise DoubtfulError
+    return kind
+
+
+def _given(listed: ValueList, parameters: Sequence[Any]) -> list[Sequence[Any] | None]:
+    """Return for each column the values of its parameters, or None if it has none. All parameters must be used."""
+    marks, width = count(), len(listed.cells)
+    numbers = [
+        next(marks) if cell[0] == "?" else int(cell.partition("::")[0][1:]) - 1 if cell[0] == "$" else None
+        for row in zip(*listed.cells, strict=True)
+        for cell in row
+    ]
+    found: list[Sequence[Any] | None] = []
+    if {number for number in numbers if number is not None} != set(range(len(parameters))):
+        raise DoubtfulError
+    for at, cells in enumerate(listed.cells):
+        own = numbers[at::width]
+        if any(number is None and fold(cell)[:4] != "null" for number, cell in zip(own, cells, strict=True)):
+            found.append(None)  # A parameter among literals is rejected as a literal.
+        else:
+            found.append([None if number is None else parameters[number] for number in own])
+    return found
+
+
+def parameter_texts(values: Sequence[Any], kind: str) -> tuple[Sequence[str | None], str]:
+    """Return parameters as texts, and the type to cast them to: `kind`, or their own for ""."""
+    classes = set(map(type, values)) - {type(None)}
+    if classes and all(issubclass(cls, duck.Value) for cls in classes):  # A server binds JSON so.
+        types = {id(value.type): value.type for value in values if value is not None}.values()
+        if kind not in ("", "JSON") or any(str(kind) != "JSON" for kind in types):
+            raise DoubtfulError
+        return [None if value is None else value.object for value in values], "JSON"
+    if classes <= {str}:
+        return values, kind or ("VARCHAR" if classes else '"NULL"')
+    texts = [None if value is None else str(value) for value in values]
+    zones = (
+        {value.tzinfo is not None for value in values if value is not None}
+        if classes == {datetime}
+        else set()
+    )
+    if kind:
+        fits = all(kind.partition("(")[0] in _PARAMETER_TYPES.get(cls, ()) for cls in classes)
+        if not fits or kind.endswith("]") or (True in zones and kind == "TIMESTAMP"):
+            raise DoubtfulError
+        return texts, kind
+    if classes <= {int, Decimal}:
+        own = _own_type({text for text in texts if text is not None}, is_decimal=classes == {Decimal})
+        if Decimal in classes and not own.startswith("DECIMAL"):
+            raise DoubtfulError
+        return texts, own
+    first, *others = classes
+    if others or first not in _PARAMETER_TYPES or len(zones) > 1:
+        raise DoubtfulError
+    return texts, _PARAMETER_TYPES[first][True in zones]
+
+
+def _literal_texts(
+    cells: Sequence[str], distinct: set[str], strings: Sequence[str | None] | None, kind: str
+) -> tuple[Sequence[str | None], str]:
+    """Return literals as texts, and the type to cast them to: `kind`, or their own for ""."""
+    nulls = distinct & _NULLS
+    bare = distinct - nulls - {STRING}
+    if not kind:
+        if bool(bare) == (strings is not None):
+            raise DoubtfulError
+        kind = _own_type(bare) if bare else "VARCHAR"
+    elif bare and not _are_all(_unquoted_pattern(kind), bare):
+        raise DoubtfulError
+    if strings is None:
+        return [None if cell in nulls else cell for cell in cells] if nulls else cells, kind
+    if not bare:
+        return strings, kind
+    return [cell if cell in bare else string for cell, string in zip(cells, strings, strict=True)], kind
+
+
+def _unquoted_pattern(kind: str) -> str:
+    """Return the pattern of the unquoted literals that a type takes as text. It may match nothing."""
+    if (decimal := _DECIMAL.fullmatch(kind)) is None:
+        return _UNQUOTED.get(kind, "(?!)")
+    whole, scale = int(decimal[1]) - int(decimal[2]), int(decimal[2])
+    return rf"-?{f'[0-9]{{1,{whole}}}' if whole else '0'}{f'(?:[.][0-9]{{1,{scale}}})?' if scale else ''}"
+
+
+def _own_type(bare: set[str], *, is_decimal: bool = False) -> str:
+    """Return the type of a column of VALUES that has these unquoted literals, or these decimal parameters."""
+    if _are_all("true|false", bare):
+        return "BOOLEAN"
+    if _are_all(r"-?[0-9]{1,18}", bare):
+        if is_decimal:
+            return f"DECIMAL({max(len(cell.lstrip('-')) for cell in bare)},0)"
+        return "INTEGER" if max(map(abs, map(int, bare))) < 1 << 31 else "BIGINT"
+    if not _are_all(r"-?[0-9]{1,9}|-?[0-9]++[.][0-9]++", bare):
+        raise DoubtfulError
+    parts = [cell.lstrip("-").partition(".") for cell in bare]
+    scale = max(len(fraction) for _, _, fraction in parts)
+    width = scale + max(len(whole) if point else _INTEGER_DIGITS for whole, point, _ in parts)
+    if width > _DECIMAL_DIGITS:
+        raise DoubtfulError
+    return f"DECIMAL({width},{scale})"
+
+
+def _are_all(pattern: str, cells: set[str]) -> bool:
+    """Return whether all of one or more cells match a pattern."""
+    return re.fullmatch(rf"(?>(?:{pattern}),)++", ",".join(cells) + ",", re.IGNORECASE) is not None
+
+
+def as_array(texts: Sequence[str | None]) -> pa.Array:
+    """Return texts as Arrow. Raises DoubtfulError if Arrow rejects them."""
+    import pyarrow as pa
+
+    try:
+        array = pa.array(texts, pa.string())
+    except (pa.ArrowException, UnicodeError):
+        raise DoubtfulError from None
+    if not isinstance(array, pa.Array):  # It takes more than 2 GB.
+        raise DoubtfulError
+    return array

@@ -1,0 +1,127 @@
+"""Row groups of a sorted table are merged into one run, in steps of bounded size.
+
+The row groups are divided into *blocks*, which are opened in the order of their lowest keys. Each step moves the lowest
+rows of the open blocks, exactly as many as fill a row group. DuckDB gives these a row group of their own, so rows that
+are inserted between two steps do not widen its zone map. Only wide rows take smaller steps. Any rows can be moved
+safely, so concurrent writes can only make the order less perfect. All functions raise errors.Error.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections.abc import Iterable, Sequence
+from dataclasses import replace
+
+from ...adapter import duck
+from . import policy
+from .policy import RowGroup, Step
+from .row_groups import ShardTable, live_rows, rowid_condition
+from .sorted_runs import Zone, combine_zones, rows_in, runs_of
+
+BLOCK_ROWS = 2048
+_STEP_BYTES, _MEMORY_SHARE = 64 << 20, 16
+_SAMPLE_ROWS = 256
+_SORTED_RUNS = 4
+_OPEN_GROUPS = 3
+"""A step chooses among at most this many row groups' worth of rows. More unsorted rows take another pass."""
+
+
+def blocks_by_group(
+    connection: duck.Connection,
+    table: ShardTable,
+    groups: Sequence[RowGroup],
+    terms: Sequence[tuple[str, str]],
+) -> dict[Zone, list[Zone]]:
+    """Scan a table, and return each row group's rowid blocks with their row counts and sort key bounds.
+
+    `terms` come from `sort_terms`.
+    """
+    starts, found = [group.start for group in groups], dict[int, list[Zone]]()
+    key = ", ".join(f"{value}, '{direction}'" for value, direction in terms)
+    # Row groups begin at any rowid, so a block that has rows of several is divided.
+    group = _row_group_index_sql(starts, 0, len(starts))
+    listed = duck.rows(
+        connection,
+        "SELECT system.main.min(id), system.main.max(id), system.main.count(*), system.main.min(key),"
+        f" system.main.max(key) FROM (SELECT rowid AS id, {group} AS part, system.main.create_sort_key({key}) AS key"
+        f" FROM {table.source}) GROUP BY part, id // {BLOCK_ROWS}",
+    )
+    end = 0
+    for first, last, *rest in sorted(listed):
+        blocks = found.setdefault(bisect_right(starts, first), [])
+        # A block includes the deleted rows before it, so that neighbors form one range.
+        blocks.append(Zone(range(end if blocks else first, last + 1), *rest))
+        end = last + 1
+    return {combine_zones(blocks): _merge_if_unsorted(blocks) for blocks in found.values()}
+
+
+def _merge_if_unsorted(blocks: list[Zone]) -> list[Zone]:
+    """Return a row group's rowid blocks, merged into one if their key ranges show it to be unsorted.
+
+    Its parts would otherwise be merged in random order, and many ranges are slow to scan.
+    """
+    return [combine_zones(blocks)] if len(runs_of(blocks)) > _SORTED_RUNS else blocks
+
+
+def _row_group_index_sql(starts: Sequence[int], first: int, end: int) -> str:
+    """Return SQL for the index of the row group that contains `rowid`, by binary search of `starts`."""
+    if end - first <= 1:
+        return str(first)
+    middle = (first + end) // 2
+    below, above = _row_group_index_sql(starts, first, middle), _row_group_index_sql(starts, middle, end)
+    return f"CASE WHEN rowid < {starts[middle]} THEN {below} ELSE {above} END"
+
+
+def step_rows(connection: duck.Connection, table: ShardTable, step: Step, limit_bytes: int | None) -> int:
+    """Return how many rows a step may sort in memory, from a sample. `limit_bytes` is the `memory_limit`."""
+    sample = f"(FROM {table.source} WHERE {rowid_condition(step)} LIMIT {_SAMPLE_ROWS})"
+    (widths,) = duck.rows(
+        connection, f"SELECT system.main.avg(system.main.strlen(CAST(COLUMNS(*) AS VARCHAR))) FROM {sample}"
+    )
+    max_bytes = _STEP_BYTES if limit_bytes is None else min(_STEP_BYTES, limit_bytes // _MEMORY_SHARE)
+    return min(policy.FULL_ROWS, 1 + int(max_bytes / sum(width or 1 for width in widths)))
+
+
+class Merge:
+    """A `Merge` is one pass over some blocks. `is_exact` holds while every step has seen the lowest remaining rows."""
+
+    def __init__(self, table: ShardTable, blocks: Sequence[Zone]) -> None:
+        self.rows = rows_in(blocks)
+        self.is_exact = True
+        self._table = table
+        self._closed = sorted(blocks, key=lambda block: block.low, reverse=True)
+        self._open: list[Zone] = []
+
+    def next_step(self, connection: duck.Connection) -> Step:
+        """Return the rowid ranges that hold the next row group's worth of lowest sort keys, or [] when done."""
+        self._recount(connection)
+        while self._closed and self._settled_rows() < policy.FULL_ROWS:
+            if rows_in(self._open) >= _OPEN_GROUPS * policy.FULL_ROWS:
+                self.is_exact = False
+                break
+            self._open.append(self._closed.pop())
+        return _ranges(self._open)
+
+    def _settled_rows(self) -> int:
+        """Return how many rows of the blocks being merged surely sort before all blocks not yet started."""
+        bound = self._closed[-1].low
+        return rows_in(block for block in self._open if block.high <= bound)
+
+    def _recount(self, connection: duck.Connection) -> None:
+        """Recount the live rows of the rowid ranges being merged, and drop the ranges that have become empty."""
+        if self._open:
+            live = live_rows(
+                connection, self._table, [block.rowids for block in self._open], _ranges(self._open)
+            )
+            self._open = [
+                replace(block, rows=rows) for block, rows in zip(self._open, live, strict=True) if rows
+            ]
+
+
+def _ranges(blocks: Iterable[Zone]) -> Step:
+    """Return the blocks' rowid ranges in ascending order, with adjacent ranges merged."""
+    step: Step = []
+    for rowids in sorted((block.rowids for block in blocks), key=lambda rowids: rowids.start):
+        first = step.pop().start if step and step[-1].stop == rowids.start else rowids.start
+        step.append(range(first, rowids.stop))
+    return step

@@ -1,0 +1,398 @@
+"""A key map finds the rows of a shard that may have a key value. It replaces DuckDB's in-memory index.
+
+A map is derived from the rows when a lookup first needs it, and is never logged, replicated or backed up. It *covers*
+the rowids below some number, and only ever narrows a scan: the caller reads the candidates and all uncovered rows, and
+compares the key itself. Entries of deleted rows therefore do no harm, but a missing entry would be a silent duplicate.
+Four rules prevent that:
+
+1. DuckDB's vacuum is off, so a live row keeps its rowid, and commits append in the order of rowids.
+2. An update of a mapped column deletes the row and inserts it again (`keyed_writes.py`).
+3. A checkpoint frees the rowids of a deleted tail for reuse, so `after_checkpoint` uncovers them before any write.
+4. DDL on a table drops its maps.
+
+A map may lack rows that were deleted before it was extended. An older snapshot therefore needs `as_of`, except for rows
+that its transaction has locked. All classes are thread-safe, and their methods raise errors.Error.
+"""
+
+from __future__ import annotations
+
+import itertools
+import math
+import threading
+from collections import deque
+from collections.abc import Callable, Collection, Iterator, Sequence
+from contextlib import AbstractContextManager, contextmanager, suppress
+from functools import cached_property
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from ..adapter import duck
+from ..adapter.table_info import generated_columns, unstable_columns
+from ..catalog.model import Catalog
+from ..catalog.objects import Definition, Table
+from ..errors import DataError, Error, ProgrammingError, invariant
+from ..lazy import dataclass
+from ..types import fold, quote_string
+from . import shard
+from .mapped_keys import MappedKey, hashed_rows, mapped_keys
+from .outdated_rows import OutdatedRows
+from .write_set import TableKey
+
+if TYPE_CHECKING:
+    from .hash_runs import HashRuns, Words
+
+SMALL_ROWS = 8192
+"""DuckDB scans the key of this many rows in about the time that it takes to fetch one row by rowid."""
+VERIFY = False
+"""In this test mode, every use of a map first compares it with a scan."""
+MAX_LISTED_ROWIDS = 64
+"""DuckDB uses a list of up to this many rowids to skip vectors. For more, a semi-join is faster."""
+_MAX_UNION_BRANCHES = 3
+_RECOUNT_CALLS = 64
+_HISTORY_LENGTH = 1024
+
+tick = itertools.count(1).__next__
+"""A logical clock, which orders the beginnings of transactions and the changes of shards."""
+
+Connect = Callable[[], AbstractContextManager[duck.Connection]]
+
+
+@dataclass(frozen=True, slots=True)
+class Candidates:
+    """The candidates of a lookup in a shard table are the listed `rowids` and all rowids from `covered` on."""
+
+    table: str
+    rowids: list[int]
+    covered: int
+
+    def condition(self, rowid: str = "rowid") -> str:
+        """Return an SQL condition for the rowids that an index lookup found and those not yet indexed.
+
+        It has a subquery if more than `MAX_LISTED_ROWIDS` were found.
+        """
+        listed, uncovered = ", ".join(map(str, self.rowids)), f"{rowid} >= {self.covered}"
+        if len(self.rowids) > MAX_LISTED_ROWIDS:
+            tail = f"SELECT rowid FROM {self.table} WHERE rowid >= {self.covered}"
+            return f"{rowid} IN (SELECT unnest(CAST('[{listed}]' AS BIGINT[])) UNION ALL {tail})"
+        # DuckDB would turn a list of one rowid into a filter that reads its whole row group.
+        return f"({rowid} IN ({listed}, -2) OR {uncovered})" if listed else uncovered
+
+    @property
+    def query(self) -> str:
+        """Return a SELECT for the rows that an index lookup found and the rows not yet indexed."""
+        if len(self.rowids) > _MAX_UNION_BRANCHES:
+            return f"SELECT * FROM {self.table} WHERE {self.condition()}"
+        conditions = [*(f"= {rowid}" for rowid in self.rowids), f">= {self.covered}"]
+        return " UNION ALL ".join(
+            f"SELECT * FROM {self.table} WHERE rowid {condition}" for condition in conditions
+        )
+
+
+@dataclass(frozen=True, slots=True)
+class KeyMap:
+    """A `KeyMap` is one version of a map. Every live row below `covered` that has a key value is in `runs`."""
+
+    table: str
+    runs: HashRuns
+    covered: int
+
+    def candidates(self, hashes: Words | Collection[int]) -> Candidates | None:
+        """Return the rows that may have these hashes, or None if a scan is faster than fetching them."""
+        import numpy as np
+
+        rowids = self.runs.rowids(
+            np.asarray(hashes, np.uint64), max(self.covered // SMALL_ROWS, _MAX_UNION_BRANCHES)
+        )
+        if rowids is None:
+            return None
+        return Candidates(self.table, [rowid for rowid in rowids if rowid < self.covered], self.covered)
+
+
+class TableMaps:
+    """A `TableMaps` holds the key maps of one table on one shard. `name` is the qualified shard table."""
+
+    def __init__(self, owner: KeyMaps, number: int, table: Table, keys: tuple[MappedKey, ...]) -> None:
+        self.name = shard.qualified(number, table.schema, table.name)
+        self.bare_name = table.key[1]
+        self._name_parts = shard.alias(number), table.schema, table.name
+        self.keys = keys
+        self._may_compute_keys = may_compute_keys(table)
+        self._owner = owner
+        self._locks = {key: threading.Lock() for key in keys}
+        self._maps: dict[MappedKey, tuple[int, KeyMap]] = {}
+        """Each value is (the number of shard commits that the map includes, the map)."""
+        self._history = {key: deque[tuple[float, int]](maxlen=_HISTORY_LENGTH) for key in keys}
+        """Each entry is (the tick of the last commit that the map may have seen, the rowids covered by then)."""
+        self._is_large = False
+        self._counted_at = (-1, -1)
+        self._calls_since_count = 0
+
+    def key_on(self, columns: Sequence[str]) -> MappedKey | None:
+        """Return the key that consists of these quoted columns and covers all rows, if there is one."""
+        return next((key for key in self.keys if key.parts == tuple(columns) and key.is_plain), None)
+
+    def is_large(self) -> bool:
+        """Return whether the table has enough rows on this shard for a hash index lookup to beat a scan."""
+        owner, (commits, loads) = self._owner, self._counted_at
+        self._calls_since_count += 1
+        is_due = loads != owner.loads or (
+            commits != owner.commits and self._calls_since_count >= min(_RECOUNT_CALLS, SMALL_ROWS)
+        )
+        if is_due and not self._is_large:
+            self._counted_at, self._calls_since_count = (owner.commits, owner.loads), 0
+            with suppress(ProgrammingError, DataError):  # DDL has dropped or changed the table.
+                self._is_large = self._has_row(f"rowid >= {SMALL_ROWS}") and self._matches_catalog()
+        return self._is_large
+
+    def _matches_catalog(self) -> bool:
+        """Return whether the shard has the keys' columns. During recovery, the catalog may be ahead of it."""
+        with self._owner.connect() as connection:
+            types = {fold(row[0]): row[1] for row in duck.rows(connection, f"DESCRIBE {self.name}")}
+        wanted = (pair for key in self.keys for pair in zip(key.columns, key.types, strict=True))
+        return "rowid" not in types and all(types.get(name, "") == kind for name, kind in wanted)
+
+    @cached_property
+    def is_collated(self) -> bool:
+        """Return whether a collation may make different strings of a column compare equal."""
+        parts = " AND ".join(
+            f"{column} = {quote_string(part)}"
+            for column, part in zip(
+                ("database_name", "schema_name", "table_name"), self._name_parts, strict=True
+            )
+        )
+        return not self._rows(
+            f"SELECT 1 FROM system.main.duckdb_tables() WHERE {parts} AND sql NOT LIKE '%COLLATE%'"
+        )
+
+    @cached_property
+    def _identifiers(self) -> set[str]:
+        """Return the lowercase names of the columns, functions and types that the table's keys may use."""
+        return {word for key in self.keys for word in key.words}
+
+    def uses(self, columns: Collection[str]) -> bool:
+        """Return whether any indexed key of the table refers to one of these lowercase column names."""
+        return not self._identifiers.isdisjoint(columns)
+
+    @cached_property
+    def has_generated_key(self) -> bool:
+        """Return whether a key uses a generated column, and so may depend on any other column."""
+        with suppress(ProgrammingError), self._owner.connect() as connection:
+            generated = generated_columns(
+                connection, self.name, duck.rows(connection, f"DESCRIBE {self.name}")
+            )
+            return self.uses([fold(name) for name in generated])
+        return True
+
+    @cached_property
+    def unstable_columns(self) -> set[str]:
+        """Return the generated columns that each session computes differently. Earlier releases could index them."""
+        if not self._may_compute_keys:
+            return set()
+        with self._owner.connect() as connection:
+            return unstable_columns(connection, self.name)
+
+    def current(self, key: MappedKey) -> KeyMap:
+        """Build or extend a key's hash-to-rowid index to cover all rows committed in DuckDB, and return it.
+
+        The memtable is not included.
+        """
+        from .hash_runs import HashRuns
+
+        with self._locks[key]:
+            commits = self._owner.commits
+            included, known = self._maps.get(key) or (-1, KeyMap(self.name, HashRuns(), 0))
+            if included != commits:
+                runs, covered = known.runs, known.covered
+                with self._owner.connect() as connection:
+                    for hashes, rowids, end in hashed_rows(connection, self.name, key, known.covered):
+                        runs = runs.with_rows(hashes, rowids, self._owner.scratch())
+                        covered = max(covered, end)
+                known = KeyMap(self.name, runs, covered)
+                self._maps[key] = commits, known
+                self._history[key].append((self._owner.changed_at, covered))
+                self._is_large |= covered > SMALL_ROWS
+        if VERIFY:
+            invariant(not self.count_missing(key), f"the key map of {self.name} has every row that it covers")
+        return known
+
+    def if_current(self, key: MappedKey) -> KeyMap | None:
+        """Return a key's map if it covers all rows committed in DuckDB, and otherwise None. This never waits."""
+        included, known = self._maps.get(key) or (-1, None)
+        return known if included == self._owner.commits and self._owner.changed_at < math.inf else None
+
+    def as_of(self, key: MappedKey, began_at: int) -> KeyMap:
+        """Return a key's hash-to-rowid index, limited to what is valid for a snapshot taken after `began_at`.
+
+        `began_at` is a reading of the logical clock `tick`.
+        """
+        known = self.current(key)
+        with self._locks[key]:
+            covered = next((covered for at, covered in reversed(self._history[key]) if at < began_at), 0)
+        return KeyMap(self.name, known.runs, min(covered, known.covered))
+
+    def count_missing(self, key: MappedKey) -> int:
+        """Verify a key's hash index by a table scan, and return how many rows it wrongly lacks; 0 if unbuilt."""
+        epoch, missing = self._owner.epoch, 0
+        if (built := self._maps.get(key)) is None:
+            return 0
+        with self._owner.connect() as connection:
+            for hashes, rowids, _ in hashed_rows(connection, self.name, key, 0):
+                is_covered = rowids < built[1].covered
+                missing += built[1].runs.count_missing(hashes[is_covered], rowids[is_covered])
+        return missing if self._owner.is_unchanged(epoch) else 0
+
+    def trim(self) -> bool:
+        """Drop fully deleted rowid ranges from the table's hash indexes after a checkpoint.
+
+        Return whether one was at the table's end, where DuckDB reuses rowids.
+        """
+        from .hash_runs import SEGMENT_BITS as BITS
+
+        has_uncovered = False
+        for key, lock in self._locks.items():
+            with lock:
+                if key not in self._maps:
+                    continue
+                known = self._maps[key][1]
+                covered = known.covered
+                if covered and not self._has_row(f"rowid >= {covered - 1}"):
+                    query = f"SELECT coalesce(system.main.max(rowid) + 1, 0) FROM {self.name}"
+                    ((covered,),) = self._rows(query)
+                    has_uncovered = True
+                live = [
+                    segment
+                    for segment in known.runs.segments
+                    if self._has_row(f"rowid >= {segment << BITS} AND rowid < {segment + 1 << BITS}")
+                ]
+                if has_uncovered or len(live) < len(known.runs.segments):
+                    self._history[key].clear()
+                self._maps[key] = -1, KeyMap(self.name, known.runs.only(live), covered)
+        return has_uncovered
+
+    @property
+    def is_in_use(self) -> bool:
+        """Return whether any of the table's hash-to-rowid indexes is built or being built."""
+        return any(lock.locked() for lock in self._locks.values()) or bool(self._maps)
+
+    def clear(self) -> None:
+        """Drop the table's hash-to-rowid indexes, which the next lookups build again."""
+        for key, lock in self._locks.items():
+            with lock:
+                self._maps.pop(key, None)
+                self._history[key].clear()
+
+    def _has_row(self, condition: str) -> bool:
+        """Return whether a committed row of the shard table satisfies an SQL condition."""
+        return bool(self._rows(f"SELECT 1 FROM {self.name} WHERE {condition} LIMIT 1"))
+
+    def _rows(self, query: str) -> list[tuple[int, ...]]:
+        """Run a query on a pooled connection, outside any transaction, and return its rows."""
+        with self._owner.connect() as connection:
+            return duck.rows(connection, query)
+
+
+class KeyMaps:
+    """A `KeyMaps` holds all key maps of one shard. `connect` lends a connection with no open transaction.
+
+    `commits` counts DuckDB's commits on the shard, and `loads` those that may have added many rows. `epoch` changes
+    whenever rowids change their meaning, and is odd during the change. `changed_at` is the tick of the last commit.
+    """
+
+    def __init__(
+        self,
+        number: int,
+        connect: Connect,
+        catalog: Callable[[], Catalog | None],
+        scratch: Callable[[], Path | None],
+    ) -> None:
+        self.connect = connect
+        self.scratch = scratch
+        self.catalog = catalog
+        self.commits = self.loads = self.epoch = 0
+        self.changed_at: float = 0
+        self.on_commit: Callable[[OutdatedRows], None] = lambda _: None
+        self._number = number
+        self._lock = threading.Lock()
+        self._tables: dict[TableKey, tuple[Table, tuple[Definition, ...], TableMaps | None]] = {}
+
+    def of(self, name: TableKey) -> TableMaps | None:
+        """Return a table's lazily built hash-to-rowid indexes, or None if it can have none on this shard.
+
+        They are replaced if DDL has changed the table's keys.
+        """
+        with self._lock:
+            catalog = self.catalog()
+            table = None if catalog is None else catalog.tables.get(name)
+            known, definitions, maps = self._tables.pop(name, (None, (), None))
+            if catalog is None or table is None or self._number not in table.placements:
+                return None
+            if known is not table or definitions is not catalog.definitions:
+                keys = mapped_keys(table)
+                # An expression or a generated column may call a macro that was replaced.
+                is_redefined = may_compute_keys(table) and _macros(definitions) != _macros(
+                    catalog.definitions
+                )
+                if maps is None or maps.keys != keys or is_redefined:
+                    self.epoch += 2 * (maps is not None)
+                    maps = TableMaps(self, self._number, table, keys) if keys else None
+            self._tables[name] = table, catalog.definitions, maps
+            return maps
+
+    def is_unchanged(self, epoch: int) -> bool:
+        """Return whether rowids looked up since `epoch` was read are still valid despite DDL and checkpoints."""
+        return epoch == self.epoch and epoch % 2 == 0
+
+    @contextmanager
+    def committing(
+        self, redefined: Collection[str] = (), *, is_load: bool = False, outdated: OutdatedRows | None = None
+    ) -> Iterator[None]:
+        """Wrap a DuckDB commit, marking the shard's hash indexes as outdated and dropping those that DDL affects.
+
+        Every commit on the shard needs this. `redefined` has the lowercase, bare names of its DDL's tables. Without
+        `outdated`, it may have changed any row.
+        """
+        with self._lock:
+            self.epoch += bool(redefined)
+            self.changed_at = math.inf
+        try:
+            yield
+        except BaseException:
+            outdated = None  # The commit may or may not have happened.
+            raise
+        finally:
+            self.on_commit(outdated or OutdatedRows(is_unknown=True))
+            with self._lock:
+                if redefined:
+                    self._tables = {
+                        key: maps for key, maps in self._tables.items() if key[1] not in redefined
+                    }
+                    self.epoch += 1
+                self.commits += 1
+                self.loads += is_load
+                self.changed_at = tick()
+
+    def after_checkpoint(self) -> None:
+        """Drop the rowids that a checkpoint has freed from the shard's hash indexes. This never raises.
+
+        Call it before the shard takes its next write.
+        """
+        with self._lock:
+            used = [maps for *_, maps in self._tables.values() if maps is not None and maps.is_in_use]
+        for maps in used:
+            try:
+                has_uncovered = maps.trim()
+            except Error:
+                maps.clear()
+                has_uncovered = True
+            with self._lock:
+                self.epoch += 2 * has_uncovered
+
+
+def _macros(definitions: Collection[Definition]) -> list[Definition]:
+    """Return the macros and types among the definitions, on which a key's expression may depend."""
+    return [definition for definition in definitions if definition.kind in ("MACRO", "TYPE")]
+
+
+def may_compute_keys(table: Table) -> bool:
+    """Return whether a table has indexes: only these, unlike constraints, can use expressions or generated columns."""
+    return bool(table.indexes) or any(key.kind == "INDEX" for key in table.unique_keys)

@@ -1,0 +1,32 @@
+"""Sorted runs find every row that they were given, across merges, segments and files."""
+
+from __future__ import annotations
+
+import numpy as np
+import pytest
+
+from duckraft.engine.storage import hash_runs
+from duckraft.engine.storage.hash_runs import HashRuns
+
+
+@pytest.mark.parametrize("first", [0, 2**22 - 3000, 2**40, 2**55])
+@pytest.mark.parametrize("folder", ["", "missing"])
+def test_every_row_is_found_by_its_hash(first, folder, tmp_path, monkeypatch):
+    monkeypatch.setattr(hash_runs, "_MAPPED_ROWS", 1000)
+    hashes = np.random.default_rng(1).integers(0, 2**64, 30_000, np.uint64)
+    rowids, runs = np.arange(20_000, dtype=np.uint64) + np.uint64(first), HashRuns()
+    for start in range(0, 20_000, 500):
+        runs = runs.with_rows(hashes[start : start + 500], rowids[start : start + 500], tmp_path / folder)
+    assert runs.rowids(hashes[::997], 100) == rowids[::997].tolist()
+    assert runs.may_have(hashes).tolist() == [True] * 20_000 + [False] * 10_000
+    assert runs.count_missing(hashes[:20_000], rowids) == 0
+    assert runs.count_missing(hashes[:10], rowids[1:11]) == 10
+    assert all(len(one) <= 3 for one in runs.segments.values())
+    assert not list(tmp_path.iterdir())
+
+
+def test_a_value_with_too_many_rows_gives_no_rowids():
+    hashes = np.full(10, 2**64 - 1, np.uint64)
+    runs = HashRuns().with_rows(hashes, np.arange(10, dtype=np.uint64), None)
+    assert runs.rowids(hashes[:1], 10) == list(range(10))
+    assert runs.rowids(hashes[:1], 9) is None

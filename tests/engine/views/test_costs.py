@@ -1,0 +1,53 @@
+"""Reading and compacting a view flush the writes of its table only where they need them."""
+
+import pytest
+
+from duckraft.engine.views import maintenance
+
+from .model import create, rows
+
+_QUERY = (
+    "SELECT sum(v) FROM event WHERE ts >= TIMESTAMP '2026-01-01 01:30' AND ts < TIMESTAMP '2026-01-01 05:30'"
+)
+
+
+@pytest.fixture
+def flushes(database, session):
+    """Create a row for each minute, and return a function that counts the flushes of their shard."""
+    rows(
+        session,
+        "CREATE TABLE event (id INT PRIMARY KEY, ts TIMESTAMP, v INT) SHARD BY HASH (id) SHARDS 1",
+        "INSERT INTO event SELECT range, TIMESTAMP '2026-01-01' + to_minutes(range), 1 FROM range(600)",
+    )
+    create(session, "hours", "SELECT date_trunc('hour', ts), sum(v) FROM event GROUP BY ALL")
+    database.close_tasks()
+    assert rows(session, "SET view_rewrite = always", _QUERY) == [(240,)]
+    (number,) = database.catalog.table("main", "event").placements
+    return lambda: database.gateway.transactions.stores[number].memtable.flushes
+
+
+@pytest.mark.parametrize("condition", ["id = {}", "id IN (SELECT unnest([{}, -1]))"])
+@pytest.mark.parametrize(
+    ("minute", "time", "total", "is_flushed"),
+    [(200, "08:00", 239, False), (100, "08:00", 239, True), (500, "05:29", 241, True)],
+)
+def test_only_a_write_into_or_out_of_an_edge_is_flushed(
+    session, flushes, condition, minute, time, total, is_flushed
+):
+    update = f"UPDATE event SET ts = '2026-01-01 {time}' WHERE {condition}"
+    rows(session, update.format(9000), update.format(9001), update.format(minute))
+    before = flushes()
+    assert rows(session, _QUERY) == [(total,)]
+    assert flushes() - before == is_flushed
+
+
+def test_a_compaction_waits_for_a_pause_in_a_few_writes_and_flushes_none(database, session, flushes):
+    def compact():
+        with database.session() as job:
+            return maintenance.maintain(database.gateway, job, ("main", "hours"), may_defer=True)
+
+    assert compact() == 0
+    rows(session, "DELETE FROM event WHERE id IN (SELECT unnest([200, 201]))")
+    before = flushes()
+    assert (compact(), compact(), flushes()) == (0, 2, before)
+    assert rows(session, _QUERY) == [(238,)]
