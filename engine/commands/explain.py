@@ -83,7 +83,7 @@ def _explain_as_sql(context: Context, sql: str, parameters: Parameters) -> Resul
     if not context.gateway.access.is_unrestricted(context.client):
         raise ProgrammingError("permission denied: only superusers can run EXPLAIN (SQL)", sqlstate="42501")
     fill_system_tables(context.gateway, sql)
-    context.gateway.transactions.show()
+    context.gateway.transactions.flush_memtables()
     return stream(context, context.connections.gateway, sql, parameters)
 
 
@@ -160,7 +160,7 @@ def _run_query(
         if context.settings.binding == "streamed" or spread is not None:
             return _run_streamed(context, plan, body, parameters, planning_ms, spread)
         text = attached_sql(plan)
-    context.gateway.transactions.show()
+    context.gateway.transactions.flush_memtables()
     start = time.perf_counter()
     try:
         with at_position(None):

@@ -192,7 +192,7 @@ def _key(context: Context, call: AdvisoryCall, parameters: Parameters) -> tuple[
     for argument in call.arguments:
         pieces += _cast(argument, kind)
     pieces[-1] = (f" AS {kind})", None)
-    context.gateway.transactions.show()  # An argument may be a subquery, which runs here unchanged.
+    context.gateway.transactions.flush_memtables()  # An argument may be a subquery, which runs here unchanged.
     connection = composed_sql.execute(context.connections.gateway, ComposedSql(tuple(pieces)), parameters)
     return tuple(duck.guarded(connection.fetchall)[0])
 

@@ -198,7 +198,7 @@ def _general_path(
     context.connections.transactions.check_usable()
     if is_hidden or context.connections.row_guards or _may_read_rows(context, statement):
         with suppress(Error):  # A read of the shard raises it again.
-            context.gateway.transactions.show()
+            context.gateway.transactions.flush_memtables()
     check_target(statement)
     context.gateway.publish_archive_settings()
     if statement.is_temporary or "setseed" in statement.text.lower():

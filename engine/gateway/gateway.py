@@ -401,7 +401,7 @@ class Gateway:
             with suppress(
                 Error
             ):  # A shard that has no space to flush its latest rows can still be queried for the rest.
-                self.transactions.show()
+                self.transactions.flush_memtables()
         return closing(duck.cursor(self.instance))
 
     def statistics_connection(self) -> closing[duck.Connection]:

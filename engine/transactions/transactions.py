@@ -111,7 +111,7 @@ class Transactions:
     ) -> None:
         self.supervisor = Supervisor()
         self.memory = memory or MemoryBudget()
-        self.gate = CommitGate(self.show, self.show, self.is_flush_blocked)
+        self.gate = CommitGate(self.flush_memtables, self.flush_memtables, self.is_flush_blocked)
         self.holds = CommitPauses()
         self.quiescer = Quiescer()
         self.locks = Locks(statement)
@@ -132,7 +132,7 @@ class Transactions:
         """This callback receives a shard's number after a commit in DuckDB or a checkpoint."""
         self.staged = StagedWrites(time.monotonic, self.memory)
         self.prepared = PreparedTransactions(
-            self.locks, self.active, self.staged, self.show, lambda: self.catalog()
+            self.locks, self.active, self.staged, self.flush_memtables, lambda: self.catalog()
         )
         self.outcomes = {"committed": 0, "rolled back": 0}
         """This counts the finished transactions by outcome."""
@@ -190,7 +190,7 @@ class Transactions:
         self.stores[number] = store
         return store
 
-    def show(self, numbers: Collection[int] | None = None, filters: Filters = None) -> None:
+    def flush_memtables(self, numbers: Collection[int] | None = None, filters: Filters = None) -> None:
         """Flush the memtables of these shards (None for all), so DuckDB has every commit. Raises errors.Error.
 
         Call this before reading shards. Snapshots and a session's shard connections call it themselves. With `filters`,

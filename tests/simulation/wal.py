@@ -129,7 +129,7 @@ class Node:
 
     def rows(self) -> list[Row]:
         """Return all committed rows, ordered by shard and then by commit."""
-        self.transactions.show()
+        self.transactions.flush_memtables()
         queries = [f"SELECT {number}, number FROM {table(number)} ORDER BY rowid" for number in SHARDS]
         return [row for query in queries for row in duck.rows(self.instance, query)]
 

@@ -215,7 +215,7 @@ class Replay:
     def _apply(self, changes: Sequence[Change]) -> None:
         """Apply a batch of commits using the memory reserve, dropping any expression index that rejects their rows."""
         self._was_restarted()
-        self._gateway.transactions.show()  # This node may have been the primary until now.
+        self._gateway.transactions.flush_memtables()  # This node may have been the primary until now.
         while refusing := self._gateway.transactions.memory.run_with_reserve(partial(self._try, changes)):
             with self._gateway.internal_connection() as connection:
                 for index in refusing:

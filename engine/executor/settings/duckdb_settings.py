@@ -42,7 +42,7 @@ def apply_setting(gateway: Gateway, connections: SessionConnections, parsed: Con
         elif name == "enable_external_access" and verb != "RESET":
             _keep_access_to_shards(gateway, connections.gateway)
     if scope == "VARIABLE":
-        gateway.transactions.show()  # Its value may come from a query, which runs here as it is.
+        gateway.transactions.flush_memtables()  # Its value may come from a query, which runs here as it is.
     was_local = _is_local(connections.gateway, name)
     duck.execute(connections.gateway, sql)
     columns = columns_of(connections.gateway)

@@ -155,7 +155,7 @@ class SessionConnections:
 
     def shard(self, number: int, filters: Filters = None) -> duck.Connection:
         """Return the session's connection to a shard, after flushing the committed writes that `filters` may match."""
-        self.transactions.shared.show([number], filters)
+        self.transactions.shared.flush_memtables([number], filters)
         connection = self._shards.get(number)
         if connection is None:
             connection = duck.cursor(self.instance)
@@ -194,7 +194,7 @@ class SessionConnections:
     ) -> duck.Connection:
         """Open a connection with the session's settings, to a shard after flushing it, or to the gateway for None."""
         if number is not None:
-            self.transactions.shared.show([number] if about_rows else [])
+            self.transactions.shared.flush_memtables([number] if about_rows else [])
         connection = duck.cursor(self.instance)
         for sql, parameters in list(self._settings.values()):
             duck.execute(connection, sql, parameters)

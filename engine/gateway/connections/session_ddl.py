@@ -126,7 +126,7 @@ class SessionDdl:
                     locks.release(owner, *taken.pop())
                 self._acquire(transaction, _DDL_LOCK)
         transaction.keeps_definitions = transaction.has_looked = True
-        own.shared.show()  # Flush the memtables, whose rows fit only the current schema.
+        own.shared.flush_memtables()  # Flush the memtables, whose rows fit only the current schema.
         own.check_layout()
         return scope
 

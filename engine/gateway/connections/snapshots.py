@@ -231,7 +231,7 @@ class SessionSnapshots:
 
         `run` starts the statement on `connection`, or on the gateway connection for None, and may be called twice.
         `give_up` discards the rows of the first call in that case. The snapshot lasts until `end_reading`.
-        `Transactions.show` describes `filters`.
+        `Transactions.flush_memtables` describes `filters`.
         """
         gate = self._shared.gate
         transaction = self._explicit
@@ -247,7 +247,7 @@ class SessionSnapshots:
         before = gate.commits
         if before == self._commits_seen and gate.quiet and not (writers or self._connections.uploaded_rows):
             # Nothing has committed recently, so rerunning after a concurrent commit is cheaper than taking a snapshot.
-            self._shared.show(numbers, filters)
+            self._shared.flush_memtables(numbers, filters)
             run()
             if gate.commits == before:
                 return

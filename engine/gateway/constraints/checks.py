@@ -107,7 +107,7 @@ class UniqueCheck:
             return None
         scans = scans_for(finder.written(table), key.row_hash, self.unique.key.present, ())
         hashes = np.sort(np.concatenate([NONE, *(finder.numbers(table, *item) for item in scans.items())]))
-        finder.transactions.shared.show(table.shard_numbers)
+        finder.transactions.shared.flush_memtables(table.shard_numbers)
         known = (hashes[key_maps.current(key).runs.may_have(hashes)] for key_maps in maps)
         suspects = np.concatenate([duplicates(hashes), *known])
         if not 0 < len(suspects) <= MAX_LISTED_VALUES:

@@ -143,6 +143,6 @@ class LocalBatch:
         for shard, count in counts.items():
             if count and table.local_keys:
                 number = table.placements[shard]
-                own.shared.show([number])
+                own.shared.flush_memtables([number])
                 refresh = partial(own.snapshots.refresh, transaction, None, [number])
                 check_keys(transaction.writers[number], table, table.local_keys, count, refresh)

@@ -469,7 +469,9 @@ class LocalParticipant:
             if shared and transaction.snapshot is None:
                 self._transactions.snapshots.start_statement(shared)
         if flushes:
-            self._transactions.shared.show([placements[shard] for shard in queries if shard not in own])
+            self._transactions.shared.flush_memtables(
+                [placements[shard] for shard in queries if shard not in own]
+            )
         return (
             [(connection, queries[shard]) for shard, connection in own.items()],
             [query for shard, query in queries.items() if shard not in own],

@@ -131,7 +131,7 @@ class ShardStatistics:
             if changes is not None and (known is None or any(name not in known.columns for name in columns)):
                 known = None
                 with suppress(MemtablePinnedError):
-                    self._gateway.transactions.show([placement], [RowFilter(table.key, {})])
+                    self._gateway.transactions.flush_memtables([placement], [RowFilter(table.key, {})])
                     unknown[number] = changes
             found.append(known)
         read = self._read_bounds(table, columns, list(unknown)) if unknown else {}

@@ -22,7 +22,7 @@ def database():
 def cache_of(database, *statements):
     for sql in statements:
         database.session().execute(sql)
-    database.gateway.transactions.show()
+    database.gateway.transactions.flush_memtables()
     cache = database.gateway.transactions.stores[0].memtable.cache
     cache.limit_bytes = 64 << 20
     return cache, describe(database.gateway, database.catalog.table("main", "t")).layout
@@ -67,7 +67,7 @@ def test_text_keys_above_the_greatest_are_known_to_be_free_until_they_are_writte
         pass
     assert [cache.get(layout, (key,)) for key in "zé"] == [UNKNOWN, None]
     database.session().execute("INSERT INTO t SELECT 'é'")
-    database.gateway.transactions.show()
+    database.gateway.transactions.flush_memtables()
     assert cache.get(layout, ("é",)) is UNKNOWN
 
 

@@ -155,7 +155,7 @@ class Site:
         statistics = self._gateway.statistics
         with self._context.connections.reader(None) as connection:
             settings.apply_baseline(connection)
-            self._gateway.transactions.show()
+            self._gateway.transactions.flush_memtables()
             for table, place_sql in zip(self._tables(names), places, strict=True):
                 for shard in range(len(table.placements)):
                     width = statistics.bytes(table, shard) / max(statistics.rows(table, shard), 1)

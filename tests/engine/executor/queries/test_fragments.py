@@ -38,14 +38,14 @@ def test_a_projection_of_a_table_reads_its_shards(database: Database) -> None:
     sql = 'SELECT sum(t.k), max(t."a, b") FROM (SELECT "k", "a, b" FROM "main"."T ""1") AS t'
     text = over_shards(sql, database.gateway.catalog)
     assert text.count('SELECT "k", "a, b" FROM') == 2
-    database.gateway.transactions.show()
+    database.gateway.transactions.flush_memtables()
     assert database.gateway.instance.cursor().execute(text).fetchall() == [(45, "9")]
 
 
 def test_a_scan_that_needs_no_column_reads_none(database):
     text = over_shards('SELECT count(*) FROM (SELECT true FROM "main"."T ""1")', database.gateway.catalog)
     assert text.count("SELECT true FROM") == 2
-    database.gateway.transactions.show()
+    database.gateway.transactions.flush_memtables()
     assert database.gateway.instance.cursor().execute(text).fetchall() == [(10,)]
 
 

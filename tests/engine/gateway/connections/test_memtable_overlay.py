@@ -141,7 +141,7 @@ def test_a_query_flushes_only_for_rows_that_it_may_read(database, session, oracl
     ]
     for write, query, value, flushes in cases:
         session.execute(query, [value]).close()  # Planning may flush for statistics.
-        database.gateway.transactions.show()
+        database.gateway.transactions.flush_memtables()
         session.execute(write)
         oracle.execute(write)
         assert session.execute(query, [value]).fetchall() == oracle.execute(query, [value]).fetchall()
