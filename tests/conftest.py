@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 from hypothesis import settings
 
-pytest_plugins = ["tests.configurations.plugin", "tests.tiers", "tests.workers"]
+pytest_plugins = ["tests.support.configurations.plugin", "tests.support.tiers", "tests.support.workers"]
 
 # Each of the many processes that tests start would compile every module again: for a node, that is half of its start.
 os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
@@ -25,13 +25,13 @@ os.environ.setdefault("GLIBC_TUNABLES", "glibc.malloc.tcache_count=1000:glibc.ma
 settings.register_profile("duckraft", deadline=None, print_blob=True)
 settings.load_profile("duckraft")
 
-UNMEASURED = {"differential", "isolation", "simulation"}
+UNMEASURED = ("comparisons/differential", "faults/isolation", "faults/simulation")
 """Folders of tests that run what the tests of single modules run as well, many thousand times. Coverage is not measured
 in them: a simulation would take three times as long."""
 
 TIMED = (
     "clients",
-    "cluster",
+    "faults/cluster",
     "engine/monitoring/alerts/test_watch.py",
     "engine/consensus/coordination/test_etcd.py",
     "engine/consensus/coordination/test_lease_keeper.py",
@@ -55,7 +55,7 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     """Disable coverage in some directories, and mark the tests that depend on the machine's speed."""
     for item in items:
         place = item.path.relative_to(Path(__file__).parent)
-        if place.parts[0] in UNMEASURED:
+        if any(place.is_relative_to(folder) for folder in UNMEASURED):
             item.add_marker("no_cover")
         if any(place.is_relative_to(timed) for timed in TIMED):
             item.add_marker("timed")

@@ -67,7 +67,6 @@ BEYOND_ONE_MODULE = {
     "tests/engine/wal/test_log_crashes.py",
     "tests/engine/test_upgrade.py",
     "tests/engine/transactions/test_crashes.py",
-    "tests/fuzz/test_fuzz.py",
     "tests/proxy/client/test_exact_values.py",
     "tests/proxy/lines/test_protocol_page.py",
     "tests/proxy/postgres/test_long_inserts.py",
@@ -76,32 +75,12 @@ BEYOND_ONE_MODULE = {
     "tests/shell/prompt/test_in_a_terminal.py",
     "tests/shell/test_script_round_trip.py",
     "tests/shell/test_server.py",
-    "tests/test_docs.py",
-    "tests/test_readme.py",
     "tests/test_tidy.py",
-    "tests/test_tiers.py",
 }
 """Tests that are about more than one module, and so are not named after one."""
 
-SUPPORT = (
-    "tests/bench/",
-    "tests/clients/",
-    "tests/cluster/",
-    "tests/compatibility/",
-    "tests/configurations/",
-    "tests/differential/",
-    "tests/isolation/",
-    "tests/like_duckdb/",
-    "tests/operators/",
-    "tests/values/",
-    "tests/generated_docs/",
-    "tests/released/",
-    "tests/keys/",
-    "tests/replay/",
-    "tests/privileges/",
-    "tests/round_trips/",
-    "tests/row_security/",
-    "tests/simulation/",
+SUITES = tuple(
+    f"tests/{name}/" for name in ("bench", "clients", "comparisons", "docs", "faults", "released", "support")
 )
 """Folders of tests that mirror no folder of the sources."""
 
@@ -343,7 +322,7 @@ def misplaced_test(file: File) -> Iterator[str]:
         if file.outline.has_tests:
             yield f"{file.path}: tests in it are never collected; call it test_….py"
         return
-    if file.path in BEYOND_ONE_MODULE or file.path.startswith(SUPPORT):
+    if file.path in BEYOND_ONE_MODULE or file.path.startswith(SUITES):
         return
     folder, name = file.place.parent.relative_to("tests"), file.place.stem.removeprefix("test_")
     if not (ROOT / folder / f"{name}.py").is_file() and not (ROOT / folder / name / "__init__.py").is_file():

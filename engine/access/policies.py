@@ -1,4 +1,4 @@
-"""The catalog stores row-level security as these immutable values. `executor/row_security` enforces it."""
+"""The catalog stores row-level security as these immutable values. `engine/row_security` enforces it."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
 """All settings of a node are defined in one table.
 
 The options of `duckraft start`, the keys of its configuration file and their reference
-(`tests/generated_docs/settings.py`) are generated from it, so an option and its key accept the same values and give the
+(`tests/docs/generated/settings.py`) are generated from it, so an option and its key accept the same values and give the
 same errors. `configuration.py` reads the file and applies the values.
 """
 

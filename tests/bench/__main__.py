@@ -6,7 +6,7 @@ from pathlib import Path
 
 import click
 
-from tests.cluster.nemesis import PROCESS_FAULTS, Fault
+from tests.faults.cluster.nemesis import PROCESS_FAULTS, Fault
 
 from . import (
     analytics,

@@ -14,7 +14,7 @@ from dataclasses import dataclass
 import click
 import psutil
 
-from tests.cluster.processes import WAIT_TIMEOUT_S
+from tests.faults.cluster.processes import WAIT_TIMEOUT_S
 from tests.proxy.postgresql import running_server
 
 from .change_forms import FORMS, MIN_ROWS, produce, warm_up

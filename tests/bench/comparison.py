@@ -18,7 +18,7 @@ import click
 import duckdb
 
 from duckraft.engine.errors import Error
-from tests.cluster.processes import Cluster
+from tests.faults.cluster.processes import Cluster
 
 from .answers import Answer, difference, differs_only_in_ties, ordering, without_limit
 from .deployment import COORDINATOR, Deployment, Layout, open_embedded, open_groups, open_plain

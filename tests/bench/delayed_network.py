@@ -18,7 +18,7 @@ from collections import deque
 from contextlib import ExitStack
 from dataclasses import replace
 
-from tests.cluster.processes import Node
+from tests.faults.cluster.processes import Node
 
 _CLONE_NEWNET, _TUNSETIFF, _TUN_WITHOUT_HEADER = 0x40000000, 0x400454CA, 0x1001
 _SUBNET, _CLIENTS, _MTU = "192.0.2.", 254, 65_000

@@ -23,8 +23,8 @@ from duckraft.engine.database import Database
 from duckraft.engine.gateway.results.result import Result
 from duckraft.proxy.client import connect_remote
 from duckraft.proxy.node.ports import free_ports
-from tests.cluster.groups import group_layout
-from tests.cluster.processes import WAIT_TIMEOUT_S, Cluster, NodeConfig, node
+from tests.faults.cluster.groups import group_layout
+from tests.faults.cluster.processes import WAIT_TIMEOUT_S, Cluster, NodeConfig, node
 
 from .group_cluster import FAILURE_TIMEOUT, wait_for_groups
 from .server_process import served

@@ -17,13 +17,13 @@ from pathlib import Path
 
 import click
 
-from tests.cluster import inserts
-from tests.cluster.inserts import Inserts
-from tests.cluster.nemesis import Fault, heal_fault, inject_fault
-from tests.cluster.processes import WAIT_TIMEOUT_S, Cluster, node
-from tests.cluster.processes import with_etcd as node_over_etcd
-from tests.cluster.workloads import audits
 from tests.engine.consensus.coordination.etcd_members import EtcdMember, etcd_cluster
+from tests.faults.cluster import inserts
+from tests.faults.cluster.inserts import Inserts
+from tests.faults.cluster.nemesis import Fault, heal_fault, inject_fault
+from tests.faults.cluster.processes import WAIT_TIMEOUT_S, Cluster, node
+from tests.faults.cluster.processes import with_etcd as node_over_etcd
+from tests.faults.cluster.workloads import audits
 
 from .measure import percentile
 

@@ -24,7 +24,7 @@ import psycopg
 
 from duckraft.engine.errors import Error
 from duckraft.proxy.client import connect_remote
-from tests.cluster.processes import WAIT_TIMEOUT_S, Cluster, Node, NodeConfig, Program, node
+from tests.faults.cluster.processes import WAIT_TIMEOUT_S, Cluster, Node, NodeConfig, Program, node
 from tests.proxy.certificates import make_certificate
 
 from .measure import percentile

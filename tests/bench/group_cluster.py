@@ -7,9 +7,9 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from tests.cluster.disks import SIZE
-from tests.cluster.groups import group_layout
-from tests.cluster.processes import WAIT_TIMEOUT_S, Cluster, Program, node
+from tests.faults.cluster.disks import SIZE
+from tests.faults.cluster.groups import group_layout
+from tests.faults.cluster.processes import WAIT_TIMEOUT_S, Cluster, Program, node
 
 _POLL_S = 0.2
 _IDLE_S = 10.0

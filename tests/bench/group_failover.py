@@ -20,12 +20,12 @@ from pathlib import Path
 
 import click
 
-from tests.cluster import inserts
-from tests.cluster.groups import Groups
-from tests.cluster.inserts import Inserts
-from tests.cluster.nemesis import Fault, heal_fault, inject_fault
-from tests.cluster.processes import WAIT_TIMEOUT_S, Cluster
-from tests.cluster.workloads import audits
+from tests.faults.cluster import inserts
+from tests.faults.cluster.groups import Groups
+from tests.faults.cluster.inserts import Inserts
+from tests.faults.cluster.nemesis import Fault, heal_fault, inject_fault
+from tests.faults.cluster.processes import WAIT_TIMEOUT_S, Cluster
+from tests.faults.cluster.workloads import audits
 
 MEDIAN_S_GOAL = 1.0
 _PAUSE_S = 0.05

@@ -17,7 +17,7 @@ import click
 
 from duckraft.engine.errors import Error
 from duckraft.proxy.client import connect_remote
-from tests.cluster.processes import Cluster
+from tests.faults.cluster.processes import Cluster
 
 from . import accounts
 from .group_cluster import cluster_in_groups, idle_cpu_share, node_cpu_s

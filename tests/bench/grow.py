@@ -12,8 +12,8 @@ from pathlib import Path
 
 import click
 
-from tests.cluster import ledger
-from tests.cluster.processes import Cluster
+from tests.faults.cluster import ledger
+from tests.faults.cluster.processes import Cluster
 
 from .reshard import WAIT_GOAL_S, measure_baseline, report, report_interval
 

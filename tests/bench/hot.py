@@ -17,9 +17,9 @@ from pathlib import Path
 
 import click
 
-from tests.cluster import key_range
-from tests.cluster.key_range import KeyRange
-from tests.cluster.processes import WAIT_TIMEOUT_S, Cluster
+from tests.faults.cluster import key_range
+from tests.faults.cluster.key_range import KeyRange
+from tests.faults.cluster.processes import WAIT_TIMEOUT_S, Cluster
 
 from .group_cluster import process_cpu_s
 

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import psycopg
 
-from tests.cluster.processes import Cluster, alone, node
+from tests.faults.cluster.processes import Cluster, alone, node
 
 from .group_cluster import FAILURE_TIMEOUT, wait_for_groups
 

@@ -19,7 +19,7 @@ import duckdb
 from duckraft.engine.errors import Error
 from duckraft.engine.types import Row
 from duckraft.proxy.client import connect_remote
-from tests.cluster.processes import Cluster, NodeConfig, node
+from tests.faults.cluster.processes import Cluster, NodeConfig, node
 
 from .group_cluster import cluster_in_groups, wait_for_groups
 

@@ -19,11 +19,11 @@ import psycopg
 
 from duckraft.engine.types import quote_string
 from duckraft.proxy.client import connect_remote
-from tests.cluster import migrations
-from tests.cluster import mirror as support
-from tests.cluster.operations import operated_cluster
-from tests.cluster.processes import WAIT_TIMEOUT_S, alone, node
 from tests.engine.cdc.mirror.publisher import Publisher
+from tests.faults.cluster import migrations
+from tests.faults.cluster import mirror as support
+from tests.faults.cluster.operations import operated_cluster
+from tests.faults.cluster.processes import WAIT_TIMEOUT_S, alone, node
 from tests.proxy.postgresql import running_server
 
 from .tpch import data as tpch_data

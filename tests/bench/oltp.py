@@ -21,7 +21,7 @@ import click
 import duckdb
 import psycopg
 
-from tests.cluster.processes import Cluster, node
+from tests.faults.cluster.processes import Cluster, node
 from tests.proxy import postgresql
 
 from .group_cluster import FAILURE_TIMEOUT, wait_for_groups

@@ -19,9 +19,9 @@ from pathlib import Path
 import click
 
 from duckraft.engine.errors import Error
-from tests.cluster.bank import PAUSE_S, Bank
-from tests.cluster.children import children
-from tests.cluster.operations import DDL_STEPS, IN_SHARDS, operated_cluster
+from tests.faults.cluster.bank import PAUSE_S, Bank
+from tests.faults.cluster.children import children
+from tests.faults.cluster.operations import DDL_STEPS, IN_SHARDS, operated_cluster
 
 from .flood import encrypted
 from .group_cluster import process_cpu_s

@@ -17,7 +17,7 @@ import click
 import psycopg
 
 from duckraft.proxy.node.ports import free_ports
-from tests.cluster.processes import Cluster, alone, node
+from tests.faults.cluster.processes import Cluster, alone, node
 
 from .group_cluster import wait_for_groups
 

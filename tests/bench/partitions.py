@@ -21,7 +21,7 @@ import numpy as np
 
 import duckraft
 from tests.clients.engines import run_isolated
-from tests.cluster.processes import WAIT_TIMEOUT_S, Cluster
+from tests.faults.cluster.processes import WAIT_TIMEOUT_S, Cluster
 
 _MOVED_ROWS = 1000
 _QUERY = "SELECT id, key, value FROM t"

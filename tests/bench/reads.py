@@ -10,9 +10,9 @@ from pathlib import Path
 
 import click
 
-from tests.cluster import reads
-from tests.cluster.processes import Cluster
-from tests.cluster.reads import Reads
+from tests.faults.cluster import reads
+from tests.faults.cluster.processes import Cluster
+from tests.faults.cluster.reads import Reads
 
 _MAX_DELAY_S = 0.5
 """Each round begins with a random delay of up to this long, which varies the timing of the failover."""

@@ -16,9 +16,9 @@ import click
 
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
-from tests.cluster import ledger
-from tests.cluster.groups import group_layout
-from tests.cluster.processes import Cluster, Node
+from tests.faults.cluster import ledger
+from tests.faults.cluster.groups import group_layout
+from tests.faults.cluster.processes import Cluster, Node
 
 from .group_cluster import wait_for_groups
 

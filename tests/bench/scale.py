@@ -24,7 +24,7 @@ from pathlib import Path
 
 import click
 
-from tests.cluster.processes import Cluster, alone, node
+from tests.faults.cluster.processes import Cluster, alone, node
 
 from .change_forms import Write, upsert_of
 from .change_tables import TENANTS, Orders, Target, count_rows

@@ -24,9 +24,9 @@ import click
 from duckraft.engine.errors import Error
 from duckraft.proxy.api.messages import JSON, NDJSON
 from duckraft.proxy.node.ports import free_ports
-from tests.cluster.processes import Cluster, alone, node
 from tests.engine.cdc.kafka.broker import Broker, wait_for
 from tests.engine.cdc.kafka.order_events import PARTITIONS, OrderEvents
+from tests.faults.cluster.processes import Cluster, alone, node
 from tests.proxy.api.client import Api
 
 from .change_forms import Write

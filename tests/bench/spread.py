@@ -15,7 +15,7 @@ from pathlib import Path
 import click
 
 from duckraft.proxy.client import RemoteSession, connect_remote
-from tests.cluster.processes import Cluster
+from tests.faults.cluster.processes import Cluster
 
 _LEGEND = """\
 The time that went by, and the processor time of the node that had most to do: on machines of their own, which have

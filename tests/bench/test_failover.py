@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.cluster.nemesis import Fault
+from tests.faults.cluster.nemesis import Fault
 
 from . import failover
 

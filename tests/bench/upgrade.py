@@ -15,9 +15,9 @@ from unittest.mock import patch
 import click
 
 from duckraft.engine.errors import Error
-from tests.cluster.bank import Bank
-from tests.cluster.operations import operated_cluster, wait_for
-from tests.cluster.upserts import Upserts
+from tests.faults.cluster.bank import Bank
+from tests.faults.cluster.operations import operated_cluster, wait_for
+from tests.faults.cluster.upserts import Upserts
 
 from .report.run import check_out
 

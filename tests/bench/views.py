@@ -21,8 +21,8 @@ import click
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, NotSupportedError
 from duckraft.proxy.client import connect_remote
-from tests.cluster.processes import WAIT_TIMEOUT_S
 from tests.engine.views import model
+from tests.faults.cluster.processes import WAIT_TIMEOUT_S
 
 from . import view_queries
 from .measure import time_interleaved

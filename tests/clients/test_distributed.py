@@ -23,8 +23,8 @@ from tests.clients.test_dlt import test_a_pipeline_loads_in_each_write_dispositi
 from tests.clients.test_postgraphile import test_a_schema_is_read_queried_and_mutated
 from tests.clients.test_prisma import test_migrations_and_client
 from tests.clients.test_sqlalchemy import test_reflection_and_objects
-from tests.configurations.groups import linked_groups
 from tests.proxy.server_thread import ANY_PORT, serving
+from tests.support.configurations.groups import linked_groups
 
 __all__ = [
     "test_a_pipeline_loads_in_each_write_disposition",

@@ -14,10 +14,10 @@ from duckraft.engine.database import Database
 from duckraft.proxy.quack.connection import QuackConnection
 from tests.clients.programs import environment
 from tests.clients.quack_client import RealDuckDB, RefusedError, python
+from tests.docs.test_manual import page_named
 from tests.proxy.certificates import make_certificate
 from tests.proxy.quack.kinds_of_tables import make_tables
 from tests.proxy.server_thread import RunningServer, serving
-from tests.test_docs import page_named
 
 _ADBC = """
 import sys, pyarrow as pa, adbc_driver_quack.dbapi as quack

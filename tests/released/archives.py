@@ -18,8 +18,8 @@ from typing import Protocol
 
 from duckraft.engine.database import Database
 from duckraft.proxy.client import connect_remote
-from tests.cluster.moments import with_files
-from tests.cluster.processes import WAIT_TIMEOUT_S, Cluster
+from tests.faults.cluster.moments import with_files
+from tests.faults.cluster.processes import WAIT_TIMEOUT_S, Cluster
 
 IN_BASE = (
     "CREATE TYPE mood AS ENUM ('sad', 'glad')",

@@ -1,6 +1,6 @@
 """A `RowGuard` holds the row-level security conditions for a statement's writes to one table.
 
-`executor/row_security` makes it, and `dml/policy_checks.py` applies it. A guarded write is always staged.
+`engine/row_security` makes it, and `dml/policy_checks.py` applies it. A guarded write is always staged.
 """
 
 from __future__ import annotations

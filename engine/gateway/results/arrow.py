@@ -267,7 +267,7 @@ def _convert_date(value: datetime.date | str) -> Any:
 
 
 def _convert_timestamp(value: datetime.datetime | str) -> Any:
-    """Convert an infinite or nanosecond timestamp from text (`storage/returning.Texts`) to an integer for Arrow.
+    """Convert an infinite or nanosecond timestamp from text (`adapter/returning.Texts`) to an integer for Arrow.
 
     A datetime is returned unchanged.
     """

@@ -6,5 +6,5 @@ gives text that DuckDB casts to PostgreSQL's value, or an error. The WAL and oth
 depends on no setting but the time zone. *Plain* text, such as ISO 8601, is recognized by a pattern and left as it is.
 
 `inputs.py` normalizes one value, and `columns.py` an Arrow column. `casts.py` writes SQL for text that is known only
-when a statement runs. `python -m tests.values` compares all of them with PostgreSQL.
+when a statement runs. `python -m tests.comparisons.values` compares all of them with PostgreSQL.
 """

@@ -5,7 +5,7 @@ errors.Error thrown into them:
 
     answer = yield PauseCommits("east")
 
-`cluster/distributed/connections/step_requests.py` sends the requests, as does `tests/simulation/groups.py` in
+`cluster/distributed/connections/step_requests.py` sends the requests, as does `tests/faults/simulation/groups.py` in
 simulations.
 """
 

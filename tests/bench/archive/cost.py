@@ -23,7 +23,7 @@ from duckraft.engine.session import Session
 from duckraft.proxy.client import connect_remote
 from tests.bench import accounts
 from tests.bench.sessions import Work, run_concurrently
-from tests.cluster.processes import WAIT_TIMEOUT_S
+from tests.faults.cluster.processes import WAIT_TIMEOUT_S
 
 from .workloads import Ask, catch_up, three_nodes
 

@@ -15,8 +15,8 @@ from pathlib import Path
 
 from duckraft.engine.errors import Error
 from duckraft.engine.types import Row
-from tests.cluster.moments import with_files
-from tests.cluster.processes import Cluster
+from tests.faults.cluster.moments import with_files
+from tests.faults.cluster.processes import Cluster
 
 Ask = Callable[[str], Sequence[Row]]
 _TIMEOUT_S = 600.0

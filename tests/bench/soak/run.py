@@ -15,9 +15,9 @@ from duckraft.proxy.node.ports import free_ports
 from tests.bench.change_tables import Orders, Target
 from tests.bench.group_cluster import wait_for_groups
 from tests.bench.keyed_table import address
-from tests.cluster.groups import group_layout
-from tests.cluster.processes import Cluster, node
 from tests.engine.cdc.kafka.broker import Broker, wait_for
+from tests.faults.cluster.groups import group_layout
+from tests.faults.cluster.processes import Cluster, node
 
 from . import report
 from .clients import Client

@@ -14,7 +14,7 @@ import click
 import duckdb
 
 from duckraft.proxy.client import connect_remote
-from tests.cluster.processes import WAIT_TIMEOUT_S, Cluster, Node, NodeConfig, node
+from tests.faults.cluster.processes import WAIT_TIMEOUT_S, Cluster, Node, NodeConfig, node
 
 from . import data
 from .run import Comparison, measure

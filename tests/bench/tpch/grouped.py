@@ -23,7 +23,7 @@ from tests.bench.answers import difference, ordering
 from tests.bench.group_cluster import cluster_in_groups, idle_cpu_share, node_cpu_s, processes
 from tests.bench.measure import peak_mb, reset_peak
 from tests.bench.traffic import bytes_between, loopback_bytes, sent
-from tests.cluster.processes import Cluster, NodeConfig, node
+from tests.faults.cluster.processes import Cluster, NodeConfig, node
 
 from . import data
 from .run import plain_answer, sharded_answer

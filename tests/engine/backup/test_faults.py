@@ -28,9 +28,9 @@ from duckraft.engine.backup.service import archiver_of
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
 from duckraft.engine.wal.log_clock import now_us
-from tests.cluster.disks import Disk, can_mount
 from tests.engine.archive.seaweed import use_fake_credentials
 from tests.engine.consensus.coordination.wait import WAIT_TIMEOUT_S, until
+from tests.faults.cluster.disks import Disk, can_mount
 
 pytestmark = pytest.mark.timed
 

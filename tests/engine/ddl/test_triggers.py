@@ -10,7 +10,7 @@ import pytest
 from duckraft.engine.database import Database
 from duckraft.engine.ddl import triggers
 from duckraft.engine.session import Session
-from tests.differential.harness import Failure, Statement, run_plain
+from tests.comparisons.differential.harness import Failure, Statement, run_plain
 from tests.engine.cluster.distributed.in_process import InProcess
 from tests.engine.gateway.support import error_of, rows
 

@@ -15,8 +15,8 @@ from duckraft.engine.gateway.shards.names import shard_table
 from duckraft.engine.session import Session
 from duckraft.engine.types import Parameters, Row
 from duckraft.engine.wal.log import SegmentedLog
-from tests.configurations.groups import with_groups
 from tests.engine.legacy_tables import legacy_tables
+from tests.support.configurations.groups import with_groups
 
 _DECISIONS = "group_decisions"
 """A replication group records the outcomes of two-phase commits in this table."""

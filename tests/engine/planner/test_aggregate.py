@@ -15,7 +15,14 @@ from sqlglot import exp
 
 from duckraft.engine.planner.mergeable import merge_obstacle
 from duckraft.engine.planner.tier import Tier
-from tests.differential.harness import Sharded, Statement, connect_plain, difference, run_plain, run_sharded
+from tests.comparisons.differential.harness import (
+    Sharded,
+    Statement,
+    connect_plain,
+    difference,
+    run_plain,
+    run_sharded,
+)
 
 from .aggregates import (
     CALLS,

@@ -1,4 +1,4 @@
-"""Plans as data: each file in `plans/` holds statements and what EXPLAIN says of them (see `tests/golden.py`)."""
+"""Each golden file in `plans/` holds statements and what EXPLAIN says of them (see `tests/support/golden.py`)."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ import pytest
 from duckraft.engine.database import Database
 from duckraft.engine.parser.split import split_script
 from duckraft.engine.session import Session
-from tests.golden import check_file
+from tests.support.golden import check_file
 
 HERE = Path(__file__).parent
 FILES = sorted((HERE / "plans").glob("*.test"))

@@ -1,4 +1,7 @@
-"""Policies hold on every path. `tests/row_security` compares them with PostgreSQL's and searches for leaks."""
+"""Policies hold on every path.
+
+`tests/comparisons/row_security` compares them with PostgreSQL's and searches for leaks.
+"""
 
 from __future__ import annotations
 

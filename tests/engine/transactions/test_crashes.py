@@ -17,13 +17,13 @@ from duckraft.engine import crashpoints
 from duckraft.engine.database import Database
 from duckraft.engine.errors import LockTimeoutError
 from duckraft.engine.wal.log import EntryKind
-from tests.cluster.mirror import CRASH_POINTS
-from tests.cluster.operations import DDL_STEPS
 from tests.engine.backup.standby import pair
 from tests.engine.damage import wal_of
 from tests.engine.ddl.transactional.migration import DEADLY
 from tests.engine.transactions import crash_child
 from tests.engine.transactions.crash_child import PARTS, SHARDS, TABLES, write_rows
+from tests.faults.cluster.mirror import CRASH_POINTS
+from tests.faults.cluster.operations import DDL_STEPS
 
 NTH = {"decision-applied": 5, "checkpoint-begun": 6, "log-truncated": 6}
 """Which time a crash point is deadly, where it is not the third."""

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from duckraft.engine.transactions.locks import LockTable, Mode, Request, combine_modes, compatible
 from tests.engine.transactions.lock_scripts import LockScript
-from tests.golden import check_file
+from tests.support.golden import check_file
 
 FILES = sorted((Path(__file__).parent / "locks").glob("*.test"))
 

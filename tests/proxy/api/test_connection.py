@@ -12,9 +12,9 @@ import pytest
 from duckraft.proxy.api.connection import ApiConnection
 from duckraft.proxy.tls import server_context
 from tests.clients.programs import program
+from tests.docs.test_manual import ROOT, page_named
 from tests.proxy.certificates import make_certificate
 from tests.proxy.server_thread import serving
-from tests.test_docs import ROOT, page_named
 
 from .client import Api
 

@@ -6,8 +6,8 @@ import pytest
 from playwright.sync_api import expect
 
 from duckraft.engine.database import Database
-from tests.browser import browsing
 from tests.proxy.http.dashboard_client import serve_dashboard
+from tests.support.browser import browsing
 
 pytestmark = pytest.mark.slow
 

@@ -13,8 +13,8 @@ from hypothesis import strategies as some
 from duckraft.engine.errors import DataError, Error, OperationalError
 from duckraft.proxy.postgres import messages as m
 from duckraft.proxy.postgres.states import ACCEPTED, SKIPPED, Cause, Event, ProtocolStateMachine, State
+from tests.docs.test_manual import REWRITE
 from tests.proxy.postgres import frames
-from tests.test_docs import REWRITE
 
 PAGE = Path(__file__).parents[3] / "docs" / "specifications" / "postgresql-messages.md"
 

@@ -8,7 +8,7 @@ Each attempt of a task has a unique epoch from the metadata group's catalog. A s
 an epoch older than its claim, and every step but `Claim` and `Swap` if its primary has changed since the claim. An
 error ends the attempt, so a step whose answer was lost is never repeated.
 
-`mover.py` performs the steps, or `tests/simulation/resharding.py` in simulations.
+`mover.py` performs the steps, or `tests/faults/simulation/resharding.py` in simulations.
 """
 
 from __future__ import annotations

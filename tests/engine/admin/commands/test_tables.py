@@ -7,8 +7,8 @@ import pytest
 from duckraft.engine.adapter import duck
 from duckraft.engine.gateway.services.sessions import Client
 from duckraft.engine.gateway.shards.names import shard_table
-from tests.configurations.groups import with_groups
 from tests.engine.gateway.support import create_legacy_table, error_of, rows
+from tests.support.configurations.groups import with_groups
 
 pytestmark = pytest.mark.sql
 

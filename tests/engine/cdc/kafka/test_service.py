@@ -14,7 +14,7 @@ from duckraft.engine.gateway.services.sessions import Client
 from duckraft.engine.parser.split import split_script
 from duckraft.engine.restore import restore
 from duckraft.proxy.databases import Databases
-from tests.test_docs import page_named
+from tests.docs.test_manual import page_named
 
 from .broker import wait_for
 from .conftest import Feed

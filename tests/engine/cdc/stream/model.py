@@ -17,8 +17,8 @@ from duckraft.engine.adapter.returning import texts
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, InternalError, ProgrammingError
 from duckraft.engine.session import Session
-from tests.replay.observers import contents, image
-from tests.replay.workload import Workload, schema_ddl
+from tests.faults.replay.observers import contents, image
+from tests.faults.replay.workload import Workload, schema_ddl
 
 State = dict[str, Counter]
 

@@ -1,4 +1,4 @@
-"""These are minimal regression tests for bugs that the Raft simulation (`tests/simulation/raft.py`) found."""
+"""These are minimal regression tests for bugs that the Raft simulation (`tests/faults/simulation/raft.py`) found."""
 
 from __future__ import annotations
 

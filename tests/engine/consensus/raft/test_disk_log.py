@@ -14,7 +14,7 @@ from duckraft.engine.consensus.raft.messages import Entry, EntryKind, HardState,
 from duckraft.engine.errors import OperationalError
 from duckraft.engine.wal import log as shard_log
 from tests.engine.crashing_disk import CrashingDisk
-from tests.simulation.raft_disk import apply_writes
+from tests.faults.simulation.raft_disk import apply_writes
 
 MEMBERS = Membership(frozenset({1}))
 NEW = Persisted(HardState(), Snapshot(0, 0, MEMBERS, b""))

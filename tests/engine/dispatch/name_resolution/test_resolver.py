@@ -1,4 +1,4 @@
-"""Names resolve by the search path. Cases that plain DuckDB can verify are in `tests/compatibility`."""
+"""Names resolve by the search path. Cases that plain DuckDB can verify are in `tests/comparisons/compatibility`."""
 
 from __future__ import annotations
 

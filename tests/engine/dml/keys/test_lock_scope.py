@@ -1,4 +1,4 @@
-"""These tests check what DML locks on tables with keys. `tests/isolation/test_keys.py` covers blocking."""
+"""These tests check what DML locks on tables with keys. `tests/faults/isolation/test_keys.py` covers blocking."""
 
 from __future__ import annotations
 

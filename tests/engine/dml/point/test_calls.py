@@ -7,7 +7,7 @@ from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, IntegrityError
 from duckraft.proxy.postgres.connection import PostgresConnection
 from tests.bench import points
-from tests.differential.json_points import STATEMENTS, compare, point_runs
+from tests.comparisons.differential.json_points import STATEMENTS, compare, point_runs
 from tests.proxy.server_thread import serving
 
 pytestmark = pytest.mark.slow

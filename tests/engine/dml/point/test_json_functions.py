@@ -7,7 +7,7 @@ import pytest
 
 from duckraft.engine.dml.point import json_functions as json
 from duckraft.engine.storage.failures import UnsupportedError
-from tests.differential.json_points import document
+from tests.comparisons.differential.json_points import document
 
 POINTERS = '$ $.a $.0 $[0] $.a[1] $."a.b" $."é" $.é $[01] $. / /a /a/a /a/ /0 /01 /-1 /- /a/0 /a~1b /~0 /~ /*'
 PATHS = [*POINTERS.split(), "a", "a b", "a ", "é", "0", "", "*", "a.b"]

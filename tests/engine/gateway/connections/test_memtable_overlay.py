@@ -10,7 +10,7 @@ import pytest
 
 from duckraft.engine.errors import DataError
 from duckraft.engine.storage.memtable import Memtable
-from tests.configurations.groups import with_groups
+from tests.support.configurations.groups import with_groups
 
 pytestmark = pytest.mark.sql
 

@@ -20,7 +20,7 @@ from duckraft.engine.executor.queries import queries
 from duckraft.engine.planner.statistics import Bounds
 from duckraft.engine.planner.tier import Tier
 from duckraft.engine.session import Session
-from tests.differential.harness import connect_plain
+from tests.comparisons.differential.harness import connect_plain
 
 pytestmark = pytest.mark.slow
 

@@ -18,9 +18,9 @@ import pytest
 from duckraft.engine.database import Database
 from duckraft.proxy.postgres.connection import PostgresConnection
 from tests.engine.postgres.dialect.cases import CASES, TABLE
-from tests.golden import Case, read_cases
 from tests.proxy import postgresql
 from tests.proxy.server_thread import serving
+from tests.support.golden import Case, read_cases
 
 ANSWERS = Path(__file__).parent / "answers.test"
 

@@ -15,8 +15,8 @@ import uvloop
 
 from duckraft.proxy.node.links.frames import Kind, frame, message_frames
 from duckraft.proxy.node.links.wire import PeerTraffic, Wire
-from tests.fuzz.cases import make_case
-from tests.fuzz.nodes import NODES, messages
+from tests.faults.fuzz.cases import make_case
+from tests.faults.fuzz.nodes import NODES, messages
 
 PATIENCE_S = 30.0
 

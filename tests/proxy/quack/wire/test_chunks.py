@@ -9,7 +9,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from duckraft.proxy.quack import wire
-from tests.fuzz.quack import check_message, mutated_message
+from tests.faults.fuzz.quack import check_message, mutated_message
 from tests.proxy.quack.wire.round_trip import arrived, expected, query_chunks
 
 SCALARS = {
