@@ -32,7 +32,10 @@ def test_generated_statements_match_duckdb(seed: int) -> None:
 @pytest.mark.parametrize("seed", SEEDS_IN_TRANSACTION)
 def test_generated_statements_match_duckdb_inside_a_transaction(seed: int) -> None:
     tally, found = hunt(seed, statements=STATEMENTS, in_transaction=True)
-    again = f"python -m tests.comparisons.differential --in-transaction --seed {seed} --statements {STATEMENTS} --seconds 0"
+    again = (
+        "python -m tests.comparisons.differential --in-transaction"
+        f" --seed {seed} --statements {STATEMENTS} --seconds 0"
+    )
     assert not found, f"{len(found)} mismatches; {again}\n" + "\n".join(found)
     assert tally.answers > STATEMENTS
 
