@@ -26,7 +26,7 @@ REQUIRED = os.environ.get("DUCKRAFT_REQUIRE_PROGRAMS") == "1"
 """If this is true, a missing program fails the test that needs it, instead of skipping it."""
 
 are_allowed = True
-"""This is False during a test of the quick tier, which must pass without manually installed programs."""
+"""This is False outside the slow tier: those tests must pass without manually installed programs."""
 
 
 @dataclass(frozen=True)
@@ -143,7 +143,7 @@ def program(name: str) -> str:
 
 
 def check_allowed(name: str) -> None:
-    """Fail a test of the quick tier that needs this program, whether it is installed or not."""
+    """Fail a test that needs this program and is not slow, whether it is installed or not."""
     if not are_allowed:
         pytest.fail(f"this test needs {name}, so it belongs in the slow tier: mark it `slow`")
 

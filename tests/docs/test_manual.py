@@ -108,7 +108,7 @@ def with_current_output(page: str, shell: Interpreter, capsys: pytest.CaptureFix
     return _BLOCK.sub(renewed, page)
 
 
-@pytest.mark.quick_cases(3)
+@pytest.mark.slow_except(3)
 @pytest.mark.parametrize("name", WITH_SQL)
 def test_sql_examples_produce_the_documented_output(
     name: str, shell: Interpreter, capsys: pytest.CaptureFixture[str]

@@ -107,7 +107,7 @@ def test_a_torn_tail_is_truncated_without_losing_acknowledged_commits(path: Path
     assert values_in(path) == AFTER | {1: 4}
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_a_tail_that_was_durable_is_not_taken_for_a_torn_one(path: Path) -> None:
     file = segment(path)
     data = file.read_bytes()
@@ -163,7 +163,7 @@ LOST: dict[str, tuple[Callable[[Path], object], type[Exception], str]] = {
 }
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 @pytest.mark.parametrize("what", LOST)
 def test_missing_files_are_reported(path: Path, what: str) -> None:
     lose, kind, named = LOST[what]
@@ -188,7 +188,7 @@ def test_a_missing_log_is_detected_for_a_new_shard_whose_file_was_never_written(
     assert "logs/wal" in open_error(path).message
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_a_file_that_is_newer_than_its_log_is_refused(path: Path) -> None:
     copy = copy_of(path)
     with Database.open(path, threads=1) as database:
@@ -207,7 +207,7 @@ def test_a_file_older_than_its_log_is_rolled_forward(path: Path) -> None:
     assert values_in(path) == AFTER
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_a_file_that_needs_missing_log_entries_is_rejected(path: Path) -> None:
     copy = copy_of(path)
     with Database.open(path, threads=1) as database:
@@ -233,7 +233,7 @@ def test_the_file_of_another_shard_is_refused(path: Path) -> None:
     assert "shards/0000.duckdb" in open_error(path).message
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_a_catalog_that_does_not_know_a_shard_with_rows_is_refused(tmp_path: Path) -> None:
     path = tmp_path / "db"
     create_database(path)
@@ -247,7 +247,7 @@ def test_a_catalog_that_does_not_know_a_shard_with_rows_is_refused(tmp_path: Pat
     assert "older than the WAL" in error.message
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_a_shard_file_that_another_program_has_changed_is_refused(path: Path) -> None:
     program = (
         "import duckdb, os, sys\nc = duckdb.connect()\nc.execute(f\"ATTACH '{sys.argv[1]}' AS s\")\n"

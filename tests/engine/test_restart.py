@@ -46,7 +46,7 @@ def rows(session, sql):
     return session.execute(sql).fetchall()
 
 
-@pytest.mark.quick_cases(2)
+@pytest.mark.slow_except(2)
 @pytest.mark.parametrize("fault", FAULTS)
 @pytest.mark.parametrize("scenario", duckdb_faults.SCENARIOS)
 def test_a_failed_commit_or_checkpoint_of_duckdb_loses_nothing(tmp_path, scenario, fault):

@@ -171,7 +171,7 @@ def test_nonempty_logs_are_not_discarded_for_an_old_catalog(path: Path) -> None:
     assert "older than the WAL" in error.message
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_a_file_that_followed_a_log_is_not_taken_for_an_old_one(path: Path) -> None:
     with Database.open(path, threads=1) as database:
         database.session().execute("UPDATE t SET v = 11 WHERE k = 1")

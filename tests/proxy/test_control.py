@@ -84,7 +84,7 @@ def test_paused_statements_go_on_with_resume(server: RunningServer) -> None:
         assert answers == [(42,)]
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 @pytest.mark.usefixtures("reloads")
 def test_a_paused_statement_that_is_cancelled_never_runs(server: RunningServer) -> None:
     with connect(server) as client, connect(server) as paused:
@@ -119,7 +119,7 @@ def test_a_session_that_is_killed_loses_its_connection(database: Database, serve
         assert database.transactions.locks() == []
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_reload_runs_and_shutdown_is_requested(server: RunningServer, reloads: list[str]) -> None:
     with connect(server, "admin") as client:
         client.execute("RELOAD")

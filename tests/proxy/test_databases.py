@@ -76,7 +76,7 @@ def test_each_database_has_its_own_tables(server: RunningServer) -> None:
     assert run(server, "duckraft", "SELECT n FROM t") == [("main",)]
 
 
-@pytest.mark.quick_cases(3)
+@pytest.mark.slow_except(3)
 @pytest.mark.parametrize(
     ("sql", "sqlstate"),
     [

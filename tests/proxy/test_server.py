@@ -33,7 +33,7 @@ from tests.proxy.server_thread import ANY_PORT, RunningServer, serving
 pytestmark = pytest.mark.slow
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_the_first_client_triggers_the_listeners_warmup() -> None:
     done: queue.SimpleQueue[str] = queue.SimpleQueue()
     with Database.open(shards=1) as database, serving(database, LinesConnection) as running:
@@ -133,7 +133,7 @@ def copy_without_end(client: psycopg.Connection[Any]) -> None:
                 copying.set()
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 @pytest.mark.parametrize("way", WAYS)
 def test_dropping_a_user_ends_its_statements(database: Database, way: str) -> None:
     with (
@@ -165,7 +165,7 @@ def test_dropping_a_user_ends_its_statements(database: Database, way: str) -> No
         assert own.execute("SELECT count(*) FROM t").fetchall() == [(0,)]
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_a_line_protocol_client_is_disconnected_before_its_first_statement(database: Database) -> None:
     with serving(database, LinesConnection) as running, database.session() as own:
         url = f"duckraft://bob:b@127.0.0.1:{running.port}?sslmode=disable"

@@ -26,10 +26,10 @@ def test_unmarked():
 
 @pytest.mark.slow
 class TestSlow:
-    @pytest.mark.quick
+    @pytest.mark.not_slow
     def test_exception(self): ...
 
-@pytest.mark.quick_cases(2)
+@pytest.mark.slow_except(2)
 @pytest.mark.parametrize("number", range(5))
 def test_matrix(number): ...
 """

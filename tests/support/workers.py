@@ -13,7 +13,7 @@ from ctypes.util import find_library
 import pytest
 from xdist.scheduler import LoadFileScheduling
 
-from .tiers import QUICK, selected_tier
+from .tiers import SLOW, selected_tiers
 
 _CLUSTERS = "tests/faults/cluster/"
 _SHORT_FILES = ("tests/engine/gateway/", "tests/engine/postgres/")
@@ -51,7 +51,7 @@ def pytest_xdist_auto_num_workers(config: pytest.Config) -> int:
     files = {argument.partition("::")[0] for argument in config.args}
     if len(files) == 1 and files.pop().endswith(".py"):
         return 0
-    return min(len(os.sched_getaffinity(0)) + (selected_tier(config) != QUICK), _MAX_WORKERS)
+    return min(len(os.sched_getaffinity(0)) + (SLOW in selected_tiers(config)), _MAX_WORKERS)
 
 
 @pytest.hookimpl(trylast=True)

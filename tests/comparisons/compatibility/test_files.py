@@ -29,7 +29,7 @@ def test_a_sql_file_passes(path: Path, tmp_path: Path, configuration: Configurat
         check(path, first_difference(path, tmp_path, database=deployment.database))
 
 
-@pytest.mark.quick_cases(1)
+@pytest.mark.slow_except(1)
 @pytest.mark.parametrize("path", list(filter(restarts, FILES)), ids=lambda path: path.stem)
 def test_a_sql_file_with_restarts_passes(path: Path, tmp_path: Path) -> None:
     check(path, first_difference(path, tmp_path))

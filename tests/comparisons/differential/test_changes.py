@@ -135,7 +135,7 @@ class Pair:
         return Answer(columns, tuple(rows))
 
 
-@pytest.mark.quick_cases(1)
+@pytest.mark.slow_except(1)
 @pytest.mark.parametrize("name", ["changes", "across"])
 @pytest.mark.parametrize(
     ("layout", "shards"),
@@ -177,7 +177,7 @@ def test_every_type_and_every_form_of_text(layout: str, shards: int) -> None:
     assert not pair.refusals
 
 
-@pytest.mark.quick_cases(1)
+@pytest.mark.slow_except(1)
 @pytest.mark.parametrize("seed", range(24))
 def test_generated_writes_leave_the_same_rows_as_in_duckdb(seed: int) -> None:
     assert run_generated(seed, 25) is None

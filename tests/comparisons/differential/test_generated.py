@@ -17,7 +17,7 @@ SEEDS_IN_TRANSACTION = range(3, 6)
 STATEMENTS = 50
 
 
-@pytest.mark.quick_cases(1)
+@pytest.mark.slow_except(1)
 @pytest.mark.parametrize("seed", SEEDS)
 def test_generated_statements_match_duckdb(seed: int) -> None:
     tally, found = hunt(seed, statements=STATEMENTS)

@@ -185,7 +185,7 @@ def table_difference(plain: duckdb.DuckDBPyConnection, sharded: Sharded, columns
     return []
 
 
-@pytest.mark.quick_cases(12)
+@pytest.mark.slow_except(12)
 @pytest.mark.parametrize("clause", LAYOUTS)
 @pytest.mark.parametrize(("kind", "values"), types())
 def test_create_table_as_keeps_every_value(

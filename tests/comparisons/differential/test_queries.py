@@ -48,7 +48,7 @@ def test_a_query_matches_duckdb(number: int, asked: Asked, database_with) -> Non
     assert difference(expected, got, ordered=statement.ordered) is None, got
 
 
-@pytest.mark.quick_cases(1)
+@pytest.mark.slow_except(1)
 @pytest.mark.parametrize("shards", SHARD_COUNTS)
 @pytest.mark.parametrize("layout", LAYOUTS)
 def test_the_corpus_matches_duckdb(layout: str, shards: int, asked: Asked) -> None:

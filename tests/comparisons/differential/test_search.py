@@ -57,7 +57,7 @@ def test_a_schema_that_cannot_be_loaded_is_a_finding() -> None:
     assert "no such layout" not in LAYOUTS
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 @pytest.mark.parametrize(
     ("sql", "fixed"),
     [

@@ -9,7 +9,7 @@ import pytest
 from .runner import DIFFERENT, DIFFERENT_OVER_SERVER, EMBEDDED_ONLY, SCRIPTS, difference
 
 
-@pytest.mark.quick_cases(7)
+@pytest.mark.slow_except(7)
 @pytest.mark.parametrize("script", SCRIPTS, ids=lambda script: script.stem)
 def test_a_script_prints_the_same(script: Path) -> None:
     found = difference(script)

@@ -24,7 +24,7 @@ def recorded(database: Database) -> list[str]:
     return [entry["statement"] for entry in database.gateway.access.audit.entries()]
 
 
-@pytest.mark.quick_cases(5)
+@pytest.mark.slow_except(5)
 @pytest.mark.parametrize(
     "statement",
     [

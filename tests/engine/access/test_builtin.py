@@ -240,7 +240,7 @@ def remote(database: Database) -> Iterator[Session]:
         yield session
 
 
-@pytest.mark.quick_cases(92)
+@pytest.mark.slow_except(92)
 @pytest.mark.parametrize("attack", ATTACKS)
 def test_no_statement_reaches_a_file(database: Database, remote: Session, paths: Paths, attack: str) -> None:
     before = database.catalog

@@ -19,7 +19,7 @@ KELVIN = "\N{KELVIN SIGN}"
 """A letter that Python folds to `k`, and DuckDB does not."""
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 @pytest.mark.parametrize(
     "sql",
     [
@@ -73,7 +73,7 @@ def with_definer() -> Iterator[Database]:
         yield database
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 @pytest.mark.parametrize(
     "sql",
     [
@@ -123,7 +123,7 @@ def test_a_temporary_tables_name_does_not_authorize_other_statements(
     assert database.session().execute("SELECT word FROM secret").fetchall() == [("sesame",)]
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 @pytest.mark.parametrize(
     ("name", "sql"),
     [
@@ -157,7 +157,7 @@ def test_a_superusers_view_does_not_pass_privileges_to_another_users_view(
     assert refused(session, "SELECT * FROM outside") == "42501"
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_a_view_does_not_pass_privileges_to_another_users_macro(
     database: Database, as_user: SessionFactory
 ) -> None:
@@ -217,7 +217,7 @@ def test_a_write_error_does_not_leak_unreadable_values(
     assert refused(as_user("eve"), upsert) == ""
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 @pytest.mark.parametrize(
     "sql",
     [
@@ -232,7 +232,7 @@ def test_inspecting_or_crashing_the_host_needs_a_privilege(bob: Session, sql: st
     assert refused(bob, sql) == "42501"
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 @pytest.mark.parametrize("prefix", ["", "main.", "memory.main."])
 def test_read_files_does_not_expose_a_table_by_its_internal_name(
     database: Database, as_user: SessionFactory, prefix: str
@@ -270,7 +270,7 @@ def test_the_source_of_a_catalog_view_does_not_leak_other_users_activity(
         assert refused(as_user("bob"), f"FROM {place}.{name}") == "42501"
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 @pytest.mark.parametrize("name", ["v", "\N{LATIN CAPITAL LETTER A WITH DIAERESIS}", KELVIN])
 def test_a_temporary_view_with_a_unicode_name_is_checked(
     database: Database, as_user: SessionFactory, name: str
@@ -285,7 +285,7 @@ def test_a_temporary_view_with_a_unicode_name_is_checked(
     assert refused(session, f'FROM "{name}2"') == "42501"
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 @pytest.mark.parametrize("name", ["m", "\N{LATIN CAPITAL LETTER I WITH DOT ABOVE}", KELVIN])
 def test_a_macro_with_a_unicode_name_is_checked(
     database: Database, as_user: SessionFactory, name: str

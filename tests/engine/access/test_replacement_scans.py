@@ -172,7 +172,7 @@ def test_relations_with_names_like_files_can_be_used(as_bob: Callable[[], Sessio
                 assert refused(session, statement) == "", script
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 @pytest.mark.usefixtures("folder")
 def test_duckdb_reads_no_file_where_the_check_fails(
     as_bob: Callable[[], Session], monkeypatch: pytest.MonkeyPatch
@@ -246,7 +246,7 @@ def test_a_view_reads_files_with_its_owners_privilege(
         assert refused(session, "FROM 'outside.csv'") == "42501"
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_a_statement_can_be_described_before_any_has_run(as_user: SessionFactory) -> None:
     """Drivers that prepare every statement rely on this."""
     with as_user("bob") as session:

@@ -81,7 +81,7 @@ def test_a_verifier_may_be_given_for_a_password(database: Database) -> None:
     assert database.gateway.access.authenticate_lookup("joe") == verifier
 
 
-@pytest.mark.quick_cases(6)
+@pytest.mark.slow_except(6)
 @pytest.mark.parametrize(
     ("sql", "sqlstate"),
     [
@@ -291,7 +291,7 @@ def test_a_full_disk_leaves_no_partial_audit_line(tmp_path: Path, monkeypatch: p
     assert (tmp_path / FILE).read_bytes() == before
 
 
-@pytest.mark.quick_cases(5)
+@pytest.mark.slow_except(5)
 @pytest.mark.parametrize(
     ("sql", "is_recorded"),
     [

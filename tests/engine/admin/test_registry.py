@@ -30,7 +30,7 @@ def prepared(session: Session) -> Session:
     return session
 
 
-@pytest.mark.quick_cases(13)
+@pytest.mark.slow_except(13)
 @pytest.mark.parametrize("command", registry.COMMANDS, ids=words_of)
 def test_the_example_of_a_command_works(prepared: Session, command: Command) -> None:
     for statement in command.prepares:
@@ -153,7 +153,7 @@ def test_other_errors_stay_duckdbs_own(session: Session, statement: str) -> None
 
 
 @pytest.mark.shared_database
-@pytest.mark.quick_cases(13)
+@pytest.mark.slow_except(13)
 @pytest.mark.parametrize("table", (SHARD_TABLES | LISTS).values(), ids=lambda table: table.name)
 def test_a_system_table_has_its_declared_columns(prepared: Session, table: SystemTable) -> None:
     result = prepared.execute(f"FROM duckraft.{table.name}")

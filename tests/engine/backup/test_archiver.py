@@ -50,7 +50,7 @@ def test_closing_flushes_the_remaining_wal_and_stops_the_threads(tmp_path: Path)
     assert keys(tmp_path) == [1]
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_a_database_in_memory_has_no_archive(tmp_path: Path) -> None:
     with Database.open() as database, pytest.raises(Error, match="in-memory"):
         archiver_of(database).configure(location=str(tmp_path / "archive"))
@@ -150,7 +150,7 @@ def test_the_first_base_backup_waits_for_a_load_that_began_before_the_archive(
     assert len(keys(tmp_path)) == 100_000
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_a_load_during_archive_reconfiguration_is_restored_completely(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -175,7 +175,7 @@ def test_an_archive_that_was_emptied_is_filled_again(tmp_path: Path, monkeypatch
     assert keys(tmp_path) == [1]
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_a_clock_that_was_ahead_is_reported_and_causes_no_wrong_restore(tmp_path: Path) -> None:
     with open_archived(tmp_path, TABLE) as database:
         database.gateway.merged_logs.advance_to(now_us() + 3_600_000_000)

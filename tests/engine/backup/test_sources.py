@@ -67,7 +67,7 @@ def test_a_new_primary_archives_the_wal_that_the_old_one_could_not(members: Memb
     assert (count(tmp_path, Target(loaded_us)), count(tmp_path, Target())) == (200_000, 200_009)
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_only_the_primary_archives_and_all_nodes_know_the_status(members: Members) -> None:
     primary = members.primary()
     primary.run("INSERT INTO t VALUES (1)")

@@ -65,7 +65,7 @@ def test_every_fragment_of_a_gathered_query_has_its_own_count(shop: Session) -> 
     assert not any("counted_with" in fragment for fragment in values["fragments"])
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_fragments_that_read_the_same_tables_are_counted_together(shop: Session) -> None:
     sql = "SELECT count(*) OVER () FROM orders a JOIN orders b ON a.amount = b.amount + 50 WHERE a.person = a.amount"
     values = _values(shop, sql)
@@ -79,14 +79,14 @@ def test_fragments_that_read_the_same_tables_are_counted_together(shop: Session)
     assert "counted with fragment_1: they read the same tables" in text
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_branches_that_duckdb_answers_from_its_statistics_have_their_shards(shop: Session) -> None:
     (fragment,) = _values(shop, "SELECT count(*) FROM orders")["fragments"]
     assert _per_shard(fragment, "rows") == dict.fromkeys(_counts(shop, "orders"), 1)
     assert set(_per_shard(fragment, "rows_scanned").values()) == {0}
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_a_union_has_the_rows_of_its_branches(shop: Session) -> None:
     values = _values(shop, "SELECT person FROM orders UNION ALL SELECT id FROM people")
     assert values["rows"] == 21_000

@@ -38,7 +38,7 @@ def test_an_appender_inserts_all_or_none(con: Connection) -> None:
     assert con.table("t").fetchall() == [(3, "none")]
 
 
-@pytest.mark.quick_cases(1)
+@pytest.mark.slow_except(1)
 @pytest.mark.parametrize("place", DEPLOYMENTS)
 def test_rows_and_arrow_of_several_schemas_go_in_together(place: str) -> None:
     with connected(place) as connection:

@@ -103,7 +103,7 @@ FRAMES: dict[str, Any] = {
 }
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 @pytest.mark.parametrize("kind", FRAMES)
 def test_each_kind_has_the_types_and_values_that_duckdb_reads(
     plain_cursor, reading: Connection, kind: str
@@ -116,8 +116,8 @@ def test_each_kind_has_the_types_and_values_that_duckdb_reads(
     assert read(reading) == read(plain_cursor)
 
 
-@pytest.mark.quick_cases(3)
-@pytest.mark.quick
+@pytest.mark.slow_except(3)
+@pytest.mark.not_slow
 @pytest.mark.parametrize("in_transaction", [False, True])
 @pytest.mark.parametrize(
     ("statement", "table"),
@@ -207,14 +207,14 @@ def test_a_table_can_be_created_from_a_frame_of_the_same_name(ours: Connection) 
     assert ours.execute("FROM made").fetchall() == [(2, "x")]
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_variables_that_differ_in_case_alone_are_not_confused(reading: Connection) -> None:
     arrow = ARROW.slice(1)  # noqa: F841
     with pytest.raises(ProgrammingError, match="variable names are ambiguous"):
         reading.execute("FROM arrow a, ARROW b")
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_a_variable_is_never_changed(reading: Connection) -> None:
     df = ARROW  # noqa: F841
     for statement in ("DELETE FROM df", "INSERT INTO df FROM df", "DROP TABLE df"):
@@ -237,7 +237,7 @@ def test_only_a_temporary_view_can_be_over_a_variable(ours: Connection) -> None:
     assert ours.execute("FROM w").fetchall() == [(2,)]
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_rows_of_a_frame_outlast_the_next_statement(reading: Connection) -> None:
     df = pa.table({"id": range(10_000)})
     first = reading.execute("FROM df")
@@ -246,7 +246,7 @@ def test_rows_of_a_frame_outlast_the_next_statement(reading: Connection) -> None
     assert first.fetchall() == [(number,) for number in range(10_000)]
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_a_stream_can_be_named_twice(reading: Connection) -> None:
     rows = ARROW.to_reader()  # noqa: F841
     assert reading.execute("SELECT count(*) FROM rows a, rows b").fetchall() == [(9,)]
@@ -257,7 +257,7 @@ def test_rows_of_the_same_connection_can_be_registered(reading: Connection) -> N
     assert reading.execute("SELECT count(DISTINCT range) FROM earlier").fetchall() == [(100_000,)]
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 @pytest.mark.parametrize("last", ["('from df')", "((SELECT max(name) FROM df))"])
 def test_a_frame_is_found_in_a_long_text(reading: Connection, last: str) -> None:
     df = ARROW  # noqa: F841
@@ -267,7 +267,7 @@ def test_a_frame_is_found_in_a_long_text(reading: Connection, last: str) -> None
     assert found == [("z" if "SELECT" in last else "from df",)]
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_variables_can_be_switched_off(reading: Connection) -> None:
     with closing(reading.duplicate()) as connection:
         assert not connection.execute("SET python_enable_replacements = false").messages
@@ -328,7 +328,7 @@ def test_a_frame_needs_no_privilege_and_gives_none() -> None:
                 connection.execute("FROM df JOIN secret USING (id)")
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_a_session_does_not_look_at_variables() -> None:
     with Database.open() as database, database.session() as session, pytest.raises(ProgrammingError):
         session.execute("FROM ARROW")

@@ -135,8 +135,8 @@ def state_of(run):
     return caught.value.sqlstate
 
 
-@pytest.mark.quick_cases(24)
-@pytest.mark.quick
+@pytest.mark.slow_except(24)
+@pytest.mark.not_slow
 @pytest.mark.parametrize("sql", QUERIES)
 def test_the_union_of_the_partitions_matches_duckdb(shared, plain, sql):
     expected = plain.sql(sql).to_arrow_table()
@@ -279,7 +279,7 @@ def test_other_processes_can_read_partitions(shared):
         assert state_of(pool.submit(Partition.to_arrow_table, parts[0]).result) == "55000"
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_readers_that_stop_early_cost_no_snapshot(connection):
     connection.execute("CREATE TABLE big SHARD BY HASH (k) SHARDS 1 AS SELECT range AS k FROM range(600000)")
     with connection.partitions("FROM big") as [part]:
@@ -298,7 +298,7 @@ def retry_while_in_use(read):
                 raise
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_a_snapshot_that_errors_have_ended_is_never_replaced_by_a_newer_one(connection):
     with connection.partitions("SELECT v::INTEGER FROM t WHERE k = 3") as [part]:
         connection.execute("UPDATE t SET v = '1'")
@@ -318,7 +318,7 @@ def test_partitions_end_when_their_connection_is_closed_not_when_it_is_unreferen
     assert database.gateway.sessions.published == {}
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_closing_leaves_no_file(tmp_path):
     with duckraft.connect(tmp_path) as connection:
         with connection.partitions("SELECT 1") as parts:
@@ -335,7 +335,7 @@ def test_open_partitions_are_limited_per_session(connection, monkeypatch):
     assert len(connection.partitions("FROM t")) == 4
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_errors_refer_to_the_users_query(shared):
     with pytest.raises(duckraft.ProgrammingError) as caught:
         shared.partitions("SELECT kk FROM t")
@@ -351,7 +351,7 @@ def test_errors_refer_to_the_users_query(shared):
     assert shared.execute("SELECT count(*) FROM t").fetchall() == [(500,)]
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 @pytest.mark.parametrize(
     ("sql", "state"),
     [

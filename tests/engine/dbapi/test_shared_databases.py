@@ -50,7 +50,7 @@ def test_a_named_in_memory_database_ends_with_its_last_connection() -> None:
         again.table("t")
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_options_that_conflict_are_refused(tmp_path: Path) -> None:
     with duckraft.connect(tmp_path, threads=1, shards=2):
         duckraft.connect(tmp_path, config={"threads": "1"}, shards=2).close()
@@ -101,7 +101,7 @@ def test_readers_and_database_handles_outlive_their_connection(tmp_path: Path) -
         assert again.execute("SELECT 1").fetchall() == [(1,)]
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_a_removed_directory_is_recreated(tmp_path: Path) -> None:
     with duckraft.connect(tmp_path / "db", shards=1) as old:
         shutil.rmtree(tmp_path / "db")
@@ -109,7 +109,7 @@ def test_a_removed_directory_is_recreated(tmp_path: Path) -> None:
             assert new.database is not old.database
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_read_only_mode_does_not_create_a_database(tmp_path: Path) -> None:
     with pytest.raises(duckraft.IOException, match="read-only: the database does not exist"):
         duckraft.connect(tmp_path / "typo", config={"access_mode": "READ_ONLY"})

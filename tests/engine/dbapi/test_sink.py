@@ -131,7 +131,7 @@ def test_a_sink_joins_the_open_transaction(connection):
     assert rows(connection) == [(2, "none")]
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_leaving_the_block_without_a_commit_is_reported(connection):
     with pytest.raises(duckraft.ProgrammingError, match="not committed"), connection.sink("t") as sink:
         receipt = sink.write(keys(1))
@@ -140,7 +140,7 @@ def test_leaving_the_block_without_a_commit_is_reported(connection):
     assert rows(connection) == []
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_a_sink_commits_once_and_only_with_its_own_receipts(connection):
     with connection.sink("t") as sink, connection.sink("t") as other:
         own, foreign = sink.write(keys(1)), other.write(keys(2))
@@ -155,7 +155,7 @@ def test_a_sink_commits_once_and_only_with_its_own_receipts(connection):
     assert rows(connection) == [(1, "none")]
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_errors_are_reported_before_any_work(connection):
     assert state_of(lambda: connection.sink("nowhere")) == "42P01"
     assert state_of(lambda: connection.sink("t (k) VALUES (1); --")) == "42602"

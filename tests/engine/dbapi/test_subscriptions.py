@@ -63,7 +63,7 @@ def test_a_server_stop_mid_transaction_loses_and_duplicates_nothing(own):
     wait_for_cleanup(own)
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_kill_or_a_long_outage_ends_a_subscription_permanently(own):
     with serving(own.database, LinesConnection) as server, duckraft.connect(url_of(server)) as connection:
         killed, left = connection.subscribe("t"), connection.subscribe("main.t", patience_s=0.1)

@@ -9,7 +9,7 @@ from tests.engine.gateway.support import error_of, rows
 pytestmark = pytest.mark.sql
 
 
-@pytest.mark.quick_cases(2)
+@pytest.mark.slow_except(2)
 @pytest.mark.parametrize(
     ("part", "change"),
     [

@@ -80,7 +80,7 @@ def test_an_index_stays_with_its_column(database: Database, session: Session) ->
     assert _indexes(database) == []
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_foreign_keys_are_named_as_the_reason(session: Session) -> None:
     create_legacy_table(
         session, "CREATE TABLE child (k INT REFERENCES t (k)) SHARD BY HASH (k) COLOCATE WITH t"

@@ -61,7 +61,7 @@ def outcomes(folder: Path, before: list[str], statement: str, check: list[str]) 
     return [json.loads(line)[1] for line in done.stdout.splitlines()]
 
 
-@pytest.mark.quick_cases(1)
+@pytest.mark.slow_except(1)
 @pytest.mark.parametrize(
     ("before", "statement", "check", "old", "new"),
     [

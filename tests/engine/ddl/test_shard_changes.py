@@ -179,7 +179,7 @@ def test_applied_ddl_persists_even_if_the_final_catalog_save_fails(
             assert database.catalog.pending is None
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_a_random_backfill_works_alongside_values_that_arrow_cannot_represent(session: Session) -> None:
     session.execute("CREATE TABLE t (v VARIANT)")
     session.execute("INSERT INTO t VALUES (1), ('x')")

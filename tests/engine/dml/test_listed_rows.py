@@ -140,7 +140,7 @@ def test_column_lists_defaults_and_constraints_still_apply(session: Session, rea
     assert read == [True, False, False]  # A single row is no list.
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_a_temporary_table_shadows_the_target(session: Session, read: list[bool]) -> None:
     session.execute("CREATE TABLE t (id BIGINT)")
     session.execute("CREATE TEMP TABLE t (id BIGINT)")

@@ -165,7 +165,7 @@ def test_batches_that_are_joined_keep_every_value(session: Session, monkeypatch:
     assert rows(session, "FROM t ORDER BY k") == rows(session, query)
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_data_beyond_the_arrow_view_buffer_limit_is_rejected(
     session: Session, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -181,7 +181,7 @@ def test_ddl_may_run_between_writes(session: Session) -> None:
     assert rows(session, "SELECT k, more FROM t WHERE k IN (1, 2) ORDER BY k") == [(1, 8), (2, 9)]
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_a_value_that_duckdb_rejects_fails_its_own_statement(database: Database, session: Session) -> None:
     for value in ("\ud800", object()):
         with pytest.raises((Error, UnicodeError)):

@@ -90,7 +90,7 @@ def outcome(answer):
     return re.search(r"[DCE]\([^)]*\)", answer)[0].replace("E(42000)", "E(42703)")
 
 
-@pytest.mark.quick_cases(6)
+@pytest.mark.slow_except(6)
 @pytest.mark.parametrize(("before", "change"), CHANGES.values(), ids=list(CHANGES))
 def test_a_handle_follows_every_change(database, before, change):
     admin, ways = connect(database), [(way, sql) for way in (by_protocol, unprepared) for sql in STATEMENTS]

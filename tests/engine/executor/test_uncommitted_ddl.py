@@ -125,7 +125,7 @@ def test_repeatable_read_never_sees_what_others_have_committed_since(
         run(session, "ROLLBACK")
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_repeatable_read_rolls_back_to_savepoints(session: Session, other: Session) -> None:
     run(session, "BEGIN ISOLATION LEVEL REPEATABLE READ", "INSERT INTO u VALUES (1)", "SAVEPOINT s", TOTAL)
     run(other, "UPDATE t SET v = v + 1")
@@ -179,7 +179,7 @@ def test_a_write_that_races_with_ddl_waits_for_it_to_end(
     assert rows(other, TOTAL) == [(10,)]
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_a_write_waiting_for_its_rows_yields_to_ddl(
     database: Database, session: Session, other: Session
 ) -> None:
@@ -219,7 +219,7 @@ def test_a_table_is_locked_before_it_is_altered(
     assert states == ["55P03"]
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_a_query_without_a_ddl_race_keeps_its_rows(
     session: Session, other: Session, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -45,7 +45,7 @@ def test_a_last_row_of_nulls_can_be_kept(session: Session, tmp_path: Path) -> No
 
 
 @pytest.mark.sql("embedded", "distributed")
-@pytest.mark.quick_cases(3)
+@pytest.mark.slow_except(3)
 @pytest.mark.parametrize(
     ("text", "said", "options"),
     [

@@ -163,7 +163,7 @@ def test_every_pragma_runs_or_is_refused(session: Session) -> None:
     assert rows(session, "SELECT count(*) FROM t") == [(10,)]
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_each_refusal_has_a_reason_and_a_hint(session: Session) -> None:
     for name in REFUSED:
         error = error_of(session, f"SET {name} = {VALUES[name]}")
@@ -276,7 +276,7 @@ def test_a_timeout_that_is_too_short_for_anything_can_be_lengthened(
     assert rows(session, "SHOW statement_timeout") == [("20s",)]
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 @pytest.mark.parametrize(("given", "shown"), [("true", "on"), ("ON", "on"), ("1", "on"), ("off", "off")])
 def test_the_read_only_setting_is_a_boolean(session: Session, given: str, shown: str) -> None:
     session.execute(f"SET default_transaction_read_only = {given}")
@@ -284,7 +284,7 @@ def test_the_read_only_setting_is_a_boolean(session: Session, given: str, shown:
     assert session.context.connections.transactions.default_read_only is (shown == "on")
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 @pytest.mark.parametrize(
     ("given", "shown"),
     [
@@ -299,7 +299,7 @@ def test_the_default_isolation_level(session: Session, given: str, shown: str) -
     assert session.context.settings.default_isolation == shown
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 @pytest.mark.parametrize(
     ("sql", "sqlstate"),
     [

@@ -124,7 +124,7 @@ def test_the_default_number_of_shards_can_be_changed(path: Path) -> None:
             assert rows(database.session(), "SELECT count(*) FROM t") == [(10,)]
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 @pytest.mark.parametrize("shards", [0, -1, 100_000])
 def test_an_impossible_number_of_shards_makes_no_directory(tmp_path: Path, shards: int) -> None:
     with pytest.raises(ProgrammingError):
@@ -132,7 +132,7 @@ def test_an_impossible_number_of_shards_makes_no_directory(tmp_path: Path, shard
     assert not (tmp_path / "db").exists()
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_impossible_settings_make_no_directory(tmp_path: Path) -> None:
     with pytest.raises(Error):
         Database.open(tmp_path / "db", memory_limit="much")

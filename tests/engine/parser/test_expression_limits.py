@@ -52,7 +52,7 @@ def test_a_statement_may_have_several_long_chains() -> None:
     assert _refusal(f"SELECT {', '.join([row] * (MAX_CHAINS + 1))} FROM t") is not None
 
 
-@pytest.mark.quick_cases(1)
+@pytest.mark.slow_except(1)
 @pytest.mark.parametrize(
     "text",
     [

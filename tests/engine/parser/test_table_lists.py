@@ -76,7 +76,7 @@ def test_tables_that_refer_to_each_other_are_dropped_together(session: Session) 
     session.execute("DROP TABLE b, child")
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 @pytest.mark.parametrize(
     ("sql", "singles"),
     [
@@ -91,7 +91,7 @@ def test_privileges_are_checked_on_each_table(sql: str, singles: list[str]) -> N
     assert list(split_by_table(sql)) == singles
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_postgresql_storage_parameters_are_ignored(session: Session) -> None:
     session.execute("CREATE TABLE d (x INTEGER) WITH (fillfactor = 70, autovacuum_enabled) SHARD BY HASH (x)")
     session.execute("CREATE TEMP TABLE e (x INTEGER) WITH (fillfactor=70)")

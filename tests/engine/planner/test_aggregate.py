@@ -77,7 +77,7 @@ def sharded() -> Iterator[Sharded]:
         yield sharded
 
 
-@pytest.mark.quick_cases(18)
+@pytest.mark.slow_except(18)
 @pytest.mark.parametrize("call", CALLS, ids=str)
 def test_an_aggregate_answers_as_on_plain_duckdb(
     call: Call, sharded: Sharded, plain: duckdb.DuckDBPyConnection

@@ -139,7 +139,7 @@ def test_pruning_keeps_the_shard_of_every_key_that_satisfies_the_predicates(
             assert shard in shards
 
 
-@pytest.mark.quick_cases(14)
+@pytest.mark.slow_except(14)
 @pytest.mark.parametrize("type_name", TYPE_NAMES)
 @settings(max_examples=30)
 @given(data=st.data())

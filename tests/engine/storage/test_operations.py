@@ -108,7 +108,7 @@ def _bound(connection: duckdb.DuckDBPyConnection, value: Any) -> tuple[Any, ...]
     return found
 
 
-@pytest.mark.quick_cases(34)
+@pytest.mark.slow_except(34)
 @pytest.mark.parametrize(
     "value", _VALUES, ids=[f"{at} {type(value).__name__}" for at, value in enumerate(_VALUES)]
 )

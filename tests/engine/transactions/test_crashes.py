@@ -116,7 +116,7 @@ def look(directory: Path) -> Contents:
     return Contents(frozenset(number for number, *_ in parts), digest)
 
 
-@pytest.mark.quick_cases(1)
+@pytest.mark.slow_except(1)
 @pytest.mark.parametrize("kills", CRASHES, ids=" ".join)
 def test_commits_are_durable_and_atomic_across_kills(kills: tuple[str, ...], directory: Path) -> None:
     deadly, *again = kills

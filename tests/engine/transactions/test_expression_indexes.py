@@ -36,7 +36,7 @@ def table(session: Session, legacy: None) -> None:
     session.execute("INSERT INTO t SELECT range, range FROM range(10)")
 
 
-@pytest.mark.quick_cases(4)
+@pytest.mark.slow_except(4)
 @pytest.mark.parametrize(
     "change",
     [

@@ -93,7 +93,7 @@ def forbid_execution(monkeypatch):
     monkeypatch.setattr(KeyedWrites, "apply", only_the_head)
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_a_load_is_executed_and_logged_once(database: Database, monkeypatch: pytest.MonkeyPatch) -> None:
     forbid_execution(monkeypatch)
     with database.session() as session:
@@ -284,7 +284,7 @@ def test_a_change_stream_shows_a_prepared_transaction_at_its_commit(tmp_path: Pa
             ]
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_point_writes_are_prepared_and_committed_without_duckdb(database: Database) -> None:
     session = database.session()
     for sql in (*WARM_UP, *POINTS):

@@ -39,7 +39,7 @@ def path(tmp_path: Path) -> Path:
     return tmp_path / "89c60f1c" / "decision-synced"
 
 
-@pytest.mark.quick_cases(2)
+@pytest.mark.slow_except(2)
 @pytest.mark.parametrize("release", ["9e6dc85", "89c60f1c"])
 @pytest.mark.parametrize("point", ["decision-synced", "all-prepared", "outcome-appended"])
 def test_a_commit_in_doubt_ends_as_its_deciding_shard_logged(

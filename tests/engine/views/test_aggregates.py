@@ -20,7 +20,7 @@ _ROWS = """
 """
 
 
-@pytest.mark.quick_cases(3)
+@pytest.mark.slow_except(3)
 @pytest.mark.parametrize(
     "listed",
     [

@@ -24,7 +24,7 @@ def session(database):
     return session
 
 
-@pytest.mark.quick_cases(3)
+@pytest.mark.slow_except(3)
 @pytest.mark.parametrize(
     "sql",
     [
@@ -68,7 +68,7 @@ def test_a_view_equals_its_query(session, sql):
     assert session.execute("FROM m").columns == session.execute(sql).columns
 
 
-@pytest.mark.quick_cases(4)
+@pytest.mark.slow_except(4)
 @pytest.mark.parametrize(
     ("sql", "construct"),
     [

@@ -98,7 +98,7 @@ def test_a_join_equals_its_query_while_both_sides_change(database, session):
 
 
 @pytest.mark.sql
-@pytest.mark.quick_cases(2)
+@pytest.mark.slow_except(2)
 @pytest.mark.parametrize(
     "statements",
     [
@@ -297,7 +297,7 @@ def test_each_group_stores_and_answers_its_own_part_of_a_view_by_the_shard_key(d
         ("SELECT tenant AS k, count(*) FROM orders GROUP BY 1 ORDER BY 1 LIMIT 2", False),
     ],
 )
-@pytest.mark.quick_cases(1)
+@pytest.mark.slow_except(1)
 def test_a_read_of_a_view_by_its_shard_key_goes_to_one_group(session, sql, is_routed):
     rows(
         session,

@@ -119,7 +119,7 @@ def test_backups_exports_and_dumps_keep_the_expired_rows(tmp_path):
         assert empty.catalog.options == restored.catalog.options
 
 
-@pytest.mark.quick_cases(1)
+@pytest.mark.slow_except(1)
 @pytest.mark.parametrize(
     ("sql", "reason"),
     [

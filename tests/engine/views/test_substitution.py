@@ -129,7 +129,7 @@ def test_equal_keys_that_a_query_can_tell_apart_do_not_answer_it(session):
     assert rows(session, "SELECT day(i), count(*) FROM z GROUP BY 1 ORDER BY 1") == [(0, 1), (30, 1)]
 
 
-@pytest.mark.quick_cases(1)
+@pytest.mark.slow_except(1)
 @pytest.mark.parametrize("zone", ["Asia/Kolkata", "UTC"])
 def test_postgresql_clients_get_the_days_of_their_zone(session, zone):
     rows(session, f"SET TimeZone = '{zone}'", "CREATE TABLE z AS SELECT v, ts::TIMESTAMPTZ AS ts FROM t")

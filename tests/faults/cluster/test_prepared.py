@@ -14,7 +14,7 @@ from .processes import WAIT_TIMEOUT_S, Cluster
 BALANCES = "SELECT balance FROM accounts ORDER BY id"
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_a_prepared_transaction_outlives_the_primary_and_is_committed_on_another_node(tmp_path: Path) -> None:
     with Cluster(tmp_path, 3) as cluster:
         primary = cluster.primary()

@@ -67,7 +67,7 @@ def verdict(script: Script, events: list[Event]) -> str:
     return "happens" if script.happened(events) else "prevented"
 
 
-@pytest.mark.quick_cases(2)
+@pytest.mark.slow_except(2)
 @pytest.mark.parametrize("path", FILES, ids=lambda path: path.stem)
 def test_session_results_match_the_golden_file(path: Path, database: Database, rewrite: bool) -> None:
     script = Script.parse(read_cases(path)[0].command)

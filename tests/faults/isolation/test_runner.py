@@ -28,7 +28,7 @@ def test_plain_duckdb_provides_snapshot_isolation_but_not_serializability() -> N
     assert check(atomic_reads(found.history), real_time=True).anomalies == ()
 
 
-@pytest.mark.quick_cases(1)
+@pytest.mark.slow_except(1)
 @pytest.mark.parametrize("level", list(Level), ids=str)
 def test_a_sharded_database_satisfies_each_isolation_level(level: Level, tmp_path: Path) -> None:
     store = Sharded(tmp_path / "database", shards=4)

@@ -27,7 +27,7 @@ def test_invariants_hold_under_all_kinds_of_faults() -> None:
     assert min(counts[what] for what in ("prepared by a user", "batch committed", "batch declined")) > 50
 
 
-@pytest.mark.quick_cases(1)
+@pytest.mark.slow_except(1)
 @pytest.mark.parametrize("bug", Bug)
 def test_an_injected_bug_is_detected(bug: Bug) -> None:
     def live_through_all() -> None:

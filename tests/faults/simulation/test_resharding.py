@@ -53,7 +53,7 @@ def test_a_seed_determines_the_simulation() -> None:
     assert first == second != []
 
 
-@pytest.mark.quick_cases(8)
+@pytest.mark.slow_except(8)
 @pytest.mark.parametrize("bug", Bug)
 def test_an_injected_bug_is_detected(bug: Bug) -> None:
     def live_through_all() -> None:

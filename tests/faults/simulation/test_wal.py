@@ -8,7 +8,7 @@ from .events import Violation
 from .wal import Bug, Simulation
 
 
-@pytest.mark.quick_cases(1)
+@pytest.mark.slow_except(1)
 def test_no_crash_loses_reorders_or_splits_a_commit() -> None:
     events = set()
     for seed in range(1, 4):

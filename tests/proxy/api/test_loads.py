@@ -151,7 +151,7 @@ def alter_before(session, monkeypatch):
     return arrange
 
 
-@pytest.mark.quick_cases(3)
+@pytest.mark.slow_except(3)
 @pytest.mark.parametrize("method", ["run", "_write"])
 @pytest.mark.parametrize(
     ("change", "action", "body", "media_type", "row"),

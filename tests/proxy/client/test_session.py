@@ -127,7 +127,7 @@ VALUES = [
 ]  # fmt: skip
 
 
-@pytest.mark.quick_cases(42)
+@pytest.mark.slow_except(42)
 @pytest.mark.parametrize("value", VALUES)
 def test_values_match_the_embedded_database(remote: RemoteSession, embedded: Session, value: str) -> None:
     for sql in (f"SELECT {value} AS a, 1", f"SELECT [{value}] AS a", f"SELECT {{'x': {value}}} AS a"):

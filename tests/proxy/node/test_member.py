@@ -144,7 +144,7 @@ def copy_whole(source: Path, target: Path) -> bool:
     return content(source) == content(target)
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_a_copy_of_a_nodes_directory_is_refused_while_the_node_runs(nodes: Nodes, tmp_path: Path) -> None:
     """The copy's listen address makes no difference."""
     nodes.start("n1")
@@ -233,7 +233,7 @@ def test_a_member_without_its_database_takes_a_copy_and_votes_again(nodes: Nodes
     assert third.data.journal.driver.status().membership.voters == {1, 2, 3}
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_nodes_that_need_a_copy_concurrently_leave_a_quorum_to_readmit_them(nodes: Nodes) -> None:
     first = nodes.start("n1")
     others = [nodes.start(name, first.address) for name in ("n2", "n3")]
@@ -249,7 +249,7 @@ def test_nodes_that_need_a_copy_concurrently_leave_a_quorum_to_readmit_them(node
     assert eventually(lambda: first.data.journal.driver.status().membership.voters == {1, 2, 3})
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_a_node_joins_although_concurrent_writes_exceed_log_retention(
     nodes: Nodes, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -175,14 +175,14 @@ def test_arrow_results_preserve_every_type(serving_pair: Pair) -> None:
             session.execute("SELECT error('seven') FROM range(3)", arrow=exact_arrow).fetch_arrow_table()
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_rows_for_a_non_duckdb_client_use_its_casts(serving_pair: Pair) -> None:
     with serving_pair.here.open(2, BOB, 10) as session:
         table = session.execute("SELECT INTERVAL 3000000 HOURS AS span", arrow=lossless).fetch_arrow_table()
     assert table.to_pylist() == [{"span": "3000000:00:00"}]
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_rows_that_cannot_be_buffered_fail_only_their_statement(
     serving_pair: Pair, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -200,7 +200,7 @@ def test_rows_that_cannot_be_buffered_fail_only_their_statement(
         assert session.execute(INSERT).rowcount == 1
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_an_older_node_is_sent_no_rows(pair: Pair) -> None:
     services = pair.there._links._services
     del (
@@ -216,7 +216,7 @@ def test_an_older_node_is_sent_no_rows(pair: Pair) -> None:
         assert session.execute("SELECT 1").fetchall() == [(1,)]
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 @pytest.mark.parametrize("knows_frames", [True, False])
 def test_arrow_travels_in_frames_if_the_other_node_knows_them(pair: Pair, knows_frames: bool) -> None:
     del pair.there._links._services._sockets["session-with-row-locks"]
@@ -282,7 +282,7 @@ def test_a_stopping_server_refuses_before_running_anything(serving_pair: Pair) -
         late.execute("SELECT 1")
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_an_error_names_the_cluster_that_cannot_be_used(
     serving_pair: Pair, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -297,7 +297,7 @@ def test_an_error_names_the_cluster_that_cannot_be_used(
                 session.execute("SELECT 1")
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_the_clock_propagates_in_both_directions(serving_pair: Pair, monkeypatch: pytest.MonkeyPatch) -> None:
     here, there = LogClock(lambda: 100), LogClock(lambda: 5)
     monkeypatch.setattr("duckraft.proxy.node.sessions.ClockWire", partial(ClockWire, clock=here))

@@ -127,7 +127,7 @@ def unnamed(sql, *values):
     return frames.parse(sql) + frames.bind(values) + LOOKUP
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_a_lookup_that_is_parsed_each_time_needs_no_worker(client, asked):
     answers = [client.ask(unnamed(QUERY, b"1")) for _ in range(6)]
     assert asked == [(b"1",)] * 2
@@ -154,7 +154,7 @@ def test_a_write_that_is_parsed_each_time_reports_its_error_in_place(database, c
     assert database.session().execute("SELECT count(*) FROM account").fetchall() == [(105,)]
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_a_batch_that_is_parsed_each_time_is_translated_again_only_after_ddl(database, client):
     series = unnamed(
         "INSERT OR REPLACE INTO account (id, name) SELECT unnest($1::bigint[]), 'long'", b"{1,2}"
@@ -273,7 +273,7 @@ def test_a_change_of_the_table_is_seen_at_once(database: Database, client: Clien
     assert client.look_up(3)[2][1].endswith(b"42")
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_a_dropped_table_is_an_error(database: Database, client: Client) -> None:
     client.prepare()
     client.look_up(3)

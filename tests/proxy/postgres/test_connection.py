@@ -97,7 +97,7 @@ def test_login_requires_the_users_password(database: Database) -> None:
         assert wrong.replace("bob", "eve") == unknown
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_repeated_login_failures_are_throttled(database: Database) -> None:
     with database.session() as session:
         session.execute("CREATE USER bob PASSWORD 'secret'")
@@ -110,7 +110,7 @@ def test_repeated_login_failures_are_throttled(database: Database) -> None:
     assert [one["outcome"] for one in database.gateway.access.audit.entries()[1:]] == ["28P01"] * 3
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_concurrent_login_attempts_are_throttled_too(database: Database) -> None:
     with database.session() as session:
         session.execute("CREATE USER bob PASSWORD 'secret'")
@@ -132,7 +132,7 @@ def test_concurrent_login_attempts_are_throttled_too(database: Database) -> None
         assert told == [True] * FREE_FAILURES_OF_USER + [False] * 5
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_idle_connections_count_toward_the_user_limit(database: Database) -> None:
     with database.session() as session:
         session.execute("CREATE USER bob PASSWORD 'secret' CONNECTION LIMIT 1")
@@ -140,7 +140,7 @@ def test_idle_connections_count_toward_the_user_limit(database: Database) -> Non
         assert "too many connections" in refusal(running, password="secret")
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_connections_use_tls_on_request(database: Database, certificate: tuple[Path, Path]) -> None:
     with database.session() as session:
         session.execute("CREATE USER bob PASSWORD 'secret' SUPERUSER")
@@ -159,7 +159,7 @@ def test_connections_use_tls_on_request(database: Database, certificate: tuple[P
             assert client.execute("SELECT sum(i) FROM range(100000) r(i)").fetchone() == (4999950000,)
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_a_client_may_begin_with_tls(database: Database, certificate: tuple[Path, Path]) -> None:
     with serving(database, PostgresConnection, tls=server_context(*certificate)) as running:
         with connect(running, sslmode="require", sslnegotiation="direct") as client:
@@ -187,14 +187,14 @@ def test_a_client_receives_its_user_identity(database: Database, server: Running
     assert told(password="secret") == ["off", "bob"]
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_options_may_have_escaped_blanks(server: RunningServer) -> None:
     with connect(server, options=r"-c application_name=a\ b\\c --search-path=public\,\ main") as client:
         assert client.execute("SHOW application_name").fetchone() == ("a b\\c",)
         assert client.execute("SHOW search_path").fetchone() == ("public, main",)
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_channel_binding_uses_a_renewed_certificate(
     database: Database, certificate: tuple[Path, Path]
 ) -> None:
@@ -217,14 +217,14 @@ def test_a_server_without_a_certificate_declines_tls(server: RunningServer) -> N
         assert client.execute("SELECT 1").fetchone() == (1,)
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_a_key_that_others_may_read_is_refused(certificate: tuple[Path, Path]) -> None:
     certificate[1].chmod(0o644)
     with pytest.raises(OperationalError, match="is accessible to other users"):
         server_context(*certificate)
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_a_certificate_that_does_not_fit_its_key_is_refused(certificate: tuple[Path, Path]) -> None:
     certificate[0].write_text("nothing")
     with pytest.raises(OperationalError, match="cannot use the certificate"):
@@ -238,7 +238,7 @@ def test_a_statement_is_cancelled_over_another_connection(server: RunningServer)
         assert client.execute("SELECT 1").fetchone() == (1,)
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_cancel_works_at_the_connection_limit(database: Database) -> None:
     limits = Limits(connections=1)
     with serving(database, PostgresConnection, limits=limits) as running, connect(running) as client:

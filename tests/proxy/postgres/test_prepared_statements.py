@@ -142,7 +142,7 @@ def outcome(answer: str) -> str:
     return answer[start : answer.index(")", start) + 1]
 
 
-@pytest.mark.quick_cases(3)
+@pytest.mark.slow_except(3)
 @pytest.mark.parametrize("case", CASES.values(), ids=list(CASES))
 def test_a_repeated_statement_follows_ddl_of_another_session(database: Database, case: Case) -> None:
     migrator, keys, is_query = connect(database), itertools.count(1), case.sql.startswith("SELECT")
@@ -211,7 +211,7 @@ def test_sql_prepare_follows_ddl_in_an_embedded_session(database: Database) -> N
     assert session.execute("EXECUTE p(1)").fetchall() == [(1, 7)]
 
 
-@pytest.mark.quick_cases(2)
+@pytest.mark.slow_except(2)
 @pytest.mark.parametrize(("kind", "time"), [("timestamp", "23:00:01"), ("timestamp(9)", "23:00:00.9999999")])
 @pytest.mark.parametrize("oid", [0, 25, 1114])
 def test_a_parameter_is_read_for_its_column_whatever_its_declared_type(

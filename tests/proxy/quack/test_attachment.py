@@ -70,7 +70,7 @@ def test_an_anonymous_session_loses_access_once_a_user_exists(client: Client, se
             client(sql)
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_a_disconnect_during_login_uses_no_slot(
     running: RunningServer, session: Session, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -86,7 +86,7 @@ def test_a_disconnect_during_login_uses_no_slot(
     assert (running.server._used_slots, _ask(session, LISTED)) == (0, [])
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_repeated_login_failures_are_throttled(running: RunningServer, session: Session) -> None:
     session.execute("CREATE USER ada PASSWORD 'secret'")
     running.server.logins._limit._now = lambda: 0.0
@@ -109,7 +109,7 @@ def test_a_token_can_select_another_database(client: Client) -> None:
         other("SELECT 1")
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_an_unsupported_version_is_rejected(running: RunningServer) -> None:
     first = Client(running.port, version=1)
     assert (first.granted.version, first.granted.lease_s) == (1, 0)
@@ -133,7 +133,7 @@ def test_sessions_use_connection_slots_and_are_counted(session: Session) -> None
         assert Client(running.port)("SELECT 1") == [(1,)]
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_a_silent_version_1_client_is_evicted(session: Session, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(attachment, "_EVICTABLE_AFTER_S", 0.0)
     with serving(session.database, QuackConnection, limits=Limits(connections=1)) as running:
@@ -173,7 +173,7 @@ def test_heartbeats_renew_a_lease_but_do_not_reset_the_idle_timeout(session: Ses
             until(lambda: not client.send(wire.Heartbeat()))
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_a_session_is_killed(client: Client, running: RunningServer, session: Session) -> None:
     session.database.gateway.server = Control(running.server, lambda: None)
     with ThreadPoolExecutor(1) as pool:

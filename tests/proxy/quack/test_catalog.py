@@ -86,7 +86,7 @@ def test_a_client_can_use_tables_it_created_without_a_refresh(client: Client, se
         client("SELECT #1 FROM main.u")
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_a_null_that_stands_for_a_default_is_never_stored(client: Client) -> None:
     client("CREATE SEQUENCE n")
     client(

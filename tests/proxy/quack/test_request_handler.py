@@ -44,7 +44,7 @@ def test_batches_can_be_fetched_concurrently_out_of_order_and_repeatedly(client:
         client.send(wire.FetchRequest(1, 1))
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_version_1_gets_each_batch_once_and_the_end_as_often_as_it_asks(running: RunningServer) -> None:
     client = Client(running.port, version=1)
     begun = client.send(wire.PrepareRequest(NUMBERS))
@@ -127,14 +127,14 @@ def test_cancelling_one_result_keeps_the_others(client: Client) -> None:
     assert len(client.rest(second)) == MANY
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_a_statement_ends_when_its_socket_is_gone(client: Client, database: Database) -> None:
     with sent(client.port, client.encoded(wire.PrepareRequest(ENDLESS))):
         until(lambda: _runs(database, ENDLESS))
     assert client("SELECT 1") == [(1,)]
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_an_undelivered_commit_outcome_is_recorded(running: RunningServer, session: Session) -> None:
     client = Client(running.port)
     client("BEGIN")
@@ -197,7 +197,7 @@ def test_version_3_requests_get_the_recorded_responses(client: Client, session: 
         assert answer(name) == CAPTURED["heartbeat_response"]
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 @pytest.mark.parametrize(
     ("name", "others"),
     [

@@ -31,7 +31,7 @@ def test_merged_results_have_the_types_of_one_duckdb(client: Client) -> None:
     assert [kind.sql for kind in begun.types] == ["HUGEINT", "BIGINT", "DOUBLE", "VARCHAR"]
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_all_statements_run_and_the_first_result_is_returned(client: Client) -> None:
     assert client("DELETE FROM t WHERE i = 1; SELECT count(*) FROM t; DELETE FROM t; SELECT 7") == [(2,)]
     assert client("INSERT INTO t VALUES (1, 'a'); UPDATE t SET s = 'b'") == [(1,)]
@@ -70,7 +70,7 @@ def test_begin_is_not_deferred_under_repeatable_read(client: Client, session: Se
     assert client("SELECT count(*) FROM t") == [(3,)]
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_a_commit_that_has_not_committed_fails(client: Client) -> None:
     client("BEGIN")
     client("DELETE FROM t")

@@ -177,7 +177,7 @@ def test_a_quoted_name_may_contain_parentheses(shell: Interpreter, tmp_path: Pat
     assert shell.query('FROM "a(b"') == [(1,), (1,)]
 
 
-@pytest.mark.quick_cases(1)
+@pytest.mark.slow_except(1)
 @pytest.mark.parametrize(
     ("ddl", "text", "row"),
     [

@@ -4,8 +4,8 @@
     @pytest.mark.sql("embedded", "distributed")    # only in these
     @pytest.mark.internals                         # only embedded, on a database of its own
 
-The tests of a file share one database for each configuration (`deployment.py`). All embedded cases and a
-fixed sample of the others are in the quick tier.
+The tests of a file share one database for each configuration (`deployment.py`). Apart from a fixed sample, the
+cases that are not embedded are slow.
 
 Other tests get a new database, unless they have one of these marks:
 
@@ -29,7 +29,7 @@ from .deployment import SHARDS, Configuration, Deployment, Fill
 from .groups import groups_for_every_table
 
 SAMPLE = 20
-"""One in so many cases of the server and distributed configurations is in the quick tier."""
+"""One in so many cases of the server and distributed configurations is not slow."""
 
 _HAS_FAILED = pytest.StashKey[bool]()
 

@@ -54,7 +54,7 @@ def test_accesses_from_all_nodes_count_for_the_group_that_stores_their_keys(home
     assert sorted((one.parts, one.bytes) for one in table.shards) == [(1, 800), (2, 1600)]
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_tables_that_move_together_are_balanced_as_one(home: Database) -> None:
     for name in ("t", '"u v"'):
         home.queries.run(f"CREATE TABLE {name} (k BIGINT) {RANGES}")
@@ -92,7 +92,7 @@ def test_tables_that_were_placed_or_have_foreign_keys_count_as_pinned(home: Data
     assert [table.name for table in survey(home.gateway).tables.values() if not table.is_pinned] == ["free"]
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_keys_from_an_outdated_table_definition_are_ignored(home: Database) -> None:
     home.queries.run(f"CREATE TABLE t (k BIGINT) {RANGES}")
     stale = [use(1)._replace(key=["text"]), use(1)._replace(key=[1, 2]), use(None)._replace(parts=[2, 7])]

@@ -194,7 +194,7 @@ def _shard_by_shard(commit: Commit) -> Iterator[Commit]:
         yield replace(commit, position=commit.position + offset, parts=parts)
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_a_change_made_shard_by_shard_appears_atomically(pair: Pair, by_hand: ManualStandby) -> None:
     run(pair.source, "ALTER TABLE t RENAME n TO m")
     noted, commit, _concluded = by_hand.changes()
@@ -254,7 +254,7 @@ def test_it_stops_before_a_distributed_table(pair: Pair, by_hand: ManualStandby)
     assert not pair.standby.catalog.grouped
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_a_previously_missing_key_is_found_once_applied(pair: Pair) -> None:
     pair.follow("CREATE TABLE users (id INTEGER PRIMARY KEY, mail VARCHAR UNIQUE) SHARD BY HASH (id)")
     find = "SELECT id FROM users WHERE mail = 'ann'"

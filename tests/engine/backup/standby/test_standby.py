@@ -63,7 +63,7 @@ def refusal(database: Database, *statements: str) -> str:
     return "none"
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_every_write_is_rejected_without_effect(pair: Pair) -> None:
     pair.follow(
         *TABLE,
@@ -112,7 +112,7 @@ def test_users_are_replicated_and_only_superusers_promote(pair: Pair) -> None:
         assert raised.value.sqlstate == "42501"
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_promote_applies_all_changes_and_is_durable(pair: Pair) -> None:
     pair.follow(*TABLE, "CREATE SEQUENCE s")
     ((drawn,),) = run(pair.source, "INSERT INTO t VALUES (3, 3)", "SELECT nextval('s')")
@@ -175,7 +175,7 @@ def test_a_source_task_resumes_after_promotion(pair: Pair) -> None:
     assert run(pair.standby, "SELECT sum(n) FROM t") == [(6,)]
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_a_store_outage_is_reported_and_replication_resumes(pair: Pair) -> None:
     pair.follow(*TABLE)
     pair.change()
@@ -246,7 +246,7 @@ def test_the_wal_of_an_idle_period_may_expire(pair: Pair, monkeypatch: pytest.Mo
     assert run(pair.standby, "SELECT count(*) FROM t") == [(4,)]
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_a_newer_timeline_is_reported(pair: Pair) -> None:
     pair.follow(*TABLE)
     pair.archiver.configure(location="")
@@ -256,7 +256,7 @@ def test_a_newer_timeline_is_reported(pair: Pair) -> None:
     assert refusal(pair.standby, "PROMOTE") == "55000"
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_the_sources_alert_rules_are_inactive_until_promotion(pair: Pair) -> None:
     pair.follow("CREATE ALERT always WHEN true", "ALTER ALERT lock_wait FOR '1min'")
     rules = pair.standby.gateway.alerts.rules()

@@ -120,7 +120,7 @@ def check(seed, folder):
     assert parts == Counter(committed)
 
 
-@pytest.mark.quick_cases(2)
+@pytest.mark.slow_except(2)
 @pytest.mark.parametrize("seed", range(40))
 def test_each_transaction_is_emitted_once_whole_and_after_its_dependencies(tmp_path, seed):
     check(seed, tmp_path)

@@ -126,8 +126,8 @@ def test_a_failure_in_one_group_rolls_back_all_groups(session: Session, groups: 
     assert counts(groups) == before
 
 
-@pytest.mark.quick_cases(1)
-@pytest.mark.quick
+@pytest.mark.slow_except(1)
+@pytest.mark.not_slow
 @pytest.mark.parametrize(
     "sql",
     [
@@ -216,7 +216,7 @@ def test_leftovers_of_an_incomplete_drop_do_not_reappear(
     assert session.execute("SELECT * FROM u").fetchall() == []
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_an_autocommit_write_takes_read_locks_if_the_default_isolation_requires_them(bank: Database) -> None:
     writer, session = bank.session(), bank.session()
     writer.execute("BEGIN")

@@ -240,7 +240,7 @@ def test_sequences_advance_on_the_primary(node: Node, replica: Session) -> None:
         assert error_of(replica, sql).sqlstate == "0A000", sql
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_temporary_tables_are_local_and_their_rows_are_shipped_on_demand(
     node: Node, replica: Session
 ) -> None:

@@ -31,7 +31,7 @@ def test_the_primary_answers_queries(node: Node, replica: Session) -> None:
     assert node.sent == []
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_the_primary_may_be_lost_before_the_first_row_is_returned(node: Node, replica: Session) -> None:
     replica.execute("SET failover_timeout = '10s'")
     node.loses = "SELECT n"

@@ -126,7 +126,7 @@ def test_collations_reach_the_primary(replica: Session) -> None:
     assert replica.execute("DELETE FROM capitals USING own WHERE s = c").rowcount == 1
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 @pytest.mark.parametrize("is_current", [True, False])
 def test_repeated_executions_reach_a_current_primary_as_one_batch(
     node: Node, replica: Session, is_current: bool

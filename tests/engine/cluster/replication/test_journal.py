@@ -111,7 +111,7 @@ def test_a_commit_after_a_mark_is_not_visible_early(tmp_path: Path, monkeypatch:
         assert len(primary.run("FROM t")) == 2
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_no_commit_overtakes_a_slow_mark(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     with Members(tmp_path, count=1, shards=1) as members:
         primary = members.primary()
@@ -186,7 +186,7 @@ def test_commits_that_are_acknowledged_early_are_forgotten_when_they_are_committ
         assert not log._tickets
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_a_membership_change_is_not_part_of_a_transaction(tmp_path: Path) -> None:
     with Members(tmp_path, count=5, shards=1) as members:
         log = members.primary().replica.journal
@@ -225,7 +225,7 @@ def test_a_commit_is_not_visible_on_a_replica_before_the_primary(
         assert other.wait_applied(index, 10)
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_ddl_is_applied_before_later_rows(tmp_path: Path) -> None:
     with Members(tmp_path, count=2, shards=1) as members:
         primary, other = members.primary(), members.running[2]
@@ -256,7 +256,7 @@ def test_task_progress_does_not_count_as_ddl(tmp_path: Path) -> None:
             assert other.replica.gateway.catalog.resharding.epoch == 0
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_a_partially_rejected_record_does_not_leak_into_the_next(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -280,7 +280,7 @@ def test_a_partially_rejected_record_does_not_leak_into_the_next(
         assert other.run("FROM t") == [(1, "whole")]
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_a_commit_waits_for_only_a_small_part_of_a_load(
     members: Members, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -13,7 +13,7 @@ from tests.engine.duckdb_faults import FAULTS, Injection, call_filter, internal_
 from .in_process import Members, others, wait_for
 
 
-@pytest.mark.quick_cases(1)
+@pytest.mark.slow_except(1)
 @pytest.mark.parametrize("fault", FAULTS)
 @pytest.mark.parametrize("on_replica", [False, True])
 @pytest.mark.parametrize("scenario", ["commit", "prepared", "flush", "ddl"])

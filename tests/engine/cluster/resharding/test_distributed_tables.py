@@ -248,7 +248,7 @@ def test_a_fenced_write_is_routed_by_the_new_layout(home, monkeypatch):
     )
 
 
-@pytest.mark.quick_cases(1)
+@pytest.mark.slow_except(1)
 @pytest.mark.parametrize("is_done", [False, True])
 @pytest.mark.parametrize(
     "request_name", ["make", "keep", "claim", "add", "take", "write", "fence", "swap", "drop"]

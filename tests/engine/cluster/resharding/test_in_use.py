@@ -136,8 +136,8 @@ KEYS = [
 ]
 
 
-@pytest.mark.quick_cases(5)
-@pytest.mark.quick
+@pytest.mark.slow_except(5)
+@pytest.mark.not_slow
 @pytest.mark.parametrize(("kind", "value"), KEYS)
 @pytest.mark.parametrize(("key", "listed_keys"), [("k", 9), ("k", 0), ("n, k", 9)])
 def test_the_rows_of_a_key_are_found_whatever_its_type(database, monkeypatch, kind, value, key, listed_keys):
@@ -231,7 +231,7 @@ def test_a_row_in_a_range_planned_as_empty_causes_replanning(database, monkeypat
     check_row_placement(database)
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_a_row_without_a_target_shard_fails_the_task(database, monkeypatch):
     session = session_with_table(database)
     with paused_before(monkeypatch, "take", 2) as reach:
@@ -333,7 +333,7 @@ def test_resharding_across_groups_is_transparent_to_sessions(home):
     )
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_an_open_transaction_delays_only_the_switch(database, monkeypatch):
     monkeypatch.setattr(mover, "FENCE_S", 0.01)
     monkeypatch.setattr(mover.Mover, "_back_off", lambda _: None)
@@ -353,7 +353,7 @@ def test_an_open_transaction_delays_only_the_switch(database, monkeypatch):
     assert rows(session, "SELECT s FROM t WHERE id IN (1, 2) ORDER BY id") == [("late",), ("early",)]
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_a_snapshot_from_before_the_switch_cannot_access_the_table(database):
     session = session_with_table(database)
     session_with_table(database, name="u")
@@ -367,7 +367,7 @@ def test_a_snapshot_from_before_the_switch_cannot_access_the_table(database):
     assert expect_error(reader, "SELECT count(*) FROM t").sqlstate == "40001"
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_a_query_planned_before_the_switch_is_retried(database, monkeypatch):
     session, plan = session_with_table(database, f"SHARD BY {RANGES}"), queries.plan
 
@@ -416,7 +416,7 @@ def test_a_table_that_is_dropped_leaves_no_shadow(database, monkeypatch):
     assert shards_with_table(database) == set()
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_another_table_of_that_name_is_left_alone(database, monkeypatch):
     session = session_with_table(database)
     with paused_before(monkeypatch, "fill", 2) as reach:
@@ -439,7 +439,7 @@ def test_a_new_referencing_table_ends_the_task(database, monkeypatch):
     assert database.sharding.table("t").colocated_with == ("child",)
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_ddl_discards_the_old_layout(database):
     session = session_with_table(database)
     session.execute(f"ALTER TABLE t SHARD BY {RANGES}")
@@ -486,7 +486,7 @@ def test_a_cancelled_statement_leaves_its_task_running(database, monkeypatch):
     assert database.sharding.table("t").shards == 3
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_a_paused_task_keeps_its_progress_after_reopening(tmp_path, monkeypatch):
     monkeypatch.setattr(mover, "_SAVE_S", 0)
     with Database.open(tmp_path) as database:
@@ -535,7 +535,7 @@ def test_only_permanent_errors_count_against_a_task(database, monkeypatch, sqlst
     assert state(session) == expected
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_writes_are_blocked_while_the_decision_is_in_doubt(database, monkeypatch):
     session, decide, closed = session_with_table(database), cutover.decide, []
 

@@ -30,7 +30,7 @@ def index_count(*databases) -> int:
     return count
 
 
-@pytest.mark.quick_cases(2)
+@pytest.mark.slow_except(2)
 @pytest.mark.parametrize("place", ["ON ALL NODES", "ON GROUPS (east, west)"])
 @pytest.mark.parametrize(
     "strategy", ["SHARD BY HASH (id)", f"SHARD BY {RANGES}", "SHARD BY EVENLY", "REFERENCE"]

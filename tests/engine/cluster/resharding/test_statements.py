@@ -193,7 +193,7 @@ def test_shards_that_would_take_long_to_trim_are_written_again(database, monkeyp
     assert shards_with_table(database) == {0, 2, 3, 4}
 
 
-@pytest.mark.quick_cases(4)
+@pytest.mark.slow_except(4)
 @pytest.mark.parametrize(
     ("clause", "sql", "expected"),
     [
@@ -236,7 +236,7 @@ def test_check_reports_and_changes_nothing(database):
     assert database.catalog is before
 
 
-@pytest.mark.quick_cases(9)
+@pytest.mark.slow_except(9)
 @pytest.mark.parametrize(
     ("sql", "sqlstate"),
     [

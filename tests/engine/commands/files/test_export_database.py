@@ -210,7 +210,7 @@ def test_nested_values_survive_json(filled: Session, other: Session, tmp_path: P
     assert everything(other) == everything(filled)
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_a_plain_duckdb_export_is_imported(other: Session, tmp_path: Path) -> None:
     plain = duckdb.connect()
     plain.execute("CREATE SCHEMA s")
@@ -248,7 +248,7 @@ def test_distributed_tables_are_imported_onto_the_same_groups_or_locally(
         group.close()
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_errors_of_export_and_import(filled: Session, tmp_path: Path) -> None:
     assert error_of(filled, f"EXPORT DATABASE '{tmp_path}' (FORMAT nope)").sqlstate == "42883"
     assert error_of(filled, f"EXPORT DATABASE nosuch TO '{tmp_path}'").sqlstate == "42P01"
@@ -305,7 +305,7 @@ def test_views_that_depend_on_later_sorting_views_are_imported(
     assert rows(other, "SELECT comment FROM duckdb_views() WHERE view_name = 'a'") == [("first",)]
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_a_failed_import_drops_only_the_tables_that_it_created(session: Session, tmp_path: Path) -> None:
     for name, text in (
         ("schema.sql", "CREATE TABLE IF NOT EXISTS a (n INT); CREATE TABLE IF NOT EXISTS b (n INT);"),
@@ -424,7 +424,7 @@ def test_a_copy_that_fails_leaves_the_other_database_as_it_was(filled: Session) 
     assert rows(filled, "SHOW TABLES FROM other") == [("r",)]
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_a_copy_that_fails_leaves_this_database_as_it_was(other: Session) -> None:
     other.execute("CREATE TABLE b (mine INT)")
     before = names(other)
@@ -448,7 +448,7 @@ def test_a_database_is_copied_from_an_attached_one(filled: Session, other: Sessi
     assert everything(other) == everything(filled)
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_other_databases_are_exported_and_copied_by_duckdb(session: Session, tmp_path: Path) -> None:
     session.execute("ATTACH ':memory:' AS one")
     session.execute("ATTACH ':memory:' AS two")

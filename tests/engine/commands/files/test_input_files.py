@@ -287,7 +287,7 @@ def test_a_node_reads_its_files_in_the_same_way() -> None:
 _PM = "2026-01-01 11:00:00 PM"
 
 
-@pytest.mark.quick_cases(2)
+@pytest.mark.slow_except(2)
 @pytest.mark.parametrize("file", ["t.csv", "t.json", "t.csv.gz", "t.csv.zst", "t.parquet"])
 def test_copy_keeps_pm_in_the_last_row_and_leaves_text_alone(session: Session, file: str) -> None:
     note = f'a", {{\n{_PM},'
@@ -300,7 +300,7 @@ def test_copy_keeps_pm_in_the_last_row_and_leaves_text_alone(session: Session, f
     assert rows(session, "SELECT note, hour(t) FROM t WHERE hour(t) > 0") == [(note, 23)]
 
 
-@pytest.mark.quick_cases(2)
+@pytest.mark.slow_except(2)
 @pytest.mark.parametrize(
     ("text", "options", "value"),
     [

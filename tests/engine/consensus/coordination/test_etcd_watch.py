@@ -74,7 +74,14 @@ def test_a_rejected_watch_reports_the_reason_and_backs_off(
     member: EtcdMember, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
     pauses = list[float]()
-    monkeypatch.setattr(etcd_watch.EtcdWatch, "_pause", lambda _, pause_s=0.0: pauses.append(pause_s))
+
+    def record(_, pause_s=None):
+        if (
+            pause_s is not None
+        ):  # Without a length, a stream could not be opened in time, as on a busy machine.
+            pauses.append(pause_s)
+
+    monkeypatch.setattr(etcd_watch.EtcdWatch, "_pause", record)
     with (
         closing(Gateway([member.url])) as gateway,
         closing(Watches(gateway)) as watches,

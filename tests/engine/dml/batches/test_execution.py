@@ -68,7 +68,7 @@ def write_at_random(session, oracle, seed):
 
 
 @pytest.mark.sql
-@pytest.mark.quick_cases(3)
+@pytest.mark.slow_except(3)
 @pytest.mark.parametrize("in_transaction", [False, True])
 @pytest.mark.parametrize("kind", KINDS)
 def test_every_form_has_the_effect_that_it_has_in_duckdb(session, oracle, kind, in_transaction):

@@ -104,7 +104,7 @@ def test_a_target_finds_its_index_however_it_is_spelled(session: Session, index:
     ] == ["42P10"] * 2
 
 
-@pytest.mark.quick_cases(3)
+@pytest.mark.slow_except(3)
 @pytest.mark.parametrize("prefix", ["", "tenant, "])
 @pytest.mark.parametrize(
     "key",
@@ -162,7 +162,7 @@ def test_excluded_has_only_the_columns_of_the_table(session):
     assert rows(session, "SELECT v FROM e WHERE id = 1") == [('{"id":1,"g":-1,"v":"a"}',)]
 
 
-@pytest.mark.quick_cases(2)
+@pytest.mark.slow_except(2)
 @pytest.mark.parametrize("shard_key", ["a", "n"])
 @pytest.mark.parametrize(
     "ddl",

@@ -185,7 +185,7 @@ def create(session, case):
     run(session, f"{case.before};{table};{INSERT} SELECT 1, k, k, 0 FROM {listed([1, 2, 1000])};{case.after}")
 
 
-@pytest.mark.quick_cases(8)
+@pytest.mark.slow_except(8)
 @pytest.mark.parametrize("reason", CASES)
 def test_a_declined_batch_waits_only_for_its_own_rows(database, session, reason):
     case, (writer, other) = CASES[reason], impatient_sessions(database)
@@ -200,7 +200,7 @@ def test_a_declined_batch_waits_only_for_its_own_rows(database, session, reason)
         assert outcome_of(other, "DELETE FROM t WHERE tenant = 1 AND k = 1") == "55P03"
 
 
-@pytest.mark.quick_cases(2)
+@pytest.mark.slow_except(2)
 @pytest.mark.parametrize("count", [1, 100])
 @pytest.mark.parametrize(
     ("kind", "value"),
@@ -242,7 +242,7 @@ def test_uploaded_rows_are_named_rows(database, session, keys):
         assert writer.run(writer.prepare(sql), None, stream).rowcount == len(keys)
 
 
-@pytest.mark.quick_cases(3)
+@pytest.mark.slow_except(3)
 @pytest.mark.parametrize(
     ("sql", "outcome"),
     [

@@ -54,7 +54,7 @@ def test_aggregation_is_pushed_down_once_few_groups_are_observed(
     assert session.context.execution.was_known
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_the_profile_of_a_slow_query_reports_its_groups(session: Session) -> None:
     fill(session)
     session.execute("SET slow_query_threshold = 0")

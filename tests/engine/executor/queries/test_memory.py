@@ -55,8 +55,8 @@ def _single_stream_scans(session: Session) -> int:
     return session.context.connections.gateway.execute(_SCAN_COUNT).fetchall()[0][0]
 
 
-@pytest.mark.quick_cases(1)
-@pytest.mark.quick
+@pytest.mark.slow_except(1)
+@pytest.mark.not_slow
 @pytest.mark.parametrize(
     "query",
     [
@@ -91,7 +91,7 @@ def test_a_sort_spills_where_it_cannot_run_again(large: Database, tmp_path: Path
         assert _single_stream_scans(session) == 0
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 @pytest.mark.parametrize(
     "query",
     [
@@ -134,7 +134,7 @@ def test_nothing_is_pushed_into_the_scans_below_a_full_join(low_memory: Session,
     assert rows(low_memory, query) == [(None,)] * 10 + [(0,)]
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_a_query_that_draws_from_a_sequence_does_not_run_again(
     low_memory: Session, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -149,7 +149,7 @@ def test_a_query_that_draws_from_a_sequence_does_not_run_again(
         low_memory.execute("SELECT nextval('numbers') FROM shop.t")
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_a_temporary_table_outlives_its_single_stream_scans(low_memory: Session) -> None:
     low_memory.execute("BEGIN")
     low_memory.execute("CREATE TEMP TABLE own AS FROM shop.t WHERE k < ? ORDER BY k", [10])

@@ -64,7 +64,7 @@ def random_write(rng, tenant, key, value):
     )
 
 
-@pytest.mark.quick_cases(2)
+@pytest.mark.slow_except(2)
 @pytest.mark.parametrize("seed", range(3))
 @pytest.mark.parametrize("kind", COLUMNS)
 def test_random_writes_are_seen_as_in_duckdb(session, kind, seed, monkeypatch):

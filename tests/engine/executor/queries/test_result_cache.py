@@ -63,7 +63,7 @@ def filled(session: Session) -> Session:
     return session
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_the_cache_is_off_until_sized_and_a_session_can_opt_out(session: Session) -> None:
     run(session, TABLE, FILL, TOTAL, TOTAL)
     assert session.database.gateway.result_cache is None
@@ -77,7 +77,7 @@ def test_the_cache_is_off_until_sized_and_a_session_can_opt_out(session: Session
     assert session.database.gateway.result_cache.used_bytes == 0
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 @pytest.mark.parametrize("value", ["'10'", "'1.5GB'", "'-1MB'", "'much'", "''"])
 def test_an_invalid_size_is_rejected(session: Session, value: str) -> None:
     with pytest.raises(Error, match="result_cache_size") as raised:
@@ -95,7 +95,7 @@ def test_a_cached_result_survives_writes_to_unrelated_shards(filled: Session, co
         assert asked(filled, sql) == ([(value,)], False)
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_an_answer_by_a_unique_key_depends_on_every_shard(filled: Session) -> None:
     run(filled, "CREATE TABLE u (id INTEGER PRIMARY KEY, mail VARCHAR UNIQUE)")
     for number in range(6):
@@ -142,7 +142,7 @@ def test_every_change_that_affects_a_result_invalidates_it(filled: Session, chan
     assert run(filled, *change, TOTAL) == run(filled, TOTAL) == [(32,)]
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_session_state_does_not_leak_to_other_sessions(filled: Session) -> None:
     other = filled.database.session()
     run(other, "CREATE TEMP TABLE t AS SELECT 32 AS v")
@@ -163,7 +163,7 @@ def test_a_transaction_uses_it_until_it_has_written(filled: Session) -> None:
     assert run(filled, "ROLLBACK", TOTAL) == [(30,)]
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_repeatable_read_keeps_its_snapshot_and_does_not_share_it(filled: Session) -> None:
     other = filled.database.session()
     run(other, "BEGIN ISOLATION LEVEL REPEATABLE READ", TOTAL)
@@ -190,7 +190,7 @@ def test_privileges_are_checked_first(filled: Session) -> None:
         assert raised.value.sqlstate == "42501"
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_parameters_are_distinguished_by_type_and_value(filled: Session) -> None:
     sql = "SELECT DISTINCT typeof($1), CAST($1 AS VARCHAR) FROM t"
     noon = datetime(2026, 1, 1, 12)
@@ -226,7 +226,7 @@ def test_parameters_are_distinguished_by_type_and_value(filled: Session) -> None
     assert [asked(filled, sql, [bytearray(b"1")])[1] for _ in range(2)] == [False, False]
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_a_parameter_bound_to_a_variable_is_not_cached(filled: Session) -> None:
     sql = "SELECT count(*) FROM t WHERE id < $High"
     for value in (3, 5):
@@ -272,7 +272,7 @@ def outcomes(connection: duckraft.Connection) -> dict[str, int]:
     return dict(connection.execute(sql).fetchall())
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 @pytest.mark.parametrize("last", ["DATE '2026-01-01'", "TIMESTAMP 'infinity'", "[id]"])
 def test_a_program_gets_the_same_frames_and_tables(program: duckraft.Connection, last: str) -> None:
     sql = f"SELECT id, nullif(v, id), id / 4, id::DECIMAL(9, 2), 'x' || id, sum(v) OVER (), {last} FROM t ORDER BY 1"
@@ -304,7 +304,7 @@ def test_one_row_is_cached_but_python_frames_and_functions_are_not(
     assert outcomes(program)["hit"] == 1
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 @pytest.mark.parametrize("wants", [None, always])
 def test_a_large_result_streams_and_is_not_cached(filled: Session, wants: Any) -> None:
     for _ in range(2):
@@ -332,7 +332,7 @@ def test_rows_fetched_after_a_commit_are_not_cached_as_current(filled: Session) 
     assert run(filled, sql) == [(29,)]
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_explain_and_statistics_report_cache_use(filled: Session) -> None:
     def told(sql: str) -> str:
         return run(filled, f"EXPLAIN ANALYZE {sql}")[2][0].removeprefix("  result cache: ")

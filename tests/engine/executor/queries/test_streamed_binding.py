@@ -99,7 +99,7 @@ def test_a_result_that_is_still_read_keeps_its_rows(session: Session) -> None:
     assert sorted(first + result.fetchall()) == [(number,) for number in range(1000)]
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_an_error_on_a_shard_is_the_error_of_the_statement(
     strategy: ExchangeKind, database: Database, session: Session
 ) -> None:
@@ -115,7 +115,7 @@ def test_a_binder_error_refers_to_the_original_sql(session: Session) -> None:
     assert (error.sqlstate, error.position) == ("42703", 8)
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_cancelling_ends_every_fragment(database: Database, session: Session) -> None:
     started = threading.Event()
     raised: list[BaseException] = []

@@ -73,7 +73,7 @@ def test_a_statement_does_not_wait_for_a_primary_without_a_quorum(
     replica.execute(sql)
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_waiting_for_a_primary_can_be_cancelled(node: Node, replica: Session) -> None:
     replica.execute("SET statement_timeout = '50ms'")
     with without_primary(node), pytest.raises(QueryCanceledError, match="statement timeout"):
@@ -137,7 +137,7 @@ def test_a_commit_after_the_primary_is_gone_says_that_nothing_was_committed(
     assert rows(replica, COUNT) == [(3,)]
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_demotion_of_the_primary_aborts_its_transactions(node: Node) -> None:
     assert node.primary is not None
     old = node.primary
@@ -180,7 +180,7 @@ def test_demotion_releases_locks_and_notifies_their_session(node: Node, locking:
         assert error_of(session, "SELECT 1 FROM t FOR UPDATE").sqlstate == sqlstate
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_a_write_in_flight_on_a_demoted_primary_is_retried(node: Node) -> None:
     assert node.primary is not None
     old, cluster = node.primary, node.primary.gateway.cluster
@@ -205,7 +205,7 @@ def test_a_conflict_at_the_primary_is_reported_and_not_retried(node: Node, repli
     assert replica.execute("UPDATE t SET n = 'x'").rowcount == 3
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_a_refused_connection_to_the_primary_is_retried(node: Node, replica: Session) -> None:
     def connect() -> NoReturn:
         node.connects = None
@@ -232,7 +232,7 @@ def test_a_forwarded_session_is_unusable_after_demotion(node: Node, replica: Ses
     assert rows(replica, COUNT) == [(5,)]
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_locks_of_the_session_are_kept_at_the_primary_and_their_loss_is_reported(
     node: Node, replica: Session
 ) -> None:
@@ -269,7 +269,7 @@ def test_a_cancel_and_a_timeout_reach_the_primary(node: Node, replica: Session) 
     assert replica.execute("INSERT INTO t VALUES (4, 'd')").rowcount == 1
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_a_primary_that_does_not_answer_is_given_up(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(primary_session, "_CANCEL_TIMEOUT_S", 0.05)
     node.ignores_cancel = True

@@ -114,7 +114,7 @@ def test_a_stale_transaction_must_be_retried(lagging) -> None:
     assert node.primary.session().execute("FROM u").fetchall() == []
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_a_rollback_does_not_disable_the_staleness_check(lagging) -> None:
     node, _ = lagging
     session = node.database.session()

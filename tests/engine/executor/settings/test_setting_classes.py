@@ -67,7 +67,7 @@ def test_a_setting_that_is_not_classified_is_refused(
 @pytest.mark.parametrize(
     "form", ["SET {} = {}", 'SET GLOBAL "{}" TO {}', "PRAGMA {} = {}", "EXPLAIN ANALYZE SET {} = {}"]
 )
-@pytest.mark.quick_cases(1)
+@pytest.mark.slow_except(1)
 def test_no_form_of_statement_reaches_the_instance(database: Database, session: Session, form: str) -> None:
     before = instance_settings(database)
     for name, value in HARMFUL.items():

@@ -321,7 +321,7 @@ def check_inside(session: Session, sql: str) -> None:
     assert inside == in_order(rows(session, sql))
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_an_error_of_a_writer_is_the_error_of_the_statement(session: Session) -> None:
     changes = {0: "DELETE FROM t WHERE k = 0", -1: "DELETE FROM names WHERE g = 1"}
     with begun(session, changes) as writers:
@@ -412,7 +412,7 @@ def test_a_union_with_a_null_member_round_trips(session: Session) -> None:
     check(session, {0: "UPDATE n SET k = k", 1: "DELETE FROM n"}, asked)
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_a_union_in_a_tuple_is_seen(session: Session) -> None:
     session.execute(
         "CREATE TABLE n SHARD BY EVENLY SHARDS 3 AS SELECT row(1, 2::UNION(a INTEGER)) AS v FROM range(9)"

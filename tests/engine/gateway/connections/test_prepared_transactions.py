@@ -131,7 +131,7 @@ def test_read_locks_are_retained_too(session: Session, other: Session) -> None:
     assert rows(other, "SELECT pg_try_advisory_lock(5)") == [(True,)]
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_a_lock_also_held_at_session_level_prevents_prepare(session: Session) -> None:
     session.execute("SELECT pg_advisory_lock(5)")
     session.execute("BEGIN")
@@ -175,7 +175,7 @@ def test_a_transaction_that_cannot_be_prepared_is_rolled_back(
     session.execute("UPDATE t SET v = 1 WHERE id = 1")
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_preparing_an_aborted_transaction_rolls_it_back(session: Session) -> None:
     session.execute("BEGIN")
     assert state_of(session, "SELECT nonsense")
@@ -183,7 +183,7 @@ def test_preparing_an_aborted_transaction_rolls_it_back(session: Session) -> Non
     assert state_of(session, "COMMIT PREPARED 'one'") == "42704"
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_only_the_owner_or_a_superuser_may_finish_a_prepared_transaction(
     database: Database, session: Session
 ) -> None:
@@ -195,7 +195,7 @@ def test_only_the_owner_or_a_superuser_may_finish_a_prepared_transaction(
     session.execute("ROLLBACK PREPARED 'two'")
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_a_prepared_transaction_is_listed_and_cannot_be_killed(database: Database, session: Session) -> None:
     prepare(session, "UPDATE t SET v = 1")
     ((transaction, statement, shards),) = rows(
@@ -239,7 +239,7 @@ def test_a_prepare_that_cannot_be_persisted_is_rolled_back(
     prepare(session, "UPDATE t SET v = 1")
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_a_transaction_without_locks_can_be_prepared_in_an_empty_database(database: Database) -> None:
     session = database.session()
     prepare(session)

@@ -56,7 +56,7 @@ def test_a_temporary_table_is_filled_from_a_consistent_snapshot(database: Databa
     assert rows(session, "SELECT DISTINCT v FROM sums") == [(0,)]
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_a_snapshot_that_is_stopped_as_it_is_taken_leaves_no_transaction_open(
     session: Session, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -78,7 +78,7 @@ def test_only_the_users_of_its_table_queue_behind_ddl(database: Database, sessio
         ddl.rows()
 
 
-@pytest.mark.quick_cases(2)
+@pytest.mark.slow_except(2)
 @pytest.mark.parametrize(
     ("link", "use"),
     [
@@ -122,7 +122,7 @@ def test_a_new_foreign_key_waits_for_the_writers_of_its_parent(database: Databas
         assert ddl.error().sqlstate == "23503"
 
 
-@pytest.mark.quick_cases(2)
+@pytest.mark.slow_except(2)
 @pytest.mark.parametrize(
     ("ddl", "use"),
     [

@@ -68,7 +68,7 @@ def test_every_type_round_trips(database: Database, streamed: Session) -> None:
         assert rows(streamed, query) == expected, name
 
 
-@pytest.mark.quick_cases(7)
+@pytest.mark.slow_except(7)
 @pytest.mark.parametrize("value", VALUES.values(), ids=VALUES.keys())
 def test_values_that_arrow_would_alter_round_trip(value: str, streamed: Session) -> None:
     streamed.execute(

@@ -114,7 +114,7 @@ def test_a_key_of_another_statement_is_rejected_immediately(filled: Session, sql
         filled.execute(INSERT, [100, 1])
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_a_savepoint_keeps_earlier_rows(filled: Session) -> None:
     filled.execute("SAVEPOINT a")
     insert(filled, 100, 5)

@@ -90,7 +90,7 @@ def test_a_transaction_gives_what_it_has_written_as_arrow(session: Session) -> N
     assert session.execute("SELECT * FROM t").fetch_arrow_table().num_rows == 10_000
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_batches_have_the_requested_size(session: Session) -> None:
     reader = session.execute("SELECT k FROM t").fetch_record_batch(900)
     sizes = [batch.num_rows for batch in reader]
@@ -122,7 +122,7 @@ def test_rows_stay_readable_while_the_next_statement_runs(session: Session, begi
     assert session.execute("SELECT 42").fetchall() == [(42,)]
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_detached_rows_still_convert_to_arrow(session: Session) -> None:
     numbers = [0, 1, -1, 255, -256, 12345678901234567890123456789]
     bignums = ", ".join(f"'{number}'::BIGNUM AS n{at}" for at, number in enumerate(numbers))
@@ -149,7 +149,7 @@ def test_fetching_arrow_does_not_rerun_a_write(session: Session) -> None:
     assert session.execute("SELECT count(*) FROM t").fetchall() == [(10_003,)]
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_rows_come_as_arrow_or_as_values(session: Session) -> None:
     def narrow(columns: Sequence[Column]) -> bool:
         return len(columns) == 1
@@ -211,7 +211,7 @@ def test_transport_between_shards_stays_exact_after_an_export(session: Session) 
     assert session.execute("SELECT max(v) FROM h").fetchall() == [(170141183460469231731687303715884105727,)]
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_values_without_a_database_become_arrow() -> None:
     columns = [Column("id", "UUID"), Column("n", "DECIMAL(5, 2)")]
     result = Result(columns, "SELECT", rows=[(uuid.UUID(int=1), None)])
@@ -222,7 +222,7 @@ def test_values_without_a_database_become_arrow() -> None:
         Result([Column("u", "UNION(a INTEGER)")], "SELECT", rows=[(1,)]).fetch_arrow_table()
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 @pytest.mark.parametrize(
     "value", ["[" * 100 + "]" * 100, "{'a': " * 100 + "1" + "}" * 100], ids=["list", "struct"]
 )

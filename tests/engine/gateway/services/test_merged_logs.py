@@ -61,7 +61,7 @@ def test_commits_are_archived_after_a_restart_with_the_clock_set_back(
         assert rows(session, "FROM t") == [(2,)]
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_a_catalog_that_could_not_be_saved_is_not_archived(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

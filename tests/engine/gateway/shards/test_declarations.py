@@ -79,7 +79,7 @@ def outcome(script: str, *, is_bare: bool) -> list[object]:
         return found + [row for query in queries for row in rows(session, query)]
 
 
-@pytest.mark.quick_cases(2)
+@pytest.mark.slow_except(2)
 @pytest.mark.parametrize("name", SCRIPTS)
 def test_bare_and_legacy_tables_are_shown_alike(name):
     with legacy_tables():

@@ -84,7 +84,7 @@ def test_bounds_are_those_of_the_rows(session: Session) -> None:
     ]
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_shards_without_matching_rows_are_pruned(session: Session) -> None:
     plan = session.plan("SELECT count(*) FROM events WHERE moment >= '2024-01-10' AND moment < '2024-01-11'")
     assert plan.routes[0].shards == (2,)
@@ -292,7 +292,7 @@ def test_bounds_that_were_read_while_a_write_committed_are_not_kept(
     assert answer(session, LATE) == [(1,)]
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_a_write_between_planning_and_running_is_seen(
     session: Session, monkeypatch: pytest.MonkeyPatch
 ) -> None:

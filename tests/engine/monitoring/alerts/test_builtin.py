@@ -24,8 +24,8 @@ from tests.engine.admin.fake_cluster import FakeCluster, FakeGroups
 pytestmark = pytest.mark.slow
 
 
-@pytest.mark.quick_cases(13)
-@pytest.mark.quick
+@pytest.mark.slow_except(13)
+@pytest.mark.not_slow
 @pytest.mark.parametrize("rule", BUILT_IN.values(), ids=BUILT_IN)
 @pytest.mark.parametrize("has_cluster", [False, True], ids=["alone", "cluster"])
 def test_a_healthy_database_has_no_alert(database: Database, rule: AlertRule, has_cluster: bool) -> None:
@@ -54,7 +54,7 @@ def test_lost_nodes_raise_an_alert_and_joining_nodes_do_not(database: Database) 
     assert _firing(database) == {"no_quorum", "node_down", "no_replica_in_sync"}
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_nodes_with_different_versions_are_found(database: Database) -> None:
     cluster = database.gateway.cluster = FakeCluster()
     cluster.members["n2"] = replace(cluster.members["n2"], duckdb="2.0.2")
@@ -86,7 +86,7 @@ def test_a_group_without_a_primary_is_named(database: Database) -> None:
     assert (look.is_true, look.value) == (True, "west")
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 @pytest.mark.parametrize(
     ("name", "limit"), [("lock_wait", "20"), ("old_transaction", "3600"), ("long_statement", "900")]
 )
@@ -120,7 +120,7 @@ def test_long_running_work_on_another_node_is_detected(
     assert Conditions(lambda _: database.session()).evaluate(BUILT_IN[name]).is_true
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_a_subscription_is_not_a_long_statement(database: Database, session: Session) -> None:
     session.execute("BEGIN")
     session._lifecycle.statement = "subscribe to t"

@@ -49,7 +49,7 @@ def test_every_operator_gives_duckdbs_answer_under_any_statistics(both: Both, ki
     assert both.temporaries() == []
 
 
-@pytest.mark.parametrize("seed", [pytest.param(1, marks=pytest.mark.quick), 2])
+@pytest.mark.parametrize("seed", [pytest.param(1, marks=pytest.mark.not_slow), 2])
 def test_random_queries_give_duckdbs_answer_with_every_kind_of_exchange(both: Both, seed: int) -> None:
     queries, kinds = Queries(seed), set()
     for number in range(30):

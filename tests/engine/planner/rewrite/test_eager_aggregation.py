@@ -51,7 +51,7 @@ def statement(join: str, aggregates: str, order: str = "") -> str:
     return f"SELECT id, {listed}, upper({group.split(', ')[1]}) AS u {join} GROUP BY {group} {order}"
 
 
-@pytest.mark.quick_cases(24)
+@pytest.mark.slow_except(24)
 @pytest.mark.parametrize("aggregates", AGGREGATES.values(), ids=AGGREGATES)
 @pytest.mark.parametrize("join", [*JOINS.values(), *LEFT_JOINS.values()], ids=[*JOINS, *LEFT_JOINS])
 def test_answers_stay_the_same(over: RewriteOracle, join: str, aggregates: str) -> None:

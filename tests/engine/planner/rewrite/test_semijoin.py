@@ -50,7 +50,7 @@ EXISTS = {
 }
 
 
-@pytest.mark.quick_cases(15)
+@pytest.mark.slow_except(15)
 @pytest.mark.parametrize("exists", EXISTS.values(), ids=EXISTS)
 @pytest.mark.parametrize("around", AROUND.values(), ids=AROUND)
 def test_exists_and_not_exists_answer_as_before(over: RewriteOracle, around: str, exists: str) -> None:

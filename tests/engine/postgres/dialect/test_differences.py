@@ -1,6 +1,6 @@
 """In the PostgreSQL dialect, a statement gives the same rows or SQLSTATE as on a real PostgreSQL server.
 
-PostgreSQL's answers are recorded in `answers.test`, so that the quick tier needs no server. After a change of the
+PostgreSQL's answers are recorded in `answers.test`, so that only the slow tier needs a server. After a change of the
 cases, `pytest --rewrite` of this file records them again.
 """
 

@@ -18,7 +18,7 @@ _QUERIES = [
 ]
 
 
-@pytest.mark.quick_cases(22)
+@pytest.mark.slow_except(22)
 @pytest.mark.parametrize("query", _QUERIES)
 def test_recorded_client_queries_succeed(ask: Asking, query: dict[str, Any]) -> None:
     oid = str(ask("SELECT 'orders'::regclass::oid")[0][0])

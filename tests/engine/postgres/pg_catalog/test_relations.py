@@ -240,7 +240,7 @@ def test_single_letter_columns_have_the_char_type(ask: Asking) -> None:
     assert pg_type(kind).oid == CHAR
 
 
-@pytest.mark.quick_cases(79)
+@pytest.mark.slow_except(79)
 @pytest.mark.parametrize("name", sorted(relations()))
 def test_every_relation_can_be_read(ask: Asking, name: str) -> None:
     relation = relations()[name]

@@ -41,7 +41,7 @@ def value(client: Client, sql: Any, parameters: Any = None) -> Any:
     return found
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_a_prepared_statement_follows_the_current_search_path(server: RunningServer) -> None:
     with connect(server) as client:
         for path, owner in (
@@ -69,7 +69,7 @@ def test_a_prepared_statement_whose_table_is_now_of_other_types_is_refused_once(
         assert value(client, query, ["yes"]) == "text"
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_public_is_searched_only_where_it_is_named(server: RunningServer) -> None:
     with connect(server, "-c search_path=a") as client:
         with pytest.raises(psycopg.errors.UndefinedTable):

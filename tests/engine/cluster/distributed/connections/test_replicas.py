@@ -97,8 +97,8 @@ def test_a_replica_reads_the_snapshot_taken_during_the_commit_pause(session, hom
     assert sorted(watched.nodes(PARTIAL_SUM)) == ["east2", "north2", "west2"]
 
 
-@pytest.mark.quick_cases(1)
-@pytest.mark.quick
+@pytest.mark.slow_except(1)
+@pytest.mark.not_slow
 @pytest.mark.usefixtures("large")
 @pytest.mark.parametrize("sqlstate", ["08006", "57P03", "53100"])
 def test_reads_fall_back_from_a_failing_replica_to_the_primary(session, watched, sqlstate) -> None:
@@ -193,7 +193,7 @@ def test_a_replica_catches_up_once_with_the_sessions_writes(session, watched, le
     assert levels == told
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_weak_reads_work_without_a_primary_and_report_what_is_missing(session, home, monkeypatch) -> None:
     def refuse(*_: object) -> None:
         raise OperationalError("the group has no primary", sqlstate="57P03")

@@ -97,7 +97,7 @@ def test_each_group_is_listed_as_a_shard_with_its_row_count(session: Session) ->
     ]
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_a_group_that_does_not_answer_has_null_for_its_rows(
     session: Session, groups: dict[str, Database], monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -12,7 +12,7 @@ from tests.engine.gateway.support import error_of
 from tests.engine.legacy_tables import legacy_tables
 
 
-@pytest.mark.quick_cases(1)
+@pytest.mark.slow_except(1)
 @pytest.mark.parametrize(
     ("ddl", "write", "sqlstate"),
     [

@@ -26,7 +26,7 @@ def test_a_rejection_by_the_last_group_changes_no_other_group(session, groups, a
     assert (definitions(groups), rows(session, "SELECT sum(v) FROM t")) == before
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_constraints_keep_their_names(session, home):
     def names():
         return {

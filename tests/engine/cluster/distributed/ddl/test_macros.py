@@ -17,7 +17,7 @@ def in_groups(groups, query):
     return [rows(group.session(), query) for group in groups.values()]
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_a_nested_macro_follows_replacement_and_rollback(session):
     run(session, "CREATE MACRO factor() AS 2", "CREATE MACRO scaled(x) AS x * factor()")
     run(session, "CREATE TABLE u (k INT PRIMARY KEY, g AS (scaled(k))) ON GROUPS (east, west)")

@@ -142,7 +142,7 @@ def test_a_table_is_placed_with_its_colocated_table(home: Database, three: Sessi
         assert caught.value.sqlstate == sqlstate
 
 
-@pytest.mark.quick_cases(1)
+@pytest.mark.slow_except(1)
 @pytest.mark.parametrize(
     ("other", "over_groups"),
     [

@@ -41,7 +41,7 @@ def check_nothing_is_left(both: Both) -> None:
         assert {table.name for table in group.catalog.ready_tables()} - {"group_decisions"} == expected
 
 
-@pytest.mark.quick_cases(1)
+@pytest.mark.slow_except(1)
 @pytest.mark.parametrize(
     ("old", "new"), [(HERE, BOTH), (BOTH, HERE), (BOTH, BOTH), (BOTH, WEST), (WEST, BOTH)]
 )

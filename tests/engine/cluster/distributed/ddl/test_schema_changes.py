@@ -116,7 +116,7 @@ def test_partially_created_or_dropped_objects_are_cleaned_up(
     assert taken
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_a_lost_group_applies_the_ddl_when_it_returns(
     session: Session, home: Database, groups: dict[str, Database], monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -140,7 +140,7 @@ def test_a_lost_group_applies_the_ddl_when_it_returns(
     assert others == [first, first]
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_ddl_that_fails_on_one_groups_rows_changes_no_group(
     session: Session, groups: dict[str, Database]
 ) -> None:

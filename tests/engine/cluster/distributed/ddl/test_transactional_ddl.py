@@ -131,7 +131,7 @@ def test_the_deciding_group_determines_the_outcome_after_a_coordinator_crash(
     assert seen(other, groups) == (after if is_decided else before)
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_a_default_still_uses_its_sequence(session: Session) -> None:
     columns = "(id INTEGER PRIMARY KEY DEFAULT nextval('s'), m INTEGER)"
     run(session, "CREATE SEQUENCE s", f"CREATE TABLE a {columns} SHARD BY HASH (id) ON GROUPS (east, west)")

@@ -42,7 +42,7 @@ def copies(both: Both, table: str) -> list[list[object]]:
     ]
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_every_write_applies_to_all_copies(both: Both) -> None:
     both.change("UPDATE nation SET name = upper(name) WHERE n > ?", [5])
     both.change("DELETE FROM nation WHERE n = 4")
@@ -65,7 +65,7 @@ def test_a_failure_in_one_copy_rolls_back_all_copies(both: Both) -> None:
     assert [len(copy) for copy in copies(both, "nation")] == [10, 11, 10]
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_reference_table_reads_match_duckdb(both: Both) -> None:
     for sql, tier in (
         ("SELECT * FROM nation ORDER BY n", Tier.ROUTE),

@@ -157,8 +157,8 @@ def test_a_failure_in_one_group_rolls_back_all_groups(home: Database, group: str
     assert count(session) == 0
 
 
-@pytest.mark.quick_cases(1)
-@pytest.mark.quick
+@pytest.mark.slow_except(1)
+@pytest.mark.not_slow
 @pytest.mark.parametrize("writes", [True, False])
 @pytest.mark.parametrize("is_noticed", [True, False])
 def test_serializable_fails_after_a_failover_in_a_group_that_it_only_read(

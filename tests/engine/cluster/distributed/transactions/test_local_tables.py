@@ -59,7 +59,7 @@ def test_repeatable_read_sees_both_as_of_its_first_statement(bank: Database, fir
     assert error_of(session, "DELETE FROM till").sqlstate == "40001"
 
 
-@pytest.mark.quick
+@pytest.mark.not_slow
 def test_repeatable_read_tolerates_the_loss_of_an_unneeded_group(
     bank: Database, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -84,7 +84,7 @@ def test_a_deferred_key_violation_rolls_back_the_groups(bank: Database) -> None:
     assert balances(session) == (100, 100, 100)
 
 
-@pytest.mark.quick_cases(1)
+@pytest.mark.slow_except(1)
 @pytest.mark.parametrize(("steps", "is_committed"), [(1, False), (2, False), (3, True), (4, True)])
 def test_a_local_in_doubt_transaction_is_resolved_after_a_coordinator_crash(
     bank: Database, monkeypatch: pytest.MonkeyPatch, steps: int, is_committed: bool
@@ -137,7 +137,7 @@ def settle(session: Session) -> int:
     return sum(commit_driver.resolve_abandoned(sessions, group, older_than_s=0) for group in (HOME, *GROUPS))
 
 
-@pytest.mark.quick_cases(1)
+@pytest.mark.slow_except(1)
 @pytest.mark.parametrize("level", ["READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"])
 def test_a_prepared_transaction_waits_for_its_user(bank: Database, level: str) -> None:
     other, name = bank.session(), "a.b:%2E" + "é" * 96
@@ -160,7 +160,7 @@ def test_a_prepared_transaction_waits_for_its_user(bank: Database, level: str) -
         assert error_of(other, f"{verb} PREPARED '{name}'").sqlstate == "42704"
 
 
-@pytest.mark.quick_cases(1)
+@pytest.mark.slow_except(1)
 @pytest.mark.parametrize("steps", [2, 3, 4])
 def test_an_interrupted_prepare_commits_only_if_it_was_complete(
     bank: Database, monkeypatch: pytest.MonkeyPatch, steps: int
@@ -243,7 +243,7 @@ def test_savepoints_at_repeatable_read(bank: Database) -> None:
     assert balances(other) == (100, 101, 102)
 
 
-@pytest.mark.quick_cases(1)
+@pytest.mark.slow_except(1)
 @pytest.mark.parametrize("query", [SHUFFLED, "FROM accounts", "FROM accounts WHERE place = 'e'"])
 def test_savepoint_rollback_at_repeatable_read_shows_no_later_commit(bank: Database, query: str) -> None:
     session = bank.session()
@@ -255,7 +255,7 @@ def test_savepoint_rollback_at_repeatable_read_shows_no_later_commit(bank: Datab
     assert error_of(session, query).sqlstate == "40001"
 
 
-@pytest.mark.quick_cases(1)
+@pytest.mark.slow_except(1)
 @pytest.mark.parametrize("level", ["READ COMMITTED", "REPEATABLE READ"])
 def test_a_held_snapshot_covers_all_groups(bank: Database, level: str) -> None:
     session, other = bank.session(), bank.session()

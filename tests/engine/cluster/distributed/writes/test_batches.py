@@ -50,7 +50,7 @@ def warm_up(session, sql=_INSERT):
         session.execute(sql, [number % 10, number, 0])
 
 
-@pytest.mark.quick_cases(1)
+@pytest.mark.slow_except(1)
 @pytest.mark.parametrize("sql", [_INSERT, _UPSERT])
 def test_one_row_and_its_parent_take_one_request(shop, requests, sql):
     warm_up(shop, sql)
@@ -61,7 +61,7 @@ def test_one_row_and_its_parent_take_one_request(shop, requests, sql):
     assert rows(shop, "FROM orders WHERE id = 1") == [(3, 1, 5)]
 
 
-@pytest.mark.quick_cases(1)
+@pytest.mark.slow_except(1)
 def test_a_deleted_parent_is_missing_at_once(shop):
     warm_up(shop)
     shop.execute(_INSERT, [15, 1, 0])
@@ -98,7 +98,7 @@ def test_a_transaction_references_its_own_parent(shop):
     assert error_of(shop, _INSERT, [16, 1, 0]).sqlstate == "23503"
 
 
-@pytest.mark.quick_cases(1)
+@pytest.mark.slow_except(1)
 def test_repeated_executions_are_one_request_per_group_with_their_own_counts(shop, requests):
     run_many(shop, _UPSERT, [(number % 20, number, 1) for number in range(0, 100, 2)], is_atomic=False)
     shop.execute("BEGIN")
@@ -109,7 +109,7 @@ def test_repeated_executions_are_one_request_per_group_with_their_own_counts(sho
     assert rows(shop, "SELECT count(*), sum(n) FROM orders") == [(50, 100)]
 
 
-@pytest.mark.quick_cases(1)
+@pytest.mark.slow_except(1)
 def test_a_group_that_declines_leaves_its_executions_to_the_caller(shop):
     shop.execute(_INSERT, [3, 3, 0])
     shop.execute("BEGIN")
@@ -138,7 +138,7 @@ def test_older_groups_get_none_of_the_new_requests(shop, requests, monkeypatch):
     assert not any(getattr(one, "references", ()) or Hint.OPTIONAL_ROWS in one.hints for one in requests)
 
 
-@pytest.mark.quick_cases(2)
+@pytest.mark.slow_except(2)
 @pytest.mark.parametrize(
     "sql",
     [

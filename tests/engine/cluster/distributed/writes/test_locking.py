@@ -25,7 +25,7 @@ def other(home: Database, session: Session) -> Iterator[Session]:
         yield other
 
 
-@pytest.mark.quick_cases(1)
+@pytest.mark.slow_except(1)
 @pytest.mark.parametrize(
     ("sql", "count"),
     [

@@ -25,7 +25,7 @@ def logs(session: Session) -> Session:
     return session
 
 
-@pytest.mark.quick_cases(4)
+@pytest.mark.slow_except(4)
 @pytest.mark.parametrize(
     "script",
     [

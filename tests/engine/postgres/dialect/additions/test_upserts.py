@@ -24,7 +24,7 @@ def session(request, database):
     return session
 
 
-@pytest.mark.quick_cases(4)
+@pytest.mark.slow_except(4)
 @pytest.mark.parametrize("row", ["{}", "({}.*)", "{}.*", "ROW({}.*)", "to_jsonb({}.*)"])
 def test_an_unchanged_row_is_not_updated(session, row):
     condition = f"{row.format('x')} IS DISTINCT FROM {row.format('excluded')}"
@@ -66,7 +66,7 @@ def test_xmax_is_never_guessed(session):
 
 
 @pytest.mark.internals
-@pytest.mark.quick_cases(1)
+@pytest.mark.slow_except(1)
 def test_the_idioms_work_under_a_policy(session):
     for sql in (
         "CREATE ROLE clerk",
