@@ -39,4 +39,4 @@ jobs:
       - uses: actions/setup-python@v5
         with:
           python-version: "3.15"
-      - run: pip install -e '.[dev]' && pytest
+      - run: pip install -e '.[dev]' && pytest --tier quick --tier standard

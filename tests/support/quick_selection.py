@@ -1,6 +1,6 @@
 """`python -m tests.support.quick_selection` chooses the files of the quick tier by line coverage per second.
 
-    measure FOLDER [pytest's arguments]    run tests, record each file's lines and time, and print the line coverage
+    measure FOLDER [pytest's arguments]    run tests, record each file's lines and CPU time, and print the line coverage
     choose FOLDER                          rewrite the last part of `tests/quick.txt` from that record
 
 The choice needs a measurement of `--tier quick --tier standard`, which takes about 25 minutes on two cores. This module
@@ -47,9 +47,9 @@ class _Recorder:
         if (file := item.nodeid.partition("::")[0]) != self._file:
             self._file = file
             self._coverage.switch_context(file)
-        began_s = time.monotonic()
+        began_s = _cpu_s()
         result = yield
-        self._seconds[file] += time.monotonic() - began_s
+        self._seconds[file] += _cpu_s() - began_s
         self._tests[file] += 1
         return result
 
@@ -58,6 +58,12 @@ class _Recorder:
         self._coverage.save()
         costs = {file: (seconds, self._tests[file]) for file, seconds in self._seconds.items()}
         (self._folder / f"costs.{os.getpid()}").write_text(json.dumps(costs))
+
+
+def _cpu_s():
+    """Return the CPU time of this process and its finished children, which a busy machine changes little."""
+    times = os.times()
+    return time.process_time() + times.children_user + times.children_system
 
 
 def pytest_load_initial_conftests(early_config):
