@@ -32,6 +32,7 @@ in them: a simulation would take three times as long."""
 TIMED = (
     "clients",
     "faults/cluster",
+    "faults/isolation/test_bank.py",
     "engine/monitoring/alerts/test_watch.py",
     "engine/consensus/coordination/test_etcd.py",
     "engine/consensus/coordination/test_lease_keeper.py",

@@ -25,8 +25,7 @@ from tests.engine.backup.standby.pair import Pair, contents
 from tests.engine.cluster.distributed.in_process import InProcess
 from tests.engine.damage import create_database, error_of, values
 from tests.engine.duckdb_faults import FAULTS, Injection, call_filter, internal_error, invalidate
-
-from .cluster.replication.in_process import wait_for
+from tests.support.waiting import until
 
 
 @pytest.fixture
@@ -134,7 +133,7 @@ def test_ddl_that_is_being_prepared_survives(database, monkeypatch):
 
     def keep_after_a_restart(*arguments):
         internal_error(database.gateway.instance)
-        wait_for(lambda: not database.gateway.transactions.supervisor.is_down)
+        until(lambda: not database.gateway.transactions.supervisor.is_down)
         keep(*arguments)
 
     monkeypatch.setattr(PreparedTransactions, "keep", keep_after_a_restart)
@@ -182,7 +181,7 @@ def test_a_standby_continues_after_a_failure_in_the_middle_of_ddl(tmp_path):
         with Injection("internal", set(), lambda: gateway.instance, is_target).active():
             pair.source.session().execute("ALTER TABLE t DROP b")
             pair.archiver.flush()
-            wait_for(lambda: gateway.transactions.supervisor.generation)
+            until(lambda: gateway.transactions.supervisor.generation)
         gateway.transactions.supervisor.wait()
         pair.change("INSERT INTO t VALUES (11)")
         assert contents(pair.standby) == contents(pair.source)
@@ -275,7 +274,7 @@ def transfer_while_failing(home, victims, restarts, on=""):
         try:
             for _ in range(restarts):
                 wanted = len(done) + 3
-                wait_for(lambda wanted=wanted: len(done) >= wanted or any(one.done() for one in workers))
+                until(lambda wanted=wanted: len(done) >= wanted or any(one.done() for one in workers))
                 fail(random.choice(victims))
         finally:
             is_over.set()
@@ -315,7 +314,7 @@ def test_a_cached_write_that_waits_for_a_lock_during_a_restart_is_run_again(data
     holder.execute(sql)
     with ThreadPoolExecutor(1) as pool:
         waiting = pool.submit(complete, session.submit([Execute(sql)]))
-        wait_for(lambda: database.gateway.transactions.locks.is_waited_for(holder.name))
+        until(lambda: database.gateway.transactions.locks.is_waited_for(holder.name))
         fail(database)
         assert waiting.result().rowcount == 1
     assert rows(session, "SELECT v FROM keyed") == [(4,)]

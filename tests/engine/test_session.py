@@ -12,8 +12,9 @@ from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, InterfaceError, QueryCanceledError
 from duckraft.engine.session import Session
 from duckraft.engine.types import Parameters
-from tests.engine.executor.support import cancelling, until
+from tests.engine.executor.support import cancelling
 from tests.engine.gateway.support import error_of, rows
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.sql
 

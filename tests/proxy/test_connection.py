@@ -16,8 +16,8 @@ from duckraft.proxy.address import Address
 from duckraft.proxy.connection import Connection
 from duckraft.proxy.limits import Limits
 from duckraft.proxy.server import Server
-from tests.engine.consensus.coordination.wait import until
 from tests.proxy.server_thread import serving
+from tests.support.waiting import until
 
 
 class UppercaseConnection(Connection[bytes]):

@@ -16,8 +16,8 @@ from duckraft.engine.database import Database
 from duckraft.proxy.control import Control
 from duckraft.proxy.lines.connection import LinesConnection
 from duckraft.proxy.postgres.connection import PostgresConnection
-from tests.engine.executor.support import until
 from tests.proxy.server_thread import RunningServer, serving
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.slow
 

@@ -14,9 +14,9 @@ from duckraft.engine.session import Session
 from duckraft.engine.transactions.local_wal import LocalWal
 from duckraft.proxy import scheduler
 from duckraft.proxy.postgres.connection import PostgresConnection
-from tests.engine.executor.support import until
 from tests.proxy.server_thread import serving
 from tests.support.configurations.groups import linked_groups, with_groups
+from tests.support.waiting import until
 
 ADD, GET = "UPDATE t SET v = v + %s WHERE k = %s", "SELECT v FROM t WHERE k = %s"
 KEYS = (1, 101)

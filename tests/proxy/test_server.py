@@ -25,10 +25,10 @@ from duckraft.proxy.lines.connection import LinesConnection
 from duckraft.proxy.postgres.connection import PostgresConnection
 from duckraft.proxy.server import SUPERUSER_SLOTS
 from duckraft.proxy.tls import server_context
-from tests.engine.consensus.coordination.wait import until
 from tests.proxy.certificates import make_certificate
 from tests.proxy.postgres.frames import SSL_REQUEST, startup
 from tests.proxy.server_thread import ANY_PORT, RunningServer, serving
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.slow
 

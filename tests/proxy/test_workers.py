@@ -12,8 +12,8 @@ from functools import partial
 import pytest
 
 from duckraft.proxy.workers import BUSY_SWITCH_INTERVAL_S, BUSY_THRESHOLD, Workers
-from tests.engine.consensus.coordination.wait import until
 from tests.engine.test_threads import refuse_thread
+from tests.support.waiting import until
 
 
 def _await_idle(workers: Workers) -> None:

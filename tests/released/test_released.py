@@ -43,10 +43,10 @@ from duckraft.engine.views.storage import stored_tables
 from duckraft.proxy.client.reach import Reach
 from duckraft.proxy.client.target import Target
 from tests.engine.cluster.distributed.in_process import InProcess
-from tests.engine.executor.support import until
 from tests.engine.gateway.support import error_of, rows
 from tests.engine.views.model import assert_current
 from tests.faults.cluster.processes import Cluster
+from tests.support.waiting import until
 
 
 def unpack(name: str, folder: Path) -> None:

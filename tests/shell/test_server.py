@@ -21,9 +21,9 @@ from duckraft.shell.interpreter import Interpreter
 from duckraft.shell.output import Output
 from duckraft.shell.prompt.loop import greeting
 from duckraft.shell.settings import Settings
-from tests.engine.executor.support import until
 from tests.proxy.server_thread import RunningServer, serving
 from tests.shell.support import command_line, environment, run_process
+from tests.support.waiting import until
 
 Capture = pytest.CaptureFixture[str]
 

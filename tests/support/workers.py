@@ -8,18 +8,17 @@ from __future__ import annotations
 
 import gc
 import os
-from ctypes.util import find_library
 
 import pytest
 from xdist.scheduler import LoadFileScheduling
 
+from .allocator import drop_mimalloc_environment, mimalloc_environment
 from .tiers import SLOW, selected_tiers
 
 _CLUSTERS = "tests/faults/cluster/"
 _SHORT_FILES = ("tests/engine/gateway/", "tests/engine/postgres/")
 """These keep the other workers busy while one finishes a file that takes minutes."""
 _MAX_WORKERS = 8
-_MIMALLOC = {"PYTHONMALLOC": "malloc", "MIMALLOC_LARGE_OS_PAGES": "1"}
 _YOUNG_OBJECTS = 10_000
 """With Python's 700, collections take 6 % of the CPU time."""
 
@@ -30,16 +29,11 @@ class _Scheduling(LoadFileScheduling):
 
 
 def pytest_xdist_setupnodes() -> None:
-    """Start the workers with mimalloc if it is installed, which saves a tenth of their CPU time."""
-    if "LD_PRELOAD" not in os.environ and (library := find_library("mimalloc")):
-        os.environ.update(_MIMALLOC, LD_PRELOAD=library)
+    os.environ.update(mimalloc_environment())
 
 
 def pytest_configure() -> None:
-    """The servers and programs that a worker starts use the allocator that users have."""
-    if os.environ.items() >= _MIMALLOC.items():
-        for name in (*_MIMALLOC, "LD_PRELOAD"):
-            os.environ.pop(name, None)
+    drop_mimalloc_environment()
 
 
 def pytest_xdist_make_scheduler(config: pytest.Config, log: object) -> LoadFileScheduling:

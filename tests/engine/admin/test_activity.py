@@ -13,7 +13,8 @@ from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
 from duckraft.engine.session import Session
 from tests.engine.admin.support import sqlstate_of
-from tests.engine.executor.support import BackgroundSession, until
+from tests.engine.executor.support import BackgroundSession
+from tests.support.waiting import until
 
 SLOW = "SELECT count(*) FROM range(100_000_000_000) WHERE range % 7 = 3"
 

@@ -16,7 +16,7 @@ import pytest
 
 from duckraft.proxy.node.ports import free_ports
 from tests.clients.programs import package, program
-from tests.engine.consensus.coordination.wait import WAIT_TIMEOUT_S
+from tests.support.waiting import TIMEOUT_S
 
 BUCKET = "backups"
 REGION = "test-1"
@@ -119,7 +119,7 @@ def _client(port: int) -> Any:
 
 def _wait_until_writable(client: Any, process: subprocess.Popen[bytes]) -> bool:
     exceptions = package("botocore.exceptions")
-    deadline = time.monotonic() + WAIT_TIMEOUT_S
+    deadline = time.monotonic() + TIMEOUT_S
     while process.poll() is None and time.monotonic() < deadline:
         try:
             if not client.list_buckets()["Buckets"]:

@@ -24,8 +24,8 @@ from tests.engine.backup.archive_support import (
     restored,
     rows,
 )
-from tests.engine.cluster.replication.in_process import wait_for
 from tests.engine.damage import wal_of
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.slow
 
@@ -46,7 +46,7 @@ def test_closing_flushes_the_remaining_wal_and_stops_the_threads(tmp_path: Path)
     before = set(threading.enumerate())
     with open_archived(tmp_path, TABLE) as database:
         database.session().execute("INSERT INTO t VALUES (1)")
-    wait_for(lambda: not [one for one in set(threading.enumerate()) - before if "archive" in one.name])
+    until(lambda: not [one for one in set(threading.enumerate()) - before if "archive" in one.name])
     assert keys(tmp_path) == [1]
 
 
@@ -100,7 +100,7 @@ def test_a_rewound_database_starts_a_new_timeline(tmp_path: Path) -> None:
         database.session().execute("INSERT INTO t VALUES (2)")
     with Database.open(path, threads=1) as database:
         it = archiver_of(database)
-        wait_for(lambda: len(found := timelines(it.timeline().objects)) == 2 and found[1].base_ids())
+        until(lambda: len(found := timelines(it.timeline().objects)) == 2 and found[1].base_ids())
     assert (keys(tmp_path, Target(lost_us)), keys(tmp_path)) == ([1], [2])
 
 
@@ -117,7 +117,7 @@ def test_a_spool_that_would_fill_the_disk_leaves_a_gap_and_a_base_backup_follows
                 moments_us.append(now_us())
                 with pytest.raises(Error):
                     it.flush()
-        wait_for(lambda: it.status().backup_us > first_us)
+        until(lambda: it.status().backup_us > first_us)
     assert keys(tmp_path) == [1, 2]
     with pytest.raises(Error, match="does not cover") as raised:
         keys(tmp_path, Target(moments_us[0]))
@@ -130,7 +130,7 @@ def test_base_backups_follow_the_interval_and_retention(tmp_path: Path) -> None:
         (first,) = it.timeline().base_ids()
         database.session().execute("INSERT INTO t VALUES (1)")
         it.configure(backup_interval_s=0.05, retention_s=0.01)
-        wait_for(lambda: first not in it.timeline().base_ids())
+        until(lambda: first not in it.timeline().base_ids())
         it.configure(backup_interval_s=1000.0, retention_s=1000.0)
     assert keys(tmp_path) == [1]
 
@@ -146,7 +146,7 @@ def test_the_first_base_backup_waits_for_a_load_that_began_before_the_archive(
         it.configure(location=str(tmp_path / "archive"))
         assert (it.status().backup_us, "is still open" in it.status().error) == (0, True)
         session.execute("COMMIT")
-        wait_for(lambda: it.status().backup_us and not it.status().error)
+        until(lambda: it.status().backup_us and not it.status().error)
     assert len(keys(tmp_path)) == 100_000
 
 
@@ -162,7 +162,7 @@ def test_a_load_during_archive_reconfiguration_is_restored_completely(
         it.configure(location=str(tmp_path / "archive"))
         session.execute("INSERT INTO t VALUES (1)")
         session.execute("COMMIT")
-        wait_for(lambda: it.status().backup_us)
+        until(lambda: it.status().backup_us)
     assert len(keys(tmp_path)) == 100_001
 
 
@@ -171,7 +171,7 @@ def test_an_archive_that_was_emptied_is_filled_again(tmp_path: Path, monkeypatch
         timeline = archiver_of(database).timeline()
         (tmp_path / "archive" / timeline.name).rename(tmp_path / "taken")
         monkeypatch.setattr(relay, "IDLE_S", 0.1)
-        wait_for(timeline.base_ids)
+        until(timeline.base_ids)
     assert keys(tmp_path) == [1]
 
 
@@ -180,7 +180,7 @@ def test_a_clock_that_was_ahead_is_reported_and_causes_no_wrong_restore(tmp_path
     with open_archived(tmp_path, TABLE) as database:
         database.gateway.merged_logs.advance_to(now_us() + 3_600_000_000)
         database.session().execute("INSERT INTO t VALUES (1)")
-        wait_for(lambda: "ahead of this machine's clock" in archiver_of(database).status().error)
+        until(lambda: "ahead of this machine's clock" in archiver_of(database).status().error)
     with pytest.raises(Error, match="is in the future"):
         keys(tmp_path, Target(now_us()))
     assert keys(tmp_path) == [1]

@@ -29,8 +29,8 @@ from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
 from duckraft.engine.wal.log_clock import now_us
 from tests.engine.archive.seaweed import use_fake_credentials
-from tests.engine.consensus.coordination.wait import WAIT_TIMEOUT_S, until
 from tests.faults.cluster.disks import Disk, can_mount
+from tests.support.waiting import TIMEOUT_S, until
 
 pytestmark = pytest.mark.timed
 
@@ -202,7 +202,7 @@ def test_a_kill_during_a_store_outage_loses_nothing(shop: Shop) -> None:
     environment = {**os.environ, "PYTHONPATH": os.pathsep.join(sys.path)}
     with unmounted(Path(shop.location)):
         shop.work()
-        shop.restart(partial(subprocess.run, command, env=environment, timeout=WAIT_TIMEOUT_S))
+        shop.restart(partial(subprocess.run, command, env=environment, timeout=TIMEOUT_S))
         assert shop.ask("SELECT count(*), min(n), min(k) FROM t") == [(5, 7, None)]
         shop.note()
     shop.check()
@@ -213,7 +213,7 @@ def test_a_hung_base_backup_yields_to_checkpoints_and_completes_correctly(shop: 
     shop.work()
     with ThreadPoolExecutor(1) as pool, hanging("/blocks/") as reached:
         backup = pool.submit(shop.archiver.back_up)
-        assert reached.wait(WAIT_TIMEOUT_S)
+        assert reached.wait(TIMEOUT_S)
         shop.work()
         began_us = now_us()
     assert min(file.position for file in backup.result().files if file.number >= 0) > began_us
@@ -225,7 +225,7 @@ def test_a_hung_base_backup_does_not_block_closing(shop: Shop) -> None:
     shop.work()
     with hanging("/blocks/") as reached:
         shop.archiver.configure(backup_interval_s=0.01)
-        assert reached.wait(WAIT_TIMEOUT_S)
+        assert reached.wait(TIMEOUT_S)
         shop.archiver.configure(backup_interval_s=3600)
         shop.ask("UPDATE t SET n = 7")
         shop.note()

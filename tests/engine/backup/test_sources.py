@@ -22,7 +22,8 @@ from tests.engine.backup.archive_support import (
     restored,
     rows,
 )
-from tests.engine.cluster.replication.in_process import Members, wait_for
+from tests.engine.cluster.replication.in_process import Members
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.slow
 
@@ -56,12 +57,12 @@ def test_a_new_primary_archives_the_wal_that_the_old_one_could_not(members: Memb
         for key in range(8):
             old.run(f"INSERT INTO t VALUES ({key})")
         for member in members.running.values():  # Only its spool has the load now.
-            wait_for(lambda member=member: member.replica.journal.driver.entry(loaded) is None)
+            until(lambda member=member: member.replica.journal.driver.entry(loaded) is None)
         members.cut.add(old.number)
         archiver_of(old.database)._stop_archiving(0)
         new = members.primary()
         new.run("INSERT INTO t VALUES (100)")
-        wait_for(lambda: archiver_of(new.database).status().error)
+        until(lambda: archiver_of(new.database).status().error)
     archiver_of(new.database).flush()
     assert len(archiver_of(new.database).timeline().base_ids()) == 1
     assert (count(tmp_path, Target(loaded_us)), count(tmp_path, Target())) == (200_000, 200_009)
@@ -73,7 +74,7 @@ def test_only_the_primary_archives_and_all_nodes_know_the_status(members: Member
     primary.run("INSERT INTO t VALUES (1)")
     last = archiver_of(primary.database).flush().last
     other = archiver_of(next(one for one in members.running.values() if one is not primary).database)
-    wait_for(lambda: other.status().position >= last and other.status().backup_us)
+    until(lambda: other.status().position >= last and other.status().backup_us)
     assert not other.status().is_sending
     with pytest.raises(Error, match="not the primary"):
         other.back_up()
@@ -108,5 +109,5 @@ def test_a_rewound_cluster_starts_a_new_timeline(tmp_path: Path) -> None:
             for key in range(3):
                 members.primary().run(f"INSERT INTO t VALUES ({key})")
         objects = archiver_of(members.primary().database).timeline().objects
-        wait_for(lambda: len(found := timelines(objects)) == 2 and found[1].base_ids())
+        until(lambda: len(found := timelines(objects)) == 2 and found[1].base_ids())
     assert count(tmp_path, Target()) == 3

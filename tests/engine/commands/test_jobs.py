@@ -11,8 +11,8 @@ from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
 from duckraft.engine.gateway.services.sessions import Client
 from duckraft.engine.monitoring.alerts.builtin import BUILT_IN
-from tests.engine.executor.support import until
 from tests.engine.gateway.support import error_of
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.sql
 

@@ -9,7 +9,7 @@ from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
 from duckraft.engine.executor.layout_changes import OutdatedTranslationError
 from duckraft.engine.gateway.services.sessions import Client
-from tests.engine.executor.support import until
+from tests.support.waiting import until
 
 READ, WRITE = "SELECT v FROM t WHERE k = ?", "UPDATE t SET v = v + ? WHERE k = ?"
 

@@ -4,8 +4,8 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from tests.engine.executor.support import until
 from tests.engine.gateway.support import rows
+from tests.support.waiting import until
 
 
 @pytest.mark.sql("embedded", "server")

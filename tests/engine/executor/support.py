@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import threading
-import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
@@ -12,14 +11,6 @@ from duckraft.engine.errors import Error
 from duckraft.engine.types import Row
 
 _TIMEOUT_S = 20.0
-
-
-def until(condition: Callable[[], bool]) -> None:
-    """Poll a condition until it is true, and fail the test on timeout."""
-    ends_at = time.monotonic() + _TIMEOUT_S
-    while not condition():
-        assert time.monotonic() < ends_at, "it has not come"
-        time.sleep(0.002)
 
 
 @contextmanager

@@ -15,9 +15,9 @@ from duckraft.engine.gateway.admission.policy import Quota, Scan
 from duckraft.engine.gateway.services.sessions import Client
 from duckraft.engine.interruption import Running
 from duckraft.proxy.http.history import History
-from tests.engine.executor.support import until
 from tests.engine.gateway.support import error_of, rows
 from tests.support.configurations.groups import with_groups
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.sql
 

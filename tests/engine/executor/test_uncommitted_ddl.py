@@ -10,8 +10,9 @@ from duckraft.engine.ddl.transactional import rollback
 from duckraft.engine.dispatch import execution
 from duckraft.engine.session import Session
 from tests.engine.ddl.transactional.migration import run
-from tests.engine.executor.support import BackgroundSession, until
+from tests.engine.executor.support import BackgroundSession
 from tests.engine.gateway.support import error_of, rows
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.slow
 

@@ -9,7 +9,7 @@ import pytest
 
 from duckraft.engine.errors import QueryCanceledError
 from duckraft.engine.storage.shared_reads import SharedReads, rowid_query
-from tests.engine.cluster.replication.in_process import wait_for
+from tests.support.waiting import until
 
 
 @pytest.mark.parametrize("is_canceled", [False, True])
@@ -25,9 +25,9 @@ def test_waiting_sessions_share_the_next_query(is_canceled):
 
     with ThreadPoolExecutor(4) as pool:
         first = pool.submit(reads.read, "t", "*", [0], fetch)
-        wait_for(lambda: queries)
+        until(lambda: queries)
         others = [pool.submit(reads.read, "t", "*", [rowid], fetch) for rowid in (1, 2, 3)]
-        wait_for(lambda: ("t", "*") in reads._waiting and len(reads._waiting["t", "*"].rowids) == 3)
+        until(lambda: ("t", "*") in reads._waiting and len(reads._waiting["t", "*"].rowids) == 3)
         may_end.set()
     assert first.result() == [0]
     assert [one.result() for one in others if not one.exception()] == [[1, 2, 3]] * (3 - is_canceled)

@@ -11,7 +11,7 @@ import pytest
 
 from duckraft.engine.adapter import duck
 from duckraft.engine.database import Database
-from tests.engine.consensus.coordination.wait import until
+from tests.support.waiting import until
 
 
 @pytest.fixture

@@ -16,8 +16,8 @@ from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, OperationalError
 from duckraft.engine.storage.store import ShardStore
 from duckraft.engine.transactions.transaction import State
-from tests.engine.cluster.replication.in_process import wait_for
 from tests.engine.damage import create_database, error_of, values, values_in, wal_of
+from tests.support.waiting import until
 
 KEYS = range(10, 15)
 
@@ -45,7 +45,7 @@ def commit_during_one_fsync(database: Database, sync: Mock) -> list[Future[None]
     log._sync = lambda _: sync(logged.wait(30))
     with ThreadPoolExecutor(len(KEYS)) as pool:
         commits = [pool.submit(insert_on_both_shards, database, key) for key in KEYS]
-        wait_for(lambda: log.last_sequence == expected)
+        until(lambda: log.last_sequence == expected)
         assert sum(values(database.session()).values()) == 0
         logged.set()
     assert log.last_sequence == expected
@@ -87,7 +87,7 @@ def test_a_paused_shard_delays_only_its_own_commits(database: Database) -> None:
     transactions, session = database.gateway.transactions, database.session()
     with ThreadPoolExecutor(1) as pool, transactions.stores[1].mutex:
         waiting = pool.submit(insert_on_both_shards, database, 10)
-        wait_for(lambda: any(one.state is State.COMMITTING for one in list(transactions.active.values())))
+        until(lambda: any(one.state is State.COMMITTING for one in list(transactions.active.values())))
         session.execute("UPDATE t SET v = 5 WHERE k = 1")
         assert not waiting.done()
     waiting.result()

@@ -21,7 +21,8 @@ from duckraft.engine.wal.log import EntryKind, SegmentedLog
 from tests.engine.backup.archive_support import archiver_of, open_archived, restored, rows
 from tests.engine.backup.standby.pair import Pair, run
 from tests.engine.cdc.stream import consumer
-from tests.engine.cluster.replication.in_process import Members, others, wait_for
+from tests.engine.cluster.replication.in_process import Members, others
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.slow
 
@@ -77,7 +78,7 @@ def is_by_reference(database: Database) -> bool:
 
 def check_all_have(members: Members, expected: list[Any]) -> None:
     for member in members.running.values():
-        wait_for(member.replica.ready.is_set)
+        until(member.replica.ready.is_set)
         member.caught_up()
         assert (member.run(TOTALS), member.failures) == (expected, [])
 
@@ -223,8 +224,8 @@ def test_preparing_fails_if_the_primary_was_deposed_and_elected_again_meanwhile(
         for member in (others(members, primary)[0], primary):
             members.primary().replica.journal.driver.transfer_leadership(member.number)
             # It does not open its log before this transaction has ended.
-            wait_for(lambda member=member: member.replica.journal.driver.status().leads)
-            wait_for(lambda: not primary.replica.is_primary)
+            until(lambda member=member: member.replica.journal.driver.status().leads)
+            until(lambda: not primary.replica.is_primary)
         return head
 
     with monkeypatch.context() as patched:
@@ -314,7 +315,7 @@ def test_point_writes_stay_prepared_across_elections(members: Members, returns: 
     run(primary.database, *WARM_UP, *POINTS, PREPARE)
     for member in (others(members, primary)[0], *([primary] if returns else ())):
         members.primary().replica.journal.driver.transfer_leadership(member.number)
-        wait_for(lambda member=member: member.replica.is_primary and members.primary() is member)
+        until(lambda member=member: member.replica.is_primary and members.primary() is member)
     with pytest.raises(LockTimeoutError):
         run(members.primary().database, "SET lock_timeout = '1ms'", "DELETE FROM t")
     members.primary().run(COMMIT)

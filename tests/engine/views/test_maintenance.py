@@ -15,7 +15,7 @@ from duckraft.engine.restore import restore
 from duckraft.engine.views import maintenance, storage
 from duckraft.engine.views.definition import Core
 from duckraft.engine.views.storage import IncrementalViews, incremental_views
-from tests.engine.executor.support import until
+from tests.support.waiting import until
 
 from .model import assert_current, assert_equal, create, is_stored, rows
 

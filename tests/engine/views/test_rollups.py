@@ -9,7 +9,7 @@ from duckraft.engine.database import Database
 from duckraft.engine.errors import DeadlockError, Error
 from duckraft.engine.gateway.services.sessions import Client
 from duckraft.engine.restore import restore
-from tests.engine.executor.support import until
+from tests.support.waiting import until
 
 from .model import assert_current, create, rows, rows_as_text
 

@@ -15,7 +15,7 @@ from dataclasses import dataclass, field
 
 import psycopg
 
-from tests.engine.cluster.replication.in_process import wait_for
+from tests.support.waiting import until
 
 from .processes import WAIT_TIMEOUT_S
 
@@ -88,7 +88,7 @@ class Bank:
     def wait_for_transfers(self, nodes=None):
         """Return when each of these nodes, by default all, has acknowledged a transfer that began after the call."""
         now_s = time.monotonic()
-        wait_for(lambda: all(self.served_s[name] > now_s for name in nodes or self.served_s))
+        until(lambda: all(self.served_s[name] > now_s for name in nodes or self.served_s))
 
     def take(self):
         """Wait for the transfers in flight, and return and reset the statistics since the last call."""

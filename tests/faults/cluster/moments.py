@@ -30,9 +30,9 @@ from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
 from duckraft.engine.types import Parameters, Row, quote_string
 from duckraft.engine.wal.log_clock import now_us
-from tests.engine.consensus.coordination.wait import until
 from tests.faults.isolation import bank
 from tests.faults.isolation.clients import transaction
+from tests.support.waiting import until
 
 from .clients import NODE_FAILURE_SQLSTATES, ReconnectingSession
 from .groups import Groups

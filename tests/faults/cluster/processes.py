@@ -32,6 +32,7 @@ from duckraft.proxy.client import connect_remote
 from duckraft.proxy.node.groups.fork_server import SERVER_NAME
 from duckraft.proxy.node.links.frames import HEADER_BYTES
 from duckraft.proxy.node.ports import free_ports
+from tests.support.waiting import polls
 
 from .children import children, name_of
 from .disks import SIZE, Disk
@@ -43,8 +44,8 @@ WAIT_TIMEOUT_S = 120.0
 _RELAY_HOST = "127.0.0.2"
 """All relays listen on this host, so that the relay of a group's process can use the same port as the process."""
 _POLL_S, _POLL_TIMEOUT_S = 0.05, 2.0
-"""These are the interval between membership polls, and the timeout of one poll."""
-_STARTUP_POLL_S = 0.2
+"""These are the shortest interval between membership polls, and the timeout of one poll."""
+_STARTUP_POLL_S = 0.4
 """A poll costs a node about 15 ms of CPU time, which the nodes that are still starting need."""
 _RETRYABLE_SQLSTATES = ("57P03", "40001")
 """These SQLSTATEs mean that a statement had no effect, because there was no primary or it was lost."""
@@ -375,8 +376,7 @@ class Cluster:
 
     def _wait_for_primary(self, timeout_s: float, *, everybody: bool = False) -> str:
         """Wait until the nodes report exactly one primary, and return its name. With `everybody`, all must be up."""
-        deadline = time.monotonic() + timeout_s
-        while True:
+        for _ in polls(timeout_s, _STARTUP_POLL_S if everybody else _POLL_S):
             reports = {name: self._members(each) for name, each in self.nodes.items()}
             primaries = {
                 member
@@ -392,10 +392,8 @@ class Cluster:
             )
             if len(primaries) == 1 and (complete or not everybody):
                 return primaries.pop()
-            if time.monotonic() > deadline:
-                ends = "\n".join(f"{name}: {_log_tail(each.place.log)}" for name, each in self.nodes.items())
-                raise TimeoutError(f"no healthy cluster after {timeout_s:g} s; nodes say {reports}\n{ends}")
-            time.sleep(_STARTUP_POLL_S if everybody else _POLL_S)
+        ends = "\n".join(f"{name}: {_log_tail(each.place.log)}" for name, each in self.nodes.items())
+        raise TimeoutError(f"no healthy cluster after {timeout_s:g} s; nodes say {reports}\n{ends}")
 
     def _members(self, asked: Node) -> dict[str, tuple[str, str]] | None:
         """Return each member's role and status as this node reports them, or None if it does not respond."""

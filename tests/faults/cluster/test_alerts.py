@@ -2,34 +2,34 @@
 
 from __future__ import annotations
 
-import time
 from pathlib import Path
 
 from duckraft.engine.types import Row
 from tests.engine.monitoring.alerts.receiver import receiver
+from tests.support.waiting import polls
 
 from .processes import WAIT_TIMEOUT_S, Cluster, Node
 
 _NAMES = ("lag", "node_down")
+_POLL_S = 0.05
 _HISTORY = "SELECT event FROM duckraft.alert_history WHERE name = '{}' ORDER BY happened_at"
 _FIRING = "SELECT name, value FROM duckraft.alerts WHERE state = 'firing' ORDER BY name"
 
 
 def wait_for(asked: Node, sql: str, expected: list[Row]) -> None:
     """Wait until a query on a node returns the expected rows."""
-    began_s = time.monotonic()
-    while (found := asked.ask(sql)) != expected:
-        assert time.monotonic() - began_s < WAIT_TIMEOUT_S, found
-        time.sleep(0.05)
+    for _ in polls(WAIT_TIMEOUT_S, _POLL_S):
+        if (found := asked.ask(sql)) == expected:
+            break
+    assert found == expected
 
 
 def resolved_history(asked: Node, name: str) -> list[str]:
     """Wait until a node reports an alert as resolved, and return the alert's history."""
-    began_s = time.monotonic()
-    while (events := [event for (event,) in asked.ask(_HISTORY.format(name))])[-1:] != ["resolved"]:
-        assert time.monotonic() - began_s < WAIT_TIMEOUT_S, events
-        time.sleep(0.05)
-    return events
+    for _ in polls(WAIT_TIMEOUT_S, _POLL_S):
+        if (events := [event for (event,) in asked.ask(_HISTORY.format(name))])[-1:] == ["resolved"]:
+            return events
+    raise AssertionError(f"{name} is not resolved: {events}")
 
 
 def has_no_duplicates(events: list[str]) -> bool:

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from duckraft.engine.errors import Error
-from tests.engine.consensus.coordination.wait import until
+from tests.support.waiting import until
 
 from .disks import can_mount
 from .nemesis import Fault, heal_fault, inject_fault

@@ -6,7 +6,7 @@ import json
 import os
 import signal
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
 
@@ -19,6 +19,7 @@ from duckraft.engine.gateway.services.sessions import Client
 from duckraft.proxy.client import connect_remote
 from duckraft.proxy.node.groups.group_client import GroupClient
 from duckraft.proxy.node.links.identity import Credentials, NodeIdentity
+from tests.support.waiting import until
 
 from .processes import WAIT_TIMEOUT_S, Cluster, Node
 
@@ -88,15 +89,6 @@ def has_ended(process: int) -> bool:
         return True
 
 
-def eventually(condition: Callable[[], bool]) -> bool:
-    ends_at = time.monotonic() + WAIT_TIMEOUT_S
-    while not condition():
-        if time.monotonic() > ends_at:
-            return False
-        time.sleep(_STEP_S)
-    return True
-
-
 def live_members(node: Node) -> list[str]:
     """Return the group's live nodes, as a node of the cluster reports them."""
     try:
@@ -111,25 +103,25 @@ def test_a_group_fails_over_and_recovers_after_each_kind_of_failure(
     first = visitor.primary()
     os.kill(process_of_group(cluster[first]), signal.SIGKILL)
     visitor.ask("INSERT INTO t VALUES (1)")
-    assert eventually(lambda: live_members(cluster[first]) == ["n1", "n2", "n3"])
+    until(lambda: live_members(cluster[first]) == ["n1", "n2", "n3"], timeout_s=WAIT_TIMEOUT_S)
 
     second = visitor.primary()
     orphan = process_of_group(cluster[second])
     cluster[second].kill()
     try:
         # It outlives its node by a moment, and would take a statement with it.
-        assert eventually(lambda: has_ended(orphan))
+        until(lambda: has_ended(orphan), timeout_s=WAIT_TIMEOUT_S)
         visitor.ask("INSERT INTO t VALUES (2)")
     finally:
         cluster[second].start()  # The other tests need it, and so does a second try of this one.
-    assert eventually(lambda: live_members(cluster[second]) == ["n1", "n2", "n3"])
+    until(lambda: live_members(cluster[second]) == ["n1", "n2", "n3"], timeout_s=WAIT_TIMEOUT_S)
 
     for node in cluster.nodes.values():
         node.kill()
     for node in cluster.nodes.values():
         node.start()
     assert visitor.ask("FROM t ORDER BY a") == [(1,), (2,)]
-    assert eventually(lambda: live_members(cluster["n3"]) == ["n1", "n2", "n3"])
+    until(lambda: live_members(cluster["n3"]) == ["n1", "n2", "n3"], timeout_s=WAIT_TIMEOUT_S)
 
 
 def test_a_hung_primary_does_not_block_clients(cluster: Cluster, visitor: Visitor) -> None:
@@ -141,7 +133,7 @@ def test_a_hung_primary_does_not_block_clients(cluster: Cluster, visitor: Visito
         with suppress(OperationalError):  # The first statement may be on its way there, and lost with it.
             visitor.ask("CREATE OR REPLACE TABLE other AS SELECT 1 AS a")
         visitor.ask("CREATE OR REPLACE TABLE other AS SELECT 2 AS a")
-        assert eventually(lambda: visitor.guest.tick() or session.closed)
+        until(lambda: visitor.guest.tick() or session.closed, timeout_s=WAIT_TIMEOUT_S)
         with pytest.raises(OperationalError, match='the group "g1" is unavailable') as refused:
             session.execute("COMMIT")
         assert (refused.value.sqlstate, refused.value.outcome_known) == ("57P03", True)
@@ -169,10 +161,10 @@ def test_a_group_moves_to_another_node_and_is_dropped(cluster: Cluster, visitor:
     other.ask("CREATE TABLE t AS SELECT 7 AS a")
     other.guest.close()
     cluster["n2"].ask("ALTER REPLICATION GROUP g2 ON NODES (n3)")
-    assert eventually(lambda: len(group_folders(cluster["n1"])) == 1)
+    until(lambda: len(group_folders(cluster["n1"])) == 1, timeout_s=WAIT_TIMEOUT_S)
     other = Visitor(cluster["n3"], but=visitor)
     assert other.ask("FROM t") == [(7,)]
     other.guest.close()
     cluster["n3"].ask("DROP REPLICATION GROUP g2")
-    assert eventually(lambda: len(group_folders(cluster["n3"])) == 1)
+    until(lambda: len(group_folders(cluster["n3"])) == 1, timeout_s=WAIT_TIMEOUT_S)
     assert cluster["n1"].ask("SELECT group_name FROM duckraft.groups") == [("g1",)]

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.engine.consensus.coordination.wait import until
+from tests.support.waiting import until
 
 from . import inserts
 from .inserts import InsertOutcome, Inserts

@@ -12,7 +12,7 @@ from contextlib import suppress
 
 import pytest
 
-from tests.engine.consensus.coordination.wait import until
+from tests.support.waiting import until
 
 from .links import CLIENT, Links
 from .network_faults import Fault

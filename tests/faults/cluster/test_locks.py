@@ -9,7 +9,7 @@ import pytest
 
 from duckraft.engine.errors import LockTimeoutError
 from duckraft.proxy.client import connect_remote
-from tests.engine.executor.support import until
+from tests.support.waiting import until
 
 from .processes import WAIT_TIMEOUT_S, Cluster
 

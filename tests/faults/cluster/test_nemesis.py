@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from tests.engine.consensus.coordination.wait import until
+from tests.support.waiting import until
 
 from .groups import Groups, group_layout
 from .nemesis import Fault, heal_fault, inject_fault

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import psycopg
 
-from tests.engine.consensus.coordination.wait import until
+from tests.support.waiting import until
 
 from . import ledger
 from .processes import WAIT_TIMEOUT_S, Cluster

@@ -16,8 +16,8 @@ from duckraft.engine.errors import Error
 from duckraft.engine.types import Row
 from duckraft.engine.wal.log_clock import now_us
 from duckraft.shell.cluster.local import find_node
-from tests.engine.consensus.coordination.wait import until
 from tests.shell.support import environment
+from tests.support.waiting import until
 
 from . import moments
 from .moments import with_files

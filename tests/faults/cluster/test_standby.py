@@ -6,9 +6,8 @@ import itertools
 import random
 import shutil
 import threading
-import time
-from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from pathlib import Path
 
 import psycopg
@@ -18,6 +17,7 @@ import duckraft
 from duckraft.engine.errors import Error
 from duckraft.proxy.client import connect_remote
 from tests.engine.backup.standby import workload
+from tests.support import waiting
 
 from .processes import WAIT_TIMEOUT_S, Cluster, Node, NodeConfig, node
 
@@ -30,11 +30,7 @@ def _trusting(place: NodeConfig) -> list[str]:
     return [*node(place), "--allow-files"]
 
 
-def until(condition: Callable[[], object]) -> None:
-    ends_at = time.monotonic() + 2 * WAIT_TIMEOUT_S
-    while not condition():
-        assert time.monotonic() < ends_at
-        time.sleep(0.1)
+until = partial(waiting.until, timeout_s=2 * WAIT_TIMEOUT_S)
 
 
 def transfer(source: Node, is_over: threading.Event) -> None:

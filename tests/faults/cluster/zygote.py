@@ -1,7 +1,8 @@
 """Test nodes are forked from a zygote process that has imported duckraft, which saves two CPU seconds per node.
 
 The zygote is the nodes' parent, so it reaps them on request. It has no threads, and exits when its standard input
-closes. Benchmarks start real programs instead, as do the tests of the shell and of small disks.
+closes. Benchmarks start real programs instead, as do the tests of the shell and of small disks. Those have the
+allocator that users have, and forked nodes mimalloc.
 """
 
 from __future__ import annotations
@@ -17,20 +18,27 @@ import sys
 import threading
 import time
 from functools import cache
+from importlib.util import find_spec
+
+from tests.support.allocator import mimalloc_environment
 
 _IMPORTED = (
     "duckraft.shell.cli",
     "duckraft.shell.serve",
     "duckraft.shell.cluster.start",
     "duckraft.shell.cluster.group_node",
+    "duckraft.proxy.api.connection",
     "duckraft.proxy.control",
     "duckraft.proxy.postgres.connection",
     "duckraft.engine.admin.registry",
     "duckraft.engine.postgres.pg_catalog.population",
     "duckraft.engine.admin.system_tables.registry",
     "duckdb",
+    "psutil",
     "uvloop",
 )
+_IMPORTED_IF_INSTALLED = ("pandas",)
+"""Arrow and DuckDB import these when they first convert a Python list, which takes a second."""
 _POLL_S = 0.005
 _lock = threading.Lock()
 
@@ -76,7 +84,7 @@ def wait_until_stopped(child):
 
 @cache
 def _zygote():
-    environment = {**os.environ, "PYTHONPATH": os.pathsep.join(sys.path)}
+    environment = {**os.environ, "PYTHONPATH": os.pathsep.join(sys.path), **mimalloc_environment()}
     command = [sys.executable, "-m", __name__]
     process = subprocess.Popen(
         command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, env=environment, text=True
@@ -128,7 +136,7 @@ def _become_node(arguments, log, environment, is_detached):
 
 def _main():
     gc.disable()
-    for name in _IMPORTED:
+    for name in (*_IMPORTED, *filter(find_spec, _IMPORTED_IF_INSTALLED)):
         importlib.import_module(name)
     importlib.import_module("duckraft.proxy.node.process").preload()
     if _serve():

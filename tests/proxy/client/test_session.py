@@ -30,10 +30,11 @@ from duckraft.proxy.client import RemoteDatabase, RemoteSession, connect_remote
 from duckraft.proxy.lines.connection import LinesConnection
 from duckraft.proxy.postgres.connection import PostgresConnection
 from duckraft.proxy.tls import server_context
-from tests.engine.executor.support import cancelling, until
+from tests.engine.executor.support import cancelling
 from tests.engine.two_nodes import two_nodes
 from tests.proxy.certificates import make_certificate
 from tests.proxy.server_thread import RunningServer, serving
+from tests.support.waiting import until
 
 LONG = "SELECT sum(a.range * b.range) FROM range(10000000) a, range(1000000) b"
 

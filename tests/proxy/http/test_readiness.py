@@ -13,9 +13,9 @@ from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, OperationalError
 from duckraft.proxy.http.readiness import why_not_ready
 from tests.engine.admin.fake_cluster import FakeCluster
-from tests.engine.cluster.replication.in_process import wait_for
 from tests.engine.duckdb_faults import internal_error
 from tests.proxy.http.dashboard_client import serve_dashboard
+from tests.support.waiting import until
 
 
 def lose_primary(cluster: FakeCluster) -> None:
@@ -68,6 +68,6 @@ def test_the_probes_show_a_restart_of_duckdb_and_its_failure(
         internal_error(database.gateway.instance)
         assert [node.ask(probe).status for probe in ("/healthz", "/readyz")] == [200, 503]
         may_fail.set()
-        wait_for(lambda: failures)
+        until(lambda: failures)
         for answer in map(node.ask, ("/healthz", "/readyz")):
             assert (answer.status, "No space left on device" in answer.text) == (503, True)

@@ -24,10 +24,10 @@ from duckraft.proxy.lines.connection import LinesConnection
 from duckraft.proxy.lines.framing import MARKER
 from duckraft.proxy.lines.jobs import Job
 from duckraft.proxy.tls import server_context
-from tests.engine.executor.support import until
 from tests.engine.two_nodes import two_nodes
 from tests.proxy.certificates import make_certificate
 from tests.proxy.server_thread import RunningServer, serving
+from tests.support.waiting import until
 
 LONG = "SELECT sum(a.range * b.range) FROM range(10000000) a, range(1000000) b"
 

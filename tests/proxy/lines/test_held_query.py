@@ -16,8 +16,8 @@ from duckraft.engine.gateway.results.result import Result
 from duckraft.engine.session import Session
 from duckraft.proxy.client import RemoteSession, connect_remote
 from duckraft.proxy.lines.connection import LinesConnection
-from tests.engine.executor.support import until
 from tests.proxy.server_thread import serving
+from tests.support.waiting import until
 
 ENDLESS = "FROM range(1e12::BIGINT)"
 MONTH = "INTERVAL 1 MONTH AS i"

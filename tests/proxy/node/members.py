@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable
 from contextlib import ExitStack
 from pathlib import Path
 
@@ -70,16 +69,6 @@ class Nodes:
     def close(self) -> None:
         while self._running:
             self._running.popitem()[1][1].close()
-
-
-def eventually(condition: Callable[[], bool]) -> bool:
-    """Poll a condition, and return whether it held within `TIMEOUT_S`."""
-    deadline = time.monotonic() + TIMEOUT_S
-    while not condition():
-        if time.monotonic() > deadline:
-            return False
-        time.sleep(0.01)
-    return True
 
 
 def connected_members(node: ClusterMember) -> set[str]:

@@ -14,7 +14,7 @@ from duckraft.engine.database import Database
 from duckraft.engine.errors import StoreUnavailableError
 from duckraft.proxy.node.background_tasks import RECOVERY, BackgroundTasks
 from duckraft.proxy.node.high_water import HighWaterMarks
-from tests.engine.consensus.coordination.wait import until
+from tests.support.waiting import until
 
 from .fake_node import COMMITTED, FakeNode
 

@@ -14,7 +14,7 @@ from duckraft.engine.consensus.coordination.store import Delete, Transaction
 from duckraft.engine.errors import StoreUnavailableError
 from duckraft.proxy.node.cluster_state import ClusterState
 from duckraft.proxy.node.events import Events
-from tests.engine.consensus.coordination.wait import WAIT_TIMEOUT_S, until
+from tests.support.waiting import TIMEOUT_S, until
 
 
 def test_the_state_follows_the_store_and_survives_its_data_loss() -> None:
@@ -48,7 +48,7 @@ def test_the_state_follows_the_store_and_survives_its_data_loss() -> None:
         members.remove("n2")
         until(lambda: len(state.members) == 1)
         store.commit(Transaction(then=(Delete(b"", prefix=True),)))
-        assert lost.wait(WAIT_TIMEOUT_S)
+        assert lost.wait(TIMEOUT_S)
         assert [member.name for member in state.members] == ["n1"]
         assert state.texts == {"replication_mode": "sync"}
     finally:

@@ -25,9 +25,9 @@ from duckraft.proxy.node.options import EtcdOptions
 from duckraft.proxy.tls import client_context
 from tests.engine.consensus.coordination.etcd_members import EtcdMember, etcd_cluster
 from tests.engine.consensus.coordination.subjects import next_change
-from tests.engine.consensus.coordination.wait import WAIT_TIMEOUT_S
 from tests.proxy.certificates import make_certificate
-from tests.proxy.node.members import Nodes, connected_members, eventually
+from tests.proxy.node.members import Nodes, connected_members
+from tests.support.waiting import TIMEOUT_S, until
 
 pytestmark = pytest.mark.slow
 
@@ -52,17 +52,15 @@ def nodes(member: EtcdMember, tmp_path: Path) -> Iterator[Nodes]:
 
 
 def test_nodes_coordinate_through_etcd(nodes: Nodes, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(
-        "duckraft.engine.consensus.coordination.lease_keeper._REVOKE_TIMEOUT_S", WAIT_TIMEOUT_S
-    )
+    monkeypatch.setattr("duckraft.engine.consensus.coordination.lease_keeper._REVOKE_TIMEOUT_S", TIMEOUT_S)
     first = nodes.start("n1")
     second = nodes.start("n2", first.address)
-    assert eventually(lambda: connected_members(first) == {"n1", "n2"})
+    assert until(lambda: connected_members(first) == {"n1", "n2"})
     ClusterConfiguration(first.coordination.store).set("k", "v")
     assert ClusterConfiguration(second.coordination.store).read().settings == {"k": "v"}
-    assert eventually(lambda: first.data.journal.driver.status().membership.voters == {1, 2})
+    assert until(lambda: first.data.journal.driver.status().membership.voters == {1, 2})
     nodes.stop("n2")
-    assert eventually(lambda: connected_members(first) == {"n1"})
+    assert until(lambda: connected_members(first) == {"n1"})
     assert nodes.start("n2").links.me.number == 2
 
 
@@ -75,7 +73,7 @@ def test_writes_continue_and_nodes_start_during_an_etcd_outage(
         nodes.start("n2", first.address)
         settings = ClusterConfiguration(first.coordination.store)
         settings.set("k", "v")
-        assert eventually(lambda: settings.read(serializable=True).settings == {"k": "v"})
+        assert until(lambda: settings.read(serializable=True).settings == {"k": "v"})
         nodes.stop("n1")
 
         member.kill()
@@ -88,8 +86,8 @@ def test_writes_continue_and_nodes_start_during_an_etcd_outage(
         assert nodes.ask("SELECT a FROM t") == [(7,)]
 
         member.start()
-        assert eventually(lambda: first.coordination.maintain(None) == "")
-        assert eventually(lambda: connected_members(first) == {"n1", "n2"})
+        assert until(lambda: first.coordination.maintain(None) == "")
+        assert until(lambda: connected_members(first) == {"n1", "n2"})
 
 
 def test_lost_etcd_keys_are_restored_and_no_node_counts_as_removed(nodes: Nodes, member: EtcdMember) -> None:
@@ -97,14 +95,14 @@ def test_lost_etcd_keys_are_restored_and_no_node_counts_as_removed(nodes: Nodes,
     nodes.start("n2", first.address)
     settings = ClusterConfiguration(first.coordination.store)
     settings.set("k", "v")
-    assert eventually(lambda: settings.read(serializable=True).settings == {"k": "v"})
+    assert until(lambda: settings.read(serializable=True).settings == {"k": "v"})
     assert nodes.etcd is not None
     with EtcdStore([member.url], namespace=nodes.etcd.prefix.encode()) as etcd:
         etcd.commit(Transaction(then=(Delete(b"", prefix=True),)))
     assert "lost" in first.coordination.maintain(None)
     assert first.coordination.maintain({1, 2}) == ""
     assert settings.read().settings == {"k": "v"}
-    assert eventually(lambda: connected_members(first) == {"n1", "n2"})
+    assert until(lambda: connected_members(first) == {"n1", "n2"})
     assert nodes.failures == {}
 
 
@@ -119,18 +117,18 @@ def test_restoring_etcd_from_a_backup_evicts_no_member(tmp_path: Path) -> None:
         second = nodes.start("n2", first.address)
         settings = ClusterConfiguration(first.coordination.store)
         settings.set("k", "v")
-        assert eventually(lambda: settings.read(serializable=True).settings == {"k": "v"})
+        assert until(lambda: settings.read(serializable=True).settings == {"k": "v"})
 
         member.kill()
         shutil.rmtree(files)
         backup.rename(files)
         member.start()
-        assert eventually(lambda: "lost keys" in second.coordination.maintain(None))
+        assert until(lambda: "lost keys" in second.coordination.maintain(None))
         with pytest.raises(StoreUnavailableError, match="lost keys"):
             first.change_groups(Change(ChangeKind.REMOVE, 2), 1.0)
         assert first.coordination.maintain({1, 2}) == ""
         assert settings.read().settings == {"k": "v"}
-        assert eventually(lambda: connected_members(first) == {"n1", "n2"})
+        assert until(lambda: connected_members(first) == {"n1", "n2"})
         assert nodes.failures == {}
 
 
@@ -142,7 +140,7 @@ def test_a_primary_with_stale_membership_does_not_restore_the_keys(
     cluster = claim_prefix(store, "id1")
     with EtcdCoordination(store, cluster, tmp_path) as coordination:
         coordination.members.join(Member("n1", "id1", "127.0.0.1:1"))
-        assert eventually(lambda: len(coordination.members.members(serializable=True)) == 1)
+        assert until(lambda: len(coordination.members.members(serializable=True)) == 1)
         store.commit(Transaction(then=(Delete(b"", prefix=True),)))
         assert "FAILOVER" in coordination.maintain({1, 2})
         assert owner(store) is None
@@ -179,7 +177,7 @@ def test_etcd_can_require_certificates_and_a_login(tmp_path: Path, monkeypatch: 
                 ("user/grant", {"user": "duck", "role": "pond"}),
                 ("enable", {}),
             ):
-                gateway.call(f"/v3/auth/{path}", body, repeatable=True, timeout_s=WAIT_TIMEOUT_S)
+                gateway.call(f"/v3/auth/{path}", body, repeatable=True, timeout_s=TIMEOUT_S)
         store = open_etcd(duck)
         with store, store.watch(b"k", 1) as watch:
             lease = store.grant(60).id

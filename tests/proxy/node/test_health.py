@@ -15,7 +15,7 @@ from duckraft.engine.adapter import duck
 from duckraft.engine.database import Database
 from duckraft.engine.errors import OperationalError
 from duckraft.proxy.node.health import Health
-from tests.engine.consensus.coordination.wait import until
+from tests.support.waiting import until
 
 
 def test_a_database_that_returns_errors_is_unhealthy(monkeypatch: pytest.MonkeyPatch) -> None:

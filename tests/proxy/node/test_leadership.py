@@ -16,7 +16,7 @@ from duckraft.engine.consensus.raft.membership import Membership
 from duckraft.engine.errors import OperationalError
 from duckraft.proxy.node.leadership import Leadership
 from duckraft.proxy.node.reports import ReceivedReport, Report
-from tests.engine.consensus.coordination.wait import until
+from tests.support.waiting import until
 
 from .fake_node import COMMITTED, FakeNode, report
 

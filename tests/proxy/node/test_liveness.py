@@ -10,7 +10,7 @@ from duckraft.engine.consensus.coordination.local_store import LocalStore
 from duckraft.engine.consensus.coordination.membership import Member, Membership
 from duckraft.engine.errors import Error, StoreUnavailableError
 from duckraft.proxy.node.liveness import LivenessAnnouncer
-from tests.engine.consensus.coordination.wait import until
+from tests.support.waiting import until
 
 
 def test_a_recently_restored_store_does_not_remove_a_node() -> None:

@@ -22,7 +22,8 @@ from duckraft.proxy.node.options import MemberOptions
 from duckraft.proxy.node.ports import free_ports
 from duckraft.proxy.node.secret import make_secret
 from tests.engine.damage import content
-from tests.proxy.node.members import TIMEOUT_S, Nodes, connected_members, eventually
+from tests.proxy.node.members import TIMEOUT_S, Nodes, connected_members
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.slow
 
@@ -46,10 +47,10 @@ def test_nodes_join_at_the_same_time_and_vote(nodes: Nodes) -> None:
         others = list(pool.map(lambda name: nodes.start(name, first.address), ("n2", "n3")))
     assert {node.links.me.number for node in (first, *others)} == {1, 2, 3}
     assert {node.links.me.cluster for node in others} == {first.links.me.cluster}
-    assert eventually(lambda: voters(first) == {1, 2, 3})
-    assert eventually(lambda: connected_members(others[0]) == {"n1", "n2", "n3"})
+    assert until(lambda: voters(first) == {1, 2, 3})
+    assert until(lambda: connected_members(others[0]) == {"n1", "n2", "n3"})
     nodes.stop("n1")
-    assert eventually(lambda: connected_members(others[1]) == {"n2", "n3"})
+    assert until(lambda: connected_members(others[1]) == {"n2", "n3"})
 
 
 def test_a_node_that_joins_waits_for_the_cluster(nodes: Nodes) -> None:
@@ -70,9 +71,9 @@ def test_nodes_find_each_other_when_all_have_moved_if_one_address_is_known(nodes
     first = nodes.start("n1")
     second = nodes.start("n2", first.address)
     assert first.address != before.address
-    assert eventually(lambda: connected_members(first) == {"n1", "n2"})
+    assert until(lambda: connected_members(first) == {"n1", "n2"})
     addresses = {1: first.address, 2: second.address}
-    assert eventually(lambda: first.directory.addresses == second.directory.addresses == addresses)
+    assert until(lambda: first.directory.addresses == second.directory.addresses == addresses)
 
 
 def test_a_removed_node_is_notified_and_does_not_rejoin_automatically(nodes: Nodes) -> None:
@@ -80,7 +81,7 @@ def test_a_removed_node_is_notified_and_does_not_rejoin_automatically(nodes: Nod
     nodes.start("n2", first.address)
     first.coordination.change_membership(Change(ChangeKind.REMOVE, 2), TIMEOUT_S)
     first.coordination.members.remove("n2")
-    assert eventually(lambda: "n2" in nodes.failures)
+    assert until(lambda: "n2" in nodes.failures)
     assert nodes.failures.pop("n2").sqlstate == "42710"
     nodes.stop("n2")
     with pytest.raises(OperationalError, match="removed") as again:
@@ -97,7 +98,7 @@ def test_a_node_that_is_removed_before_it_has_the_database_ends(nodes: Nodes) ->
     first.links.serve("backup", refuse)
     with ThreadPoolExecutor(1) as pool:
         joining = pool.submit(nodes.start, "n2", first.address)
-        assert eventually(lambda: connected_members(first) == {"n1", "n2"})
+        assert until(lambda: connected_members(first) == {"n1", "n2"})
         first.coordination.change_membership(Change(ChangeKind.REMOVE, 2), TIMEOUT_S)
         first.coordination.members.remove("n2")
         with pytest.raises(OperationalError) as caught:
@@ -134,7 +135,7 @@ def test_an_interrupted_join_completes_on_the_next_start(
                 with pytest.raises(KeyboardInterrupt):
                     nodes.start(name, *others)
         assert nodes.start(name, *others).directory.is_member
-    assert eventually(lambda: voters(first) == first.data.journal.driver.status().membership.voters == {1, 2})
+    assert until(lambda: voters(first) == first.data.journal.driver.status().membership.voters == {1, 2})
 
 
 def copy_whole(source: Path, target: Path) -> bool:
@@ -148,7 +149,7 @@ def copy_whole(source: Path, target: Path) -> bool:
 def test_a_copy_of_a_nodes_directory_is_refused_while_the_node_runs(nodes: Nodes, tmp_path: Path) -> None:
     """The copy's listen address makes no difference."""
     nodes.start("n1")
-    assert eventually(lambda: copy_whole(nodes.path / "n1", tmp_path / "copy"))
+    assert until(lambda: copy_whole(nodes.path / "n1", tmp_path / "copy"))
     options = MemberOptions("n1", tmp_path / "copy", listen="127.0.0.1:0", secret_file=nodes.path / "secret")
     with ExitStack() as running, pytest.raises(OperationalError, match="with another copy"):
         ClusterMember(options, running, failed=lambda _: None)
@@ -166,7 +167,7 @@ def test_a_node_with_an_older_copy_of_its_directory_is_refused(nodes: Nodes, tmp
     shutil.copytree(nodes.path / "n3", tmp_path / "older")
     third = nodes.start("n3")
     nodes.ask("CREATE TABLE t AS SELECT 7 AS a")
-    assert eventually(lambda: third.data.journal.position == first.data.journal.position)
+    assert until(lambda: third.data.journal.position == first.data.journal.position)
     nodes.stop("n3")
     (nodes.path / "n3").rename(tmp_path / "newest")
     (tmp_path / "older").rename(nodes.path / "n3")
@@ -239,14 +240,14 @@ def test_nodes_that_need_a_copy_concurrently_leave_a_quorum_to_readmit_them(node
     others = [nodes.start(name, first.address) for name in ("n2", "n3")]
     for node in others:
         node.data.replica.give_up("two repairs at once")
-    assert eventually(lambda: nodes.failures.keys() == {"n2", "n3"})
+    assert until(lambda: nodes.failures.keys() == {"n2", "n3"})
     nodes.failures.clear()
     for name in ("n2", "n3"):
         nodes.stop(name)
         set_files_aside(nodes.path / name)
     with ThreadPoolExecutor() as pool:
         list(pool.map(nodes.start, ("n2", "n3")))
-    assert eventually(lambda: first.data.journal.driver.status().membership.voters == {1, 2, 3})
+    assert until(lambda: first.data.journal.driver.status().membership.voters == {1, 2, 3})
 
 
 @pytest.mark.not_slow
@@ -257,7 +258,7 @@ def test_a_node_joins_although_concurrent_writes_exceed_log_retention(
     monkeypatch.setattr(replica, "COMPACT_ENTRIES", 5)
     monkeypatch.setattr(replica, "_COMPACT_S", 0.01)
     first = nodes.start("n1")
-    assert eventually(lambda: first.data.replica.is_primary)
+    assert until(lambda: first.data.replica.is_primary)
     with first.data.database.session() as session:
         session.execute("CREATE TABLE t (a INTEGER)")
     joined = threading.Event()

@@ -30,8 +30,8 @@ from duckraft.proxy.node.clock_propagation import ClockPropagator, ClockWire
 from duckraft.proxy.node.links.identity import Credentials, NodeIdentity
 from duckraft.proxy.node.links.links import Links
 from duckraft.proxy.node.sessions import NodeSession, NodeSessions
-from tests.engine.cluster.replication.in_process import wait_for
 from tests.proxy.server_thread import RunningServer, serving
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.slow
 
@@ -136,7 +136,7 @@ def test_a_stalled_load_can_be_cancelled(serving_pair: Pair, monkeypatch: pytest
     with serving_pair.here.open(2, BOB, 10) as session, ThreadPoolExecutor(1) as pool:
         begin_load(session)
         sending = pool.submit(upload_forever, session, batch(*range(1, 50_000)))
-        wait_for(lambda: is_stalled.is_set() and session.is_running)
+        until(lambda: is_stalled.is_set() and session.is_running)
         session.cancel()
         assert sending.exception().sqlstate == "57014"
 

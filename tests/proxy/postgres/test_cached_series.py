@@ -18,8 +18,8 @@ from duckraft.engine.postgres.preparation import Preparer
 from duckraft.proxy.postgres.backend import Backend
 from duckraft.proxy.postgres.connection import PostgresConnection
 from duckraft.proxy.postgres.reader import match_single_execution, split_unnamed_parse
-from tests.engine.executor.support import until
 from tests.proxy.server_thread import RunningServer, serving
+from tests.support.waiting import until
 
 from . import frames
 

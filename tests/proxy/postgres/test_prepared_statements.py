@@ -13,9 +13,9 @@ from duckraft.engine.database import Database
 from duckraft.engine.gateway.services.sessions import Client as Identity
 from duckraft.engine.tasks import complete
 from duckraft.proxy.postgres import messages as m
-from tests.engine.executor.support import until
 from tests.proxy.postgres import frames
 from tests.proxy.postgres.wire_client import Client
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.sql("embedded", "distributed")
 

@@ -6,8 +6,7 @@ import http.client
 import itertools
 import socket
 import ssl
-import time
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from typing import Any
 
 from duckraft.proxy.quack import wire
@@ -133,11 +132,3 @@ def stream_call(stream: str, types: Sequence[str]) -> str:
 def rows_in(chunks: Sequence[Any]) -> list[Row]:
     """Return the rows of decoded chunks as tuples."""
     return [tuple(row.values()) for chunk in chunks for row in chunk.batch.to_pylist()]
-
-
-def until(holds: Callable[[], object]) -> None:
-    """Poll until a condition holds, and fail the test after `TIMEOUT_S`."""
-    end = time.monotonic() + TIMEOUT_S
-    while not holds():
-        assert time.monotonic() < end
-        time.sleep(0.01)

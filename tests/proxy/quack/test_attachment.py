@@ -13,8 +13,9 @@ from duckraft.proxy.control import Control
 from duckraft.proxy.limits import Limits
 from duckraft.proxy.quack import attachment, wire
 from duckraft.proxy.quack.connection import QuackConnection
-from tests.proxy.quack.client import ENDLESS, TABLES_QUERY, TIMEOUT_S, Client, RefusedError, sent, until
+from tests.proxy.quack.client import ENDLESS, TABLES_QUERY, TIMEOUT_S, Client, RefusedError, sent
 from tests.proxy.server_thread import RunningServer, serving
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.slow
 

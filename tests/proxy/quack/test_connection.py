@@ -17,8 +17,9 @@ from duckraft.proxy.quack import connection, wire
 from duckraft.proxy.quack.connection import QuackConnection
 from duckraft.proxy.tls import server_context
 from tests.proxy.certificates import make_certificate
-from tests.proxy.quack.client import TIMEOUT_S, Client, RefusedError, post, until
+from tests.proxy.quack.client import TIMEOUT_S, Client, RefusedError, post
 from tests.proxy.server_thread import RunningServer, serving
+from tests.support.waiting import until
 
 
 def _http(port: int) -> closing[http.client.HTTPConnection]:

@@ -11,9 +11,10 @@ from duckraft.engine.database import Database
 from duckraft.engine.session import Session
 from duckraft.proxy.quack import wire
 from duckraft.proxy.quack.request_handler import MAX_OPEN_QUERIES
-from tests.proxy.quack.client import ENDLESS, Client, RefusedError, post, rows_in, sent, until
+from tests.proxy.quack.client import ENDLESS, Client, RefusedError, post, rows_in, sent
 from tests.proxy.quack.wire.capture_files import MESSAGES, capture
 from tests.proxy.server_thread import RunningServer
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.slow
 

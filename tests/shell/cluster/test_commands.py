@@ -19,9 +19,8 @@ from duckraft.shell import cli, exit_codes
 from duckraft.shell.cluster.commands import election_note
 from duckraft.shell.cluster.local import find_node, find_nodes
 from duckraft.shell.cluster.processes import ProcessState
-from tests.engine.executor.support import until
-from tests.proxy.node.members import eventually
 from tests.shell.support import ask, environment
+from tests.support.waiting import until
 
 Capture = pytest.CaptureFixture[str]
 Run = Callable[..., str]
@@ -166,17 +165,17 @@ def test_nodes_form_groups_where_there_are_more_of_them_than_replicas(run: Run, 
         assert first.execute("SELECT count(*) FROM t").fetchall() == [(100,)]
         limit = "SELECT parse_formatted_bytes(current_setting('memory_limit'))"
         half = [(pytest.approx(duckdb.connect().execute(limit).fetchall()[0][0] / 2, rel=0.1),)]
-        assert eventually(lambda: first.execute(limit).fetchall() == half)
+        assert until(lambda: first.execute(limit).fetchall() == half)
         assert first.execute(f"{limit} FROM t WHERE id = 1").fetchall() == half
 
     node = find_node(folder, "n2")
     (group,) = node.group_processes
     run("pause", "n2")
-    assert eventually(lambda: group.state is ProcessState.PAUSED)
+    assert until(lambda: group.state is ProcessState.PAUSED)
     run("resume", "n2")
     assert "degraded" not in run("status")
     group.send(signal.SIGSTOP)
-    assert eventually(lambda: node.groups_down == 1)
+    assert until(lambda: node.groups_down == 1)
     assert "n2    degraded" in run("status")
     group.send(signal.SIGCONT)
     assert run("restart") == "Restarted n2, n1\n"

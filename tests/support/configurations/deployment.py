@@ -21,9 +21,9 @@ from duckraft.engine.types import Row, quote_identifier
 from duckraft.proxy.client import connect_remote
 from duckraft.proxy.client.session import RemoteSession
 from duckraft.proxy.lines.connection import LinesConnection
-from tests.engine.executor.support import until
 from tests.engine.gateway.support import contents, tables_on_shards
 from tests.proxy.server_thread import serving
+from tests.support.waiting import until
 
 from .groups import linked_groups, with_groups
 

@@ -17,7 +17,7 @@ from duckraft.engine.monitoring.alerts.builtin import BUILT_IN
 from duckraft.engine.monitoring.alerts.conditions import Conditions
 from duckraft.engine.session import Session
 from tests.engine.backup.command_support import archived_in, error_of
-from tests.engine.executor.support import until
+from tests.support.waiting import until
 
 
 def firing(database: Database) -> set[str]:

@@ -12,7 +12,7 @@ from duckraft.engine.admin.measurements.checksums import ChecksumSnapshot, Table
 from duckraft.engine.database import Database
 from duckraft.engine.errors import QueryCanceledError
 from duckraft.engine.session import Session
-from tests.engine.executor.support import until
+from tests.support.waiting import until
 
 
 @pytest.fixture

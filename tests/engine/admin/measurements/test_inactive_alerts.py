@@ -17,7 +17,7 @@ from duckraft.engine.monitoring.alerts.conditions import Conditions
 from duckraft.engine.session import Session
 from duckraft.engine.transactions.transaction import State
 from tests.engine.admin.fake_cluster import FakeCluster, FakeGroups
-from tests.engine.cluster.replication.in_process import wait_for
+from tests.support.waiting import until
 
 Trouble = Callable[[FakeCluster], None]
 
@@ -95,7 +95,7 @@ def test_the_lock_alert_is_inactive_until_a_session_waits(database: Database, se
     with database.session() as other:
         waiting = threading.Thread(target=lambda: other.execute("UPDATE t SET a = 3"))
         waiting.start()
-        wait_for(lambda: not all(lock.granted for lock in database.monitoring.locks()))
+        until(lambda: not all(lock.granted for lock in database.monitoring.locks()))
         moot = inactive_alert_keys(database.gateway)
         session.execute("COMMIT")
         waiting.join()

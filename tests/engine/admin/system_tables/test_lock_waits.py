@@ -6,7 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from tests.engine.executor.support import until
+from tests.support.waiting import until
 
 WAITS = "SELECT session, waits_for, blocked_by FROM duckraft.lock_waits"
 

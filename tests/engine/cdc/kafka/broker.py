@@ -2,10 +2,11 @@
 
 import ctypes
 import itertools
-import time
 from contextlib import ExitStack
 
 import confluent_kafka
+
+from tests.support.waiting import polls
 
 _PATIENCE_S, _POLL_S = 120, 0.03
 _library = ctypes.CDLL(confluent_kafka.cimpl.__file__)
@@ -60,8 +61,7 @@ class MockTopic:
 
 def wait_for(ask, sql, rows, poll_s=_POLL_S, patience_s=_PATIENCE_S):
     """Wait until `ask` returns these rows for a query."""
-    deadline_s = time.monotonic() + patience_s
-    while (found := ask(sql)) != rows:
-        status = ask("SELECT error, * FROM duckraft.sources")
-        assert time.monotonic() < deadline_s, (found, status)
-        time.sleep(poll_s)
+    for _ in polls(patience_s, poll_s):
+        if (found := ask(sql)) == rows:
+            return
+    raise AssertionError((found, ask("SELECT error, * FROM duckraft.sources")))

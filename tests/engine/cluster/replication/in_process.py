@@ -3,12 +3,10 @@
 from __future__ import annotations
 
 import shutil
-import time
-from collections.abc import Callable
 from contextlib import ExitStack
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from duckraft.engine.cluster.replication.base_backup import bootstrap_empty, fetch, send
 from duckraft.engine.cluster.replication.bootstrap import bootstrap_from
@@ -19,8 +17,7 @@ from duckraft.engine.consensus.raft.membership import Change, ChangeKind, Member
 from duckraft.engine.database import Database
 from duckraft.engine.disk.directory import JOURNAL_NAME
 from duckraft.engine.errors import Error
-
-T = TypeVar("T")
+from tests.support.waiting import until
 
 CLUSTER = "test"
 _TICK_S = 0.02
@@ -125,7 +122,7 @@ class Members:
         if self._primary() is None:
             for one in reachable:
                 one.bear_silence(ELECTION_S)
-        found = wait_for(self._primary)
+        found = until(self._primary)
         for one in reachable:
             one.bear_silence(_FAILURE_TIMEOUT_S)
         return found
@@ -155,15 +152,6 @@ def _try_copy(path: Path, copy: Path) -> bool:
     except shutil.Error:
         return False
     return True
-
-
-def wait_for(found: Callable[[], T | None]) -> T:
-    """Poll a function until its result is truthy, and return that result. Fail the test after a minute."""
-    deadline_s = time.monotonic() + 60
-    while not (result := found()):
-        assert time.monotonic() < deadline_s, "waited in vain"
-        time.sleep(0.005)
-    return result
 
 
 def others(members: Members, primary: Member) -> list[Member]:

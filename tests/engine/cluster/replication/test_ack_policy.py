@@ -11,8 +11,9 @@ from duckraft.engine.cluster.replication import journal
 from duckraft.engine.cluster.replication.ack_policy import AckPolicy
 from duckraft.engine.errors import Error, QueryCanceledError
 from tests.engine.admin.fake_cluster import FakeCluster
+from tests.support.waiting import until
 
-from .in_process import Members, wait_for
+from .in_process import Members
 
 ALL = {2: 10, 3: 10, 4: 9}
 """Up to where the other nodes have the log."""
@@ -103,4 +104,4 @@ def test_only_async_tables_commit_without_the_replicas(
         assert not error.value.outcome_known
         members.cut.clear()
         others = [one for one in members.running.values() if one is not primary]
-        wait_for(lambda: others[0].run("FROM orders") == others[0].run("FROM visits") == [(1,)])
+        until(lambda: others[0].run("FROM orders") == others[0].run("FROM visits") == [(1,)])

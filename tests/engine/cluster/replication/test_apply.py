@@ -14,9 +14,10 @@ from duckraft.engine.errors import (
     OperationalError,
 )
 from tests.engine.ddl.transactional import migration
+from tests.support.waiting import until
 
 from .helper_nodes import FakeReadCluster
-from .in_process import Members, others, wait_for
+from .in_process import Members, others
 
 TABLE = "CREATE TABLE t (id INTEGER PRIMARY KEY, v VARCHAR) SHARD BY HASH (id) SHARDS 2"
 
@@ -89,7 +90,7 @@ def test_ddl_waits_for_space_on_a_full_disk(members: Members, monkeypatch: pytes
     for one in members.running.values():
         one.caught_up()
         assert (one.run("FROM v"), one.failures) == ([(7,)], [])
-    wait_for(lambda: primary.replica.journal.is_open(primary.replica.journal.driver.status().term))
+    until(lambda: primary.replica.journal.is_open(primary.replica.journal.driver.status().term))
     primary.run("INSERT INTO t VALUES (1, 'there is room again')")
 
 
@@ -177,7 +178,7 @@ def test_transactional_ddl_applies_on_all_nodes_or_none(members: Members, end: s
         members.cut.add(primary.number)
         members.primary()
         members.cut.clear()
-        wait_for(lambda: not primary.replica.is_primary)
+        until(lambda: not primary.replica.is_primary)
         with pytest.raises(OperationalError) as raised:
             session.execute("COMMIT")
         assert raised.value.sqlstate == "40001"

@@ -12,15 +12,16 @@ from duckraft.engine.cluster.replication.journal import Journal
 from duckraft.engine.errors import ProgrammingError
 from duckraft.engine.parser.durations import milliseconds
 from duckraft.engine.settings import CLUSTER_SETTINGS
+from tests.support.waiting import until
 
-from .in_process import Member, Members, wait_for
+from .in_process import Member, Members
 
 
 def _primary_with_lease(members: Members) -> Member:
     """Wait until the primary holds the leader lease, and return it."""
     primary = members.primary()
     known = primary.replica.journal.barriers
-    wait_for(lambda: known.index(10) and known.has_leader_lease())
+    until(lambda: known.index(10) and known.has_leader_lease())
     return primary
 
 
@@ -31,10 +32,10 @@ def test_a_leadership_transfer_ends_the_lease(tmp_path: Path, monkeypatch: pytes
         primary = _primary_with_lease(members)
         driver = primary.replica.journal.driver
         # Else it hands over later.
-        wait_for(lambda: driver.status().matches[2] == driver.status().last_index)
+        until(lambda: driver.status().matches[2] == driver.status().last_index)
         monkeypatch.setattr(driver, "receive", lambda _: None)  # It does not hear who leads now.
         driver.transfer_leadership(2)
-        wait_for(lambda: members.running[2].replica.journal.driver.status().leads)
+        until(lambda: members.running[2].replica.journal.driver.status().leads)
         assert driver.status().leads
         assert not primary.replica.journal.barriers.has_leader_lease()
 
@@ -76,6 +77,6 @@ def test_a_new_primary_uses_no_lease_until_it_has_applied_earlier_commits(
         with monkeypatch.context() as patch:
             patch.setattr(Journal, "open", lambda *_: False)  # As if much were left to apply.
             journal = members.start(1).replica.journal
-            wait_for(lambda: journal.barriers.index(10) and journal.barriers.has_leader_lease())
+            until(lambda: journal.barriers.index(10) and journal.barriers.has_leader_lease())
             assert not journal.has_leader_lease()
-        wait_for(journal.has_leader_lease)
+        until(journal.has_leader_lease)

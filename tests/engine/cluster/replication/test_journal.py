@@ -17,8 +17,9 @@ from duckraft.engine.cluster.resharding.tasks import next_epoch
 from duckraft.engine.consensus.raft.membership import Change, ChangeKind
 from duckraft.engine.consensus.raft.state import Reason, Refused
 from duckraft.engine.errors import Error
+from tests.support.waiting import until
 
-from .in_process import ELECTION_S, Members, wait_for
+from .in_process import ELECTION_S, Members
 
 pytestmark = pytest.mark.slow
 
@@ -63,7 +64,7 @@ def test_no_commit_overtakes_one_that_timed_out(members: Members, monkeypatch: p
     later.join(0.1)
     members.cut.clear()
     later.join()
-    wait_for(lambda: primary.replica.journal.is_open(primary.replica.journal.driver.status().term))
+    until(lambda: primary.replica.journal.is_open(primary.replica.journal.driver.status().term))
     found = []
     for one in members.running.values():
         one.caught_up()
@@ -79,7 +80,7 @@ def test_a_mark_is_applied_in_log_order_between_commits(tmp_path: Path) -> None:
         first = log.append(Record(Kind.MARK, "first", data=b"x"))
         between = log.append(Record(Kind.COMMIT, "b", {}))
         last = log.append(Record(Kind.MARK, "last", data=b"x"))
-        wait_for(lambda: log.driver.status().committed >= last)
+        until(lambda: log.driver.status().committed >= last)
         log.wait(before)
         log.applied(before)
         log.wait(between)
@@ -132,7 +133,7 @@ def test_no_commit_overtakes_a_slow_mark(tmp_path: Path, monkeypatch: pytest.Mon
         assert error.value.sqlstate == "40003"
         monkeypatch.setattr(journal, "COMMIT_TIMEOUT_S", 10.0)
         turn.set()
-        wait_for(lambda: primary.run("FROM t") == [(1, "a")])
+        until(lambda: primary.run("FROM t") == [(1, "a")])
         assert reached == [(1, "")]
 
 
@@ -148,7 +149,7 @@ def test_a_commit_with_an_unknown_outcome_is_abandoned_when_no_leader_is_found(
     before = driver.status().last_index
 
     def step_down() -> None:
-        wait_for(lambda: driver.status().last_index > before)
+        until(lambda: driver.status().last_index > before)
         primary.bear_silence(ELECTION_S)
 
     stepping_down = threading.Thread(target=step_down)
@@ -169,14 +170,14 @@ def test_a_paused_replica_takes_leadership_and_stops_without_delay(
         members.cut.add(first.number)
         assert members.primary() is not first
         members.cut.clear()
-        wait_for(lambda: not first.replica.is_primary)
+        until(lambda: not first.replica.is_primary)
 
 
 def test_commits_that_are_acknowledged_early_are_forgotten_when_they_are_committed(tmp_path: Path) -> None:
     with Members(tmp_path, count=1) as members:
         log = members.primary().replica.journal
         indexes = [log.append(Record(Kind.COMMIT, "a", {})) for _ in range(20)]
-        wait_for(lambda: log.driver.status().committed >= indexes[-1])
+        until(lambda: log.driver.status().committed >= indexes[-1])
         for index in indexes:
             log.mark_asynchronous(index)
             log.wait(index)
@@ -298,4 +299,4 @@ def test_a_commit_waits_for_only_a_small_part_of_a_load(
     monkeypatch.setattr(log.driver, "uncommitted_bytes", lambda: 1000)
     load.join()
     members.cut.clear()
-    wait_for(lambda: log.driver.status().last_index == before + 2)
+    until(lambda: log.driver.status().last_index == before + 2)

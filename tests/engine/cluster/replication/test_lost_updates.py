@@ -16,8 +16,9 @@ from duckraft.engine.cluster.replication import journal
 from duckraft.engine.cluster.replication.failures import NotPrimaryError
 from duckraft.engine.errors import Error
 from duckraft.engine.session import Session
+from tests.support.waiting import until
 
-from .in_process import Members, others, wait_for
+from .in_process import Members, others
 
 pytestmark = pytest.mark.slow
 
@@ -64,12 +65,12 @@ def test_a_transaction_that_read_before_an_in_doubt_commit_was_applied_cannot_wr
             with pytest.raises(Error) as raised:
                 primary.run("UPDATE counter SET n = n + 1")
         assert raised.value.sqlstate == "40003"
-        wait_for(lambda: not primary.replica.is_primary)
+        until(lambda: not primary.replica.is_primary)
         with primary.database.session() as session:
             session.execute("BEGIN")
             assert session.execute("SELECT n FROM counter WHERE id = 1 FOR UPDATE").fetchall() == [(0,)]
             members.cut.clear()
-            wait_for(lambda: primary.replica.is_primary)
+            until(lambda: primary.replica.is_primary)
             with pytest.raises(Error, match="another node has become the primary"):
                 session.execute("UPDATE counter SET n = 1 WHERE id = 1")
         assert primary.run("SELECT n FROM counter") == [(1,)]
@@ -102,11 +103,11 @@ def test_a_commit_that_stalls_across_a_reelection_is_refused(
         insert = pool.submit(primary.run, f"INSERT INTO t SELECT range, random() FROM range({rows})")
         assert stalled.wait(60)
         log.driver.transfer_leadership(other.number)
-        wait_for(lambda: other.replica.is_primary and not primary.replica.is_primary)
+        until(lambda: other.replica.is_primary and not primary.replica.is_primary)
         other.replica.journal.driver.transfer_leadership(primary.number)
-        wait_for(lambda: primary.replica.is_primary or sum(attempts) > 1)
+        until(lambda: primary.replica.is_primary or sum(attempts) > 1)
         resumed.set()
-    wait_for(lambda: primary.replica.is_primary)
+    until(lambda: primary.replica.is_primary)
     other.caught_up()
     assert [one.run("SELECT count(*) FROM t") for one in (primary, other)] == [[(0,)], [(0,)]]
     assert isinstance(insert.exception(), NotPrimaryError)
@@ -139,7 +140,7 @@ def test_counters_match_the_committed_markers(tmp_path: Path, monkeypatch: pytes
             is_over.set()
             for thread in threads:
                 thread.join()
-        wait_for(lambda: end_prepared(members))
+        until(lambda: end_prepared(members))
         assert members.primary().run(PREPARED) == []
         for member in members.running.values():
             member.caught_up()

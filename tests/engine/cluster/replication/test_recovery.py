@@ -9,8 +9,9 @@ import pytest
 from duckraft.engine.errors import Error
 from tests.engine import duckdb_faults
 from tests.engine.duckdb_faults import FAULTS, Injection, call_filter, internal_error, is_statement_thread
+from tests.support.waiting import until
 
-from .in_process import Members, others, wait_for
+from .in_process import Members, others
 
 
 @pytest.mark.slow_except(1)
@@ -66,7 +67,7 @@ def test_a_primary_that_is_deposed_during_its_restart_leaves_its_ddl_to_the_next
             members.cut.add(old.number)
             members.primary().run("CREATE TABLE u AS SELECT 1 AS a")
             members.cut.clear()
-            wait_for(lambda: not old.replica.journal.driver.status().leads)
+            until(lambda: not old.replica.journal.driver.status().leads)
         finally:
             may_restart.set()
         supervisor.wait()

@@ -21,8 +21,9 @@ from duckraft.engine.errors import (
     OperationalError,
 )
 from duckraft.engine.gateway.gateway import Gateway
+from tests.support.waiting import until
 
-from .in_process import CLUSTER, Members, others, wait_for
+from .in_process import CLUSTER, Members, others
 
 TABLE = "CREATE TABLE t (id INTEGER PRIMARY KEY, v VARCHAR) SHARD BY HASH (id) SHARDS 2"
 
@@ -189,7 +190,7 @@ def test_acknowledged_commits_survive_the_loss_of_the_primary(members: Members) 
 
     inserting = threading.Thread(target=insert)
     inserting.start()
-    wait_for(lambda: len(acknowledged) > 50)
+    until(lambda: len(acknowledged) > 50)
     members.cut.add(primary.number)
     successor = members.primary()
     successor.run("INSERT INTO t VALUES (20000, 'b')")
@@ -216,8 +217,8 @@ def test_a_failover_aborts_an_open_transaction_but_not_its_session(members: Memb
         owner.execute("SELECT pg_advisory_lock(7)")
         target = others(members, primary)[0]
         primary.replica.journal.driver.transfer_leadership(target.number)
-        wait_for(lambda: target.replica.is_primary)
-        wait_for(lambda: not primary.replica.is_primary)
+        until(lambda: target.replica.is_primary)
+        until(lambda: not primary.replica.is_primary)
         target.run("INSERT INTO t VALUES (1, 'kept')")
         with pytest.raises(Error) as error:
             session.execute("COMMIT")
@@ -256,13 +257,13 @@ def test_a_prepared_transaction_keeps_its_locks_across_failovers(members: Member
         session.execute("UPDATE t SET v = 'other' WHERE id = 2")
         session.execute("COMMIT PREPARED 'one'")
         session.execute("UPDATE t SET v = v || '!' WHERE id = 1")
-    wait_for(lambda: not primary.replica.is_primary)
+    until(lambda: not primary.replica.is_primary)
     primary.caught_up()
     assert primary.run("SELECT * FROM duckraft.locks") == []
     members.join(4)  # By a copy of the files.
     for number, name in ((primary.number, "two"), (4, "three")):
         members.primary().replica.journal.driver.transfer_leadership(number)
-        wait_for(lambda: members.running[number].replica.is_primary)  # noqa: B023
+        until(lambda: members.running[number].replica.is_primary)  # noqa: B023
         members.running[number].run(f"COMMIT PREPARED '{name}'")
         with pytest.raises(Error, match="does not exist"):
             members.running[number].run("COMMIT PREPARED 'one'")
@@ -315,7 +316,7 @@ def test_ddl_interrupted_by_a_failover_is_eventually_completed(
         redo(changed)
 
     monkeypatch.setattr(replica, "redo", redo_later)
-    wait_for(lambda: members.cut)
+    until(lambda: members.cut)
     after = members.primary()
     after.run("INSERT INTO t VALUES (1, 'a', 8)")
     members.cut.clear()
@@ -352,7 +353,7 @@ def test_replication_continues_after_compaction_and_a_node_too_far_behind_report
     for store in primary.replica.gateway.transactions.stores.values():
         store.checkpoint()
     primary.replica.journal.compact(primary.replica.covered())
-    wait_for(lambda: primary.replica.journal.driver.snapshot().index > 60)
+    until(lambda: primary.replica.journal.driver.snapshot().index > 60)
     primary.run("INSERT INTO t VALUES (100, 'v')")
     members.stop(primary.number)
     again = members.start(primary.number)
@@ -362,9 +363,9 @@ def test_replication_continues_after_compaction_and_a_node_too_far_behind_report
     assert again.run("SELECT count(*) FROM t") == [(61,)]
     if members.primary() is not again:  # The third one has the whole log.
         members.primary().replica.journal.driver.transfer_leadership(again.number)
-        wait_for(lambda: again.replica.is_primary)
+        until(lambda: again.replica.is_primary)
     back = members.start(away.number)
-    (failure,) = wait_for(lambda: back.failures)
+    (failure,) = until(lambda: back.failures)
     assert isinstance(failure, BaseBackupNeededError)
     members.stop(away.number)
     assert members.join(away.number).run("SELECT count(*) FROM t")
@@ -377,7 +378,7 @@ def test_a_replica_that_cannot_apply_a_commit_asks_for_the_files_of_another(memb
     other.caught_up()
     other.replica.gateway.instance.execute("DROP TABLE duckraft_s0.main.t")
     primary.run("INSERT INTO t SELECT i, 'v' FROM range(100) AS r (i)")
-    (failure,) = wait_for(lambda: other.failures)
+    (failure,) = until(lambda: other.failures)
     assert isinstance(failure, BaseBackupNeededError)
 
 
@@ -403,7 +404,7 @@ def test_the_log_stays_bounded_for_a_node_that_never_joins(
         primary = members.primary()
         primary.replica.must_retain_log = lambda: True
         primary.run(TABLE)
-        wait_for(lambda: primary.replica.journal.size_entries == 0)
+        until(lambda: primary.replica.journal.size_entries == 0)
 
 
 @pytest.mark.slow
@@ -414,7 +415,7 @@ def test_a_small_log_is_checkpointed_after_a_timeout(tmp_path, monkeypatch):
         primary.run(TABLE)
         covered = primary.replica.covered()
         monkeypatch.setattr(replica, "CHECKPOINT_TIMEOUT_S", 0)
-        wait_for(lambda: primary.replica.covered() > covered and primary.replica.journal.size_entries == 0)
+        until(lambda: primary.replica.covered() > covered and primary.replica.journal.size_entries == 0)
 
 
 @pytest.mark.slow

@@ -13,8 +13,9 @@ import pytest
 from duckraft.engine.cluster.replication.records import Kind, Record
 from duckraft.engine.cluster.replication.shard_log import ClusterLog
 from duckraft.engine.errors import OperationalError
+from tests.support.waiting import until
 
-from .in_process import Members, wait_for
+from .in_process import Members
 
 pytestmark = pytest.mark.slow
 
@@ -42,9 +43,9 @@ def test_the_log_retains_a_transaction_that_spans_a_checkpoint(
         replica.caught_up()
         journal = replica.replica.journal
         journal.compact(replica.replica.covered())
-        wait_for(lambda: journal.driver.snapshot().index)
+        until(lambda: journal.driver.snapshot().index)
         again = members.crash(replica.number)
-        wait_for(again.replica.ready.is_set)
+        until(again.replica.ready.is_set)
         again.caught_up()
         assert again.run("SELECT count(*) FROM t") == [(60000,)]
 
@@ -97,7 +98,7 @@ def test_commits_of_the_same_shards_wait_for_one_quorum(tmp_path: Path) -> None:
                 session.execute("INSERT INTO t VALUES (?, 'a')", [8 * number + key])
         members.cut.add(primary.number)
         commits = [pool.submit(session.execute, "COMMIT") for session in sessions]
-        wait_for(lambda: len(primary.replica.journal._tickets) == 3)
+        until(lambda: len(primary.replica.journal._tickets) == 3)
         members.cut.clear()
         assert [commit.result().tag for commit in commits] == ["COMMIT"] * 3
         for member in members.running.values():

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import threading
-import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
@@ -16,6 +15,7 @@ from duckraft.engine.errors import Error
 from duckraft.engine.gateway.shards.definitions import estimated_rows
 from duckraft.engine.gateway.shards.names import shard_table
 from duckraft.engine.session import Session
+from tests.support.waiting import until
 
 RANGES = "RANGE (id) (VALUES LESS THAN (300), (600), MAXVALUE)"
 
@@ -36,13 +36,6 @@ def rows(session: Session, sql: str = "FROM t ORDER BY ALL") -> list:
 
 def state(session: Session, task: int = 1) -> str:
     return rows(session, f"SELECT state FROM duckraft.tasks WHERE task = {task}")[0][0]
-
-
-def until(condition: Callable[[], object]) -> None:
-    ends_at = time.monotonic() + 60
-    while not condition():
-        assert time.monotonic() < ends_at
-        time.sleep(0.01)
 
 
 def expect_error(session: Session, sql: str) -> Error:

@@ -22,8 +22,8 @@ from tests.engine.cluster.resharding.support import (
     session_with_table,
     shards_with_table,
     state,
-    until,
 )
+from tests.support.waiting import until
 
 LAYOUTS = [
     "SHARD BY HASH (id) SHARDS 3 ON ALL NODES",

@@ -24,9 +24,9 @@ from tests.engine.cluster.resharding.support import (
     session_with_table,
     shards_with_table,
     state,
-    until,
 )
 from tests.engine.gateway.support import create_legacy_table
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.slow
 

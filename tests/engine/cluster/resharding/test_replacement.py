@@ -13,8 +13,8 @@ from tests.engine.cluster.resharding.support import (
     rows,
     session_with_table,
     state,
-    until,
 )
+from tests.support.waiting import until
 
 
 @pytest.mark.slow

@@ -13,7 +13,7 @@ from duckraft.engine.errors import StoreUnavailableError
 from duckraft.proxy.node.ports import free_ports
 from duckraft.proxy.tls import client_context
 from tests.clients.programs import program
-from tests.engine.consensus.coordination.wait import WAIT_TIMEOUT_S
+from tests.support.waiting import TIMEOUT_S
 
 _ATTEMPTS = 3
 """Startup is tried this many times, because another program may take a port after it was found free."""
@@ -96,7 +96,7 @@ def _wait_until_ready(members: list[EtcdMember], certificate: tuple[Path, Path] 
     with EtcdStore([member.url for member in members], tls=tls) as store:
         while all(member.process.poll() is None for member in members):
             try:
-                store.get(b"anything", timeout_s=WAIT_TIMEOUT_S / 2)
+                store.get(b"anything", timeout_s=TIMEOUT_S / 2)
             except StoreUnavailableError:
                 continue
             return True

@@ -28,8 +28,8 @@ from duckraft.engine.consensus.coordination.store import (
 from duckraft.engine.consensus.coordination.watchable_keyspace import WatchableKeySpace
 from duckraft.engine.errors import StoreUnavailableError
 from tests.engine.consensus.coordination.etcd_members import etcd_cluster
-from tests.engine.consensus.coordination.wait import WAIT_TIMEOUT_S
 from tests.engine.consensus.raft.in_process import Nodes
+from tests.support import waiting
 
 
 @dataclass(frozen=True)
@@ -48,7 +48,7 @@ class Subject:
 
 def next_change(watch: Watch) -> Change:
     """Wait for a watch's next change and return it. Fail the test on timeout."""
-    change = watch.poll(WAIT_TIMEOUT_S)
+    change = watch.poll(waiting.TIMEOUT_S)
     assert change is not None
     return change
 
@@ -85,7 +85,7 @@ def etcd(folder: Path) -> Iterator[Subject]:
             now = store.list(b"").revision
             with closing(Gateway([member.url])) as gateway:
                 gateway.call(
-                    "/v3/kv/compaction", {"revision": now}, repeatable=True, timeout_s=WAIT_TIMEOUT_S
+                    "/v3/kv/compaction", {"revision": now}, repeatable=True, timeout_s=waiting.TIMEOUT_S
                 )
 
         yield Subject(store, other, 1, compact)

@@ -9,7 +9,7 @@ import pytest
 from duckraft.engine.consensus.coordination.configuration import ClusterConfiguration, Configuration
 from duckraft.engine.consensus.coordination.local_store import LocalStore
 from duckraft.engine.errors import SerializationError
-from tests.engine.consensus.coordination.wait import WAIT_TIMEOUT_S
+from tests.support.waiting import TIMEOUT_S
 
 
 @pytest.fixture
@@ -46,6 +46,6 @@ def test_watchers_receive_every_version(cluster: ClusterConfiguration) -> None:
         cluster.set("a", "2")
         cluster.reset("a")
         while seen[-1].version < 3:
-            assert following.poll(WAIT_TIMEOUT_S)
+            assert following.poll(TIMEOUT_S)
             seen.append(following.value)
     assert seen == [Configuration(1, {"a": "1"}), Configuration(2, {"a": "2"}), Configuration(3, {})]

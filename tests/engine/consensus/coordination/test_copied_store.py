@@ -10,7 +10,7 @@ from duckraft.engine.consensus.coordination.local_store import LocalStore
 from duckraft.engine.consensus.coordination.ownership import KEY, claim, owner
 from duckraft.engine.consensus.coordination.store import Delete, Put, Transaction
 from tests.engine.consensus.coordination.subjects import FaultyStore
-from tests.engine.consensus.coordination.wait import until
+from tests.support.waiting import until
 
 
 def test_the_copy_serves_reads_during_an_outage_and_after_a_restart(tmp_path: Path) -> None:

@@ -15,7 +15,7 @@ from duckraft.engine.consensus.coordination.store import Change, Delete, Store, 
 from duckraft.engine.errors import OperationalError, StoreUnavailableError
 from tests.engine.consensus.coordination.etcd_members import EtcdMember, etcd_cluster
 from tests.engine.consensus.coordination.subjects import next_change
-from tests.engine.consensus.coordination.wait import WAIT_TIMEOUT_S, until
+from tests.support.waiting import TIMEOUT_S, until
 
 pytestmark = pytest.mark.slow
 
@@ -55,7 +55,7 @@ def test_member_failures_are_tolerated_until_quorum_is_lost(tmp_path: Path) -> N
             members[0].process.kill()
             put_with_retry(store, b"k", b"2")
             wait_for_value(watch, b"2")
-            assert store.list(b"", timeout_s=WAIT_TIMEOUT_S).entries[0].value == b"2"
+            assert store.list(b"", timeout_s=TIMEOUT_S).entries[0].value == b"2"
         members[1].process.kill()
         for attempt in (lambda: store.put(b"k", b"3", timeout_s=0.5), lambda: store.get(b"k", timeout_s=0.5)):
             with pytest.raises(StoreUnavailableError):
@@ -115,7 +115,7 @@ def test_a_watch_that_is_far_behind_does_not_fill_memory(
 def test_a_request_that_etcd_rejects_raises_an_error(member: EtcdMember) -> None:
     store = EtcdStore([member.url])
     with closing(store), pytest.raises(OperationalError, match="required revision"):
-        store._call("kv/range", {"key": "aw==", "revision": 10**9}, repeatable=True, timeout_s=WAIT_TIMEOUT_S)
+        store._call("kv/range", {"key": "aw==", "revision": 10**9}, repeatable=True, timeout_s=TIMEOUT_S)
 
 
 def test_a_store_that_is_closed_ends_its_watches(member: EtcdMember) -> None:
@@ -123,4 +123,4 @@ def test_a_store_that_is_closed_ends_its_watches(member: EtcdMember) -> None:
     watch = store.watch(b"", 1)
     store.close()
     store.close()
-    assert watch.poll(WAIT_TIMEOUT_S) is None
+    assert watch.poll(TIMEOUT_S) is None

@@ -17,7 +17,7 @@ from duckraft.engine.consensus.coordination import etcd_gateway
 from duckraft.engine.consensus.coordination.etcd_gateway import Gateway, Login
 from duckraft.engine.consensus.coordination.etcd_responses import Code, RefusedError, translate_error
 from duckraft.engine.errors import InterfaceError, OperationalError, ProgrammingError, StoreUnavailableError
-from tests.engine.consensus.coordination.wait import WAIT_TIMEOUT_S, until
+from tests.support.waiting import TIMEOUT_S, until
 
 NO_LEADER = {"error": "etcdserver: no leader", "message": "etcdserver: no leader", "code": 14}
 TIMED_OUT = {"error": "x", "message": "etcdserver: request timed out", "code": 14}
@@ -77,7 +77,7 @@ def serve(handler: _Handler) -> None:
 
 def hang(handler: _Handler) -> None:
     """Never respond, like a stopped process."""
-    handler.end_point.stopping.wait(WAIT_TIMEOUT_S)
+    handler.end_point.stopping.wait(TIMEOUT_S)
     handler.close_connection = True
 
 
@@ -143,7 +143,7 @@ def dead_url(start: Start) -> str:
     return end_point.url
 
 
-def call(gateway: Gateway, *, repeatable: bool = False, timeout_s: float = WAIT_TIMEOUT_S) -> Any:
+def call(gateway: Gateway, *, repeatable: bool = False, timeout_s: float = TIMEOUT_S) -> Any:
     """Send an arbitrary request."""
     return gateway.call("/v3/it", {}, repeatable=repeatable, timeout_s=timeout_s)
 
@@ -267,7 +267,7 @@ def test_other_threads_stay_authenticated_while_one_logs_in(
     def behave(handler: _Handler) -> None:
         if handler.path == "/v3/auth/authenticate":
             logging_in.set()
-            answering.wait(WAIT_TIMEOUT_S)
+            answering.wait(TIMEOUT_S)
             handler.answer(b'{"token": "new"}')
         elif handler.headers.get("Authorization"):
             serve(handler)
@@ -280,8 +280,8 @@ def test_other_threads_stay_authenticated_while_one_logs_in(
 
         def connect_meanwhile(*whereto: Any) -> Any:
             monkeypatch.setattr(gateway, "_connect", connect)
-            other.submit(gateway._log_in, gateway._endpoints[0], login, WAIT_TIMEOUT_S)
-            assert logging_in.wait(WAIT_TIMEOUT_S)
+            other.submit(gateway._log_in, gateway._endpoints[0], login, TIMEOUT_S)
+            assert logging_in.wait(TIMEOUT_S)
             return connect(*whereto)
 
         monkeypatch.setattr(gateway, "_connect", connect_meanwhile)

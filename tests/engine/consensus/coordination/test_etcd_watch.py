@@ -16,7 +16,7 @@ from duckraft.engine.consensus.coordination.etcd_responses import Stream
 from duckraft.engine.consensus.coordination.etcd_watch import Watches
 from tests.engine.consensus.coordination.etcd_members import EtcdMember, etcd_cluster
 from tests.engine.consensus.coordination.subjects import next_change
-from tests.engine.consensus.coordination.wait import until
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.slow
 

@@ -10,7 +10,7 @@ from duckraft.engine.consensus.coordination.lease_keeper import RenewedLease, si
 from duckraft.engine.consensus.coordination.local_store import LocalStore
 from duckraft.engine.errors import OperationalError
 from tests.engine.consensus.coordination.subjects import Clock, FaultyStore
-from tests.engine.consensus.coordination.wait import WAIT_TIMEOUT_S, until
+from tests.support.waiting import TIMEOUT_S, until
 
 TTL_S = 0.1
 """By the turned clock. In real time it only says how often the thread tries."""
@@ -41,7 +41,7 @@ def wait_for_keep_alive(store: FaultyStore) -> None:
     while store.kept_alive.acquire(blocking=False):
         pass
     for _ in range(3):  # The first may have been sent before, and what came of the last may not be noted yet.
-        assert store.kept_alive.acquire(timeout=WAIT_TIMEOUT_S)
+        assert store.kept_alive.acquire(timeout=TIMEOUT_S)
 
 
 @pytest.mark.slow

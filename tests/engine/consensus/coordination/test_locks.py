@@ -8,7 +8,7 @@ import pytest
 
 from duckraft.engine.consensus.coordination.locks import give_back, held_locks, holder, renew, take
 from tests.engine.consensus.coordination.subjects import Subject
-from tests.engine.consensus.coordination.wait import until
+from tests.support.waiting import until
 
 TTL_S = 60
 

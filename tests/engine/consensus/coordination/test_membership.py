@@ -13,7 +13,7 @@ from duckraft.engine.consensus.coordination.local_store import LocalStore
 from duckraft.engine.consensus.coordination.membership import Member, Membership, MemberState, Presence
 from duckraft.engine.consensus.coordination.store import Store
 from duckraft.engine.errors import OperationalError, ProgrammingError
-from tests.engine.consensus.coordination.wait import WAIT_TIMEOUT_S
+from tests.support.waiting import TIMEOUT_S
 
 N1 = Member("n1", "id-1", "127.0.0.1:7001", "here", number=1)
 N2 = Member("n2", "id-2", "127.0.0.1:7002", number=2)
@@ -129,6 +129,6 @@ def test_membership_can_be_watched(cluster: Membership, lease: RenewedLease) -> 
         lease.close()
         seen = []
         for _ in range(3):
-            assert following.poll(WAIT_TIMEOUT_S)
+            assert following.poll(TIMEOUT_S)
             seen.append(following.value)
     assert seen == [(Presence(N1, False, 0),), (Presence(N1, True, incarnation),), (Presence(N1, False, 0),)]

@@ -12,7 +12,7 @@ from duckraft.engine.consensus.coordination.mirror import Mirror
 from duckraft.engine.consensus.coordination.store import Delete, KeyValue, Put, Store, Transaction
 from duckraft.engine.errors import StoreUnavailableError
 from tests.engine.consensus.coordination.subjects import FaultyStore, delete
-from tests.engine.consensus.coordination.wait import WAIT_TIMEOUT_S
+from tests.support.waiting import TIMEOUT_S
 
 
 def values(entries: Iterable[KeyValue]) -> dict[bytes, bytes]:
@@ -27,9 +27,9 @@ def test_it_follows_each_change(store: Store, prefix: bytes) -> None:
         store.commit(Transaction(then=(Put(prefix + b"b", b"2"), Delete(prefix + b"a"))))
         store.put(b"elsewhere", b"")
         store.put(prefix + b"b", b"3")
-        assert mirror.poll(WAIT_TIMEOUT_S)
+        assert mirror.poll(TIMEOUT_S)
         assert mirror.value == {prefix + b"b": b"2"}
-        assert mirror.poll(WAIT_TIMEOUT_S)
+        assert mirror.poll(TIMEOUT_S)
         assert mirror.value == {prefix + b"b": b"3"}
         assert not mirror.poll(0.01)
 
@@ -44,12 +44,12 @@ def test_a_mirror_relists_after_missing_changes(monkeypatch: pytest.MonkeyPatch)
         store.put(b"b", b"3")
         store.cut = True
         with pytest.raises(StoreUnavailableError):
-            mirror.poll(WAIT_TIMEOUT_S)
+            mirror.poll(TIMEOUT_S)
         assert mirror.value == {b"a": b"1"}
         store.cut = False
-        assert mirror.poll(WAIT_TIMEOUT_S)
+        assert mirror.poll(TIMEOUT_S)
         assert mirror.value == {b"b": b"3"}
         store.put(b"b", b"4")
-        assert mirror.poll(WAIT_TIMEOUT_S)
+        assert mirror.poll(TIMEOUT_S)
         assert mirror.value == {b"b": b"4"}
-    assert not mirror.poll(WAIT_TIMEOUT_S)
+    assert not mirror.poll(TIMEOUT_S)

@@ -11,7 +11,7 @@ from duckraft.engine.consensus.coordination.mirror import Mirror
 from duckraft.engine.consensus.coordination.mirror_thread import MirrorThread
 from duckraft.engine.errors import StoreUnavailableError
 from tests.engine.consensus.coordination.subjects import FaultyStore
-from tests.engine.consensus.coordination.wait import until
+from tests.support.waiting import until
 
 from .test_mirror import values
 

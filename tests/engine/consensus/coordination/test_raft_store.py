@@ -16,8 +16,8 @@ from duckraft.engine.consensus.raft.driver import Status
 from duckraft.engine.consensus.raft.membership import Membership
 from duckraft.engine.errors import InterfaceError, LeaseExpiredError, StoreUnavailableError
 from tests.engine.consensus.coordination.subjects import next_change, store_at
-from tests.engine.consensus.coordination.wait import WAIT_TIMEOUT_S, until
 from tests.engine.consensus.raft.in_process import Nodes
+from tests.support.waiting import TIMEOUT_S, until
 
 
 class OneNode:
@@ -162,7 +162,7 @@ def test_a_closed_store_raises_an_error(store: RaftStore) -> None:
         store.put(b"k", b"")
     with pytest.raises(InterfaceError):
         store.get(b"k")
-    assert watch.poll(WAIT_TIMEOUT_S) is None
+    assert watch.poll(TIMEOUT_S) is None
 
 
 @pytest.mark.slow
@@ -213,7 +213,7 @@ def test_leader_loss_neither_loses_nor_duplicates_writes(nodes: Nodes, at: At) -
         for number in range(10):
             if number == 5:
                 nodes.network.cut = {leader}
-            store.put(b"k", b"%d" % number, timeout_s=WAIT_TIMEOUT_S)
+            store.put(b"k", b"%d" % number, timeout_s=TIMEOUT_S)
         told = [next_change(watch).events[0].entry for _ in range(10)]
     assert [entry.value for entry in told] == [b"%d" % number for number in range(10)]
     assert [entry.version for entry in told] == list(range(1, 11))
@@ -223,7 +223,7 @@ def test_leader_loss_neither_loses_nor_duplicates_writes(nodes: Nodes, at: At) -
 def test_only_stale_reads_work_without_a_quorum(nodes: Nodes, at: At) -> None:
     leader = nodes.leader().id
     store = at(leader)
-    store.put(b"k", b"1", timeout_s=WAIT_TIMEOUT_S)
+    store.put(b"k", b"1", timeout_s=TIMEOUT_S)
     nodes.network.cut = {number for number in nodes.network.nodes if number != leader}
     for attempt in (lambda: store.put(b"k", b"2", timeout_s=0.3), lambda: store.get(b"k", timeout_s=0.3)):
         with pytest.raises(StoreUnavailableError):
@@ -233,7 +233,7 @@ def test_only_stale_reads_work_without_a_quorum(nodes: Nodes, at: At) -> None:
     assert stale.value == b"1"
     nodes.network.cut = set()
     until(lambda: nodes.network.nodes[leader].status().leader is not None)
-    store.put(b"k", b"3", timeout_s=WAIT_TIMEOUT_S)
+    store.put(b"k", b"3", timeout_s=TIMEOUT_S)
 
 
 @pytest.mark.slow
@@ -243,9 +243,9 @@ def test_a_node_that_was_away_catches_up_by_a_snapshot(nodes: Nodes, at: At) -> 
     nodes.stop(away)
     store = at(leader)
     for number in range(50):
-        store.put(b"k%d" % (number % 7), b"%d" % number, timeout_s=WAIT_TIMEOUT_S)
+        store.put(b"k%d" % (number % 7), b"%d" % number, timeout_s=TIMEOUT_S)
     nodes.start(away)
     again = at(away)
-    assert again.list(b"", timeout_s=WAIT_TIMEOUT_S) == store.list(b"", timeout_s=WAIT_TIMEOUT_S)
+    assert again.list(b"", timeout_s=TIMEOUT_S) == store.list(b"", timeout_s=TIMEOUT_S)
     with again.watch(b"", 1) as watch:
         assert [next_change(watch).revision for _ in range(50)] == list(range(1, 51))

@@ -28,7 +28,7 @@ from duckraft.engine.consensus.coordination.store import (
 )
 from duckraft.engine.errors import CompactedError, LeaseExpiredError, ProgrammingError
 from tests.engine.consensus.coordination.subjects import Subject, delete, next_change
-from tests.engine.consensus.coordination.wait import WAIT_TIMEOUT_S, until
+from tests.support.waiting import TIMEOUT_S, until
 
 ALL_BYTES = bytes(range(256))
 
@@ -211,7 +211,7 @@ def test_no_concurrent_increment_is_lost(subject: Subject, prefix: bytes) -> Non
 
     with ThreadPoolExecutor(4) as threads:
         for each in [threads.submit(count, store) for store in (subject.store, subject.other) * 2]:
-            each.result(WAIT_TIMEOUT_S)
+            each.result(TIMEOUT_S)
     assert present(subject.store, prefix).value == b"20"
 
 
@@ -334,7 +334,7 @@ def test_a_watch_reports_concurrent_writes_once_and_in_order(subject: Subject, p
     with subject.other.watch(prefix, start + 1) as watch, ThreadPoolExecutor(4) as threads:
         writing = [threads.submit(write, number) for number in range(4)]
         told = [next_change(watch).revision for _ in range(60)]
-        made = [revision for each in writing for revision in each.result(WAIT_TIMEOUT_S)]
+        made = [revision for each in writing for revision in each.result(TIMEOUT_S)]
         assert watch.poll(0.01) is None
     assert told == sorted(made)
 
@@ -353,13 +353,13 @@ def test_closing_a_watch_unblocks_its_thread(store: Store, prefix: bytes) -> Non
 
         def poll() -> object:
             started.set()
-            return watch.poll(WAIT_TIMEOUT_S)
+            return watch.poll(TIMEOUT_S)
 
         polling = threads.submit(poll)
         started.wait()
         watch.close()
-        assert polling.result(WAIT_TIMEOUT_S / 2) is None
-    assert watch.poll(WAIT_TIMEOUT_S) is None
+        assert polling.result(TIMEOUT_S / 2) is None
+    assert watch.poll(TIMEOUT_S) is None
     watch.close()
 
 

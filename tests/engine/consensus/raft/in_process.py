@@ -3,17 +3,13 @@
 from __future__ import annotations
 
 import json
-import threading
-import time
 from collections.abc import Callable
 from pathlib import Path
-from typing import TypeVar
 
 from duckraft.engine.consensus.raft.disk_log import DiskLog
 from duckraft.engine.consensus.raft.membership import Membership
 from duckraft.engine.consensus.raft.node import Node, StateMachine
-
-T = TypeVar("T")
+from tests.support.waiting import until
 
 
 class Sum:
@@ -119,7 +115,7 @@ class Nodes:
 
     def leader(self) -> Node:
         """Wait until all reachable nodes agree on a reachable leader, and return it."""
-        return wait_for(self._known_leader)
+        return until(self._known_leader)
 
     def _known_leader(self) -> Node | None:
         reached = [node for number, node in self.network.nodes.items() if number not in self.network.cut]
@@ -129,12 +125,3 @@ class Nodes:
             if leader in self.network.nodes and leader not in self.network.cut:
                 return self.network.nodes[leader]
         return None
-
-
-def wait_for(found: Callable[[], T | None]) -> T:
-    """Poll a function until its result is truthy, and return that result. Fail the test after a minute."""
-    deadline_s = time.monotonic() + 60
-    while not (result := found()):
-        assert time.monotonic() < deadline_s, "waited in vain"
-        threading.Event().wait(0.005)
-    return result

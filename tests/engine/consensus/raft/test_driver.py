@@ -21,7 +21,7 @@ from duckraft.engine.consensus.raft.messages import (
     VoteReply,
     VoteRequest,
 )
-from tests.engine.consensus.coordination.wait import WAIT_TIMEOUT_S, until
+from tests.support.waiting import TIMEOUT_S, until
 
 
 class _Disk:
@@ -89,10 +89,10 @@ def test_constant_writes_do_not_starve_incoming_messages() -> None:
         driver.append(b"", term, _nothing)
         driver.call(lambda _: heard.set())
         driver.append(b"", term, _nothing)
-        assert heard.wait(WAIT_TIMEOUT_S)
+        assert heard.wait(TIMEOUT_S)
         heard.clear()
         driver.call(lambda _: heard.set())
-        assert heard.wait(WAIT_TIMEOUT_S)
+        assert heard.wait(TIMEOUT_S)
     finally:
         disk.on_save = lambda: None
         driver.close()
@@ -130,7 +130,7 @@ def test_a_leader_with_a_slow_disk_still_sends_heartbeats() -> None:
         until(lambda: driver.status().leads)
         disk.on_save = write_slowly
         driver.append(b"", driver.status().term, _nothing)
-        assert heard.wait(WAIT_TIMEOUT_S)
+        assert heard.wait(TIMEOUT_S)
         disk.on_save = lambda: None
         assert driver.status().leads
     finally:

@@ -13,8 +13,9 @@ import pytest
 from duckraft.engine.consensus.raft.membership import Change, ChangeKind, Malformed
 from duckraft.engine.consensus.raft.node import Node
 from duckraft.engine.errors import OperationalError, ProgrammingError, StoreUnavailableError
+from tests.support.waiting import until
 
-from .in_process import Nodes, Sum, wait_for
+from .in_process import Nodes, Sum
 
 TIMEOUT_S = 20.0
 
@@ -33,7 +34,7 @@ def add(node: Node, number: int) -> bytes:
         try:
             return node.propose(command, TIMEOUT_S).result(TIMEOUT_S)
         except StoreUnavailableError:
-            wait_for(lambda: node.status().leader)
+            until(lambda: node.status().leader)
 
 
 def read(nodes: Nodes, number: int) -> int:
@@ -43,7 +44,7 @@ def read(nodes: Nodes, number: int) -> int:
         try:
             node.read_barrier(TIMEOUT_S).result(TIMEOUT_S)
         except StoreUnavailableError:
-            wait_for(lambda: node.status().leader)
+            until(lambda: node.status().leader)
         else:
             machine = nodes.machines[number]
             assert isinstance(machine, Sum)
@@ -88,7 +89,7 @@ def test_a_leader_without_a_quorum_refuses(nodes: Nodes) -> None:
         leader.read_barrier(0.3).result(TIMEOUT_S)
     assert unread.value.outcome_known
     nodes.bear_silence(0.2)
-    wait_for(lambda: leader.status().role != "leader")
+    until(lambda: leader.status().role != "leader")
     with pytest.raises(StoreUnavailableError) as refused:
         leader.propose(b"1", TIMEOUT_S).result(TIMEOUT_S)
     assert refused.value.outcome_known
@@ -108,7 +109,7 @@ def test_a_fourth_node_joins_by_a_snapshot_and_the_leader_leaves(tmp_path: Path)
         other = nodes.network.nodes[leader.id % 4 + 1]
         other.change_membership(Change(ChangeKind.REMOVE, leader.id), TIMEOUT_S)
         nodes.stop(leader.id)
-        wait_for(lambda: leader.id not in nodes.leader().status().membership.members)
+        until(lambda: leader.id not in nodes.leader().status().membership.members)
         assert add(nodes.leader(), 1) == b"191"
 
 
@@ -127,7 +128,7 @@ def test_leadership_is_transferred_on_request(nodes: Nodes) -> None:
         nodes.leader().transfer_leadership(successor)
         return nodes.leader().id == successor
 
-    wait_for(moved)
+    until(moved)
 
 
 def test_calls_to_a_closed_node_fail(nodes: Nodes) -> None:
@@ -162,9 +163,9 @@ def test_a_leader_with_a_full_disk_steps_down_and_follows_once_there_is_space(
         full.setattr(log, "append", append_some)
         waiting = [old.propose(b"10", TIMEOUT_S) for _ in range(5)]
         other = nodes.network.nodes[old.id % 3 + 1]
-        wait_for(lambda: other.status().leader not in (None, old.id))
+        until(lambda: other.status().leader not in (None, old.id))
         add(other, 100)
-        wait_for(lambda: old.status().is_full)
+        until(lambda: old.status().is_full)
         assert (old.status().leads, old.status().failure) == (False, None)
     total = read(nodes, old.id)
     assert total % 100 <= 51  # The others may have got what it was asked for, or not.

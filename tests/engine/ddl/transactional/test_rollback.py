@@ -18,8 +18,8 @@ from duckraft.engine.errors import OperationalError
 from duckraft.engine.session import Session
 from tests.engine.ddl.transactional import migration
 from tests.engine.ddl.transactional.migration import CHANGES, DEADLY, SETUP, orphaned_objects, run, seen
-from tests.engine.executor.support import until
 from tests.engine.gateway.support import error_of, rows
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.slow
 

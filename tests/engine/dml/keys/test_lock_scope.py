@@ -6,8 +6,9 @@ import pytest
 
 from duckraft.engine.database import Database
 from duckraft.engine.session import Session
-from tests.engine.executor.support import BackgroundSession, until
+from tests.engine.executor.support import BackgroundSession
 from tests.engine.gateway.support import error_of, rows
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.sql
 

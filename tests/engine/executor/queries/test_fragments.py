@@ -19,7 +19,7 @@ from duckraft.engine.node_requests import Execute, Hint
 from duckraft.engine.session import Session
 from duckraft.engine.tasks import complete
 from duckraft.engine.wal.rows import INPUT_ROWS
-from tests.engine.executor.support import until
+from tests.support.waiting import until
 
 COORDINATOR = Client("", "lines", identity="", node="n1")
 TOTAL = Execute('SELECT sum(k) FROM (SELECT "k" FROM "main"."T ""1")', hints=Hint.PLANNED | Hint.BOUND)

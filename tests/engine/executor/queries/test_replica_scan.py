@@ -14,8 +14,9 @@ from duckraft.engine.errors import DataError, OperationalError, QueryCanceledErr
 from duckraft.engine.planner import replica_scan_cost
 from duckraft.engine.session import Session
 from tests.engine.cluster.replication.helper_nodes import FakeReadCluster
-from tests.engine.cluster.replication.in_process import Members, wait_for
+from tests.engine.cluster.replication.in_process import Members
 from tests.engine.planner.distributed.estimates import JOINS, favoring
+from tests.support.waiting import until
 
 GROUPS = "SELECT g, count(*), sum(k) FROM t GROUP BY g ORDER BY g"
 
@@ -65,7 +66,7 @@ def test_every_node_reads_a_part(nodes: Members) -> None:
             session.execute("SET duckraft_binding = nodes")
             assert session.execute(GROUPS).fetchall() == expected
         assert {node for node, _ in replica_view.asked} == set(nodes.running) - {member.number}
-    wait_for(lambda: is_cleaned_up(nodes))
+    until(lambda: is_cleaned_up(nodes))
 
 
 @pytest.mark.slow
@@ -105,7 +106,7 @@ def test_an_error_on_any_node_fails_the_statement(nodes: Members, session: Sessi
     with pytest.raises(DataError) as caught:
         session.execute("SELECT sum(CAST('x' || k AS INTEGER)) FROM t").fetchall()
     assert caught.value.sqlstate == "22P02"
-    wait_for(lambda: is_cleaned_up(nodes))
+    until(lambda: is_cleaned_up(nodes))
 
 
 @pytest.mark.parametrize("refuses", [True, False], ids=["its snapshots", "its rows"])
@@ -178,7 +179,7 @@ def test_all_parts_see_the_same_commits(nodes: Members, session: Session) -> Non
 
 def test_cancelling_stops_the_parts_of_other_nodes(nodes: Members, session: Session) -> None:
     def cancel() -> None:
-        wait_for(lambda: any(thread.name.startswith("duckraft-part") for thread in threading.enumerate()))
+        until(lambda: any(thread.name.startswith("duckraft-part") for thread in threading.enumerate()))
         session.cancel()
 
     canceller = threading.Thread(target=cancel)
@@ -188,7 +189,7 @@ def test_cancelling_stops_the_parts_of_other_nodes(nodes: Members, session: Sess
     with pytest.raises(QueryCanceledError):
         session.execute(f"SELECT g, sum({distance}) FROM t a JOIN t b USING (g) GROUP BY g").fetchall()
     canceller.join()
-    wait_for(lambda: is_cleaned_up(nodes))
+    until(lambda: is_cleaned_up(nodes))
 
 
 def test_explain_shows_the_scan_assignment_and_its_reason(

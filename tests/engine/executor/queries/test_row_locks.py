@@ -11,7 +11,8 @@ from duckraft.engine.errors import Error
 from duckraft.engine.gateway.results.query_start import always
 from duckraft.engine.session import Session
 from duckraft.engine.types import Row
-from tests.engine.executor.support import BackgroundSession, until
+from tests.engine.executor.support import BackgroundSession
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.sql
 

@@ -14,9 +14,10 @@ from duckraft.engine.executor.remote import primary_session
 from duckraft.engine.gateway.services.sessions import Client
 from duckraft.engine.session import Session
 from duckraft.engine.transactions.transaction import State
-from tests.engine.executor.support import BackgroundSession, until
+from tests.engine.executor.support import BackgroundSession
 from tests.engine.gateway.support import error_of, rows
 from tests.engine.two_nodes import Node, detached
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.slow
 

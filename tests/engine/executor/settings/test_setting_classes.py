@@ -24,8 +24,9 @@ from duckraft.engine.executor.settings.setting_classes import (
     canonical,
 )
 from duckraft.engine.session import Session
-from tests.engine.cluster.replication.in_process import Members, others, wait_for
+from tests.engine.cluster.replication.in_process import Members, others
 from tests.engine.gateway.support import error_of, rows
+from tests.support.waiting import until
 
 LISTED = "SELECT lower(name), value, aliases FROM system.main.duckdb_settings(include_all := true)"
 HARMFUL = {
@@ -151,7 +152,7 @@ def test_a_replica_waits_for_memory_that_it_cannot_get(members, caplog, monkeypa
     with monkeypatch.context() as patch:
         patch.setattr(Replay, "_try", Mock(side_effect=OperationalError("out of memory", sqlstate="53200")))
         primary.run("INSERT INTO t FROM range(1000)")
-        wait_for(lambda: replica.failures or "is waiting for memory" in caplog.text or None)
+        until(lambda: replica.failures or "is waiting for memory" in caplog.text or None)
     replica.caught_up()
     assert replica.failures == []
     assert replica.run("SELECT count(*) FROM t") == [(1000,)]

@@ -10,7 +10,8 @@ from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
 from duckraft.engine.session import Session
 from duckraft.engine.types import Row
-from tests.engine.executor.support import BackgroundSession, until
+from tests.engine.executor.support import BackgroundSession
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.sql
 

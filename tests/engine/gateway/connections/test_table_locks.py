@@ -7,9 +7,10 @@ import pytest
 from duckraft.engine.database import Database
 from duckraft.engine.session import Session
 from duckraft.engine.transactions import lock_manager
-from tests.engine.executor.support import BackgroundSession, until
+from tests.engine.executor.support import BackgroundSession
 from tests.engine.gateway.support import error_of, rows
 from tests.support.configurations.groups import with_groups
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.sql
 

@@ -12,8 +12,9 @@ import pytest
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
 from duckraft.engine.session import Session
-from tests.engine.executor.support import BackgroundSession, until
+from tests.engine.executor.support import BackgroundSession
 from tests.engine.gateway.support import create_legacy_table, error_of, keys_of_three_shards, rows
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.sql
 

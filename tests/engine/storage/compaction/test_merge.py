@@ -6,8 +6,9 @@ import pytest
 
 from duckraft.engine.database import Database
 from duckraft.engine.storage.compaction import merge, policy, rounds, service, steps
-from tests.engine.cluster.replication.in_process import Members, wait_for
+from tests.engine.cluster.replication.in_process import Members
 from tests.engine.gateway.support import error_of, rows
+from tests.support.waiting import until
 
 TABLE = "CREATE TABLE t (id INT PRIMARY KEY, k INT, v INT DEFAULT 0)"
 LOAD = "INSERT INTO t (id, k) SELECT range, hash(range) % 500 FROM range({}, {})"
@@ -195,7 +196,7 @@ def test_following_the_hint_of_explain_makes_a_query_read_one_row_group(on_disk,
         f"hint: {alter} may let this query scan fewer rows",
     ]
     session.execute(alter)
-    wait_for(lambda: on_disk.gateway.compactor.rounds["done"])
+    until(lambda: on_disk.gateway.compactor.rounds["done"])
     assert report() == [f"scan of t: 122,880 rows scanned, {matched} matched"]
 
 
@@ -209,10 +210,10 @@ def test_each_replica_sorts_its_own_copy(tmp_path, monkeypatch):
         for end in (60, 120):
             members.primary().run(LOAD.format(end - 60, end))
             for session in sessions:
-                wait_for(lambda session=session, end=end: rows(session, "SELECT count(*) FROM t") == [(end,)])
+                until(lambda session=session, end=end: rows(session, "SELECT count(*) FROM t") == [(end,)])
                 session.execute("CHECKPOINT")
         members.primary().run("ALTER TABLE t SET SORTED BY (k)")
-        wait_for(lambda: all(map(is_sorted, sessions)))
+        until(lambda: all(map(is_sorted, sessions)))
 
 
 @pytest.mark.slow

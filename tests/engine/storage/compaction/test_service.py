@@ -10,9 +10,9 @@ import pytest
 from duckraft.engine.database import Database
 from duckraft.engine.storage.compaction import service, steps
 from tests.engine.cluster.replication.in_process import Members, others
-from tests.engine.executor.support import until
 from tests.engine.gateway.support import error_of, rows
 from tests.engine.legacy_tables import legacy_tables
+from tests.support.waiting import until
 
 
 @pytest.fixture

@@ -24,7 +24,7 @@ from duckraft.proxy.node.groups.archive_service import (
     request_archive,
     turn_off,
 )
-from tests.engine.consensus.coordination.wait import until
+from tests.support.waiting import until
 
 
 @dataclass

@@ -9,7 +9,7 @@ import pytest
 
 from duckraft.proxy.node.groups.child import Child
 from duckraft.proxy.node.options import MemberOptions, NodeOptions
-from tests.proxy.node.members import eventually
+from tests.support.waiting import until
 
 PROGRAM = """
 import signal, sys, time
@@ -33,7 +33,7 @@ class Started:
         self.child = Child((sys.executable, "-c", PROGRAM.format(path=sys.path)), "g/n1", options, 2)
 
     def has_heard(self, text: str) -> bool:
-        return eventually(lambda: self.file.exists() and self.file.read_text() == text)
+        return until(lambda: self.file.exists() and self.file.read_text() == text)
 
 
 def test_a_child_receives_its_identity_and_peer_addresses(tmp_path: Path) -> None:
@@ -52,4 +52,4 @@ def test_a_child_exits_with_its_parent(tmp_path: Path) -> None:
     started = Started(tmp_path / "told")
     assert started.has_heard("g/n1 n1.1 a:1 2")
     started.child._pipe.close()  # As the system does when this process is killed.
-    assert eventually(lambda: started.child.exit_code() == 1)
+    assert until(lambda: started.child.exit_code() == 1)

@@ -21,7 +21,8 @@ from duckraft.proxy.node.groups.groups import NodeGroups
 from duckraft.proxy.node.groups.maintenance import MetadataGroupView as Upkept
 from duckraft.proxy.node.options import MemberOptions, NodeOptions
 from duckraft.shell.cluster.start import GROUP_PROGRAM
-from tests.proxy.node.members import TIMEOUT_S, Nodes, eventually
+from tests.proxy.node.members import TIMEOUT_S, Nodes
+from tests.support.waiting import until
 
 ADA = Client("ada", "postgres", "127.0.0.1:9", "psql", identity="ada 2")
 
@@ -85,7 +86,7 @@ def test_a_group_has_a_database_that_outlives_its_process_and_its_node(home: Hom
     groups = home.groups()
     try:
         home.records.create("g1", ["n1"])
-        assert eventually(lambda: groups.names() == ["g1"])
+        assert until(lambda: groups.names() == ["g1"])
         ask(groups, "CREATE TABLE t (a INTEGER PRIMARY KEY)")
         ask(groups, "INSERT INTO t VALUES (1), (2)")
         assert groups.states() == [GroupState("g1", ("n1",), "n1", ("n1",))]
@@ -93,11 +94,11 @@ def test_a_group_has_a_database_that_outlives_its_process_and_its_node(home: Hom
         with pytest.raises(Error, match="FILES"):
             ask(groups, "SELECT * FROM read_text('/etc/hostname')")
         asked = "SELECT value FROM duckraft.cluster_settings WHERE name = 'failure_timeout'"
-        assert eventually(lambda: ask(groups, asked) == [("700ms",)])
+        assert until(lambda: ask(groups, asked) == [("700ms",)])
         session = groups.open_session("G1", ADA, TIMEOUT_S)
         (process,) = home.processes()
         os.kill(process, signal.SIGKILL)
-        assert eventually(lambda: session.closed)
+        assert until(lambda: session.closed)
         assert ask(groups, "FROM t ORDER BY a") == [(1,), (2,)]
     finally:
         groups.close()
@@ -107,10 +108,10 @@ def test_a_group_has_a_database_that_outlives_its_process_and_its_node(home: Hom
         assert ask(groups, "SELECT count(*) FROM t") == [(2,)]
         assert list((home.path / "n1" / "groups").iterdir())
         home.records.drop("g1")
-        assert eventually(lambda: not list((home.path / "n1" / "groups").iterdir()))
+        assert until(lambda: not list((home.path / "n1" / "groups").iterdir()))
         assert home.processes() == []
-        assert eventually(lambda: groups.states() == [])
-        assert eventually(lambda: home.records.read().left == {})
+        assert until(lambda: groups.states() == [])
+        assert until(lambda: home.records.read().left == {})
     finally:
         groups.close()
 
@@ -149,7 +150,7 @@ def test_a_group_client_has_addresses_recorded_during_its_creation(home: Home) -
     try:
         old = home.records.create("g1", ["n2"])
         home.records.record_address(old, "n2", "127.0.0.1:1")
-        assert eventually(lambda: any(one.addresses for one in groups._known.groups))
+        assert until(lambda: any(one.addresses for one in groups._known.groups))
         assert groups._client_for(old).group.addresses == {"n2": "127.0.0.1:1"}
     finally:
         groups.close()

@@ -11,8 +11,8 @@ from duckraft.engine.cluster.distributed.transactions import commit_driver
 from duckraft.engine.errors import OperationalError
 from duckraft.proxy.node.groups import recovery
 from tests.engine.cluster.distributed.bank import bank, transfer
-from tests.engine.executor.support import until
 from tests.engine.gateway.support import rows
+from tests.support.waiting import until
 
 
 def test_a_decided_transaction_is_committed_automatically(monkeypatch: pytest.MonkeyPatch) -> None:

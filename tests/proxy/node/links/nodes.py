@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from typing import Any
 
 from duckraft.proxy.address import Address
 from duckraft.proxy.node.links.identity import Credentials, NodeIdentity
 from duckraft.proxy.node.links.links import Links
+from tests.support.waiting import until
 
 CREDENTIALS = Credentials(b"a secret of the tests")
 ANY_PORT = Address("127.0.0.1", 0)
@@ -19,14 +19,6 @@ TIMEOUT_S = 30.0
 def identity(number: int, cluster: str = "c") -> NodeIdentity:
     """Return a test node's identity: node 1 has the name n1 and the ID d1. Node 0 has no cluster yet."""
     return NodeIdentity(cluster if number else "", number, f"n{number}", f"d{number}")
-
-
-def until(condition: Callable[[], Any], what: str = "it") -> None:
-    """Poll until a condition holds, and fail the test after `TIMEOUT_S`."""
-    deadline = time.monotonic() + TIMEOUT_S
-    while not condition():
-        assert time.monotonic() < deadline, f"{what} did not happen"
-        time.sleep(0.002)
 
 
 @contextmanager

@@ -27,8 +27,9 @@ from duckraft.proxy.node.links.link import Link
 from duckraft.proxy.node.links.links import Links
 from duckraft.proxy.node.links.services import Peer
 from tests.proxy.certificates import make_certificate
+from tests.support.waiting import until
 
-from .nodes import ANY_PORT, CREDENTIALS, TIMEOUT_S, connected_nodes, identity, until
+from .nodes import ANY_PORT, CREDENTIALS, TIMEOUT_S, connected_nodes, identity
 
 Inbox = queue.SimpleQueue[tuple[int, bytes]]
 

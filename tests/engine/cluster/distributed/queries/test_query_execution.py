@@ -14,7 +14,7 @@ from duckraft.engine.executor.queries import sampling
 from duckraft.engine.planner.tier import Tier
 from tests.engine.cluster.distributed.both import Both, opened
 from tests.engine.cluster.distributed.random_queries import Queries, fill
-from tests.engine.cluster.replication.in_process import wait_for
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.slow
 
@@ -282,7 +282,7 @@ def test_a_query_queues_in_the_groups_that_run_it(home, groups, monkeypatch, sql
         monkeypatch.setattr(group.gateway.admission._policy, "dispatch", lambda *_: [])
     with ThreadPoolExecutor() as pool:
         answer = pool.submit(lambda: sorted(session.execute(sql).fetchall()))
-        wait_for(lambda: any(group.gateway.admission.counts()[1] for group in groups.values()))
+        until(lambda: any(group.gateway.admission.counts()[1] for group in groups.values()))
         assert home.session().execute("INSERT INTO busy VALUES (1, 0), (2, 0)").rowcount == 2
         monkeypatch.undo()
     assert answer.result() == wanted

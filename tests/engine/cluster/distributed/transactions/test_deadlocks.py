@@ -15,8 +15,8 @@ from duckraft.engine.node_requests import Execute, Hint
 from duckraft.engine.tasks import complete
 from tests.engine.cluster.distributed.bank import add, balances
 from tests.engine.cluster.distributed.in_process import InProcess
-from tests.engine.executor.support import until
 from tests.engine.gateway.support import rows
+from tests.support.waiting import until
 
 GROUPS = ("east", "north", "west")
 WAIT_S = 60.0

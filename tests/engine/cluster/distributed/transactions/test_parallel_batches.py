@@ -10,8 +10,8 @@ from duckraft.engine.cluster.distributed.transactions import parallel_batches, s
 from duckraft.engine.errors import Error, OperationalError
 from duckraft.engine.node_requests import End, StageBatch
 from tests.engine.cluster.distributed import in_process
-from tests.engine.cluster.replication.in_process import wait_for
 from tests.engine.gateway.support import error_of, rows
+from tests.support.waiting import until
 
 _ADD = " ON CONFLICT DO UPDATE SET n = orders.n + excluded.n"
 _TOTALS = "SELECT count(*), sum(n) FROM orders WHERE id > 0"
@@ -76,7 +76,7 @@ def test_a_batch_waits_for_a_locked_row_without_staying_prepared(shop, home, gro
         holder.execute(sql)
     with ThreadPoolExecutor() as pool:
         waiting = pool.submit(shop.execute, batch(1, _ADD))
-        wait_for(lambda: parallel_batches._shared(home.gateway).backoffs["main", "orders"].failures)
+        until(lambda: parallel_batches._shared(home.gateway).backoffs["main", "orders"].failures)
         prepared = [name for group in groups.values() for name in group.gateway.transactions.prepared.names]
         holder.execute("COMMIT")
     assert (prepared, waiting.result().rowcount, rows(shop, _TOTALS)) == ([], 20, [(20, 44)])
@@ -112,9 +112,9 @@ def test_waiting_batches_share_a_commit_and_fail_alone(shop, home, monkeypatch, 
 
     with ThreadPoolExecutor(4) as pool:
         first = pool.submit(insert, 1)
-        wait_for(lambda: sent)
+        until(lambda: sent)
         others = pool.map(insert, (2, 3, last))
-        wait_for(lambda: [len(commit.batches) for commit in list(latest.values())] == [3])
+        until(lambda: [len(commit.batches) for commit in list(latest.values())] == [3])
         may_go_on.set()
     assert (Counter([first.result(), *others]), len(sent)) == (outcomes, commits)
     assert rows(shop, _TOTALS) == [(20 * outcomes[20],) * 2]

@@ -13,8 +13,8 @@ from duckraft.engine.gateway.services.sessions import Client
 from duckraft.engine.session import Session
 from duckraft.engine.transactions.distributed.steps import HOME
 from tests.engine.cluster.distributed.bank import GROUPS, add, balances, transfer
-from tests.engine.consensus.coordination.wait import until
 from tests.engine.gateway.support import error_of, rows
+from tests.support.waiting import until
 
 
 class CoordinatorCrash(BaseException):

@@ -10,8 +10,8 @@ from duckraft.engine.dbapi.executemany import run_many
 from duckraft.engine.dml.repeated_writes import run_repeated
 from duckraft.engine.node_requests import Call, Execute, Hint, LockReferenced
 from tests.engine.cluster.distributed import in_process
-from tests.engine.cluster.replication.in_process import wait_for
 from tests.engine.gateway.support import error_of, rows
+from tests.support.waiting import until
 
 _ON = "ON GROUPS (east, west)"
 _INSERT = "INSERT INTO orders VALUES (?, ?, ?)"
@@ -168,7 +168,7 @@ def test_a_write_that_waits_for_its_row_does_not_lock_its_parent(home, groups, s
     shop.execute("DELETE FROM orders WHERE tenant = 1")
     with ThreadPoolExecutor(1) as pool:
         waiting = pool.submit(error_of, other, upsert.format(1))
-        wait_for(lambda: any(one.gateway.transactions.locks.has_waiters for one in groups.values()))
+        until(lambda: any(one.gateway.transactions.locks.has_waiters for one in groups.values()))
         shop.execute("DELETE FROM tenants WHERE id = 1")
         shop.execute("COMMIT")
         assert waiting.result().sqlstate == "23503"
