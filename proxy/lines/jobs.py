@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from duckraft.engine.api import WantsArrow, always, exact_arrow, lossless
+from duckraft.engine.api import AlwaysArrow, WantsArrow, always, exact_arrow, lossless
 from duckraft.engine.data_api import texts
 from duckraft.engine.errors import ProgrammingError, QueryCanceledError
 from duckraft.engine.lazy import dataclass
@@ -44,6 +44,8 @@ def result_format_of(request: requests.Statements) -> WantsArrow | None:
     """Return a request's `arrow` option for `Session.execute`: a kind of Arrow, exact text, or None."""
     if request.casts:
         return lossless
+    if request.types:
+        return AlwaysArrow(request.types, is_exact=request.arrow == requests.LOSSLESS)
     if request.arrow:
         return exact_arrow if request.arrow == requests.LOSSLESS else always
     return texts if request.exact else None

@@ -57,6 +57,7 @@ class Statements:
     - `hold` lets rows wait for a `Fetch`.
     - `batch` has another node's requests, which run instead of `sql`.
     - `route` is REPORT_STATE or FIND_ROUTE, and `if_state` a state that the session must have (`routes.py`).
+    - `types` has the type to which a node wants each column of the Arrow cast, or "" for none.
     """
 
     id: Id
@@ -72,6 +73,7 @@ class Statements:
     batch: Sequence[node_requests.Request] = ()
     route: str = ""
     if_state: str = ""
+    types: Sequence[str] = ()
 
 
 AHEAD_ROWS = 16_384

@@ -76,6 +76,7 @@ def decode(line: bytes) -> requests.Request | None:
         arrow=requests.LOSSLESS if arrow is True else arrow,
         exchange=fields.get("exchange"),
         casts="casts" in fields,
+        types=tuple(fields.get("types", ())),
         frames=True,
         batch=batch,
     )

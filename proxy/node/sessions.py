@@ -33,6 +33,7 @@ from duckraft.engine.api import (
     Result,
     Session,
     WantsArrow,
+    always,
     exact_arrow,
     lossless,
 )
@@ -339,6 +340,10 @@ class NodeSession(RemoteSession):
             return {"exchange": self._exchange}
         if arrow is lossless:
             return {"casts": True, "arrow": True}
+        if isinstance(arrow, AlwaysArrow) and arrow.types:
+            # Nodes of earlier versions send the rows without the casts.
+            types = {} if self.is_legacy or not any(arrow.types) else {"types": list(arrow.types)}
+            return self._format_options(exact_arrow if arrow.is_exact else always) | types
         if isinstance(arrow, AlwaysArrow) and arrow.is_exact:
             return {"arrow": True}  # Nodes of earlier versions understand this form too.
         # A node knows the format in advance, so rows are never held.

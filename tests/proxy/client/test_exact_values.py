@@ -1,4 +1,4 @@
-"""Values that Python cannot represent reach clients of a server and of a replica."""
+"""Values that Python cannot represent reach clients of a server, a replica and a distributed table."""
 
 from __future__ import annotations
 
@@ -9,6 +9,9 @@ import pytest
 
 from duckraft.engine.adapter.returning import texts
 from duckraft.engine.database import Database
+from duckraft.engine.gateway.results.lossless import lossless
+from duckraft.engine.gateway.results.query_start import AlwaysArrow
+from duckraft.engine.session import Session
 from duckraft.proxy.client import RemoteSession, connect_remote
 from duckraft.proxy.lines.connection import LinesConnection
 from duckraft.proxy.postgres.connection import PostgresConnection
@@ -38,6 +41,20 @@ def test_months_and_infinity_are_exact_on_request(remote: RemoteSession) -> None
     remote.execute("CREATE TEMP TABLE months (i INTERVAL)")
     given = remote.execute("INSERT INTO months VALUES ('1 month') RETURNING i", arrow=texts)
     assert given.fetchall() == [("1 month",)]
+
+
+@pytest.mark.sql("distributed")
+@pytest.mark.parametrize("layout", ["SHARD BY HASH (k)", "REFERENCE"])
+def test_a_query_for_one_group_has_the_clients_format(session: Session, layout: str) -> None:
+    session.execute(f"CREATE TABLE t (k INT PRIMARY KEY, i INTERVAL, n TIMESTAMP_NS, z TIMETZ) {layout}")
+    month, instant, zoned = "1 month", "2026-01-31 12:34:56.123456789", "01:02:03+04"
+    session.execute("INSERT INTO t VALUES (1, ?, ?, ?)", [month, instant, zoned])
+    for _ in range(3):  # Later runs have a cached plan.
+        for sql in ("SELECT i, n FROM t WHERE k = 1", "UPDATE t SET i = i WHERE k = 1 RETURNING i, n"):
+            assert session.execute(sql, arrow=texts).fetchall() == [(month, instant)]
+        for column, wants, text in (("i", lossless, month), ("z", AlwaysArrow(["VARCHAR"]), zoned)):
+            result = session.execute(f"SELECT {column} FROM t WHERE k = 1", arrow=wants)
+            assert result.fetch_arrow_table().to_pydict() == {column: [text]}
 
 
 @pytest.mark.slow

@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING
 from .... import interruption
 from ....adapter import duck
 from ....adapter.composed_sql import at_position
+from ....adapter.returning import Texts
 from ....admin.system_tables.population import fill_system_tables
 from ....errors import Error, OperationalError, ProgrammingError
 from ....executor.context import Context
@@ -26,7 +27,7 @@ from ....executor.queries import streamed_binding
 from ....executor.queries.cardinality_feedback import learn_from_run
 from ....executor.remote.failover_wait import is_no_primary_error
 from ....executor.remote.group_sessions import GroupSessions, is_node_unavailable
-from ....gateway.results.query_start import AlwaysArrow, always, exact_arrow
+from ....gateway.results.query_start import AlwaysArrow, WantsArrow, always, exact_arrow
 from ....gateway.results.result import Result
 from ....gateway.schema.user_types import inline_user_types
 from ....lazy import logger
@@ -279,19 +280,20 @@ def _run_in_group(
     """Run the user's SQL unchanged in one group."""
 
     wants, hints = context.call.wants_arrow, context.call.request.hints & Hint.PLANNED
+    requested = _format_for_group(wants)
 
     def run(by: GroupSessions) -> Result:
         execute = partial(
             by.execute, group, sql, parameters, is_harmless=True, hints=hints, ticket=sessions.ticket
         )
-        if wants is not None and not isinstance(wants, AlwaysArrow) and context.session.was_rerun(sql):
+        if wants is not None and requested is None and context.session.was_rerun(sql):
             result = execute(
                 arrow=always
             )  # As values, the rows would probably have to be computed twice again.
             if (casts := wants(result.columns)) and (casts is True or not any(casts)):
                 return wrap_group_result(result)
             result.close()
-        return wrap_group_result(execute(arrow=_arrow_wanted(context)))
+        return wrap_group_result(execute(arrow=requested))
 
     if consistent_snapshots.enlist_if_needed(context, sessions, [group]):
         return run(sessions)
@@ -346,7 +348,9 @@ def wrap_group_result(result: Result) -> Result:
     return own(arrow=ArrowRows(result.fetch_record_batch().schema, result.batches(), waits=True))
 
 
-def _arrow_wanted(context: Context) -> AlwaysArrow | None:
-    """Return the client's Arrow format if another node can produce it, or None to request Python values."""
-    wants = context.call.wants_arrow
-    return replace(wants, types=()) if isinstance(wants, AlwaysArrow) and not any(wants.types) else None
+def _format_for_group(wants: WantsArrow | None) -> WantsArrow | None:
+    """Return the client's format if a request can name it, or None to request Python values.
+
+    Any other callback belongs to a client that reruns the query as `AlwaysArrow` if those values are inexact.
+    """
+    return wants if isinstance(wants, AlwaysArrow | Texts) else None
