@@ -6,6 +6,7 @@ that are lost. `selective_replay.py` acts on these decisions.
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import field, replace
 
 from ...catalog.capture import Key
@@ -58,6 +59,13 @@ class Losses:
         """Add to the loss of a table on one shard."""
         if loss:
             self.by_place[number, table] = self.on(number, table) | loss
+
+    def derive(self, number: int, table: Key, generated: Mapping[str, str]) -> None:
+        """Add the generated columns that read a lost column, directly or not. They are given with their expressions."""
+        for _ in generated:
+            lost = self.on(number, table).columns
+            derived = (fold(name) for name, sql in generated.items() if identifiers(sql) & lost)
+            self.add(number, table, Loss(columns=frozenset(derived)))
 
     def read_by(self, number: int, effect: Effect) -> Key | None:
         """Return a table whose loss may change the values that a statement writes, or None."""

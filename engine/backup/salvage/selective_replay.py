@@ -16,9 +16,10 @@ from pathlib import Path
 from typing import NamedTuple
 
 from ...adapter import duck, hidden_databases
+from ...adapter.table_info import generated_columns
 from ...archive.changes import Commit
 from ...catalog.capture import DECISIONS_TABLE, PREPARED_TABLE, Key
-from ...errors import Error, InternalError, LogDamagedError
+from ...errors import Error, InternalError, LogDamagedError, ProgrammingError
 from ...parser.alter import Action, parse_alter
 from ...parser.subscribe import format_table_name
 from ...storage import operations
@@ -144,6 +145,7 @@ class SelectiveReplay:
             raise _indispensable(commit, failure[1])
         for step in writes:
             self.losses.omit(step.shard, step.effect)
+        self._lose_generated_columns()
         if stored := sorted(commit.shards - self._replayer.unapplied([commit]).keys()):
             reason += f"; a checkpoint has stored its writes to shards {', '.join(map(str, stored))}"
         self._report(commit, Outcome.PARTIAL if stored else Outcome.OMITTED, reason, writes, files)
@@ -169,7 +171,17 @@ class SelectiveReplay:
             if self.losses.read_by(step.shard, step.effect):
                 dependent.append(step)
             self.losses.apply(step.shard, step.effect)
+        self._lose_generated_columns()
         self._report(commit, Outcome.REPLAYED, "this schema change reads what was lost", dependent)
+
+    def _lose_generated_columns(self) -> None:
+        """Extend the losses to the generated columns that read a lost one, which a statement need not name."""
+        for number, table in [place for place, loss in self.losses.by_place.items() if loss.columns]:
+            connection, name = self._replayer.connection(number), ".".join(map(quote_identifier, table))
+            # The catalog may be that of a later record, so the shard is asked.
+            with suppress(ProgrammingError):  # The table was dropped with its schema.
+                described = duck.rows(connection, f"DESCRIBE {name}")
+                self.losses.derive(number, table, generated_columns(connection, name, described))
 
     def _set_aside(self, commit: Commit, number: int, table: Key) -> str:
         """Move a table's rows on one shard into a file, and return its name, or "" if there are no rows.

@@ -126,6 +126,17 @@ def test_a_lost_backfill_leaves_the_column_and_the_writes_that_do_not_read_it(sc
     assert scenario.column("SELECT n FROM u WHERE s IS NOT NULL") == [1] * 14
 
 
+def test_a_generated_column_is_lost_with_the_column_that_it_reads(scenario):
+    scenario.run(
+        "CREATE TABLE s (k INT, n INT, h AS (g + 1), g AS (-n)) REFERENCE",
+        "INSERT INTO s VALUES (1, 0), (2, 0)",
+    )
+    scenario.damage("BEGIN", LOAD, "UPDATE s SET n = 5 WHERE k = 1", "COMMIT")
+    scenario.run("DELETE FROM s WHERE h = 1")
+    assert scenario.salvage() == ["omitted", "omitted"]
+    assert scenario.column("FROM s") == [1, 2]
+
+
 def test_not_null_is_skipped_if_an_omitted_write_had_made_it_possible(scenario):
     scenario.run("INSERT INTO notes VALUES (1, NULL)")
     scenario.damage("BEGIN", LOAD, "UPDATE notes SET note = 'set'", "COMMIT")
