@@ -6,6 +6,7 @@ In all its parts, `database` names a replication group or a server's additional 
 from __future__ import annotations
 
 import json
+import math
 from dataclasses import asdict
 from enum import StrEnum
 from pathlib import Path
@@ -70,5 +71,16 @@ class SalvageReport:
 
     def save(self, directory: Path) -> None:
         """Write the report as JSON into the copy. Raises OperationalError."""
-        content = json.dumps(asdict(self), indent=2, default=str, skipkeys=True)
+        content = json.dumps(_for_json(asdict(self)), indent=2, default=str)
         replace_file(directory / REPORT_NAME, f"{content}\n".encode())
+
+
+def _for_json(value: object) -> object:
+    """Replace the values that JSON lacks, at any depth, by text that DuckDB casts back to them."""
+    if isinstance(value, dict):
+        return {str(_for_json(key)): _for_json(item) for key, item in value.items()}
+    if isinstance(value, list | tuple):
+        return [*map(_for_json, value)]
+    if isinstance(value, bytes):
+        return "".join(f"\\x{byte:02X}" for byte in value)
+    return str(value) if isinstance(value, float) and not math.isfinite(value) else value
