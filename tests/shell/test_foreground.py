@@ -2,17 +2,18 @@
 
 from __future__ import annotations
 
-import shutil
-
 import pytest
+
+from tests.clients.programs import program
 
 from .terminal import CTRL_C, ENTER, Terminal
 
-pytestmark = [pytest.mark.slow, pytest.mark.skipif(not shutil.which("less"), reason="less is not installed")]
+pytestmark = pytest.mark.slow
 
 
 @pytest.fixture(autouse=True)
 def _default_pager(monkeypatch):
+    program("less")
     for name in ("PSQL_PAGER", "PAGER", "LESS"):
         monkeypatch.delenv(name, raising=False)
 
