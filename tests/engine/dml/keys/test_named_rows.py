@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import random
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from dataclasses import dataclass
 
 import pyarrow as pa
@@ -17,6 +17,7 @@ import pytest
 from duckraft.engine.errors import DeadlockError, Error, IntegrityError
 from duckraft.engine.wal.rows import INPUT_ROWS
 from tests.engine.gateway.support import rows
+from tests.engine.legacy_tables import legacy_tables
 
 pytestmark = pytest.mark.sql
 
@@ -51,6 +52,7 @@ class Case:
     after: str = ""
     begin: str = "BEGIN"
     waits: str = ""
+    is_legacy: bool = False
 
 
 CASES = {
@@ -150,6 +152,15 @@ CASES = {
     "collated key": Case(
         f"{UPDATE} WHERE tenant = 1 AND k = '1'", k="TEXT COLLATE NOCASE", waits="a value equals several keys"
     ),
+    "list of strings and numbers": Case(
+        f"{UPDATE} WHERE u IN (1, '2')", rest=GLOBAL, waits="a value may equal other keys"
+    ),
+    "bulk load in autocommit": Case(
+        f"{INSERT} SELECT 1, k, k, 0 FROM range(-1025, 0) s (k)",
+        rest=f"v VARIANT, {GLOBAL}",
+        begin="",
+        waits="single locks would cost too much",
+    ),
     "too many rows": Case(
         upsert("range(-9000, 2)", on="u"), rest=GLOBAL, waits="single locks would cost too much"
     ),
@@ -157,6 +168,22 @@ CASES = {
         upsert(), begin="BEGIN ISOLATION LEVEL REPEATABLE READ", waits="conflicts are detected by shard key"
     ),
     "reference table": Case(upsert(), sharding="REFERENCE", waits="rows are locked under their shard key"),
+    "round-robin table": Case(
+        upsert(), sharding="SHARD BY EVENLY", waits="rows are locked under their shard key"
+    ),
+    "legacy table": Case(upsert(), is_legacy=True, waits="it has no row locks"),
+    "NULL in the identifying key": Case(
+        f"{UPDATE} WHERE u IN (1, 5)",
+        rest="UNIQUE (tenant, k), UNIQUE (u)",
+        after=f"{INSERT} VALUES (1, NULL, 5, 0)",
+        waits="the row's lock has no name",
+    ),
+    "temporary macro": Case(
+        upsert(),
+        rest=GLOBAL,
+        begin="CREATE OR REPLACE TEMP MACRO m() AS 1; BEGIN",
+        waits="a macro may change the meaning of a key",
+    ),
 }
 
 
@@ -182,7 +209,11 @@ def impatient_sessions(database):
 
 def create(session, case):
     table = f"CREATE TABLE t (tenant INT, k {case.k}, u INT, a INT, {case.rest}) {case.sharding}"
-    run(session, f"{case.before};{table};{INSERT} SELECT 1, k, k, 0 FROM {listed([1, 2, 1000])};{case.after}")
+    with legacy_tables() if case.is_legacy else nullcontext():
+        run(
+            session,
+            f"{case.before};{table};{INSERT} SELECT 1, k, k, 0 FROM {listed([1, 2, 1000])};{case.after}",
+        )
 
 
 @pytest.mark.slow_except(8)
@@ -192,8 +223,8 @@ def test_a_declined_batch_waits_only_for_its_own_rows(database, session, reason)
     create(session, case)
     run(other, f"BEGIN; {UPDATE} WHERE tenant = 1 AND k = '1000'; {INSERT} VALUES (1, 1001, 1001, 0)")
     other.execute(f"{INSERT} SELECT 1, k, k, 0 FROM range(2000, 2100) s (k)")
-    for end in ("", "ROLLBACK", "ROLLBACK"):  # Later runs may have a cached plan.
-        run(writer, f"{end};{case.begin}")
+    for attempt in range(3):  # Later runs may have a cached plan.
+        run(writer, f"ROLLBACK;{case.begin}" if attempt and case.begin else case.begin)
         assert outcome_of(writer, case.sql) == ("55P03" if case.waits else case.outcome)
     assert outcome_of(other, f"{INSERT} VALUES (1, 1002, 1002, 0)") == 1
     if not case.waits and isinstance(case.outcome, int) and case.outcome:
