@@ -22,12 +22,12 @@ from typing import TYPE_CHECKING, Any, Protocol, overload
 import pyarrow as pa
 
 from ..database import Database
-from ..disk.row_files import RowFiles
 from ..errors import InterfaceError, OperationalError, QueryCanceledError
 from ..gateway.results.query_start import always
 from ..gateway.results.sorted_rows import sorted_rows
 from ..lazy import dataclass
 from ..parser.partitions import Verb, partitions_sql
+from ..storage.row_files import RowFiles
 from ..types import Parameters
 
 if TYPE_CHECKING:

@@ -21,10 +21,10 @@ from typing import TYPE_CHECKING, Any, Literal, get_args
 import pyarrow as pa
 
 from ..database import Database
-from ..disk.row_files import RowFiles
 from ..errors import DataError, InterfaceError, OperationalError, ProgrammingError
 from ..lazy import dataclass
 from ..parser.partitions import DIRECT, Verb, partitions_sql
+from ..storage.row_files import RowFiles
 from ..types import fold
 from .partitions import close_named
 from .sink_routing import OwnerWriter

@@ -17,7 +17,6 @@ from typing import TYPE_CHECKING
 import pyarrow as pa
 
 from ...catalog.distributed import ByGroup
-from ...disk.row_files import RowFiles, spool_closed_error
 from ...dml.conflict import conflict_columns
 from ...dml.duplicate_keys import report_duplicates
 from ...dml.replayability import volatile_defaults
@@ -35,6 +34,7 @@ from ...lazy import dataclass
 from ...node_requests import Execute
 from ...parser.partitions import Verb, malformed, partitions_sql
 from ...parser.statement import Statement
+from ...storage.row_files import RowFiles, spool_closed_error
 from ...transactions.locks import Mode
 from ...types import fold, quote_identifier
 from ...wal.rows import INPUT_ROWS

@@ -12,13 +12,13 @@ from typing import TYPE_CHECKING
 
 import pyarrow as pa
 
-from ...disk.row_files import RowFiles
 from ...errors import ProgrammingError
 from ...gateway.participants.markers import is_coordinator
 from ...gateway.results.arrow import ArrowRows
 from ...gateway.results.query_start import QueryStart, exact_arrow
 from ...gateway.results.result import Result
 from ...lazy import dataclass
+from ...storage.row_files import RowFiles
 from ...types import Column, Row, quote_identifier
 from ...wal.rows import INPUT_ROWS
 from . import registry

@@ -10,13 +10,13 @@ from contextlib import ExitStack, closing
 from dataclasses import astuple, replace
 from typing import TYPE_CHECKING
 
-from ...disk.row_files import RowFiles, spool_closed_error
 from ...errors import NotSupportedError
 from ...gateway.results.arrow import ArrowRows
 from ...gateway.results.query_start import exact_arrow
 from ...gateway.results.result import Result
 from ...lazy import dataclass
 from ...parser.partitions import Verb, partitions_sql
+from ...storage.row_files import RowFiles, spool_closed_error
 from ...types import Column
 from . import registry
 from .snapshots import Snapshots, stream_result

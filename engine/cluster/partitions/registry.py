@@ -14,8 +14,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING, TypeVar
 
 from ...disk.directory import file_error
-from ...disk.row_files import RowFiles, spool_closed_error
 from ...errors import OperationalError
+from ...storage.row_files import RowFiles, spool_closed_error
 
 if TYPE_CHECKING:
     from ...executor.context import Context

@@ -16,7 +16,6 @@ from typing import TYPE_CHECKING
 import pyarrow as pa
 
 from ...commands.transactions import own_transaction
-from ...disk.row_files import RowFiles, spool_closed_error
 from ...dml.batch_writes import BatchAction, BatchWrite
 from ...dml.table_names import resolve_table
 from ...dml.uploaded_rows import with_uploaded_rows
@@ -27,6 +26,7 @@ from ...gateway.services.access_control import EMBEDDED
 from ...lazy import dataclass
 from ...parser.partitions import malformed
 from ...parser.statement import Statement
+from ...storage.row_files import RowFiles, spool_closed_error
 from ...types import Column, quote_identifier
 from . import registry
 from .addresses import addresses

@@ -18,13 +18,13 @@ from itertools import chain
 from typing import TYPE_CHECKING
 
 from ...adapter import duck
-from ...disk.row_files import spool_closed_error
 from ...errors import Error, OperationalError, SerializationError
 from ...gateway.results.arrow import ArrowRows
 from ...gateway.results.query_start import QueryStart, always
 from ...gateway.results.result import Result
 from ...gateway.shards.snapshot_start import start_snapshot
 from ...parser.consistency import Consistency
+from ...storage.row_files import spool_closed_error
 from ...types import Parameters
 from . import registry
 

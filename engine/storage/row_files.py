@@ -2,6 +2,8 @@
 
 A file is complete once its name is returned. Nothing is fsynced, because the files are useless after a crash. The
 caller creates and removes the directory.
+
+Pickled partitions and sinks name this module, so it cannot move.
 """
 
 from __future__ import annotations
@@ -14,9 +16,9 @@ from pathlib import Path
 import pyarrow as pa
 
 from .. import interruption
+from ..disk.directory import file_error
 from ..errors import OperationalError
 from ..lazy import dataclass
-from .directory import file_error
 
 _NAME = re.compile(r"[0-9a-f]{32}")
 
