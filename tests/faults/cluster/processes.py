@@ -19,7 +19,7 @@ import subprocess
 import sys
 import time
 from collections import Counter
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass
 from pathlib import Path
@@ -264,6 +264,7 @@ class Cluster:
     - `small_disks` gives each node a disk that can be filled.
     - `failure_timeout` sets that cluster setting from the start, for a busy machine.
     - `ports` has three ports per node, to restart a cluster in its old directory. The default is free ports.
+    - `environment` has further variables for every node, also for those that join later.
     """
 
     def __init__(
@@ -277,6 +278,7 @@ class Cluster:
         disk_size: str = SIZE,
         failure_timeout: str | None = None,
         ports: Sequence[int] = (),
+        environment: Mapping[str, str] | None = None,
     ) -> None:
         secret = folder / "secret"
         secret.touch(0o600)
@@ -287,7 +289,7 @@ class Cluster:
         self._names: dict[str, str] = {}
         """This maps handshake IDs to node names. A node uses its own ID when it connects to a group as a client."""
         self.nodes: dict[str, Node] = {}
-        self._folder, self._small_disks = folder, small_disks
+        self._folder, self._small_disks, self._environment = folder, small_disks, environment or {}
         self._add(size, ports)
 
     def _add(self, count: int, fixed_ports: Sequence[int] = ()) -> list[Node]:
@@ -304,6 +306,7 @@ class Cluster:
             if disk is not None:
                 self._resources.callback(disk.close)
             self.nodes[name] = Node(place, self._program, disk)
+            self.nodes[name].environment.update(self._environment)
         return list(self.nodes.values())[-count:]
 
     def grow(self, count: int, timeout_s: float = WAIT_TIMEOUT_S) -> None:
@@ -355,6 +358,7 @@ class Cluster:
             disk = Disk(old.place.folder, self._disk_size)
             self._resources.callback(disk.close)
         self.nodes[name] = Node(old.place, self._program, disk)
+        self.nodes[name].environment.update(self._environment)
         self._resources.callback(self.nodes[name].kill)
         self.nodes[name].start()
 

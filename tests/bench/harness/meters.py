@@ -1,0 +1,87 @@
+"""These functions measure latency, throughput, and the CPU time and memory of a cluster's processes."""
+
+from __future__ import annotations
+
+import statistics
+import threading
+import time
+from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+
+from tests.faults.cluster.deployments import processes
+from tests.faults.cluster.processes import Cluster
+
+
+def timed(function: Callable, *arguments) -> float:
+    """Call a function, and return the seconds that it took."""
+    began_s = time.perf_counter()
+    function(*arguments)
+    return time.perf_counter() - began_s
+
+
+def percentile(values: Sequence[float], percent: int) -> float:
+    """Return a percentile from 1 to 99, with interpolation."""
+    return statistics.quantiles(values, n=100, method="inclusive")[percent - 1] if values[1:] else values[0]
+
+
+@dataclass
+class Loop:
+    """A client that repeats `work`, and then has its `latencies_s` and its `rate` in calls per second.
+
+    With a `period_s`, it keeps that pace and makes up for lost time. With a `pause_s`, it rests after each call.
+    """
+
+    work: Callable[[], object]
+    period_s: float = 0.0
+    pause_s: float = 0.0
+    latencies_s: list[float] = field(default_factory=list)
+    rate: float = 0.0
+
+    def run(self, is_over: threading.Event) -> None:
+        began_s, wait_s = time.perf_counter(), 0.0
+        self.latencies_s = []
+        while not is_over.wait(wait_s):
+            self.latencies_s.append(timed(self.work))
+            wait_s = max(began_s + self.period_s * len(self.latencies_s) - time.perf_counter(), self.pause_s)
+        self.rate = len(self.latencies_s) / (time.perf_counter() - began_s)
+
+
+@contextmanager
+def running(loops: Sequence[Loop]) -> Iterator[None]:
+    """Run each loop in a thread during the block. An exception in a loop is raised afterwards."""
+    is_over = threading.Event()
+    with ThreadPoolExecutor(len(loops)) as pool:
+        threads = [pool.submit(loop.run, is_over) for loop in loops]
+        try:
+            yield
+        finally:
+            is_over.set()
+    for thread in threads:
+        thread.result()
+
+
+def run_for(seconds: float, loops: Sequence[Loop]) -> None:
+    """Run loops concurrently for some time."""
+    with running(loops):
+        time.sleep(seconds)
+
+
+def process_cpu_s(process: int) -> float:
+    """Return the CPU seconds of a process, given its id.
+
+    This reads Linux's clock for the process, numbered as by clock_getcpuclockid(3), because /proc counts only
+    hundredths of a second.
+    """
+    return time.clock_gettime((~process << 3) | 2)
+
+
+def cpu_s_during(cluster: Cluster, work: Callable[[], object]) -> tuple[dict[str, float], float]:
+    """Return the CPU seconds that each node and its groups use during some work, and the seconds that it took."""
+
+    def used_s() -> dict[str, float]:
+        return {name: sum(map(process_cpu_s, processes(cluster, name))) for name in cluster.nodes}
+
+    before, took_s = used_s(), timed(work)
+    return {name: after - before[name] for name, after in used_s().items()}, took_s
