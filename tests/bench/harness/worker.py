@@ -15,7 +15,7 @@ from multiprocessing.connection import Connection
 from pathlib import Path
 
 _FETCH = {
-    "rows": lambda connection, *statement: len(connection.execute(*statement).fetchall()),
+    "rows": lambda connection, *statement: len(_rows(connection.execute(*statement))),
     "batches": lambda connection, *statement: _count_in_batches(connection.execute(*statement)),
     "pandas": lambda connection, *statement: len(connection.execute(*statement).df()),
     "Arrow": lambda connection, sql, _: len(connection.sql(sql).to_arrow_table()),
@@ -102,8 +102,7 @@ class _Database:
 
     def answer(self, sql, parameters):
         result = self._connection.execute(sql, parameters)
-        names = tuple(column[0] for column in result.description or ())
-        return names, result.fetchall() if names else []
+        return tuple(column[0] for column in result.description or ()), _rows(result)
 
     def time(self, statements, fetch):
         measured = []
@@ -117,6 +116,10 @@ class _Database:
 
     def close(self):
         self._connection.close()
+
+
+def _rows(result):
+    return result.fetchall() if result.description else []
 
 
 def _count_in_batches(result):

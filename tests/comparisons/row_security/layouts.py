@@ -12,7 +12,7 @@ import psycopg
 from duckraft.proxy.lines.connection import LinesConnection
 from duckraft.proxy.postgres.connection import PostgresConnection
 from duckraft.proxy.quack.connection import QuackConnection
-from tests.bench.group_cluster import FAILURE_TIMEOUT, wait_for_groups
+from tests.faults.cluster.deployments import FAILURE_TIMEOUT, wait_for_groups
 from tests.faults.cluster.processes import Cluster, node
 from tests.faults.privileges.world import PASSWORD
 from tests.proxy.server_thread import serving

@@ -3,7 +3,7 @@
 import pytest
 
 from duckraft.engine.database import Database
-from tests.bench.statement_path import trace
+from tests.engine.dispatch.tracing import trace
 from tests.engine.gateway.support import error_of, rows
 
 

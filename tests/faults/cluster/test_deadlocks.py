@@ -2,16 +2,20 @@
 
 from concurrent.futures import ThreadPoolExecutor
 
-from tests.bench.keyed_table import connect, deployed
-
+from .deployments import deployed
 from .operations import wait_for
 
 
-def test_a_replicas_wait_for_uncommitted_ddl_is_part_of_the_graph():
-    with deployed("groups", "1GB") as (cluster, on):
+def test_a_replicas_wait_for_uncommitted_ddl_is_part_of_the_graph(tmp_path):
+    options = ["--threads", "2", "--shards", "2"]
+    with deployed(tmp_path, 2, {"on_n1": ["n1"], "on_n2": ["n2"]}, options) as deployment:
+        cluster, on = deployment.cluster, deployment.target.on
         primary = cluster.primary().name
         (replica,) = cluster.nodes.keys() - {primary}
-        with connect(cluster, primary) as altering, connect(cluster, replica) as writer:
+        with (
+            deployment.at(primary).connect(dialect=None) as altering,
+            deployment.at(replica).connect(dialect=None) as writer,
+        ):
             altering.execute(f"CREATE TABLE spread (id INT PRIMARY KEY) SHARD BY HASH (id){on}")
             altering.execute(f"CREATE TABLE altered (id INT) SHARD BY HASH (id){on}")
             altering.execute("BEGIN; ALTER TABLE altered ADD COLUMN note TEXT")

@@ -11,11 +11,11 @@ import duckdb
 import pytest
 
 from duckraft.proxy.client import connect_remote
-from tests.bench.group_cluster import processes, wait_for_groups
-from tests.bench.traffic import bytes_between, sent
 from tests.clients.programs import program
 
+from .deployments import processes, wait_for_groups
 from .processes import WAIT_TIMEOUT_S, Cluster
+from .traffic import bytes_between, sent
 
 ROWS = 1_500_000
 TABLES = {

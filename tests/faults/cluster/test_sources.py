@@ -4,18 +4,28 @@ from contextlib import closing
 
 import pytest
 
-from tests.bench.sources import create_source, deployed
 from tests.engine.cdc.kafka.broker import Broker, wait_for
 from tests.engine.cdc.kafka.order_events import OrderEvents
 from tests.proxy.api.client import Api
 
+from .deployments import deployed
+from .orders import Orders
+
 pytestmark = [pytest.mark.slow, pytest.mark.timed]
 
 
-def test_nodes_share_partitions_and_keys_and_take_over_from_a_killed_primary():
+def test_nodes_share_partitions_and_keys_and_take_over_from_a_killed_primary(tmp_path):
     events = OrderEvents(2000, bad_share=0.01, partitions=3)
-    with deployed("groups") as (cluster, ports), Broker() as broker:
-        create_source(cluster, topic := broker.topic(3), "UPSERT")
+    groups = {"a": ["n2", "n3", "n1"], "b": ["n3", "n1", "n2"]}
+    with (
+        deployed(tmp_path, 3, groups, ["--allow-files"], api=True, failure_timeout="5s") as deployment,
+        Broker() as broker,
+    ):
+        cluster, ports, topic = deployment.cluster, deployment.api_ports, broker.topic(3)
+        Orders("usual", "bigint", 0).create(deployment.at("n1"))
+        cluster["n1"].ask(
+            f"CREATE SOURCE s INTO orders FROM KAFKA ({topic.options}) FORMAT JSON ENVELOPE UPSERT"
+        )
         for node in cluster.nodes.values():
             wait_for(node.ask, "SELECT count(partition) FROM duckraft.source_partitions", [(1,)], 0.3)
         events.send(topic, 3000)
@@ -46,3 +56,4 @@ def test_nodes_share_partitions_and_keys_and_take_over_from_a_killed_primary():
                     "tables/orders", f'{{"tenant": 5, "id": {key}}}', login="ann:a", idempotency_key=key
                 )
                 assert answer.body == {"count": 1}
+        assert cluster.bugs() == []

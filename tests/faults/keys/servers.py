@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from contextlib import contextmanager
 
-from tests.bench.group_cluster import wait_for_groups
+from tests.faults.cluster.deployments import wait_for_groups
 from tests.faults.cluster.processes import Cluster, alone, node
 
 NODES = {"server": 1, "replicas": 3, "groups": 2}

@@ -21,8 +21,8 @@ from duckraft.engine.retry import until
 from duckraft.engine.storage import operations
 from duckraft.proxy.node.directory import read_node_file
 from duckraft.proxy.node.salvage import salvage
-from tests.bench.group_cluster import wait_for_groups
 from tests.engine.backup.salvage.support import without_rows
+from tests.faults.cluster.deployments import wait_for_groups
 from tests.faults.cluster.processes import WAIT_TIMEOUT_S, Cluster, node
 
 pytestmark = pytest.mark.slow

@@ -1,10 +1,10 @@
-"""`OrderEvents` generates changes to the benchmarks' `usual` table, and models their expected result."""
+"""`OrderEvents` generates changes to the `usual` table of orders, and models their expected result."""
 
 import json
 import random
 from collections import Counter
 
-from tests.bench.change_tables import TENANTS
+from tests.faults.cluster.orders import TENANTS
 
 PARTITIONS = 16
 _BAD = ({"amount": -1}, {"amount": "x"}, {"status": "x" * 21}, {"created": None}, {"tenant": -1}, None)

@@ -8,7 +8,7 @@ import pytest
 from duckraft.engine import crashpoints
 from duckraft.engine.cdc.kafka import offsets
 from duckraft.engine.errors import OperationalError
-from tests.bench.change_tables import DAILY, TABLES, TENANTS
+from tests.faults.cluster.orders import DAILY, TABLES, TENANTS
 
 from .broker import wait_for
 from .order_events import OrderEvents

@@ -6,8 +6,8 @@ import pytest
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, IntegrityError
 from duckraft.proxy.postgres.connection import PostgresConnection
-from tests.bench import points
 from tests.comparisons.differential.json_points import STATEMENTS, compare, point_runs
+from tests.engine.dml.point import typical_statements
 from tests.proxy.server_thread import serving
 
 pytestmark = pytest.mark.slow
@@ -53,15 +53,15 @@ def test_serial_keys_are_reserved_before_they_are_returned(database, session, mo
         assert key <= database.gateway.catalog.sequences[0].reserved
 
 
-def test_the_statements_of_the_benchmark_take_the_fast_path_through_psycopg():
+def test_typical_statements_take_the_fast_path_through_psycopg():
     with (
         Database.open(shards=2) as database,
         serving(database, PostgresConnection) as server,
         psycopg.connect(host="127.0.0.1", port=server.port, user="test", autocommit=True) as connection,
     ):
-        for sql in points.SETUP:
+        for sql in typical_statements.SETUP:
             connection.execute(sql)
-        for sql, parameters in points.statements().items():
+        for sql, parameters in typical_statements.statements().items():
             with point_runs() as verbs:
                 cursors = [connection.execute(sql, parameters(n), prepare=True) for n in range(6)]
             assert len(verbs) >= 3, sql

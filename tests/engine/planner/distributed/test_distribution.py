@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from functools import partial
 
 import pytest
 
-from tests.bench import comparison
-from tests.bench.dashboard.data import workload
-from tests.bench.deployment import Deployment
+from tests.comparisons.analytics import answers
+from tests.comparisons.analytics.dashboard.data import workload
 from tests.engine.cluster.distributed.both import Both, opened
 from tests.engine.planner.distributed.oracle import analyzed
 
@@ -44,7 +44,7 @@ def shop() -> Iterator[Both]:
 def test_dashboard_queries_shuffle_little_and_match_duckdb(shop: Both) -> None:
     moved_kb = {}
     for name, query in SHOP.queries.items():
-        answer = comparison.sharded_answer(Deployment(shop.session.execute), query)
-        assert comparison.check(shop.plain, query, answer) is None, name
+        answer = answers.sharded_answer(shop.session, query)
+        assert answers.check(partial(answers.plain_answer, shop.plain), query, answer) is None, name
         moved_kb[name] = analyzed(shop, query.sql, query.parameters).get("bytes", 0) / 1000
     assert {name: size for name, size in moved_kb.items() if size > MOST_KB.get(name, 20)} == {}
