@@ -18,10 +18,11 @@ _PAYLOAD_BYTES = 512
 _NEW_NODES = ("n4", "n5", "n6")
 
 _baseline = click.option("--seconds", default=10.0, help="Of each phase in which nothing moves.")
+_pause = click.option("--pause", default=0.0, help="Seconds of each session between two writes.")
 
 
 @contextmanager
-def _under_load(bench, contestant, cluster, rows):
+def _under_load(bench, contestant, cluster, rows, pause):
     """Run the sessions during the block, and audit them. Yield a context manager that records a named phase."""
 
     @contextmanager
@@ -33,7 +34,7 @@ def _under_load(bench, contestant, cluster, rows):
         bench.record(f"{name}: writes", contestant, rate, "writes/s")
         bench.record(f"{name}: longest wait", contestant, longest_s, "s")
 
-    with ledger.Ledger([node.place.url for node in cluster.nodes.values()], rows, 0.0) as sessions:
+    with ledger.Ledger([node.place.url for node in cluster.nodes.values()], rows, pause) as sessions:
         yield phase
     bench.fail(contestant, sessions.check(cluster["n2"]))
     bench.fail(contestant, [f"{count} × {message}" for message, count in sessions.errors.most_common()])
@@ -42,7 +43,8 @@ def _under_load(bench, contestant, cluster, rows):
 @benchmark(runs=1)
 @click.option("--rows", default=2_000_000, type=click.IntRange(min=1000))
 @_baseline
-def reshard(bench, rows, seconds):
+@_pause
+def reshard(bench, rows, seconds, pause):
     """Change the layout of a table on three nodes, from four hash shards and back."""
     bounds = ", ".join(f"({rows * part // 16})" for part in range(1, 16))
     steps = {
@@ -55,7 +57,7 @@ def reshard(bench, rows, seconds):
         with bench.serve(one, failure_timeout=None, **SMALL_NODES) as deployment:
             cluster, task = deployment.cluster, None
             ledger.load(cluster["n1"], _LAYOUT, rows)
-            with _under_load(bench, one, cluster, rows) as phase:
+            with _under_load(bench, one, cluster, rows, pause) as phase:
                 time.sleep(seconds / 2)
                 with phase("before"):
                     time.sleep(seconds)
@@ -71,7 +73,8 @@ def reshard(bench, rows, seconds):
 @benchmark(runs=1)
 @click.option("--megabytes", default=1000, type=click.IntRange(min=1))
 @_baseline
-def grow(bench, megabytes, seconds):
+@_pause
+def grow(bench, megabytes, seconds, pause):
     """Grow a cluster from three nodes to six and back. The balancer alone moves the table."""
     rows = megabytes * 1_000_000 // _PAYLOAD_BYTES
     for one in bench.turns(bench.contestants(REPLICAS)):
@@ -80,7 +83,7 @@ def grow(bench, megabytes, seconds):
             ledger.load(cluster["n1"], _LAYOUT, rows, _PAYLOAD_BYTES)
             # Checkpoint the load now, or it would stall writes later, whether or not rows move.
             cluster.primary().ask("CHECKPOINT", TIMEOUT_S)
-            with _under_load(bench, one, cluster, rows) as phase:
+            with _under_load(bench, one, cluster, rows, pause) as phase:
                 _grow_and_shrink(cluster, phase, seconds)
 
 

@@ -64,7 +64,8 @@ LAYOUTS = {layout.label: layout for layout in (SERVER, REPLICAS, GROUPS)}
 def in_groups(nodes: int, replicas: int = 1) -> Contestant:
     """Return a cluster with as few groups as leave no node unused."""
     groups = math.ceil(nodes / replicas)
-    return Contestant(f"{groups} groups of {replicas}", nodes=nodes, groups=groups, replicas=replicas)
+    label = f"{groups} {'group' if groups == 1 else 'groups'} of {replicas}"
+    return Contestant(label, nodes=nodes, groups=groups, replicas=replicas)
 
 
 def check_out(revision: str, folder: Path) -> Commit:
