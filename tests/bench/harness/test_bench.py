@@ -61,7 +61,9 @@ def test_json_has_the_setup_and_all_samples(tmp_path):
     ]
 
 
-@pytest.mark.parametrize("fail", [lambda bench: bench.check(EMBEDDED, False, "wrong"), lambda _: 1 / 0])
+@pytest.mark.parametrize(
+    "fail", [lambda bench: bench.check(EMBEDDED, False, "wrong"), lambda _: 1 / 0], ids=["check", "exception"]
+)
 def test_a_failed_benchmark_still_reports_its_samples(tmp_path, fail):
     def failing(bench):
         sample(bench)
