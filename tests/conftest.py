@@ -52,11 +52,12 @@ HAS_SECOND_TRY = os.environ.get("DUCKRAFT_SECOND_TRY") == "1"
 """Whether a timed test that fails may run once more. The summary names it all the same."""
 
 
-def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     """Disable coverage in some directories, and mark the tests that depend on the machine's speed."""
+    unmeasured = UNMEASURED if config.pluginmanager.hasplugin("pytest_cov") else ()
     for item in items:
         place = item.path.relative_to(Path(__file__).parent)
-        if any(place.is_relative_to(folder) for folder in UNMEASURED):
+        if any(place.is_relative_to(folder) for folder in unmeasured):
             item.add_marker("no_cover")
         if any(place.is_relative_to(timed) for timed in TIMED):
             item.add_marker("timed")
