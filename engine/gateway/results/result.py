@@ -157,6 +157,7 @@ class Result:
     def fetchmany(self, size: int = BATCH_ROWS) -> list[Row]:
         """Return up to `size` more rows, or an empty list at the end. Raises errors.Error."""
         self._check_values()
+        self.again = None  # A rerun would repeat the rows, also if they were prefetched.
         return list(islice(self._ahead, size)) or self._pull(size)
 
     def fetchone(self) -> Row | None:
@@ -178,6 +179,7 @@ class Result:
     def read_ahead(self) -> bool:
         """Prefetch a batch if the buffer is empty, and return whether it has rows. Raises errors.Error."""
         self._check_values()
+        self.again = None  # The caller consumes the rows, which a rerun would repeat.
         if not length_hint(self._ahead):
             self._ahead = iter(self._pull(BATCH_ROWS))
         return length_hint(self._ahead) > 0
@@ -508,7 +510,7 @@ class Result:
             and are_exact(self.columns, None)
         ):
             return True
-        rows = self._pull(BATCH_ROWS)
+        rows = list(self._ahead) + self._pull(BATCH_ROWS)  # `keep` may have prefetched some.
         if self.streaming and len(rows) < BATCH_ROWS:
             rows += self._pull(BATCH_ROWS)  # A short batch marks the end only on DuckDB connections.
         is_enough = not self.streaming and are_exact(self.columns, rows)

@@ -6,6 +6,7 @@ import pytest
 
 from duckraft.engine.errors import Error, InterfaceError
 from duckraft.engine.gateway.results.result import Result
+from duckraft.engine.gateway.results.row_source import BATCH_ROWS
 from duckraft.engine.gateway.results.spilled import SpilledRows
 from duckraft.engine.session import Session
 from duckraft.engine.types import Column
@@ -123,3 +124,25 @@ def test_the_close_callback_runs_once() -> None:
     result.close()
     result.close()
     assert ended == [1]
+
+
+def _prefetching_query(session: Session, count: int) -> Result:
+    """Start a query whose first batch is fetched, and the rest spilled, before its client sees the result."""
+    session.execute("CREATE TABLE t (k INTEGER) SHARD BY HASH (k)")
+    session.execute(f"INSERT INTO t FROM range({count - 1})")
+    session.execute("CREATE INCREMENTAL MATERIALIZED VIEW counts AS SELECT k, count(*) FROM t GROUP BY k")
+    return session.execute("SELECT k FROM counts UNION ALL SELECT -1")
+
+
+@pytest.mark.sql("embedded", "distributed")
+@pytest.mark.parametrize("count", [BATCH_ROWS + 1, 3 * BATCH_ROWS])
+def test_prefetched_rows_are_part_of_the_arrow(session: Session, count: int) -> None:
+    table = _prefetching_query(session, count).fetch_arrow_table()
+    assert sorted(table.column(0).to_pylist()) == list(range(-1, count - 1))
+
+
+@pytest.mark.sql("embedded", "distributed")
+def test_a_prefetched_row_that_was_read_is_not_repeated_as_arrow(session: Session) -> None:
+    result = _prefetching_query(session, 3 * BATCH_ROWS)
+    keys = [*result.fetchone(), *result.fetch_arrow_table().column(0).to_pylist()]
+    assert sorted(keys) == list(range(-1, 3 * BATCH_ROWS - 1))
