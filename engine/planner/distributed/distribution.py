@@ -103,6 +103,10 @@ class Distribution:
         planning, table = self.planning, scan.table
         found = route(scan, conditions, planning.environment)
         node = replace(scan, route=found)
+        if (
+            table.is_reference and "rowid" in scan.names.values()
+        ):  # Each copy numbers its rows in its own way.
+            return Placed(node, Placement(Kind.SINGLE, planning.groups[:1]))
         if table.is_reference:
             return Placed(node, Placement(Kind.REPLICATED, planning.groups))
         if table.placements == (len(planning.groups),):

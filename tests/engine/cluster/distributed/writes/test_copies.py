@@ -1,4 +1,4 @@
-"""A volatile default never gives the copies of a reference table different values."""
+"""The copies of a reference table stay equal, despite volatile defaults and their own row numbers."""
 
 from __future__ import annotations
 
@@ -46,3 +46,26 @@ def test_writes_leave_equal_copies(session: Session, groups: dict[str, Database]
         first, *others = (rows(group.session(), "FROM copied ORDER BY id") for group in groups.values())
         assert others == [first, first], sql
     assert len(first) == 9
+
+
+@pytest.mark.parametrize(
+    ("sql", "expected"),
+    [
+        ("UPDATE codes SET n = 1 FROM uses WHERE uses.code = codes.code", [(1, 1), (2, 1), (3, 1)]),
+        ("DELETE FROM codes USING uses WHERE uses.code = codes.code", []),
+    ],
+)
+def test_a_join_finds_each_row_once_although_the_copies_number_rows_differently(
+    home: Database, groups: dict[str, Database], sql: str, expected: list[tuple[int, int]]
+) -> None:
+    session = home.session()
+    session.execute("CREATE TABLE codes (code INT, n INT) REFERENCE ON GROUPS (east, west)")
+    session.execute("CREATE TABLE uses (k INT, code INT) SHARD BY HASH (k) ON GROUPS (east, west)")
+    session.execute("INSERT INTO codes VALUES (1, 0), (2, 0), (3, 0)")
+    session.execute("INSERT INTO uses SELECT range, 1 + range % 3 FROM range(300)")
+    west = groups["west"].session()  # As compaction or WAL replay in one group may do.
+    west.execute("DELETE FROM codes WHERE code = 1")
+    west.execute("INSERT INTO codes VALUES (1, 0)")
+    session.execute(sql)
+    for name in ("east", "west"):
+        assert rows(groups[name].session(), "FROM codes ORDER BY code") == expected
