@@ -123,7 +123,7 @@ def measure(folder, arguments):
 
 @main.command()
 @click.argument("folder", type=Path)
-@click.option("--share", default=0.15, show_default=True, help="Of the time of all measured tests.")
+@click.option("--share", default=0.17, show_default=True, help="Of the time of all measured tests.")
 def choose(folder, share):
     """Choose the unit tests, and then the files that cover the most lines per second."""
     costs = {
