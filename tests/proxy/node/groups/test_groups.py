@@ -71,13 +71,13 @@ def ask(groups: NodeGroups, sql: str) -> list[Row]:
     """Run a statement in g1 once it has a primary, and return the result."""
     ends_at = time.monotonic() + TIMEOUT_S
     while True:
-        with groups.open_session("g1", ADA, TIMEOUT_S) as session:
-            try:
+        try:  # On a busy machine, a restart can outlast the patience of `open_session`.
+            with groups.open_session("g1", ADA, TIMEOUT_S) as session:
                 result = session.execute(sql)
                 return result.fetchall() if result.columns else []
-            except OperationalError as error:
-                if error.sqlstate != "57P03" or time.monotonic() > ends_at:
-                    raise
+        except OperationalError as error:
+            if error.sqlstate != "57P03" or time.monotonic() > ends_at:
+                raise
         time.sleep(0.02)
 
 
