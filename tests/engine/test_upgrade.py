@@ -42,7 +42,8 @@ DIES = """
 import os, signal, sys
 from duckraft.engine.catalog.store import CatalogStore
 from duckraft.engine.database import Database
-from duckraft.engine.storage import duck, shard
+from duckraft.engine.adapter import duck
+from duckraft.engine.storage import shard
 from duckraft.engine.wal.log import SegmentedLog
 
 left = int(sys.argv[2])
