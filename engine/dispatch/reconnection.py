@@ -51,9 +51,9 @@ class Reconnection:
             context.limits.end(transaction, error)
         if running is not None:
             running.stop(error)
-            return  # The statement may be setting the results aside, so they are left to the next call.
         for result in self._results.all():
-            result.abort(outcome_unknown() if result.running and result.running.was_decided else error)
+            failure = outcome_unknown() if result.running and result.running.was_decided else error
+            result.abort(failure, is_in_use=running is not None)  # The statement may be setting it aside.
 
     def reconnect(self) -> None:
         """Wait for DuckDB's restart and reconnect the session, which loses its transaction and temporary objects.

@@ -13,6 +13,7 @@ import pytest
 import duckraft
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, OperationalError
+from duckraft.engine.gateway.results.result import Result
 from duckraft.engine.gateway.services.sessions import Client
 from duckraft.engine.node_requests import Execute
 from duckraft.engine.postgres.pg_catalog.population import refresh
@@ -203,6 +204,24 @@ def test_open_results_fail_instead_of_ending_early(database, as_arrow):
     fail(database)
     assert [error_of(one).sqlstate for one in read] == ["40001", "40001"]
     assert len(values(session)) == 4
+
+
+@pytest.mark.parametrize("is_latest", [True, False])
+@pytest.mark.parametrize("read", [Result.fetchall, list, Result.fetch_arrow_table])
+def test_a_fetch_that_a_restart_overtakes_reports_the_restart(database, read, is_latest):
+    session = database.session()
+    result = session.execute("SELECT k, i FROM t, range(300000) r(i)")
+    if not is_latest:
+        values(session)
+    fetch = result._read_or_end
+
+    def fetch_after_a_restart(call):
+        with ThreadPoolExecutor(1) as pool:
+            pool.submit(fail, database).result()
+        return fetch(call)
+
+    result._read_or_end = fetch_after_a_restart
+    assert error_of(lambda: read(result)).sqlstate == "40001"
 
 
 def test_a_statement_waits_for_the_restart_and_obeys_its_timeout(database):

@@ -353,13 +353,14 @@ class Result:
             with interruption.uninterruptible():
                 until(lambda: not running.busy, _READER_STOP_S)
 
-    def abort(self, error: Error) -> None:
-        """End the rows that are still to come with an error. Any thread may call this, until `streaming` is false."""
+    def abort(self, error: Error, *, is_in_use: bool = False) -> None:
+        """End the rows that are still to come with an error. Any thread may call this, until `streaming` is false.
+
+        If the result `is_in_use` or is being read, its reader or a later call releases the source.
+        """
         if self.streaming:
             self._failure = error
-            if (
-                self.running is None or not self.running.busy
-            ):  # Otherwise the reader, or a later call, ends the stream.
+            if not is_in_use and (self.running is None or not self.running.busy):
                 self._end()
 
     def __del__(self) -> None:
@@ -434,6 +435,8 @@ class Result:
             if self._before_rows is not None:
                 self._before_rows()
         except Error as error:
+            if self._failure is not None:  # After `abort`, DuckDB can only say that the connection is closed.
+                raise self._fail(self._failure) from None
             self._fail(error)
             raise
         except Exception as error:
