@@ -17,6 +17,7 @@ from contextlib import nullcontext
 from ..adapter.composed_sql import at_position
 from ..errors import NotSupportedError
 from ..executor.context import Context
+from ..gateway.results.query_start import as_values
 from ..gateway.results.result import Result
 from ..gateway.results.row_source import BATCH_ROWS
 from ..lazy import dataclass
@@ -62,7 +63,7 @@ def run_locking_subquery(context: Context, statement: Statement, parameters: Par
     )
     is_autocommit = context.connections.transactions.explicit is None
     with own_transaction(context) if is_autocommit else nullcontext(), at_position(None):
-        locked = context.with_format(None).run(query, parameters_in(query, parameters))
+        locked = context.with_format(as_values).run(query, parameters_in(query, parameters))
         rows = _Rows(locked.columns, locked.fetchall())
         rest = reader.text
         for start, end, text in sorted(_edits(reader, opening, closing, rows), reverse=True):

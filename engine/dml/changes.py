@@ -139,10 +139,11 @@ def _run(
     rows may stay in the write sets.
     """
     from ..gateway.participants.lookup import participant_of
+    from ..gateway.results.row_references import exact_result
     from . import dml
     from .keys.enforcement import enforce_constraints
     from .keys.lock_scope import narrow_target
-    from .returning import exact_result, wants_exact
+    from .returning import wants_exact
 
     sql, gateway, connections = statement.text, context.gateway, context.connections
     with connections.transactions.changing(sql) as transaction, ExitStack() as stack:

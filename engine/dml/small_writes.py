@@ -17,6 +17,7 @@ from ..gateway.constraints.group_references import check_written
 from ..gateway.participants.interface import combined
 from ..gateway.participants.lookup import participant_of
 from ..gateway.results.result import Result
+from ..gateway.results.row_references import exact_result
 from ..node_requests import Execute, Hint
 from ..parser.classify import begins_as_write
 from ..parser.insert import parse_insert
@@ -25,7 +26,7 @@ from ..transactions.transaction import State
 from ..types import Parameters
 from .insert import check_values_duplicates
 from .keys.known_inserts import InsertedKeys
-from .returning import exact_result, wants_exact
+from .returning import wants_exact
 from .shapes import BoundWrite, bound_write
 from .write_target import WriteTarget
 

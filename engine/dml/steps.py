@@ -22,12 +22,12 @@ from ..gateway.connections.row_transfer import create_table_like
 from ..gateway.connections.table_locks import FindUses, Uses
 from ..gateway.connections.transport import decoding_list, encoding_list, is_transferable
 from ..gateway.results.result import Result
+from ..gateway.results.row_references import assemble_table
 from ..gateway.shards.stub_tables import defining_table
 from ..parser.isolation import Isolation
 from ..parser.statement import Statement
 from ..parser.xmax import XMAX, XMAX_COLUMN
 from ..types import Column, Parameters, quote_identifier
-from .returning import assemble_table
 
 _RETURNED_ROWS = "__duckraft_returned"
 _numbers = itertools.count(1)

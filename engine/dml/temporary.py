@@ -182,7 +182,8 @@ def run_shadowed(context: Context, statement: Statement, parameters: Parameters)
             duck.execute(connection, sql, parameters)
             return Result((), verb)
         from ..gateway.participants.statements import run_on_connection
-        from .returning import exact_result, wants_exact
+        from ..gateway.results.row_references import exact_result
+        from .returning import wants_exact
 
         returning = statement.returning is not None
         context.connections.wants_exact = wants_exact(context.returning_as_arrow, sql, None)

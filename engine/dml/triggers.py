@@ -26,6 +26,7 @@ from ..executor.queries.row_numbers import with_rowids
 from ..executor.used_tables import uses_of
 from ..gateway.gateway import Gateway
 from ..gateway.results.result import Result
+from ..gateway.results.row_references import exact_result
 from ..lazy import dataclass
 from ..parser.classify import StatementKind
 from ..parser.dml import DmlParts, parse_dml
@@ -40,7 +41,7 @@ from .events import Event, defers_returning, events_of
 from .input_rows import typed_rows
 from .keys.enforcement import constraint_scope
 from .policy_checks import without_row_security
-from .returning import exact_result, wants_exact
+from .returning import wants_exact
 from .steps import Step, capture_into, create_temp_table, empty_like, one_transaction
 from .temporary import shadowed_table_error, shadows_table, targets_temporary
 

@@ -42,7 +42,7 @@ from ...gateway.participants.markers import NUMBERED
 from ...gateway.participants.placed_rows import placement_sql
 from ...gateway.participants.time_literals import with_time_literals
 from ...gateway.results.lossless import lossless
-from ...gateway.results.query_start import exact_arrow
+from ...gateway.results.query_start import WantsArrow, exact_arrow
 from ...gateway.results.result import Result
 from ...gateway.schema.user_types import inline_user_types
 from ...gateway.shards.aggregate_states import has_states
@@ -403,11 +403,11 @@ class RemoteParticipant:
         with at_position(None), remote_rows.fetched(self._context, query.sql, parameters) as rows:
             yield ComposedSql(((rows, None),))
 
-    def query(self, sql: str, parameters: Parameters) -> Result | None:
+    def query(self, sql: str, parameters: Parameters, wants: WantsArrow | None) -> Result | None:
         """Run a query on the groups' primaries, or return None if it reads no distributed table."""
         context = self._context
         return (
-            remote_rows.run_nested_query(context, sql, parameters)
+            remote_rows.run_nested_query(context, sql, parameters, wants)
             if remote_rows.is_remote(context, sql)
             else None
         )

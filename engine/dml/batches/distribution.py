@@ -27,6 +27,7 @@ from ...gateway.participants.interface import BatchPart, Write, combined
 from ...gateway.participants.key_hashes import Shards
 from ...gateway.participants.time_literals import with_time_literals
 from ...gateway.results.result import Result
+from ...gateway.results.row_references import exact_result
 from ...gateway.shards.names import user_table
 from ...parser.dml import Action, DmlParts
 from ...parser.insert import InsertParts
@@ -34,7 +35,7 @@ from ...storage.change_batches import take
 from ...storage.failures import UnsupportedError
 from ...types import Column, fold, quote_identifier
 from ...wal.rows import CHUNK_BYTES, ROWS_NAME
-from ..returning import exact_result, wants_exact
+from ..returning import wants_exact
 from ..returning_order import hash_of, in_order, without_mark
 from ..write_target import WriteTarget
 from .constraints import key_texts

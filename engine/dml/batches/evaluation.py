@@ -18,6 +18,7 @@ from ...executor import last_value
 from ...executor.context import Context
 from ...gateway.connections.transport import are_plain
 from ...gateway.results.result import Result
+from ...gateway.results.row_references import exact_result
 from ...node_requests import Execute
 from ...parser.dml import Action
 from ...parser.parameters import check_parameters, parameters_in
@@ -26,7 +27,7 @@ from ...storage.change_batches import take
 from ...storage.failures import UnsupportedError
 from ...types import Parameters
 from ...wal.rows import INPUT_ROWS, ROWS_NAME, without_views
-from ..returning import exact_result, wants_exact
+from ..returning import wants_exact
 from .array_parameters import unnested_arrays
 from .plans import INVALID, SOURCE, BatchPlan
 from .row_lookup import values_in

@@ -101,11 +101,13 @@ class LockTarget:
 class LockingQuery:
     """A `LockingQuery` is a row-locking query that is ready to run.
 
-    `text` appends `hidden` key columns to each row. With SKIP LOCKED, duckraft must count the rows instead of DuckDB:
-    `wanted` is then LIMIT plus OFFSET, and `dropped` is OFFSET. If `wanted` is None, all rows are wanted.
+    `text` appends `hidden` key columns to each row, and `with_text_keys` appends them as VARCHAR, which every result
+    format preserves. With SKIP LOCKED, duckraft must count the rows instead of DuckDB: `wanted` is then LIMIT plus
+    OFFSET, and `dropped` is OFFSET. If `wanted` is None, all rows are wanted.
     """
 
     text: ComposedSql
+    with_text_keys: ComposedSql
     targets: tuple[LockTarget, ...]
     hidden: int
     wanted: int | None
@@ -137,7 +139,9 @@ def locking_query(gateway: Gateway, locking: LockingSelect, parameters: Paramete
     if any(lock.wait is Wait.SKIP for lock in locking.locks):
         limits = _limits(reader, parameters, first)
     composed = _with_key_columns(text, reader, at, columns, limits.spans)
-    return LockingQuery(composed, tuple(targets), len(columns), limits.wanted, limits.dropped)
+    texts = [f"CAST({column} AS VARCHAR)" for column in columns]
+    with_text_keys = _with_key_columns(text, reader, at, texts, limits.spans)
+    return LockingQuery(composed, with_text_keys, tuple(targets), len(columns), limits.wanted, limits.dropped)
 
 
 def _check_shape(root: exp.Expr, lock: RowLock) -> None:

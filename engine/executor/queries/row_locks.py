@@ -5,7 +5,7 @@ between its snapshot and the last lock, so every returned row is current under i
 than the LIMIT are read, and rows locked by other transactions are omitted. Locks on rows that are not returned are
 released.
 
-`lockable_rows.py` decides which queries are supported, and finds the key of each row.
+`lockable_rows.py` decides which queries are supported, and finds the key of each row. `lock_candidates.py` reads them.
 """
 
 from __future__ import annotations
@@ -14,22 +14,23 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import field
 from typing import Any
 
-from ...adapter.composed_sql import in_statement, numbered_from
+from ...adapter.composed_sql import numbered_from
 from ...gateway.connections.locked_rows import LockedRows
 from ...gateway.participants.interface import Participant
 from ...gateway.participants.lookup import participant_of
 from ...gateway.results.result import Result
+from ...gateway.results.row_references import exact_result
 from ...lazy import dataclass
 from ...parser.isolation import Isolation
 from ...parser.locks import RowLock, Wait
-from ...parser.parameters import parameters_in
 from ...parser.statement import Statement
 from ...transactions.locks import RowName
 from ...transactions.transaction import Transaction
 from ...types import Column, Parameters, Row
 from ..context import Context
 from ..used_tables import lock_used
-from . import queries, routed_queries
+from . import queries
+from .lock_candidates import read_candidates
 from .lockable_rows import LockingQuery, LockTarget, locking_query
 
 _EXTRA_ROWS = 16
@@ -45,7 +46,6 @@ def select_locking(context: Context, statement: Statement, parameters: Parameter
     locking = statement.row_locks
     if locking is None:
         return queries.run_query(context, statement, parameters)
-    context = context.with_format(None)  # The rows are read here in order to lock them.
     query = locking_query(context.gateway, locking, parameters)
     transactions = context.connections.transactions
     with transactions.changing(statement.text) as transaction:
@@ -56,7 +56,7 @@ def select_locking(context: Context, statement: Statement, parameters: Parameter
         transactions.snapshots.release_held()
         work = _RowLocker(context, query, transaction, locking.sql, parameters)
         columns, rows = work.run()
-    return Result(columns, "SELECT", rows=rows[query.dropped :], rowcount=len(rows[query.dropped :]))
+    return exact_result(Result(columns, "SELECT", rows=rows, rowcount=len(rows)))
 
 
 @dataclass(slots=True)
@@ -77,7 +77,8 @@ class _RowLocker:
         while True:
             count = None if self.query.wanted is None else self.query.wanted + more
             before = self._write_counts()
-            columns, found = self._read(count)
+            with numbered_from(self.sql):
+                columns, found = read_candidates(self.context, self.query, self.parameters, count)
             known = len(self.locked)
             self.locks_single_rows &= len(found) <= _MAX_SINGLE_ROWS
             rows = self._lock(found)
@@ -87,21 +88,7 @@ class _RowLocker:
             elif len(self.locked) == known or self._is_unchanged(before):
                 break
         self._release_unneeded(rows)
-        visible = len(columns) - self.query.hidden
-        return columns[:visible], [row[:visible] for row in rows]
-
-    def _read(self, count: int | None) -> tuple[Sequence[Column], list[Row]]:
-        """Run the query without locking, and return its columns and up to `count` rows, with their hidden keys."""
-        text = self.query.text.sql if count is None else f"{self.query.text.sql} LIMIT {count}"
-        with numbered_from(self.sql), in_statement(self.query.text):
-            parameters = parameters_in(text, self.parameters)
-            remote = self.context.connections.remote
-            result = None if remote is None else remote.query(text, parameters)
-            if result is None:
-                result = routed_queries.run_routed(self.context, text, parameters)
-            if result is None:
-                result = queries.run_query(self.context, Statement(text), parameters)
-            return result.columns, result.fetchall()
+        return columns, [row[: len(row) - self.query.hidden] for row in rows[self.query.dropped :]]
 
     def _lock(self, found: list[Row]) -> list[Row]:
         """Lock rows in order until there are enough, and return them without the skipped ones."""

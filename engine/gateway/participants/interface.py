@@ -27,6 +27,7 @@ if TYPE_CHECKING:
     from ...transactions.lock_manager import WaitPolicy
     from ...transactions.locks import Mode
     from ..connections.locked_rows import Key, LockedRows
+    from ..results.query_start import WantsArrow
 
 SHARD = '"duckraft shard"'
 ROW = '"duckraft row"'
@@ -212,7 +213,7 @@ class Participant(Protocol):
 class Remote(Participant, Protocol):
     """This participant serves distributed tables, and fetches their rows for statements that write elsewhere."""
 
-    def query(self, sql: str, parameters: Parameters) -> Result | None:
+    def query(self, sql: str, parameters: Parameters, wants: WantsArrow | None) -> Result | None:
         """Run a query on the primaries, inside the transaction. Return None if it reads no distributed table."""
 
     def fetching(

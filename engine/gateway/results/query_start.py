@@ -52,6 +52,11 @@ exact_arrow = AlwaysArrow(is_exact=True)
 unchecked_arrow = AlwaysArrow(is_exact=True, is_plain=True)
 
 
+def as_values(_: Sequence[Column]) -> bool:
+    """Request Python values for any columns, also in a session whose client wants exact ones."""
+    return False
+
+
 class QueryStart:
     """A `QueryStart` starts a query and builds its result: call `run`, then `result`.
 

@@ -10,7 +10,7 @@ import pytest
 from duckraft.engine.adapter.returning import texts
 from duckraft.engine.database import Database
 from duckraft.engine.gateway.results.lossless import lossless
-from duckraft.engine.gateway.results.query_start import AlwaysArrow
+from duckraft.engine.gateway.results.query_start import AlwaysArrow, always
 from duckraft.engine.session import Session
 from duckraft.proxy.client import RemoteSession, connect_remote
 from duckraft.proxy.lines.connection import LinesConnection
@@ -57,8 +57,48 @@ def test_a_query_for_one_group_has_the_clients_format(session: Session, layout: 
             assert result.fetch_arrow_table().to_pydict() == {column: [text]}
 
 
+@pytest.mark.sql
+@pytest.mark.parametrize("layout", ["SHARD BY HASH (k)", "REFERENCE"])
+@pytest.mark.parametrize(
+    "rest", ["WHERE k = 2 FOR UPDATE", "ORDER BY k LIMIT 1 OFFSET 1 FOR UPDATE SKIP LOCKED"]
+)
+def test_locked_rows_have_the_clients_format(database, session, layout, rest) -> None:
+    session.execute(f"CREATE TABLE t (k INT PRIMARY KEY, i INTERVAL, d DATE) {layout}")
+    session.execute("INSERT INTO t SELECT k, to_months(k), 'infinity' FROM range(1, 4) r(k)")
+    sql, other = f"SELECT i, d FROM t {rest}", database.session()
+    session.execute("BEGIN")
+    for _ in range(3):  # Later runs have a cached plan.
+        table = session.execute(sql, arrow=always).fetch_arrow_table()
+        assert table["i"].to_pylist() == [(2, 0, 0)]
+        assert table["d"].cast("int32").to_pylist() == [2**31 - 1]
+        assert session.execute(sql, arrow=texts).fetchall() == [("2 months", "infinity")]
+    unlocked = other.execute("SELECT k FROM t WHERE k > 1 FOR UPDATE SKIP LOCKED").fetchall()
+    assert unlocked == ([] if layout == "REFERENCE" else [(3,)])
+
+
+@pytest.mark.sql("embedded", "distributed")
+def test_locked_rows_are_exact_over_postgresqls_protocol(database) -> None:
+    with (
+        serving(database, PostgresConnection) as server,
+        psycopg.connect(
+            f"host=127.0.0.1 port={server.port} user=ada dbname=duckraft", autocommit=True
+        ) as client,
+    ):
+        client.execute("CREATE TABLE t (k INT PRIMARY KEY, i INTERVAL, d DATE, z TIMESTAMPTZ)")
+        client.execute("INSERT INTO t VALUES (1, '1 month', 'infinity', now())")
+        for sql in 3 * (
+            "SELECT i, d FROM t FOR UPDATE",
+            "SELECT i, d FROM t WHERE k = 1 FOR UPDATE",
+            "SELECT i, d FROM t WHERE z IN (SELECT z FROM t FOR UPDATE)",
+        ):
+            given = client.pgconn.exec_(sql.encode())
+            assert [given.get_value(0, column) for column in range(2)] == [b"1 mon", b"infinity"], sql
+
+
 @pytest.mark.slow
-@pytest.mark.parametrize("sql", ["SELECT i, d FROM m", "UPDATE m SET i = i RETURNING i, d"])
+@pytest.mark.parametrize(
+    "sql", ["SELECT i, d FROM m", "SELECT i, d FROM m FOR UPDATE", "UPDATE m SET i = i RETURNING i, d"]
+)
 def test_clients_of_another_node_get_months_and_infinity(sql: str) -> None:
     with two_nodes() as node:
         assert node.primary is not None
