@@ -179,13 +179,10 @@ async def _serve(
         begin(server)
         database.gateway.alerts.start()
         if shared is not None:
-            shared = await server.listen(
-                PostgresConnection, shared, partial(_make_catalog, database), is_shared=True
-            )
+            shared = await server.listen(PostgresConnection, shared, is_shared=True)
             announce("shared_postgres", shared)
         for kind, address in listeners:
-            on_first_client = partial(_make_catalog, database) if kind is PostgresConnection else None
-            announce(kind.protocol, await server.listen(kind, address, on_first_client))
+            announce(kind.protocol, await server.listen(kind, address))
         if http is not None:
             from .http.server import PROTOCOL, HttpServer
 
