@@ -24,7 +24,7 @@ from .board import AlertBoard
 from .builtin import BUILT_IN, CLUSTER_RULES, COMMON_RULES, PER_NODE_RULES
 from .notifications import Notifications
 from .snapshots import Snapshot
-from .states import VALUE, AlertEvent, AlertEventKind, State
+from .states import VALUE, AlertEvent, AlertEventKind, Evaluation, State
 
 if TYPE_CHECKING:
     from .conditions import AlertSession, Conditions
@@ -150,12 +150,18 @@ class AlertWatch:
                 continue
             known, due_s = self._due.get(key, (None, 0.0))
             began_s = time.monotonic()
-            if key in inactive and rule == BUILT_IN[key] and self._is_in_state(key, State.OK):
+            is_ruled_out = key in inactive and rule == BUILT_IN[key]
+            if is_ruled_out and self._is_in_state(key, State.OK):
                 due_s += MAX_INTERVAL_S
             if self._closing.is_set() or (known == rule and began_s < due_s):
                 continue
             is_retry = key in self._timed_out
-            evaluation = conditions.evaluate(rule, patiently=is_retry)
+            if is_ruled_out and self.board.state(key) is None:
+                evaluation = (
+                    Evaluation()
+                )  # Dozens of queries would compete with a new server's first clients.
+            else:
+                evaluation = conditions.evaluate(rule, patiently=is_retry)
             if self._closing.is_set() or not self._evaluates_here(key):
                 return  # The evaluation may have been canceled, or another node has taken over.
             self._timed_out.discard(key)

@@ -132,10 +132,10 @@ def test_archive_rules_are_evaluated_often_only_with_an_archive(
         watch.min_interval_s = 0.0
         for _ in range(3):
             watch._tick(conditions)
-        assert looked.count("archive_gap") == 1
+        assert (looked.count("archive_gap"), watch.board.state("archive_gap").state.value) == (0, "ok")
         database.backups.configure(str(tmp_path / "archive"))
         watch._tick(conditions)
-        assert looked.count("archive_gap") == 2
+        assert looked.count("archive_gap") == 1
 
 
 def test_an_altered_built_in_rule_is_evaluated_at_the_normal_interval(
@@ -154,7 +154,10 @@ def test_an_altered_built_in_rule_is_evaluated_at_the_normal_interval(
     watch.min_interval_s, watch.inactive_rules = 0.0, lambda: BUILT_IN
     for _ in range(3):
         watch._tick(conditions)
-    assert (looked.count("disk_full"), looked.count("archive_gap")) == (3, 1)
+    assert (looked.count("disk_full"), looked.count("archive_gap")) == (3, 0)
+    monkeypatch.setattr("duckraft.engine.monitoring.alerts.watch.MAX_INTERVAL_S", 0.0)
+    watch._tick(conditions)
+    assert looked.count("archive_gap") == 1
 
 
 def test_rules_are_evaluated_even_if_their_applicability_is_unknown(
