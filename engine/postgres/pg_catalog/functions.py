@@ -150,11 +150,13 @@ def _or_error(found: str, kind: str) -> str:
 
     A numeric name is taken as the OID itself, and NULL gives NULL.
     """
-    return (
+    lookup = (
         f"CASE WHEN the_name IS NULL THEN NULL WHEN regexp_full_match(CAST(the_name AS VARCHAR), '[0-9]+')"
         f" THEN TRY_CAST(the_name AS UINTEGER) ELSE coalesce({found},"
         f" CAST(error('{kind} \"' || CAST(the_name AS VARCHAR) || '\" does not exist') AS UINTEGER)) END"
     )
+    # DuckDB copies an argument for each mention, which multiplies when a client nests these macros.
+    return f"(SELECT {lookup.replace('the_name', 'duckraft_given')} FROM (SELECT the_name AS duckraft_given))"
 
 
 def _formatted(count: int) -> tuple[str, str]:
