@@ -21,7 +21,7 @@ from ....parser.clauses import parse_sort_change
 from ....parser.declared_types import as_duckdb
 from ....parser.sequences import unmask_group_nextval
 from ....tasks import complete
-from ....types import Column, quote_identifier, quote_string
+from ....types import Column, Row, fold_sql, quote_identifier, quote_string
 
 if TYPE_CHECKING:
     from ....catalog.objects import DistributedTable, Table
@@ -30,43 +30,47 @@ if TYPE_CHECKING:
 
 # Not as a row comparison: DuckDB cannot push one into duckdb_columns(), which then binds all its built-in views.
 _OF_TABLE = "WHERE schema_name = $1 AND table_name = $2"
-_CREATE_TABLE = f"SELECT 1 AS part, NULL AS name, sql FROM duckdb_tables() {_OF_TABLE}"
-# Binding each catalog function takes 20 ms, during which writers wait, so none is called twice.
-_TABLE_DDL_SQL = f"""
-    FROM (
-        SELECT unnest([1, 3]) AS part, NULL AS name, unnest([sql, comment]) AS text FROM duckdb_tables() {_OF_TABLE}
-        UNION ALL SELECT unnest([2, 5]), index_name, unnest([sql, comment]) FROM duckdb_indexes() {_OF_TABLE}
-        UNION ALL SELECT 4, column_name, comment FROM duckdb_columns() {_OF_TABLE}
-    )
-    WHERE text IS NOT NULL ORDER BY part ASC, name ASC
+# Each list of the user's objects takes 20 ms, during which writers wait. DuckDB's own lists take a tenth of that, and
+# show whether the other two can have anything: an index is on the shards, or in the comment of the table's view.
+_TABLE_SQL = f"""
+    SELECT sql, comment,
+        EXISTS (FROM system.main.duckdb_indexes()) OR EXISTS (FROM system.main.duckdb_views()
+            WHERE {fold_sql("view_name")} = {fold_sql("$2")} AND system.main.contains(comment, ' INDEX ')),
+        EXISTS (FROM system.main.duckdb_columns() {_OF_TABLE} AND comment IS NOT NULL)
+    FROM duckdb_tables() {_OF_TABLE}
 """
+_INDEXES_SQL = f"SELECT index_name, sql, comment FROM duckdb_indexes() {_OF_TABLE} ORDER BY 1 ASC"
+_COMMENTS_SQL = f"SELECT column_name, comment FROM duckdb_columns() {_OF_TABLE} ORDER BY 1 ASC"
 
 
-def fetch_table_ddl(
-    sessions: GroupSessions, group: str, table: Table, *, is_new: bool = False
-) -> tuple[str, ...]:
+def fetch_table_ddl(sessions: GroupSessions, group: str, table: Table) -> tuple[str, ...]:
     """Fetch from a group the DDL that recreates a table without rows, or () if it has no such table.
 
-    `is_new` skips the search for indexes and comments, which takes longer than creating the table. Raises errors.Error.
+    Raises errors.Error.
     """
-    target = ".".join(map(quote_identifier, (table.schema, table.name)))
-    found = sessions.execute(
-        group, _CREATE_TABLE if is_new else _TABLE_DDL_SQL, [table.schema, table.name], is_harmless=True
-    ).fetchall()
-    statements = []
-    for part, name, text in found:
-        if part == 3:
-            text = f"COMMENT ON TABLE {target} IS {quote_string(text)}"
-        elif part == 4:
-            text = f"COMMENT ON COLUMN {target}.{quote_identifier(name)} IS {quote_string(text)}"
-        elif part == 5:
-            index = f"{quote_identifier(table.schema)}.{quote_identifier(name)}"
-            text = f"COMMENT ON INDEX {index} IS {quote_string(text)}"
-        if part == 1 and STATE in text and (nulls := _call(sessions, group, "typed_nulls", table)):
-            statements += create_statements(unmask_group_nextval(str(text)), target, dict(nulls))
-        else:
-            statements.append(unmask_group_nextval(str(text)))
-    return tuple(statements)
+
+    def rows(query: str) -> list[Row]:
+        return sessions.execute(group, query, [table.schema, table.name], is_harmless=True).fetchall()
+
+    if not (found := rows(_TABLE_SQL)):
+        return ()
+    text, comment, may_have_indexes, may_have_comments = found[0]
+    indexes = rows(_INDEXES_SQL) if may_have_indexes else []
+    columns = rows(_COMMENTS_SQL) if may_have_comments else []
+    schema = quote_identifier(table.schema)
+    target, statements = f"{schema}.{quote_identifier(table.name)}", [unmask_group_nextval(text)]
+    if STATE in text and (nulls := _call(sessions, group, "typed_nulls", table)):
+        statements = [*create_statements(statements[0], target, dict(nulls))]
+    comments = {
+        f"TABLE {target}": comment,
+        **{f"COLUMN {target}.{quote_identifier(name)}": own for name, own in columns},
+        **{f"INDEX {schema}.{quote_identifier(name)}": own for name, _, own in indexes},
+    }
+    return (
+        *statements,
+        *(unmask_group_nextval(sql) for _, sql, _ in indexes if sql is not None),
+        *(f"COMMENT ON {name} IS {quote_string(own)}" for name, own in comments.items() if own is not None),
+    )
 
 
 def _call(sessions: GroupSessions, group: str, call: str, table: Table) -> Any:

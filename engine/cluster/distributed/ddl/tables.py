@@ -177,7 +177,7 @@ def _build(
             distributed = replace(distributed, change=rename_change(table))
         else:
             distributed = replace(
-                distributed, made_by=fetch_table_ddl(sessions, distributed.groups[0], table, is_new=True)
+                distributed, made_by=fetch_table_ddl(sessions, distributed.groups[0], table)
             )
     except Error:
         with interruption.uninterruptible(), suppress(Error):
