@@ -48,8 +48,8 @@ def apply_setting(gateway: Gateway, connections: SessionConnections, parsed: Con
     columns = columns_of(connections.gateway)
     if verb == "PRAGMA" and [column.name for column in columns] != ["Success"]:
         return Result(columns, verb, source=connections.gateway)
-    is_local = _is_local(connections.gateway, name)
-    is_shared = parsed.assigns and (scope == "GLOBAL" or not (was_local or is_local))
+    is_local = was_local or _is_local(connections.gateway, name)
+    is_shared = parsed.assigns and (scope == "GLOBAL" or not is_local)
     if is_shared and scope != "VARIABLE" and name not in SESSION_ONLY:
         _record_global(gateway, name, assigned_value(connections.gateway, parsed))
     if name == "threads":
@@ -59,7 +59,6 @@ def apply_setting(gateway: Gateway, connections: SessionConnections, parsed: Con
     elif (
         name in _ON_ALL_CONNECTIONS
         or scope == "VARIABLE"
-        or was_local
         or is_local
         or (verb == "PRAGMA" and not parsed.assigns)
     ):
