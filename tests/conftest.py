@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import traceback
 from collections.abc import Iterator
-from pathlib import Path
 
 import pytest
 from hypothesis import settings
@@ -25,19 +24,19 @@ os.environ.setdefault("GLIBC_TUNABLES", "glibc.malloc.tcache_count=1000:glibc.ma
 settings.register_profile("duckraft", deadline=None, print_blob=True)
 settings.load_profile("duckraft")
 
-UNMEASURED = ("comparisons/differential", "faults/isolation", "faults/simulation")
+UNMEASURED = ("comparisons/differential/", "faults/isolation/", "faults/simulation/")
 """Folders of tests that run what the tests of single modules run as well, many thousand times. Coverage is not measured
 in them: a simulation would take three times as long."""
 
 TIMED = (
-    "clients",
-    "faults/cluster",
+    "clients/",
+    "faults/cluster/",
     "faults/isolation/test_bank.py",
     "engine/monitoring/alerts/test_watch.py",
     "engine/consensus/coordination/test_etcd.py",
     "engine/consensus/coordination/test_lease_keeper.py",
     "engine/consensus/coordination/test_raft_store.py",
-    "proxy/node",
+    "proxy/node/",
     "shell/prompt/test_in_a_terminal.py",
     "shell/test_serve.py",
     "shell/test_server.py",
@@ -56,10 +55,10 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     """Disable coverage in some directories, and mark the tests that depend on the machine's speed."""
     unmeasured = UNMEASURED if config.pluginmanager.hasplugin("pytest_cov") else ()
     for item in items:
-        place = item.path.relative_to(Path(__file__).parent)
-        if any(place.is_relative_to(folder) for folder in unmeasured):
+        place = item.nodeid.removeprefix("tests/")
+        if place.startswith(unmeasured):
             item.add_marker("no_cover")
-        if any(place.is_relative_to(timed) for timed in TIMED):
+        if place.startswith(TIMED):
             item.add_marker("timed")
         if item.get_closest_marker("timed") is not None:
             item.add_marker(pytest.mark.timeout(TIMED_LIMIT_S, func_only=True))

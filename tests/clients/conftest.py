@@ -15,6 +15,7 @@ from collections.abc import Iterator
 import pytest
 
 from tests.clients.programs import Server, environment
+from tests.support import zygote
 
 _SERVE = "from duckraft.shell.cli import main; main()"
 
@@ -38,7 +39,7 @@ def server(request: pytest.FixtureRequest) -> Iterator[Server]:
         "2",
         *getattr(request, "param", ()),
     ]
-    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True, env=environment()) as process:
+    with zygote.Popen(command, stdout=subprocess.PIPE, text=True, env=environment()) as process:
         assert process.stdout is not None
         listening = dict(process.stdout.readline().split() for _ in range(2))
         ports = {protocol: int(address.rpartition(":")[2]) for protocol, address in listening.items()}

@@ -18,6 +18,7 @@ from tests.docs.test_manual import page_named
 from tests.proxy.certificates import make_certificate
 from tests.proxy.quack.kinds_of_tables import make_tables
 from tests.proxy.server_thread import RunningServer, serving
+from tests.support import zygote
 
 _ADBC = """
 import sys, pyarrow as pa, adbc_driver_quack.dbapi as quack
@@ -168,7 +169,7 @@ def test_the_example_of_the_manual_runs(running: RunningServer) -> None:
 
 def test_the_driver_for_adbc_ingests_reads_and_rolls_back(running: RunningServer) -> None:
     command = [python(), "-I", "-c", _ADBC, str(running.port)]
-    done = subprocess.run(command, capture_output=True, text=True, timeout=120, env=environment())
+    done = zygote.run(command, capture_output=True, text=True, timeout=120, env=environment())
     assert (done.stdout.split(), done.returncode) == (["True", "300000"], 0), done.stderr
     assert _ask(running, "SELECT count(*) FROM ingested") == [(5000,)]
 
@@ -186,7 +187,7 @@ def test_a_server_authenticates_users_over_tls(tmp_path: Path) -> None:
     listen = ["--quack", "127.0.0.1:0", "--lines", "127.0.0.1:0"]
     tls = ["--tls-certificate", str(certificate), "--tls-key", str(key), "--require-tls"]
     command = [sys.executable, "-m", "duckraft.shell", "serve", str(tmp_path / "shop"), *listen, *tls]
-    with RealDuckDB() as duck, subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as process:
+    with RealDuckDB() as duck, zygote.Popen(command, stdout=subprocess.PIPE, text=True) as process:
         assert process.stdout is not None
         try:
             listening = dict(process.stdout.readline().split() for _ in range(2))

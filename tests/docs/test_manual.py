@@ -30,6 +30,7 @@ from duckraft.shell.exceptions import StopScript
 from duckraft.shell.interpreter import Interpreter
 from duckraft.shell.output import Output
 from duckraft.shell.settings import Settings
+from tests.support import zygote
 
 ROOT = Path(__file__).parents[2]
 DOCS = ROOT / "docs"
@@ -131,7 +132,7 @@ def test_the_sql_of_a_page_runs_on_the_server_of_the_index(name, tmp_path, monke
     monkeypatch.chdir(tmp_path)
     arguments = ["-m", "duckraft.shell", "serve", "shop", "--lines", "127.0.0.1:0"]
     environment = os.environ | {"PYTHONPATH": str(ROOT / "tests" / "_importroot")}
-    with subprocess.Popen(
+    with zygote.Popen(
         [sys.executable, *arguments], stdout=subprocess.PIPE, env=environment, text=True
     ) as server:
         try:

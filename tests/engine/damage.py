@@ -5,7 +5,6 @@ from __future__ import annotations
 import ctypes
 import errno
 import os
-import subprocess
 import sys
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
@@ -18,6 +17,7 @@ from duckraft.engine.errors import Error
 from duckraft.engine.gateway.shards.files import ShardFiles
 from duckraft.engine.session import Session
 from duckraft.engine.wal.log import SegmentedLog
+from tests.support import zygote
 
 _CAPABILITY_VERSION = 0x20080522
 _IGNORE_FILE_MODES = 0b110
@@ -95,7 +95,7 @@ def run_python(code: str, *arguments: object, under: Sequence[str] = ()) -> str:
 
     It must exit with status 0 and write nothing to standard error.
     """
-    done = subprocess.run(
+    done = zygote.run(
         [*under, sys.executable, "-c", code, *map(str, arguments)],
         capture_output=True,
         text=True,

@@ -6,7 +6,6 @@ import hashlib
 import json
 import os
 import shutil
-import subprocess
 import sys
 from pathlib import Path
 
@@ -16,6 +15,7 @@ import pytest
 from duckraft.engine.catalog.store import FORMAT
 from duckraft.engine.database import Database
 from duckraft.engine.errors import CatalogFileError
+from tests.support import zygote
 
 from .damage import ROOT, create_database, open_error, values, values_in
 from .legacy_tables import legacy_tables
@@ -110,7 +110,7 @@ def path(tmp_path: Path) -> Path:
             instance.execute(f"ATTACH '{file}' AS s")
             instance.execute("DROP TABLE s.duckraft.applied")
     rewrite_catalog(path, 2)
-    subprocess.run([sys.executable, "-c", OLD_PROGRAM, path], check=True)
+    zygote.run([sys.executable, "-c", OLD_PROGRAM, path], check=True)
     assert (path / "shards" / "0000.duckdb.wal").stat().st_size > 0
     return path
 
@@ -131,7 +131,7 @@ def test_an_upgrade_keeps_all_rows(path: Path) -> None:
 
 def die_at(path: Path, step: int) -> bool:
     """Open the database in a process that is killed at an upgrade step. Return False if it finished."""
-    done = subprocess.run(
+    done = zygote.run(
         [sys.executable, "-c", DIES, path, str(step)],
         capture_output=True,
         text=True,

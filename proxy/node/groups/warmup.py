@@ -6,6 +6,8 @@ group's data is not touched.
 
 from __future__ import annotations
 
+from functools import cache
+
 from duckraft.engine.api import Database
 from duckraft.engine.data_api import duck
 from duckraft.engine.node_api import native_names
@@ -19,16 +21,22 @@ _WARMUP_STATEMENTS = (
 
 
 def warm_up(database: Database, *, allows_files: bool) -> None:
-    """Run sample statements on a scratch database, so that a group's first client finds the process warm.
+    """Warm up a group's database and its process, so that its first client need not wait.
 
     `database` is the group's. `allows_files` says whether its server will let SQL access files. Raises errors.Error.
     """
     if not allows_files:
         database.gateway.access.enable_file_restrictions()
-    native_names()
     with database.gateway.internal_connection(about_rows=False) as connection:
         # Binds DuckDB's own views.
         duck.rows(connection, "SELECT count(*) FROM system.main.duckdb_columns()")
+    warm_up_process()
+
+
+@cache
+def warm_up_process() -> None:
+    """Run sample statements on a scratch database, once, to fill the caches that all databases share."""
+    native_names()
     with Database.open(None, shards=2, threads=1) as scratch, scratch.session() as session:
         session.is_counted = False
         for sql, parameters in _WARMUP_STATEMENTS:

@@ -6,7 +6,6 @@ import itertools
 import os
 import shutil
 import signal
-import subprocess
 import sys
 import threading
 import uuid
@@ -30,6 +29,7 @@ from duckraft.engine.errors import Error
 from duckraft.engine.wal.log_clock import now_us
 from tests.engine.archive.seaweed import use_fake_credentials
 from tests.faults.cluster.disks import Disk, can_mount
+from tests.support import zygote
 from tests.support.waiting import TIMEOUT_S, until
 
 pytestmark = pytest.mark.timed
@@ -202,7 +202,7 @@ def test_a_kill_during_a_store_outage_loses_nothing(shop: Shop) -> None:
     environment = {**os.environ, "PYTHONPATH": os.pathsep.join(sys.path)}
     with unmounted(Path(shop.location)):
         shop.work()
-        shop.restart(partial(subprocess.run, command, env=environment, timeout=TIMEOUT_S))
+        shop.restart(partial(zygote.run, command, env=environment, timeout=TIMEOUT_S))
         assert shop.ask("SELECT count(*), min(n), min(k) FROM t") == [(5, 7, None)]
         shop.note()
     shop.check()

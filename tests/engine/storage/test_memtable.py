@@ -24,6 +24,7 @@ from duckraft.engine.storage.memtable import Memtable
 from duckraft.engine.storage.row_cache import RowCache
 from duckraft.engine.storage.row_reader import RowReader
 from duckraft.engine.storage.write_set import TableWrites
+from tests.support import zygote
 
 TABLE = "CREATE TABLE t (id BIGINT PRIMARY KEY, v INTEGER) SHARD BY HASH (id) SHARDS 2"
 INSERT = "INSERT INTO t VALUES (?, ?)"
@@ -215,7 +216,7 @@ for number in range(100_000):
     session.execute({INSERT!r}, [number, number])
     print(number, flush=True)
 """
-    with subprocess.Popen([sys.executable, "-c", child], stdout=subprocess.PIPE, text=True) as process:
+    with zygote.Popen([sys.executable, "-c", child], stdout=subprocess.PIPE, text=True) as process:
         assert process.stdout is not None
         told = [int(process.stdout.readline()) for _ in range(500)]
         process.send_signal(signal.SIGKILL)
@@ -248,7 +249,7 @@ for number in range(1, 100):
         database.session().execute(TABLE.replace("SHARDS 2", "SHARDS 3"))
         database.session().execute("INSERT INTO t SELECT i, 0 FROM range(10) r(i)")
     environment = {**os.environ, crashpoints.VARIABLE: armed, "PYTHONPATH": os.pathsep.join(sys.path)}
-    ended = subprocess.run(
+    ended = zygote.run(
         [sys.executable, "-c", child], env=environment, capture_output=True, text=True, check=False
     )
     assert (ended.returncode, ended.stderr) == (-signal.SIGKILL, "")

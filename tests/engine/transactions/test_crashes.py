@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import shutil
 import signal
-import subprocess
 import sys
 from collections.abc import Iterator
 from dataclasses import dataclass, field
@@ -24,6 +23,7 @@ from tests.engine.transactions import crash_child
 from tests.engine.transactions.crash_child import PARTS, SHARDS, TABLES, write_rows
 from tests.faults.cluster.mirror import CRASH_POINTS
 from tests.faults.cluster.operations import DDL_STEPS
+from tests.support import zygote
 
 NTH = {"decision-applied": 5, "checkpoint-begun": 6, "log-truncated": 6}
 """Which time a crash point is deadly, where it is not the third."""
@@ -88,7 +88,7 @@ def directory(original: Path, tmp_path: Path) -> Iterator[Path]:
 def run(directory: Path, armed: str, count: int = 0, *modes: str) -> tuple[int, ChildOutput]:
     """Run a child, and return its exit code and output."""
     environment = {**os.environ, crashpoints.VARIABLE: armed, "PYTHONPATH": os.pathsep.join(sys.path)}
-    ended = subprocess.run(
+    ended = zygote.run(
         [sys.executable, crash_child.__file__, str(directory), str(count), *modes],
         env=environment,
         capture_output=True,

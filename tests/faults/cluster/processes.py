@@ -32,12 +32,12 @@ from duckraft.proxy.client import connect_remote
 from duckraft.proxy.node.groups.fork_server import SERVER_NAME
 from duckraft.proxy.node.links.frames import HEADER_BYTES
 from duckraft.proxy.node.ports import free_ports
+from tests.support import zygote
 from tests.support.waiting import polls
 
 from .children import children, name_of
 from .disks import SIZE, Disk
 from .links import CLIENT, Links
-from .zygote import ForkedNode, wait_until_stopped
 
 WAIT_TIMEOUT_S = 120.0
 """This is the timeout for anything that must eventually happen, even on a busy machine."""
@@ -143,7 +143,7 @@ class Node:
         self.wrapper: Sequence[str] = ()
         """This command runs the node outside of pytest, as `ip netns exec` does."""
         self._arguments = list(program(place))
-        self._process: subprocess.Popen[bytes] | ForkedNode | None = None
+        self._process: subprocess.Popen[bytes] | None = None
         self.is_detached = False
         """If set, the process gets its own session, as a service does. Linux divides CPU time among sessions."""
         self.environment: dict[str, str] = {}
@@ -175,19 +175,10 @@ class Node:
         environment = {**os.environ, "PYTHONPATH": os.pathsep.join(sys.path), **self.environment}
         # Otherwise every process would compile the whole program on each start.
         environment.pop("PYTHONDONTWRITEBYTECODE", None)
-        if (
-            "PYTEST_CURRENT_TEST" in environment
-            and self.disk is None
-            and "PYTHONPATH" not in self.environment
-        ):
-            self.place.log.touch()
-            self._process = ForkedNode(
-                self._arguments, self.place.log, environment, is_detached=self.is_detached
-            )
-            return
+        popen = subprocess.Popen if "PYTHONPATH" in self.environment else zygote.Popen
         command = [*self.wrapper, sys.executable, "-m", "duckraft.shell", *self._arguments]
         with self.place.log.open("ab") as log:
-            self._process = subprocess.Popen(
+            self._process = popen(
                 command if self.disk is None else self.disk.inside(command),
                 stdin=subprocess.DEVNULL,
                 stdout=log,
@@ -209,10 +200,7 @@ class Node:
         """Send SIGSTOP to the node, wait until all its threads have stopped, and then signal its group processes."""
         process = self._running()
         process.send_signal(signal.SIGSTOP)
-        if isinstance(process, ForkedNode):
-            process.wait_until_stopped()
-        else:
-            wait_until_stopped(process.pid)
+        os.waitid(os.P_PID, process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
         _signal(self.group_processes(), signal.SIGSTOP)
 
     def resume(self) -> None:
@@ -252,7 +240,7 @@ class Node:
         if self._process is not None and (code := self._process.poll()) is not None:
             raise AssertionError(f"{self.name} has ended with {code}: {_log_tail(self.place.log)}")
 
-    def _running(self) -> subprocess.Popen[bytes] | ForkedNode:
+    def _running(self) -> subprocess.Popen[bytes]:
         assert self._process is not None, f"{self.name} does not run"
         return self._process
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import shutil
-import subprocess
 import sys
 from collections.abc import Sequence
 from datetime import UTC, datetime
@@ -17,6 +16,7 @@ from duckraft.engine.types import Row
 from duckraft.engine.wal.log_clock import now_us
 from duckraft.shell.cluster.local import find_node
 from tests.shell.support import environment
+from tests.support import zygote
 from tests.support.waiting import until
 
 from . import moments
@@ -36,7 +36,7 @@ def cluster_in(folder: Path, size: int, source: Path | None = None) -> Cluster:
 
 def run(*arguments: str) -> None:
     command = [sys.executable, "-m", "duckraft.shell", *arguments]
-    subprocess.run(command, check=True, env=environment(), timeout=WAIT_TIMEOUT_S)
+    zygote.run(command, check=True, env=environment(), timeout=WAIT_TIMEOUT_S)
 
 
 def groups_of(node: Node) -> list[Row]:

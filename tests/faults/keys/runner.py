@@ -17,6 +17,8 @@ from collections import Counter
 from contextlib import nullcontext
 from pathlib import Path
 
+from tests.support import zygote
+
 from .servers import NODES, running
 
 LAYOUTS = ("embedded", *NODES)
@@ -113,7 +115,7 @@ def _run_round(arguments, ledger, statements, kill_nodes):
     audits, timer = ledger.counts["audits"], None
     ledger.expects_outages = False
     command = [sys.executable, "-m", "tests.faults.keys.workload", *map(str, arguments)]
-    with subprocess.Popen(command, stdout=subprocess.PIPE, cwd=Path(__file__).parents[3]) as process:
+    with zygote.Popen(command, stdout=subprocess.PIPE, cwd=Path(__file__).parents[3]) as process:
         try:
             for line in process.stdout:  # After the kill, the pipe still holds acknowledged commits.
                 ledger.note(json.loads(line))

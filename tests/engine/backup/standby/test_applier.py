@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import signal
-import subprocess
 import sys
 import threading
 from collections.abc import Iterator
@@ -24,6 +23,7 @@ from duckraft.engine.errors import NotSupportedError, SerializationError
 from duckraft.engine.storage import operations
 from tests.engine.backup.standby import workload
 from tests.engine.backup.standby.pair import DEFINED, SAVED, Pair, contents, run
+from tests.support import zygote
 
 pytestmark = pytest.mark.slow
 
@@ -74,7 +74,7 @@ def test_a_repeatedly_killed_standby_applies_each_change_exactly_once(
     pair.source.close_tasks()
     pair.archiver.flush()
     for armed in CRASHES:
-        child = subprocess.run(
+        child = zygote.run(
             [sys.executable, "-c", _FOLLOW, str(pair.path)],
             env={**os.environ, crashpoints.VARIABLE: armed},
             capture_output=True,

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import signal
-import subprocess
 import sys
 import threading
 from pathlib import Path
@@ -20,6 +19,7 @@ from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, LockTimeoutError
 from duckraft.engine.gateway.services.sessions import Client
 from tests.engine.backup.standby.pair import PROMOTED, TIMEOUT_S, Pair, contents, run
+from tests.support import zygote
 
 pytestmark = pytest.mark.slow
 
@@ -133,7 +133,7 @@ def promote_and_die(pair: Pair) -> None:
     pair.standby.close()
     program = "import sys, duckraft; duckraft.connect(sys.argv[1]).execute('PROMOTE')"
     environment = {**os.environ, crashpoints.VARIABLE: PROMOTED}
-    child = subprocess.run(
+    child = zygote.run(
         [sys.executable, "-c", program, str(pair.path)], env=environment, timeout=120, check=False
     )
     assert child.returncode == -signal.SIGKILL

@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import shutil
 import signal
-import subprocess
 import sys
 from pathlib import Path
 
@@ -19,6 +18,7 @@ from duckraft.engine.session import Session
 from tests.engine.ddl.transactional import migration
 from tests.engine.ddl.transactional.migration import CHANGES, DEADLY, SETUP, orphaned_objects, run, seen
 from tests.engine.gateway.support import error_of, rows
+from tests.support import zygote
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.slow
@@ -44,7 +44,7 @@ def test_a_crash_during_commit_or_rollback_is_atomic(
     path = shutil.copytree(made[0], tmp_path / "db")
     environment = {**os.environ, crashpoints.VARIABLE: point, "PYTHONPATH": os.pathsep.join(sys.path)}
     command = [sys.executable, "-m", migration.__name__, str(path), DEADLY[point]]
-    assert subprocess.run(command, env=environment, timeout=120, check=False).returncode == -signal.SIGKILL
+    assert zygote.run(command, env=environment, timeout=120, check=False).returncode == -signal.SIGKILL
     with Database.open(path) as database:
         expected = made[2] if point == "definitions-committed" else made[1]
         assert (seen(database.session()), orphaned_objects(database)) == (expected, [])
