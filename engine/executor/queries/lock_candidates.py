@@ -7,6 +7,7 @@ such as an interval of months. The query then runs again in that client's format
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import closing
 from dataclasses import replace
 
 from ...adapter import duck
@@ -30,13 +31,17 @@ def read_candidates(
 
     Each row ends with its keys. Before them it has values, or a reference for `row_references.exact_result`.
     """
-    with in_statement(query.text):
-        result = _run(context.with_format(None), query.text, parameters, count)
-        rows = result.fetchall()
-    visible = len(result.columns) - query.hidden
-    columns, keys = result.columns[:visible], result.columns[visible:]
-    if (exact := _exact_format(context, columns, rows, query.hidden)) is None:
-        return columns, rows
+    with (
+        in_statement(query.text),
+        closing(_run(context.with_format(None), query.text, parameters, count)) as result,
+    ):
+        visible = len(result.columns) - query.hidden
+        columns, keys = result.columns[:visible], result.columns[visible:]
+        if (exact := _exact_format(context, columns, query.hidden)) is None:
+            return columns, result.fetchall()
+        is_checkable = not isinstance(exact, Texts) and _are_preserved(columns, [])
+        if is_checkable and _are_preserved(columns, rows := result.fetchall()):
+            return columns, rows
     with in_statement(query.with_text_keys):
         result = _run(context.with_format(exact), query.with_text_keys, parameters, count)
         if isinstance(exact, Texts):
@@ -54,25 +59,24 @@ def read_candidates(
     return columns, [(*row, *key) for row, key in zip(rows, values, strict=True)]
 
 
-def _exact_format(
-    context: Context, columns: Sequence[Column], rows: Sequence[Row], hidden: int
-) -> AlwaysArrow | Texts | None:
-    """Return the format for these columns and `hidden` more, or None if `rows` are what the client wants."""
+def _exact_format(context: Context, columns: Sequence[Column], hidden: int) -> AlwaysArrow | Texts | None:
+    """Return the client's format for these columns and `hidden` more, or None if it wants Python values."""
     wants = context.returning_as_arrow
-    if wants is None or not rows or not (types := wants(columns)):
+    if wants is None or not (types := wants(columns)):
         return None
     if isinstance(wants, Texts):
         return wants
-    if all(_is_preserved(column.type, [row[at] for row in rows]) for at, column in enumerate(columns)):
-        return None
     base = wants if isinstance(wants, AlwaysArrow) else AlwaysArrow()
     return base if types is True else replace(base, types=(*types, *[""] * hidden))
 
 
-def _is_preserved(kind: str, values: Sequence[object]) -> bool:
-    """Return whether these Python values are certain to equal DuckDB's."""
-    column = Column("", kind.removesuffix(" WITH TIME ZONE"))
-    return not INEXACT.search(kind) or are_exact([column], [(value,) for value in values])
+def _are_preserved(columns: Sequence[Column], rows: Sequence[Row]) -> bool:
+    """Return whether these Python values are certain to equal DuckDB's. Without rows, only the types decide."""
+    return all(
+        are_exact([Column("", column.type.removesuffix(" WITH TIME ZONE"))], [(row[at],) for row in rows])
+        for at, column in enumerate(columns)
+        if INEXACT.search(column.type)
+    )
 
 
 def _run(context: Context, query: ComposedSql, parameters: Parameters, count: int | None) -> Result:

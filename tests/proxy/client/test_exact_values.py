@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator
 
 import psycopg
@@ -74,6 +75,20 @@ def test_locked_rows_have_the_clients_format(database, session, layout, rest) ->
         assert session.execute(sql, arrow=texts).fetchall() == [("2 months", "infinity")]
     unlocked = other.execute("SELECT k FROM t WHERE k > 1 FOR UPDATE SKIP LOCKED").fetchall()
     assert unlocked == ([] if layout == "REFERENCE" else [(3,)])
+
+
+@pytest.mark.slow
+@pytest.mark.sql
+@pytest.mark.parametrize("condition", ["k = 1", "k > 0"])
+def test_a_transaction_survives_reading_many_locked_rows_again(session, condition) -> None:
+    session.execute("CREATE TABLE t (k INT, i INTERVAL) SHARD BY HASH (k)")
+    session.execute("INSERT INTO t SELECT 1, '1 month' FROM range(50000)")
+    session.execute("BEGIN")
+    session.execute("INSERT INTO t VALUES (1, '2 months')")
+    found = session.execute(f"SELECT i FROM t WHERE {condition} FOR UPDATE", arrow=texts).fetchall()
+    assert Counter(found) == {("1 month",): 50000, ("2 months",): 1}
+    assert session.execute("COMMIT").tag == "COMMIT"
+    assert session.execute("SELECT count(*) FROM t").fetchall() == [(50001,)]
 
 
 @pytest.mark.sql("embedded", "distributed")

@@ -49,6 +49,14 @@ def test_rows_of_every_type_round_trip_through_shards(session: Session) -> None:
 
 
 @pytest.mark.slow
+def test_locked_values_are_exact(session: Session) -> None:
+    make_table(session, EVERYTHING)
+    session.execute(f"INSERT INTO t {EVERYTHING}")
+    for sql in ("SELECT * FROM t WHERE v0 = 1", "SELECT v0::VARIANT FROM t WHERE v0 = 1"):
+        assert answer(session, f"{sql} FOR UPDATE") == answer(session, sql) != []
+
+
+@pytest.mark.slow
 def test_returning_values_are_exact(session: Session) -> None:
     make_table(session, EVERYTHING)
     assert answer(session, f"INSERT INTO t {EVERYTHING} RETURNING *") == expected(EVERYTHING)
