@@ -269,12 +269,14 @@ class Gateway:
 
     def is_elsewhere(self, name: tuple[str, ...]) -> bool:
         """Return whether a name is qualified by another database: an attached one, or `temp`."""
-        *qualifiers, _ = name
+        *qualifiers, last = name
         if not qualifiers or fold(qualifiers[0]) == HOME:
             return False
         first = fold(qualifiers[0])
         if len(qualifiers) > 1 or first == "main":  # No database can be named "main".
             return len(qualifiers) > 1
+        if (key := (first, fold(last))) in self.catalog.tables or key in self.catalog.grouped:
+            return False  # A schema hides a database of the same name, so DuckDB need not be asked.
         return (first == "temp" or first in self._attached()) and not self.has_schema(first)
 
     def has_schema(self, schema: str) -> bool:
