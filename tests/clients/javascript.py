@@ -20,7 +20,7 @@ _INSTALLATION_TIMEOUT_S = 600
 def run_javascript(name: str, server: Server) -> str:
     """Run a JavaScript client against a server, assert that it succeeds, and return its output."""
     node = program("node")
-    _install()
+    install_packages()
     done = subprocess.run(
         [node, str(_DIRECTORY / name), server.host, str(server.port)],
         capture_output=True,
@@ -33,7 +33,7 @@ def run_javascript(name: str, server: Server) -> str:
 
 
 @cache
-def _install() -> None:
+def install_packages() -> None:
     """Install the npm packages unless they are current. If that fails, treat them as a missing dependency."""
     wanted = hashlib.sha256((_DIRECTORY / "package-lock.json").read_bytes()).hexdigest()
     installed = _DIRECTORY / "node_modules" / ".installed"
