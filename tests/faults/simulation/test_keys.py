@@ -11,6 +11,9 @@ from .keys import Bug, Simulation
 
 pytestmark = pytest.mark.slow
 
+TRIED_FIRST = {Bug.DUCKDB_VACUUMS: 2, Bug.FLUSHES_DURING_MOVE: 9}
+"""These seeds found a bug last. They only save time: after a change of the simulation, the others follow."""
+
 
 def test_no_key_is_duplicated_and_no_update_is_lost() -> None:
     counts: Counter[str] = Counter()
@@ -32,7 +35,7 @@ def test_no_key_is_duplicated_and_no_update_is_lost() -> None:
 @pytest.mark.parametrize("bug", Bug)
 def test_an_injected_bug_is_detected(bug: Bug) -> None:
     def run_all() -> None:
-        for seed in range(1, 31):
+        for seed in sorted(range(1, 31), key=lambda seed: seed != TRIED_FIRST.get(bug)):
             Simulation(seed, bug).run()
 
     with pytest.raises(Violation):
