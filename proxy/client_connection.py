@@ -11,18 +11,21 @@ if TYPE_CHECKING:
     from duckraft.engine.errors import QueryCanceledError
 
     from .address import Address
+    from .workers import Work
 
 
 @dataclass(slots=True)
 class ListenerState:
     """A `ListenerState` holds a listener's address and statistics.
 
-    The event loop and workers update the counters without a lock, so a few concurrent updates may be lost.
-    `connections` counts the open connections that are not in `Server.connections`.
+    The event loop and workers update the counters without a lock, so a few concurrent updates may be lost. `at_first`
+    runs in a worker when the first client connects. `connections` counts the open connections that are not in
+    `Server.connections`.
     """
 
     protocol: str
     address: Address
+    at_first: Work | None = None
     connections: int = 0
     accepted: int = 0
     refused: int = 0

@@ -179,10 +179,13 @@ async def _serve(
         begin(server)
         database.gateway.alerts.start()
         if shared is not None:
-            shared = await server.listen(PostgresConnection, shared, is_shared=True)
+            shared = await server.listen(
+                PostgresConnection, shared, partial(_make_catalog, database), is_shared=True
+            )
             announce("shared_postgres", shared)
         for kind, address in listeners:
-            announce(kind.protocol, await server.listen(kind, address))
+            on_first_client = partial(_make_catalog, database) if kind is PostgresConnection else None
+            announce(kind.protocol, await server.listen(kind, address, on_first_client))
         if http is not None:
             from .http.server import PROTOCOL, HttpServer
 
@@ -230,7 +233,10 @@ def _warm_up(database: Database, *, for_postgres: bool = False) -> None:
 
 
 def _make_catalog(database: Database) -> None:
-    """Build the PostgreSQL catalog, which takes half a second, before a client needs it."""
+    """Build the PostgreSQL catalog, which takes half a second, before a client needs it.
+
+    A REPEATABLE READ transaction cannot see a catalog that is built after its snapshot.
+    """
     from duckraft.engine.postgres.api import refresh
 
     with suppress(Error):

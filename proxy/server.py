@@ -130,14 +130,19 @@ class Server:
         self._sweeper = self.loop.call_later(SWEEP_S, self._sweep)
 
     async def listen(
-        self, kind: type[ClientProtocol], address: Address, *, is_shared: bool = False
+        self,
+        kind: type[ClientProtocol],
+        address: Address,
+        on_first_client: Work | None = None,
+        *,
+        is_shared: bool = False,
     ) -> Address:
         """Accept connections of class `kind` at an address, and return the address with its actual port.
 
-        `is_shared` lets the cluster's other nodes listen there too. Raises OperationalError if the address is in use
-        or not permitted.
+        `on_first_client` runs in a worker when the first client connects. `is_shared` lets the cluster's other nodes
+        listen there too. Raises OperationalError if the address is in use or not permitted.
         """
-        listening = ListenerState(kind.protocol, address)
+        listening = ListenerState(kind.protocol, address, on_first_client)
 
         def make() -> Any:
             connection = kind(self)
@@ -193,7 +198,11 @@ class Server:
         listening = connection.listening
         listening.accepted += 1
         refused = self._accept_or_reject(connection)
-        if refused is not None:
+        if refused is None:
+            if listening.at_first is not None:
+                self.workers.start(listening.at_first)
+                listening.at_first = None
+        else:
             listening.refused += 1
         return refused
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import queue
 import socket
 import threading
 import time
@@ -26,10 +27,24 @@ from duckraft.proxy.server import SUPERUSER_SLOTS
 from duckraft.proxy.tls import server_context
 from tests.proxy.certificates import make_certificate
 from tests.proxy.postgres.frames import SSL_REQUEST, startup
-from tests.proxy.server_thread import RunningServer, serving
+from tests.proxy.server_thread import ANY_PORT, RunningServer, serving
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.slow
+
+
+@pytest.mark.not_slow
+def test_the_first_client_triggers_the_listeners_warmup() -> None:
+    done: queue.SimpleQueue[str] = queue.SimpleQueue()
+    with Database.open(shards=1) as database, serving(database, LinesConnection) as running:
+        listening = running.server.listen(LinesConnection, ANY_PORT, lambda: done.put("ready"))
+        address = asyncio.run_coroutine_threadsafe(listening, running.server.loop).result(60)
+        assert done.empty()
+        for _ in range(2):
+            with socket.create_connection((address.host, address.port)) as client:
+                assert client.recv(1)
+        assert done.get(timeout=60) == "ready"
+    assert done.empty()
 
 
 @pytest.mark.parametrize(
