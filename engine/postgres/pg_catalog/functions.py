@@ -150,13 +150,16 @@ def _or_error(found: str, kind: str) -> str:
 
     A numeric name is taken as the OID itself, and NULL gives NULL.
     """
-    lookup = (
-        f"CASE WHEN the_name IS NULL THEN NULL WHEN regexp_full_match(CAST(the_name AS VARCHAR), '[0-9]+')"
-        f" THEN TRY_CAST(the_name AS UINTEGER) ELSE coalesce({found},"
-        f" CAST(error('{kind} \"' || CAST(the_name AS VARCHAR) || '\" does not exist') AS UINTEGER)) END"
-    )
     # DuckDB copies an argument for each mention, which multiplies when a client nests these macros.
-    return f"(SELECT {lookup.replace('the_name', 'duckraft_given')} FROM (SELECT the_name AS duckraft_given))"
+    lookup = (
+        "CASE WHEN regexp_full_match(CAST(the_name AS VARCHAR), '[0-9]+') THEN TRY_CAST(the_name AS UINTEGER)"
+        f" ELSE {found} END"
+    ).replace("the_name", "duckraft_given")
+    # Inside the subquery, the error would also be raised in a branch of CASE that is not taken.
+    failure = f"error('{kind} \"' || CAST(the_name AS VARCHAR) || '\" does not exist')"
+    return (
+        f"coalesce((SELECT {lookup} FROM (SELECT the_name AS duckraft_given)), CAST({failure} AS UINTEGER))"
+    )
 
 
 def _formatted(count: int) -> tuple[str, str]:

@@ -24,3 +24,10 @@ def test_properties_of_indexes_and_relations(session):
     run(session, "CREATE TABLE t (i INTEGER PRIMARY KEY)", "SET dialect = 'postgresql'")
     (row,) = run(session, f"SELECT {', '.join(ANSWERS)} FROM pg_index")
     assert dict(zip(ANSWERS, row, strict=True)) == ANSWERS
+
+
+def test_a_case_guards_the_lookup_of_a_missing_relation(session):
+    run(session, "SET dialect = 'postgresql'")
+    guarded = "CASE WHEN n IS NULL OR to_regclass(n) IS NOT NULL THEN n::regclass::oid END"
+    names = "(VALUES (1, 'pg_class'), (2, 'missing'), (3, NULL)) AS v(i, n)"
+    assert run(session, f"SELECT i, {guarded} FROM {names}") == [(1, 1259), (2, None), (3, None)]
