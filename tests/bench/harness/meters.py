@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import statistics
 import threading
 import time
@@ -30,21 +31,24 @@ def percentile(values: Sequence[float], percent: int) -> float:
 class Loop:
     """A client that repeats `work`, and then has its `latencies_s` and its `rate` in calls per second.
 
-    With a `period_s`, it keeps that pace and makes up for lost time. With a `pause_s`, it rests after each call.
+    With a `period_s`, it keeps that pace and makes up for at most `backlog_s` of lost time. With a `pause_s`, it
+    rests after each call.
     """
 
     work: Callable[[], object]
     period_s: float = 0.0
     pause_s: float = 0.0
+    backlog_s: float = math.inf
     latencies_s: list[float] = field(default_factory=list)
     rate: float = 0.0
 
     def run(self, is_over: threading.Event) -> None:
         began_s, wait_s = time.perf_counter(), 0.0
-        self.latencies_s = []
+        due_s, self.latencies_s = began_s, []
         while not is_over.wait(wait_s):
             self.latencies_s.append(timed(self.work))
-            wait_s = max(began_s + self.period_s * len(self.latencies_s) - time.perf_counter(), self.pause_s)
+            due_s = max(due_s + self.period_s, time.perf_counter() - self.backlog_s)
+            wait_s = max(due_s - time.perf_counter(), self.pause_s)
         self.rate = len(self.latencies_s) / (time.perf_counter() - began_s)
 
 
