@@ -11,22 +11,19 @@ import time
 from collections.abc import Iterable, Sequence
 from contextlib import closing
 from dataclasses import replace
-from functools import partial
 from typing import TYPE_CHECKING
 
 from ..adapter import duck
 from ..adapter.composed_sql import ComposedSql, at_position, check, numbered_from, part_of_statement
 from ..admin.system_tables.population import fill_system_tables
-from ..errors import DataError, IntegrityError, NotSupportedError, ProgrammingError
+from ..errors import NotSupportedError, ProgrammingError
 from ..executor.context import Context
 from ..executor.queries.cardinality_feedback import learn_from_costs
-from ..executor.queries.index_scans import run_index_scan
-from ..executor.queries.queries import plan_replica_scan, plan_uncached, shards_read, stream
+from ..executor.queries.queries import plan_replica_scan, plan_uncached, run_profiled, shards_read, stream
 from ..executor.queries.row_numbers import with_rowids
 from ..gateway.gateway import Gateway
 from ..gateway.results.result import Result
 from ..gateway.results.row_source import BATCH_ROWS
-from ..gateway.shards.binding import attached_sql
 from ..parser.classify import DDL, DML, StatementKind
 from ..parser.explain import AS_SQL, ExplainParts
 from ..parser.fingerprint import number_parameters
@@ -112,7 +109,7 @@ def _explain_other(
 
 def _explain_query(context: Context, body: str, parameters: Parameters, parts: ExplainParts) -> Result:
     """Return a query's plan as an EXPLAIN result. With ANALYZE, run it and add the measured costs."""
-    from ..executor.queries.scan_report import add_scans, scan_values
+    from ..executor.queries.scan_report import add_pending_rows, add_scans, scan_values
     from ..planner.explain import explain, plan_values
 
     start = time.perf_counter()
@@ -130,6 +127,7 @@ def _explain_query(context: Context, body: str, parameters: Parameters, parts: E
     lines = explain(plan, body, node_of, costs, nodes)
     if costs is not None:
         add_scans(scan_values(context.gateway.catalog, plan, body, costs.scans), lines, values)
+        add_pending_rows(context.execution, lines, values)
     if plan.shard is not None:
         _add_path(context, body, lines, values)
     if (cache := context.gateway.result_cache) is not None and cache.size_bytes:
@@ -149,28 +147,15 @@ def _run_query(
     spread: ReplicaScan | None,
 ) -> Costs:
     """Run a plan, throw its rows away, and return what it cost."""
-    from ..executor.queries.profile import costs_of, operators_in, run_profiled
+    from ..executor.queries.profile import costs_of, operators_in
     from ..planner.tier import Tier
 
-    connection = context.connections.gateway
-    text, shard = body, None
-    if plan.tier is Tier.ROUTE and plan.shard is not None:
-        connection, shard = context.connections.shard(plan.shard), plan.shard
-    elif plan.tier is not Tier.LOCAL:
-        if context.settings.binding == "streamed" or spread is not None:
-            return _run_streamed(context, plan, body, parameters, planning_ms, spread)
-        text = attached_sql(plan)
-    context.gateway.transactions.flush_memtables()
+    is_routed = plan.tier in (Tier.ROUTE, Tier.LOCAL)
+    if not is_routed and (context.settings.binding == "streamed" or spread is not None):
+        return _run_streamed(context, plan, body, parameters, planning_ms, spread)
     start = time.perf_counter()
-    try:
-        with at_position(None):
-            profile = partial(run_profiled, connection, parameters=parameters)
-            result = run_index_scan(context, body, parameters, shard, profile) or profile(text)
-    except (ProgrammingError, DataError, IntegrityError):
-        # As without EXPLAIN, fall back to the user's own SQL and let DuckDB report any error.
-        start = time.perf_counter()
-        result = run_profiled(context.connections.gateway, body, parameters)
-    return costs_of(plan, operators_in(result), planning_ms, (time.perf_counter() - start) * 1000)
+    operators = operators_in(run_profiled(context, plan, body, parameters))
+    return costs_of(plan, operators, planning_ms, (time.perf_counter() - start) * 1000)
 
 
 def _run_streamed(

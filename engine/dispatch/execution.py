@@ -2,31 +2,27 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from contextlib import nullcontext, suppress
 from dataclasses import replace
 from functools import partial
 
-from ..admin.system_tables.population import system_tables_in
 from ..admin.system_tables.protection import check_target
-from ..catalog.capture import WORK_TABLE
-from ..catalog.objects import REFERENCE_SHARD, SCHEMA
 from ..commands import settings, utility
 from ..commands.transactions import transact
 from ..dml import changes, listed_rows, on_commit, temporary
 from ..errors import Error
 from ..executor import admission
-from ..executor.catalog_names import catalog_names
 from ..executor.context import Context, Handler
 from ..executor.privileges import permission
 from ..executor.queries import routed_queries
 from ..executor.queries.own_writes import run_with_own_writes
-from ..gateway.connections.referenced_names import reachable_tables
+from ..executor.used_tables import uses_of
 from ..gateway.results.result import Result
 from ..gateway.settings.setting_macros import as_written, rewrite_current_setting
 from ..monitoring.recorder import recording
-from ..parser.classify import CREATE_OBJECT, StatementKind
+from ..parser.classify import CREATE_OBJECT, DML, StatementKind
 from ..parser.fingerprint import without_terminator
-from ..parser.isolation import Isolation
 from ..parser.statement import Statement
 from ..types import Parameters, fold
 from .handlers import HANDLERS
@@ -34,6 +30,11 @@ from .routing import distribute, group_versions
 
 _VIEW_READING_KINDS = frozenset({StatementKind.COPY_TO, StatementKind.SETTING})
 """Besides queries, DML and DDL, these statements can read the gateway's views."""
+_SCOPED_KINDS = DML | _VIEW_READING_KINDS | {StatementKind.QUERY, StatementKind.ROW_LOCKS}
+"""These statements use only the tables that `uses_of` finds."""
+_WITHOUT_FLUSH = frozenset(
+    {StatementKind.LOCK, StatementKind.EXPLAIN_ROUTE, StatementKind.SHOW_CATALOG, StatementKind.CHECKPOINT}
+)
 _ALL_ROWS = 1 << 30
 _NAME_CHANGING_KINDS = CREATE_OBJECT | {
     StatementKind.CREATE_INDEX,
@@ -89,7 +90,7 @@ def execute(context: Context, statement: Statement, parameters: Parameters) -> R
     admission.admit(context, statement)
     with (
         permission.auditing(context, statement),
-        context.gateway.transactions.reading_only(_view_shards(context, statement)),
+        context.connections.snapshots.using_only(_shard_scope(context, statement)),
     ):
         result = _general_path(context, statement, parameters, is_hidden=is_shadowed)
     if statement.kind is StatementKind.QUERY and context.gateway.catalog.tables and not is_shadowed:
@@ -163,29 +164,18 @@ def _spill(context: Context) -> None:
         transactions.write_sets.spill()
 
 
-def _view_shards(context: Context, statement: Statement) -> set[int]:
-    """Return the shards of a step of a view's compaction that reads no user's table, and none for other statements."""
-    catalog, transaction = context.gateway.catalog, context.connections.transactions.explicit
-    is_step = (
-        statement.kind in (StatementKind.QUERY, StatementKind.INSERT, StatementKind.DELETE)
-        or statement.is_temporary
-    )
-    if not is_step or transaction is None or transaction.isolation is not Isolation.READ_COMMITTED:
-        return set()
-    if (
-        not (SCHEMA in statement.text or WORK_TABLE in statement.text)
-        or context.temporaries.has_macros
-        or {*context.temporaries.names} - {WORK_TABLE}
-    ):
-        return set()
-    tables = reachable_tables(statement.text, catalog, catalog.ready_tables())
-    if any(table.schema != SCHEMA for table in tables):
-        return set()
-    return {
-        REFERENCE_SHARD,
-        *transaction.writers,
-        *(number for table in tables for number in table.placements),
-    }
+def _shard_scope(context: Context, statement: Statement) -> Callable[[], set[int]] | None:
+    """Return a function that finds the shards which a statement may use, or None if it may use any."""
+    is_scoped = statement.kind in _SCOPED_KINDS or statement.is_temporary
+    if not is_scoped or context.connections.row_guards:
+        return None
+
+    def shards() -> set[int]:
+        uses, tables = uses_of(context, statement), context.gateway.catalog.tables
+        used = (tables[key] for key in tables.keys() & {*uses.read, *uses.written, *uses.called})
+        return {number for table in used for number in table.placements}
+
+    return shards
 
 
 def _general_path(
@@ -198,7 +188,7 @@ def _general_path(
     context.connections.transactions.check_usable()
     if is_hidden or context.connections.row_guards or _may_read_rows(context, statement):
         with suppress(Error):  # A read of the shard raises it again.
-            context.gateway.transactions.flush_memtables()
+            context.gateway.transactions.flush_memtables(context.connections.snapshots.used_shards())
     check_target(statement)
     context.gateway.publish_archive_settings()
     if statement.is_temporary or "setseed" in statement.text.lower():
@@ -223,21 +213,20 @@ def _general_path(
 def _may_read_rows(context: Context, statement: Statement) -> bool:
     """Return whether the memtables must be flushed to DuckDB before a statement, since it may read their rows.
 
-    An ordinary query does not count, because its snapshot flushes them itself.
+    An ordinary query does not count, because it overlays them.
     """
-    sql = statement.text
     if statement.kind is StatementKind.PREPARED:
         return False  # The statement that EXECUTE runs is dispatched itself, and its arguments can have no subquery.
-    if statement.kind is StatementKind.LOCK:
+    if statement.kind in _WITHOUT_FLUSH:
         return False
+    if statement.kind is StatementKind.EXPLAIN:
+        return statement.explain.analyze and _may_read_rows(context, statement.explained)
     if statement.kind in (StatementKind.INSERT, StatementKind.COPY_FROM) and context.gateway.catalog.tables:
         from ..dml.batch_targets import source_tables  # Imported lazily: it needs the planner.
 
         return source_tables(context, statement) != set()
     if statement.kind is not StatementKind.QUERY and not _copies_from_views(context, statement):
         return not statement.reads_nothing
-    if system_tables_in(sql):  # Monitoring must not cause flushes.
-        return catalog_names(context.gateway).may_occur_in(sql)
     return changes.has_dml_ctes(context, statement)
 
 

@@ -27,7 +27,6 @@ from ..gateway.services.access_control import EMBEDDED
 from ..lazy import dataclass
 from ..parser.fingerprint import fingerprint, number_parameters, without_terminator
 from ..parser.statement import Statement
-from ..storage.failures import MemtablePinnedError
 from ..tasks import BLOCKING, Task, complete
 from .transaction_scope import abort_on_error
 
@@ -109,8 +108,6 @@ class _RoutedQuery:
         try:
             with self.rewrites.positions():
                 result = self._start(context, handle, parameters)
-        except MemtablePinnedError:
-            return None
         except Error as error:
             is_final = context.gateway.catalog is self.catalog and error.sqlstate != OUT_OF_MEMORY
             if is_final or isinstance(error, QueryCanceledError):

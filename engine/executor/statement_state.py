@@ -52,6 +52,8 @@ class Call(NamedTuple):
     """These stand for the incremental views that `routed_as` names."""
     filters: Filters = None
     """Only the rows that pass these can change the result of the query, which is not planned."""
+    is_profiled: bool = False
+    """If this is true, a query returns DuckDB's profile instead of its rows."""
     encoding: str = ""
     """A protocol gives this if it takes an `EncodedResult` (`node_requests.Execute`)."""
 

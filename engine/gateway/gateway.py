@@ -406,11 +406,6 @@ class Gateway:
                 self.transactions.flush_memtables()
         return closing(duck.cursor(self.instance))
 
-    def statistics_connection(self) -> closing[duck.Connection]:
-        """Flush the memtables that no checkpoint has pinned, and return a new connection for sizes and statistics."""
-        self.transactions.flush_unpinned()
-        return self.internal_connection(about_rows=False)
-
     @contextmanager
     def writing(self) -> Iterator[SessionTransactions]:
         """Yield a transaction manager for writing to shards outside any session."""
@@ -429,6 +424,7 @@ class Gateway:
         """
         supervisor = self.transactions.supervisor
         supervisor.close()
+        self.transactions.flusher.close()
         self.sequences.give_back()
         self.monitor.close()
         stores = list(self.transactions.stores.values())
@@ -452,6 +448,7 @@ class Gateway:
     def close_instance(self) -> None:
         """Close DuckDB without a checkpoint, unless `close` has asked for one."""
         self.transactions.supervisor.close()
+        self.transactions.flusher.close()
         self.transactions.memory.attach(None)
         self.instance_in_any_state.close()
 

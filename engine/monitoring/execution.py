@@ -52,6 +52,10 @@ class Execution:
     """This is true if row-level security rewrote the statement."""
     has_renamed_columns: bool = False
     """This is true if that rewrite showed in the names of the result columns, which had to be restored."""
+    pending_rows: tuple[int, int] = (0, 0)
+    """A query's overlay has added this many rows, and hidden the stored rows of this many keys."""
+    flush_wait_s: float = 0.0
+    """A query has waited this long for the flush of pending rows instead."""
     plan: Plan | None = None
     planning_s: float = 0.0
     costs: Mapping[str, Mapping[int, Cost]] = field(default_factory=dict)

@@ -11,16 +11,14 @@ after the deletes, and that DuckDB accepts the rows, so that replay can merge ma
 
 from __future__ import annotations
 
-from collections import defaultdict
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence, Set
-from dataclasses import replace
-from itertools import count, groupby, islice
-from typing import TYPE_CHECKING, Any
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from itertools import accumulate, count, groupby, islice
+from typing import TYPE_CHECKING
 
 from ..lazy import dataclass, regex
 from ..types import quote_identifier
 from ..wal.rows import ROWS_NAME
-from .key_values import Key, batch_of, plain_keys
+from .key_values import Key, plain_keys
 
 if TYPE_CHECKING:
     import numpy as np
@@ -29,8 +27,6 @@ if TYPE_CHECKING:
 
 DELETED = -1
 """This is the location of a key that has no row."""
-TimeRanges = Sequence[tuple[int, int]]
-"""Each range has its start and its exclusive end, in microseconds since 1970."""
 
 _QUOTED = r'"(?>[^"]|"")*+"'
 _HEAD = regex(rf"(INSERT INTO|DELETE FROM) ({_QUOTED}\.{_QUOTED}) /\*batch((?: \d+)*)\*/")
@@ -52,8 +48,6 @@ class Chunk:
     sql: str
     rows: pa.RecordBatch
     key: tuple[int, ...]
-    old: pa.RecordBatch | None = None
-    """A deletion may know some timestamp columns of its rows."""
 
 
 def insert_sql(table: str, columns: Sequence[str], key: Sequence[int], order_by: str = "") -> str:
@@ -95,16 +89,7 @@ class ChangeBatch:
     key, a table takes only inserts. `size_bytes` estimates the memory, including rows that were overwritten.
     """
 
-    __slots__ = (
-        "_by_columns",
-        "_by_part",
-        "_deletes",
-        "_inserts",
-        "_rows",
-        "_times",
-        "locations",
-        "size_bytes",
-    )
+    __slots__ = ("_by_columns", "_deletes", "_inserts", "_rows", "locations", "size_bytes")
 
     def __init__(self) -> None:
         self.locations: dict[Key, int] = {}
@@ -113,9 +98,7 @@ class ChangeBatch:
         self._inserts: dict[int, Chunk] = {}
         self._rows = 0
         self._by_columns: dict[tuple[int, ...], tuple[dict[Key, Key], int]] = {}
-        self._times: dict[str, tuple[NDArray[np.int64], int, int]] = {}
-        self._by_part: dict[int, tuple[dict[Any, list[Key]], int]] = {}
-        """These indexes are built on demand. Each has the number of chunks or keys that it covers."""
+        """These indexes are built on demand. Each has the number of chunks that it covers."""
 
     @classmethod
     def logged(cls, sql: str, batches: Iterator[pa.RecordBatch]) -> ChangeBatch:
@@ -129,13 +112,9 @@ class ChangeBatch:
         return batch
 
     @property
-    def has_deletes(self) -> bool:
-        """Return whether applying the batch has to find stored rows."""
-        return bool(self._deletes)
-
-    def has_width(self, columns: int) -> bool:
-        """Return whether all new rows have this many columns."""
-        return all(chunk.rows.num_columns == columns for chunk in self._inserts.values())
+    def growth(self) -> int:
+        """Return about how many rows the batch adds to its table."""
+        return self._rows - sum(len(chunk.rows) for chunk in self._deletes)
 
     def delete(self, chunk: Chunk, keys: Sequence[Key]) -> None:
         """Record the deletion of a chunk's keys. A key may have no row."""
@@ -181,64 +160,37 @@ class ChangeBatch:
         self._by_columns[columns] = index, len(self._inserts)
         return {index[value] for value in index.keys() & values}
 
-    def keys_with(self, allowed: Mapping[int, Set[Any]]) -> list[Key]:
-        """Return the written keys that have one of the allowed plain values at each of one or more positions."""
-        first = min(allowed)
-        index, indexed = self._by_part.get(first) or (defaultdict(list), 0)
-        for key in islice(reversed(self.locations), len(self.locations) - indexed):  # No key is ever removed.
-            index[key[first]].append(key)
-        self._by_part[first] = index, len(self.locations)
-        found = [key for value in allowed[first] for key in index.get(value, ())]
-        for at in allowed.keys() - {first}:
-            found = [key for key in found if key[at] in allowed[at]]
-        return found
-
-    def may_touch(self, column: str, ranges: TimeRanges) -> bool:
-        """Return False if no old or new row has a timestamp column within some ranges."""
-        import numpy as np
-        import pyarrow as pa
-
-        times, deletes, inserts = self._times.get(column) or (np.empty(0, np.int64), 0, 0)
-        added = [chunk.old for chunk in self._deletes[deletes:]]
-        added += [chunk.rows for chunk in islice(self._inserts.values(), inserts, None)]
-        parts = [times]
-        for rows in added:
-            values = None if rows is None or column not in rows.schema.names else rows.column(column)
-            if values is None or not pa.types.is_timestamp(values.type) or values.type.unit != "us":
-                return True
-            # A NULL has an arbitrary value here, which is harmless.
-            parts.append(np.frombuffer(values.buffers()[1], np.int64, len(values), 8 * values.offset))
-        times = np.concatenate(parts) if added else times
-        self._times[column] = times, len(self._deletes), len(self._inserts)
-        return any(((times >= start) & (times <= end - 1)).any() for start, end in ranges)
-
-    def where(self, allowed: Mapping[int, Set[Any]]) -> ChangeBatch:
-        """Return a copy with only the keys that `keys_with` selects, or with all if nothing is restricted."""
-        part = ChangeBatch()
-        if not allowed:
-            part.extend(self)
-            return part
-        keys = self.keys_with(allowed)
-        if keys and self._deletes:
-            like = self._deletes[0]
-            part.delete(replace(like, rows=batch_of(keys, like.rows.schema), old=None), keys)
-        if live := {at: key for key in keys if (at := self.locations[key]) != DELETED}:
-            import pyarrow as pa
-
-            like, rows = self._inserts[max(live) >> _ROW_BITS], pa.concat_batches(self.rows_at(live))
-            part.insert(replace(like, rows=rows), [live[at] for at in sorted(live)])
-        return part
-
     def deletes(self) -> Iterator[tuple[str, pa.RecordBatch]]:
         """Yield as few statements as possible that delete the old rows, each with the keys that it reads."""
         return _merged(self._deletes)
 
-    def inserts(self) -> Iterator[tuple[str, pa.RecordBatch]]:
-        """Yield as few statements as possible that insert the latest rows, each with the rows that it reads."""
-        live = [location for location in self.locations.values() if location != DELETED]
-        if self.locations and len(live) != self._rows:
-            return _merged(self._chunks_at(live))
-        return _merged(self._inserts.values())
+    def inserts(self, without: Iterable[Key] = ()) -> Iterator[tuple[str, pa.RecordBatch]]:
+        """Yield as few statements as possible that insert the latest rows, each with the rows that it reads.
+
+        The rows of the keys in `without` are left out.
+        """
+        import numpy as np
+
+        locations = (
+            {**self.locations, **omitted} if (omitted := dict.fromkeys(without, DELETED)) else self.locations
+        )
+        live = np.fromiter(locations.values(), np.int64, len(locations))
+        live = live[live != DELETED]
+        if not self.locations or len(live) == self._rows:
+            yield from _merged(self._inserts.values())
+            return
+        numbers = np.fromiter(self._inserts, np.int64)
+        starts = np.fromiter(
+            accumulate((len(chunk.rows) for chunk in self._inserts.values()), initial=0), np.int64
+        )
+        order = numbers.argsort()  # Chunks are numbered when they are made, and not when they commit.
+        chunks = order[numbers[order].searchsorted(live >> _ROW_BITS)]
+        is_live = np.zeros(self._rows, np.bool_)
+        is_live[starts[chunks] + (live & (1 << _ROW_BITS) - 1)] = True
+        for sql, rows in _merged(self._inserts.values()):
+            positions, is_live = np.flatnonzero(is_live[: len(rows)]), is_live[len(rows) :]
+            if len(positions):
+                yield sql, take(rows, positions)
 
     def _chunks_at(self, locations: Collection[int]) -> Iterator[Chunk]:
         """Yield the parts of the chunks that have the rows at these locations, oldest first."""

@@ -118,11 +118,6 @@ class ExtentCache:
         """Return the size of all extents."""
         return sum(extent.size_bytes for _, extent in self._extents())
 
-    def has(self, maps: TableMaps) -> bool:
-        """Return whether a table has an extent, so that a commit does well to report exact rowids."""
-        table = self._table(maps)
-        return table is not None and any(part.extent is not None for part in table.ranges)
-
     def read(
         self, maps: TableMaps, rowids: Sequence[int], selection: Selection
     ) -> tuple[list[pa.RecordBatch], Sequence[int]]:

@@ -19,9 +19,5 @@ def outcome_unknown(error: Error) -> Error:
     )
 
 
-class MemtablePinnedError(Exception):
-    """A non-blocking reader needs memtable rows that cannot be flushed during a checkpoint or compaction step."""
-
-
 class UnsupportedError(Exception):
     """DuckDB has to run a statement, because a write set cannot take it. The message says why, for EXPLAIN."""

@@ -96,6 +96,10 @@ class KeyMap:
     runs: HashRuns
     covered: int
 
+    def rowids(self, hashes: Words) -> list[int]:
+        """Return the covered rowids that may have one of any number of hashes, in ascending order."""
+        return sorted({rowid for rowid in self.runs.all_rowids(hashes).tolist() if rowid < self.covered})
+
     def candidates(self, hashes: Words | Collection[int]) -> Candidates | None:
         """Return the rows that may have these hashes, or None if a scan is faster than fetching them."""
         import numpy as np
@@ -386,6 +390,14 @@ class KeyMaps:
                 has_uncovered = True
             with self._lock:
                 self.epoch += 2 * has_uncovered
+
+
+def rowids_condition(rowids: Sequence[int]) -> str:
+    """Return the SQL condition that a row has one of these rowids, of which there is at least one."""
+    listed = ", ".join(map(str, rowids))
+    if len(rowids) > MAX_LISTED_ROWIDS:
+        return f"rowid IN (SELECT unnest(CAST('[{listed}]' AS BIGINT[])))"
+    return f"rowid IN ({listed}, -2)"
 
 
 def _macros(definitions: Collection[Definition]) -> list[Definition]:

@@ -58,25 +58,12 @@ def plain_keys(rows: pa.RecordBatch, positions: Sequence[int]) -> list[Key]:
     return list(zip(*(plain_column(rows.column(at)) for at in positions), strict=True))
 
 
-def batch_of(rows: Sequence[Sequence[Any]], schema: pa.Schema) -> pa.RecordBatch:
-    """Return one or more rows of plain values as Arrow."""
-    import pyarrow as pa
-
-    def array(values: Sequence[Any], kind: pa.DataType) -> pa.Array:
-        stored = _storage(kind)
-        if stored == pa.int8():  # DuckDB exports a BOOLEAN as a byte.
-            values = [None if value is None else int(value) for value in values]
-        return pa.array(values, kind) if stored == kind else pa.array(values, stored).view(kind)
-
-    return pa.RecordBatch.from_arrays(list(map(array, zip(*rows, strict=True), schema.types)), schema=schema)
-
-
 def plain_column(column: pa.Array) -> list[Any]:
     """Return the plain values of an Arrow column."""
     import numpy as np
     import pyarrow as pa
 
-    stored = _storage(column.type)
+    stored = storage_type(column.type)
     if pa.types.is_integer(stored) and len(column) and not column.null_count:
         code = f"{'i' if pa.types.is_signed_integer(stored) else 'u'}{stored.byte_width}"
         numbers = np.frombuffer(column.buffers()[1], code, len(column), stored.byte_width * column.offset)
@@ -84,7 +71,7 @@ def plain_column(column: pa.Array) -> list[Any]:
     return list((column if stored == column.type else column.view(stored)).to_pylist())
 
 
-def _storage(arrow_type: pa.DataType) -> pa.DataType:
+def storage_type(arrow_type: pa.DataType) -> pa.DataType:
     """Return the Arrow type in which the values of a type are stored."""
     import pyarrow as pa
 

@@ -8,9 +8,8 @@ caller has locked the rows, or is the shard's only writer, so the latest map als
 from __future__ import annotations
 
 from array import array
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager
-from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from ..adapter import duck
@@ -28,7 +27,7 @@ from ..types import Parameters, fold, quote_identifier
 from . import operations
 from .change_batches import marked_table
 from .key_lookups import key_for, lookup_hashes
-from .key_map import MAX_LISTED_ROWIDS, KeyMaps, TableMaps, may_compute_keys
+from .key_map import MAX_LISTED_ROWIDS, KeyMaps, TableMaps, may_compute_keys, rowids_condition
 from .mapped_keys import MappedKey, hashed_rows
 from .operations import Operation
 from .outdated_rows import OutdatedRows
@@ -44,8 +43,6 @@ _INTERNAL_SOURCE = regex(r'AS "duckraft \w+"$')
 """The relations that duckraft joins to a target can be read twice, and have no collations."""
 _MOVE_UPDATED_ROWS = "SET SESSION force_update_to_del_and_insert"
 _LOAD_BYTES, _LOAD_ROWS = 1 << 15, 1 << 11
-_MAX_RETURNED_ROWS = 1 << 15
-"""DuckDB fetches whole rows to return their rowids. For more than these, a later scan of all rowids is cheaper."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -155,14 +152,19 @@ class KeyedWrites:
         operations.apply(self.connection, operation, deviating, self.running)
         self.note(operation)
 
-    def apply_by_rowid(self, maps: TableMaps, writes: TableWrites, steps: Iterator[Operation]) -> None:
-        """Apply the statements of a table's buffered writes, and find out exactly which stored rows they change."""
+    def apply_by_rowid(
+        self, maps: TableMaps, writes: TableWrites, steps: Iterator[Operation], deleted: Sequence[int] | None
+    ) -> None:
+        """Apply the statements of a table's buffered writes, and find out exactly which stored rows they change.
+
+        `deleted` has the rowids that its batches delete. For None, DuckDB has to compare the keys.
+        """
         from .duckdb_hash import (  # Imported lazily: it loads the sharding strategies.
             hash_value,
             is_computable,
         )
 
-        outdated, deleted = self._outdated, array("q")
+        outdated = self._outdated
         key = maps.key_on([name for name, _ in writes.writes.key])
         single = [*writes.writes.deleted, *writes.writes.updated]
         if single and key is not None and is_computable(key, self._maps.connect):
@@ -170,19 +172,16 @@ class KeyedWrites:
             outdated.changed[maps.name] = maps.current(key).runs.all_rowids(hashes)
         elif single:
             outdated.updated_in.add(maps.bare_name)
-        batch = writes.writes.batch
-        if is_large := batch is not None and batch.has_deletes and len(batch.locations) > _MAX_RETURNED_ROWS:
+        if deleted is None:
             outdated.deleted_from.add(maps.bare_name)
+        elif deleted:
+            outdated.deleted[maps.name] = array("q", deleted)
+            duck.rows(self.connection, f"DELETE FROM {maps.name} WHERE {rowids_condition(deleted)}")
         self._outdated = OutdatedRows()  # The statements' texts would blame the whole table.
         for operation in steps:
-            if not is_large and operation.sql.startswith("DELETE") and marked_table(operation.sql):
-                returning = replace(operation, sql=f"{operation.sql} RETURNING target.rowid")
-                deleted.extend(
-                    rowid for (rowid,) in operations.apply(self.connection, returning, (), self.running)
-                )
-            else:
+            if deleted is None or not (operation.sql.startswith("DELETE") and marked_table(operation.sql)):
                 self.apply(operation)
-        self._outdated, outdated.deleted[maps.name] = outdated, deleted
+        self._outdated = outdated
 
     @contextmanager
     def running(self, sql: str, parameters: Parameters) -> Iterator[str]:

@@ -2,21 +2,24 @@
 
 DuckDB commits a thousand rows in the time of five single ones, so write sets are merged here and flushed together.
 
-A lookup checks the memtable and then the row cache, and returns the latest committed row. After `flush`, DuckDB has
+A lookup checks the memtable and then the row cache, and returns the latest committed row. A query adds a version of the
+memtable (`versions.py`) to its snapshot.
+
+A flush is one DuckDB transaction for all tables, so a shard always has a prefix of its WAL. After `flush`, DuckDB has
 everything committed before the call. A failed flush loses nothing, and the next one retries. Commits and lookups do not
 wait for a flush. A checkpoint or a compaction step *pins* the memtable, since DuckDB accepts no writes meanwhile. A
 flush then waits, but holds no lock.
 
 Callers lock the rows, ensure that DuckDB will accept them (`point` and `batches` in `dml`), and flush before
-DuckDB needs them.
+a write in DuckDB needs them. Otherwise `flusher.py` does.
 """
 
 from __future__ import annotations
 
 import threading
-import time
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
-from contextlib import contextmanager, suppress
+from collections import Counter
+from collections.abc import Callable, Collection, Iterator, Mapping
+from contextlib import contextmanager
 from functools import partial
 from typing import NamedTuple
 
@@ -27,33 +30,29 @@ from ..errors import Error, OperationalError, invariant
 from ..types import Parameters, Row
 from . import shard
 from .extent_cache import ExtentCache
-from .failures import MemtablePinnedError
-from .flush_policy import FlushPolicy
+from .flush_reason import FlushReason
 from .key_map import KeyMaps
 from .key_values import Key
 from .keyed_writes import KeyedWrites
 from .row_cache import RowCache
-from .row_writes import Filters, RowFilter
-from .write_set import UNKNOWN, PendingRows, RowLayout, SelectedWrites, TableKey, WriteSet
+from .row_reader import RowReader
+from .versions import TableVersion
+from .write_set import UNKNOWN, PendingRows, RowLayout, TableKey, TableWrites, WriteSet
 
 FLUSH_BYTES = 1 << 20
-"""This is about 2,000 short rows. A scan waits for no more than these, unless writers outrun the flush."""
+"""This is about 2,000 short rows."""
 _FULL_BYTES = 4 * FLUSH_BYTES
 BATCH_FLUSH_BYTES = 24 << 20
-"""This is about 60,000 short rows of batches. Deleting so many by key takes only twice as long as deleting 2,500."""
-_VIEWS_S = 0.02
-"""An overlay through temporary tables and views adds about this much to a query."""
-_SUBQUERY_S, _ROW_S = 0.003, 0.00002
-"""An overlay within the query's own text adds about this much, and this much more for each row."""
+"""This is about 60,000 short rows of batches."""
 _BATCH_SHARE = 64
 """Batches are flushed earlier if they take more than `memory_limit` divided by this."""
 
 
-class Selection(NamedTuple):
-    """A `Selection` has the writes that one query may read, by table. They were buffered in `source`."""
+class ShardVersion(NamedTuple):
+    """A `ShardVersion` has the versions of some tables at one commit, before which `flushes` have reached DuckDB."""
 
-    tables: Mapping[TableKey, SelectedWrites]
-    source: WriteSet
+    tables: Mapping[TableKey, TableVersion]
+    flushes: int
 
 
 class Memtable:
@@ -63,6 +62,7 @@ class Memtable:
         self,
         key_maps: KeyMaps,
         extents: ExtentCache,
+        rows: RowReader,
         number: int,
         applied: Callable[[int], None],
         memory: MemoryBudget,
@@ -70,8 +70,8 @@ class Memtable:
         has_log: bool,
     ) -> None:
         self.cache = RowCache(number, self._query, key_maps=key_maps, extents=extents)
-        self._extents = extents
-        self.flushes = 0
+        self._rows = rows
+        self.flushes = Counter(dict.fromkeys(FlushReason, 0))
         self.was_flush_blocked = False
         """This is true if a flush was needed during the latest checkpoint."""
         self._key_maps = key_maps
@@ -83,8 +83,11 @@ class Memtable:
         self._active, self._sequence = WriteSet(), 0
         self._frozen: tuple[WriteSet, int] | None = None
         """These writes, with their last sequence number, are being flushed or have failed to flush."""
-        self._was_tried = False
-        self.policy = FlushPolicy()
+        self._reason = FlushReason.AGE
+        self._may_have_committed = False
+        """This is true from just before DuckDB commits the frozen writes until the outcome is known."""
+        self._flush_commits = 0
+        self._versions: dict[TableKey, TableVersion] = {}
         self._flushing = threading.Lock()
         """The holder of this lock decides what reaches DuckDB next."""
         self._writing = threading.Lock()
@@ -118,48 +121,45 @@ class Memtable:
         self.was_flush_blocked |= is_blocked
         return is_blocked
 
-    def affects(self, filters: Filters) -> bool:
-        """Return whether a query with these filters may need buffered writes that are not yet flushed to DuckDB."""
+    def has_pending(self, tables: Collection[TableKey]) -> bool:
+        """Return whether one of these tables has writes that are not yet flushed to DuckDB."""
         with self._lock:
-            return self._active.affects(filters) or (
-                self._frozen is not None and self._frozen[0].affects(filters)
-            )
+            return any(table in writes.tables for writes in self._layers() for table in tables)
 
-    def prefers_overlay(self, filters: Filters) -> bool:
-        """Return whether a query should lay the buffered writes over the gateway's views, instead of flushing them."""
+    def growth(self, table: TableKey) -> int:
+        """Return about how many rows a flush would add to a table."""
         with self._lock:
-            is_affordable = self.policy.prefers_overlay(_VIEWS_S)
-            return filters is not None and is_affordable and self._active.is_cheaper_to_overlay(filters)
+            return sum(written.writes.growth for written in self._writes_to(table))
 
-    def select(self, filters: Sequence[RowFilter]) -> Selection | None:
-        """Return the buffered writes that a query with these filters may read, if it should overlay them.
+    def version(self, tables: Collection[TableKey] | None = None) -> ShardVersion:
+        """Return the current versions of those of some tables, or of all for None, that have pending rows.
 
-        The selection is empty if it needs none. None means that it should flush, if it needs any.
+        This waits while DuckDB commits a flush. If the outcome of that is unknown, it flushes, and raises as `flush`.
         """
-        if self._frozen is not None and self.affects(filters):
-            self.wait_for_flush()  # Otherwise the query would flush again right afterwards.
-        with self._lock:
-            active = self._active
-            if self._frozen is not None:
-                return None
-            if not active.affects(filters):
-                self.policy.note_query(0.0)
-                return Selection({}, active)
-            is_pinned = not self._unpinned.is_set()
-            if (
-                not (is_pinned or self.policy.prefers_overlay(_SUBQUERY_S))
-                or (tables := active.select(filters)) is None
-            ):
-                return None
-            self.policy.note_query(sum(_SUBQUERY_S + _ROW_S * len(rows) for rows in tables.values()))
-            return Selection(tables, active)
+        while True:
+            with self._lock:
+                pending = {
+                    key
+                    for writes in self._layers()
+                    for key in writes.tables
+                    if tables is None or key in tables
+                }
+                if not (pending and self._may_have_committed):
+                    for key in pending - self._versions.keys():
+                        self._versions[key] = TableVersion(self._writes_to(key))
+                    return ShardVersion({key: self._versions[key] for key in pending}, self._flush_commits)
+            self.write_frozen()
 
-    def is_unflushed(self, selection: Selection) -> bool:
-        """Return whether no flush has begun since a selection was made.
+    def fits(self, version: ShardVersion) -> bool:
+        """Return whether a version holds for the DuckDB snapshots that have been taken since it was made.
 
-        Every commit in DuckDB flushes first, so a snapshot that was taken meanwhile has exactly the earlier commits.
+        Every other commit in DuckDB flushes first, so these snapshots have exactly the commits before its rows.
         """
-        return self._active is selection.source
+        return not version.tables or version.flushes == self._flush_commits
+
+    def _writes_to(self, table: TableKey) -> list[TableWrites]:
+        """Return a table's buffered writes, the oldest first. The caller holds the lock."""
+        return [writes.tables[table] for writes in reversed(self._layers()) if table in writes.tables]
 
     @contextmanager
     def pinned(self) -> Iterator[None]:
@@ -211,26 +211,20 @@ class Memtable:
         with self._lock:
             self._active.extend(writes)
             self._sequence = sequence
-            self.policy.note_write()
+            for table in writes.tables:
+                self._versions.pop(table, None)
 
     @property
-    def is_flush_due(self) -> bool:
-        """Return whether enough is buffered for a flush, and the flush would not have to wait."""
+    def is_large(self) -> bool:
+        """Return whether so much is buffered that it should be flushed without waiting for its age."""
         active = self._active
-        is_large = active.size_bytes >= FLUSH_BYTES or 0 < active.batch_bytes >= self.batch_limit_bytes
-        return is_large and not self._flushing.locked() and self._unpinned.is_set()
+        return active.size_bytes >= FLUSH_BYTES or 0 < active.batch_bytes >= self.batch_limit_bytes
 
-    def flush_if_due(self) -> None:
-        """Flush if a flush is due. Errors are ignored here, and surface when the rows are needed in DuckDB."""
-        if self.is_flush_due:
-            with suppress(Error, MemtablePinnedError):
-                self.flush(waits=False)
-
-    def flush(self, *, waits: bool = True) -> None:
+    def flush(self, reason: FlushReason = FlushReason.STATEMENT, *, waits: bool = True) -> None:
         """Commit all buffered writes to DuckDB, first waiting for any snapshot that is being taken.
 
-        Raises OperationalError if DuckDB rejects them. During a checkpoint or compaction step, this waits, or raises
-        MemtablePinnedError if `waits` is false.
+        Raises OperationalError if DuckDB rejects them. During a checkpoint or compaction step, this waits, or does
+        nothing if `waits` is false.
         """
         with self._lock:
             wanted = None if self._active.is_empty else self._active
@@ -239,32 +233,24 @@ class Memtable:
             is_pinned = wanted is not None and not self._unpinned.is_set()
         if is_pinned:  # A pin that begins later has flushed these writes first.
             if not waits:
-                raise MemtablePinnedError
+                return
             self.wait_until_unpinned()
         with self._flushing:
             self.write_frozen()
             if self._active is wanted:
-                self._freeze()
+                self._freeze(reason)
                 self.write_frozen()
 
     @contextmanager
-    def frozen(self, filters: Filters = None) -> Iterator[WriteSet | None]:
-        """Set aside the buffered writes for a flush if a query needs them, and block other flushes meanwhile.
+    def frozen(self) -> Iterator[None]:
+        """Set aside the buffered writes for a query's flush, and block other flushes meanwhile.
 
-        Yield None, or a copy of the needed writes if a checkpoint or compaction prevents the flush, or an overlay is
-        cheaper. The caller keeps commits away until the block has begun, and flushes with `write_frozen`.
+        The caller keeps commits away until the block has begun, and flushes with `write_frozen`.
         """
         with self._flushing:
             self.write_frozen()
-            copy = None
-            if self.affects(filters):
-                if self._unpinned.is_set() and not self.prefers_overlay(filters):
-                    self._freeze()
-                else:
-                    with self._lock:
-                        self.policy.note_query(_VIEWS_S)
-                        copy = self._active.copy(filters)
-            yield copy
+            self._freeze(FlushReason.QUERY)
+            yield
 
     def write_frozen(self) -> None:
         """Flush the memtable's frozen writes to DuckDB, unless another thread has. Raises as `flush`."""
@@ -282,17 +268,16 @@ class Memtable:
         with self._flushing:
             pass
 
-    def _freeze(self) -> None:
+    def _freeze(self, reason: FlushReason) -> None:
         """Set the buffered writes aside for flushing, and start an empty buffer for new commits."""
         with self._lock:
             if not self._active.is_empty:
                 invariant(self._unpinned.is_set(), "a pinned memtable is not flushed")
-                self._was_tried = False
+                self._reason = reason
                 self._frozen, self._active = (self._active, self._sequence), WriteSet()
 
     def _write(self, writes: WriteSet, sequence: int) -> None:
         """Commit the frozen writes to DuckDB and drop them. Raises a retryable OperationalError."""
-        began_s = time.thread_time()  # The policy weighs CPU time, which load does not inflate.
         try:
             self._memory.run_with_reserve(partial(self._commit, writes, sequence))
         except Error as error:
@@ -304,34 +289,40 @@ class Memtable:
             ) from None
         self._applied(sequence)
         with self._lock:
-            self._frozen = None
-            self.flushes += 1
-            self.policy.note_flush(time.thread_time() - began_s)
+            self._frozen, self._may_have_committed = None, False
+            self._versions.clear()
+            self.flushes[self._reason] += 1
 
     def _commit(self, writes: WriteSet, sequence: int) -> None:
         """Apply writes and their WAL position in one DuckDB transaction, unless an earlier attempt has."""
-        number, is_retry, self._was_tried = self._number, self._was_tried, True
+        number = self._number
         with (
             interruption.uninterruptible(),
             self._key_maps.connect() as connection,
             self.cache.changing(writes),
         ):
             # An interrupt may have come just after the COMMIT of the last attempt.
-            if not is_retry or shard.last_applied(connection, number) < sequence:
-                keyed = KeyedWrites(self._key_maps, connection)
-                keyed.begin()
-                for name, table in writes.tables.items():
-                    if (maps := self._key_maps.of(name)) is not None and self._extents.has(maps):
-                        keyed.apply_by_rowid(maps, table, table.batched(number))
-                    else:
-                        for operation in table.batched(number):
-                            keyed.apply(operation)
-                shard.record_applied(connection, number, sequence)
-                if not self._has_log:
-                    # Without a WAL, no checkpoint does this.
-                    shard.prune_applied(connection, number, sequence)
-                with keyed.committing():
-                    duck.execute(connection, "COMMIT")
+            if self._may_have_committed and shard.last_applied(connection, number) >= sequence:
+                return
+            self._may_have_committed = False
+            keyed = KeyedWrites(self._key_maps, connection)
+            keyed.begin()
+            for name, table in writes.tables.items():
+                maps, steps = self._key_maps.of(name), table.batched(number)
+                if maps is not None and maps.is_large():
+                    keyed.apply_by_rowid(maps, table, steps, self._rows.deleted_by(maps, table.writes))
+                else:
+                    for operation in steps:
+                        keyed.apply(operation)
+            shard.record_applied(connection, number, sequence)
+            if not self._has_log:
+                # Without a WAL, no checkpoint does this.
+                shard.prune_applied(connection, number, sequence)
+            with self._lock:
+                self._may_have_committed = True
+                self._flush_commits += 1
+            with keyed.committing():
+                duck.execute(connection, "COMMIT")
 
     def _query(self, sql: str, parameters: Parameters) -> list[Row]:
         """Return the rows of a query for the row cache, retrying with reserved memory if DuckDB has none left."""

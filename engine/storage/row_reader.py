@@ -18,9 +18,12 @@ from typing import TYPE_CHECKING
 from .. import interruption
 from ..adapter import duck
 from ..adapter.arrow_queries import query_batch
+from ..adapter.input_stream import projected
 from .extent_cache import ExtentCache
 from .key_map import MAX_LISTED_ROWIDS, Candidates, KeyMaps, TableMaps
+from .key_values import plain_column, plain_keys
 from .mapped_keys import MappedKey
+from .row_writes import RowWrites
 from .shared_reads import Selection, SharedReads, rowid_query
 
 if TYPE_CHECKING:
@@ -53,9 +56,7 @@ class RowReader:
             interruption.check()
             epoch, changed_at = maps.epoch, maps.changed_at
             known = table.current(key)
-            rowids = sorted(
-                {rowid for rowid in known.runs.all_rowids(hashes).tolist() if rowid < known.covered}
-            )
+            rowids = known.rowids(hashes)
             if writer is None and not rowids:
                 rows: list[pa.RecordBatch] = []
             elif writer is None and not is_changing:
@@ -77,6 +78,26 @@ class RowReader:
                     rows = self._rows(connection, query, selection)
             if maps.is_unchanged(epoch):
                 return rows
+
+    def deleted_by(self, table: TableMaps, writes: RowWrites) -> list[int] | None:
+        """Return the rowids of the rows that the batches among some writes delete, and perhaps some of dead rows.
+
+        Return None if the row of another key has one of their hashes. Nothing may commit in DuckDB meanwhile.
+        """
+        if writes.batch is None or not (deletes := [keys for _, keys in writes.batch.deletes()]):
+            return []
+        import numpy as np
+
+        if (key := table.key_on([name for name, _ in writes.key])) is None:
+            return None
+        with self._maps.connect() as connection:
+            hashed = [rows for keys in deletes for rows in projected(connection, keys, key.row_hash)]
+        hashes = np.array([value for rows in hashed for value in plain_column(rows.column(0))], np.uint64)
+        # The writers have usually just read these rows, so the extent cache has them.
+        for rows in self.read(table, key, hashes, Selection(key.parts, is_plain=True)):
+            if not all(map(writes.batch.locations.__contains__, plain_keys(rows, range(len(key.parts))))):
+                return None
+        return table.current(key).rowids(hashes)
 
     def _by_rowid(self, table: str, selection: Selection, rowids: Sequence[int]) -> list[pa.RecordBatch]:
         """Run the query for some rowids."""

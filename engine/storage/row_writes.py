@@ -18,7 +18,7 @@ from typing import Any, NamedTuple
 
 from ..lazy import dataclass, regex
 from ..wal.rows import Rows, arrow_rows
-from .change_batches import ChangeBatch, TimeRanges, strip_batch_marker
+from .change_batches import ChangeBatch, strip_batch_marker
 from .key_values import Key, is_already_plain, plain_value
 
 Field = tuple[str, str]
@@ -43,8 +43,6 @@ class RowFilter:
 
     table: tuple[str, str]
     values: Mapping[Field, Set[Any]]
-    times: tuple[str, TimeRanges] | None = None
-    """The rows must also be within these ranges of a timestamp column."""
 
 
 Filters = Sequence[RowFilter] | None
@@ -74,11 +72,6 @@ class RowWrites:
         self._deleted: list[Key] = []
         self._inserted: dict[Hashable, Values] = {}
         self._updated: dict[Key, Values] = {}
-
-    @property
-    def has_inserts(self) -> bool:
-        """Return whether single rows are inserted."""
-        return bool(self._inserted)
 
     def plain(self, key: Key) -> Key:
         """Return the key of a single-row write in the form that batches use."""
@@ -131,13 +124,6 @@ class RowWrites:
         for key, values in later._updated.items():
             self.update(key, values)
 
-    def copy(self, allowed: Mapping[int, Set[Any]]) -> RowWrites:
-        """Return a copy, whose batch has only the keys that `ChangeBatch.where` selects."""
-        copy = RowWrites(self.key)
-        copy._deleted, copy._inserted, copy._updated = [*self._deleted], {**self._inserted}, {**self._updated}
-        copy.batch = None if self.batch is None else self.batch.where(allowed)
-        return copy
-
     def wal_statements(self, table: str) -> Iterator[Step]:
         """Yield the net writes for the WAL. `table` includes the schema."""
         table = f"{table} /*row {len(self.key)}*/"
@@ -155,7 +141,7 @@ class RowWrites:
         yield from self._changes_in_bulk(table, {key: {} for key in self._deleted})
         yield from self._batch_steps()
         yield from self._changes_in_bulk(table, self._updated)
-        yield from (Step(*insert) for insert in self.inserts(table))
+        yield from (Step(*batch_insert(table, fields, rows)) for fields, rows in self._inserts())
 
     def _batch_steps(self) -> Iterator[Step]:
         """Yield the statements of the batch."""
@@ -174,10 +160,15 @@ class RowWrites:
             else:
                 yield Step(_by_keys(table, self.key, fields), _columns(rows))
 
-    def inserts(self, table: str) -> Iterator[tuple[str, list[Any]]]:
-        """Yield the statements that add the new rows to a table, with their parameters."""
-        for fields, rows in self._inserts():
-            yield batch_insert(table, fields, rows)
+    @property
+    def growth(self) -> int:
+        """Return about how many rows the writes add to their table."""
+        return len(self._inserted) - len(self._deleted) + (0 if self.batch is None else self.batch.growth)
+
+    @property
+    def inserted(self) -> list[tuple[Any, ...]]:
+        """Return the single rows that are inserted."""
+        return [tuple(row.values()) for row in self._inserted.values()]
 
     @property
     def deleted(self) -> Sequence[Key]:
@@ -203,19 +194,6 @@ def type_name(kind: str) -> str:
 def batch_insert(table: str, fields: Sequence[Field], rows: Sequence[Sequence[Any]]) -> tuple[str, list[Any]]:
     """Return one INSERT for one or more rows, and its parameters."""
     return f"INSERT INTO {table} ({_names(fields)}) {_unnested(fields)}", _columns(rows)
-
-
-def rows_query(fields: Sequence[Field], rows: Sequence[Sequence[Any]]) -> tuple[str, list[Any]]:
-    """Return a SELECT that produces the given rows, at least one, and its parameters: one list per column."""
-    return _unnested(fields), _columns(rows)
-
-
-def numbered_rows_query(
-    fields: Sequence[Field], rows: Sequence[Sequence[Any]], first: int
-) -> tuple[str, list[Any]]:
-    """Return what `rows_query` does, for use in another statement, in which its first parameter has this number."""
-    lists = (f"unnest(${at}::{kind}[]) AS {name}" for at, (name, kind) in enumerate(fields, first))
-    return f"SELECT {', '.join(lists)}", _columns(rows)
 
 
 def has_row_marker(sql: str) -> bool:

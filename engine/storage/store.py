@@ -31,6 +31,7 @@ from . import shard
 from .commit_log import CommitLog
 from .extent_cache import ExtentCache
 from .failures import REOPEN_HINT
+from .flush_reason import FlushReason
 from .key_map import KeyMaps
 from .keyed_writes import KeyedWrites
 from .memtable import Memtable
@@ -156,6 +157,7 @@ class ShardStore:
         self.memtable = Memtable(
             self.key_maps,
             self.extents,
+            self.rows,
             self.number,
             self._note_applied,
             self.memory,
@@ -326,7 +328,7 @@ class ShardStore:
         self.overrun_backups += self._backups
         # Discard on all shards, because a writer also has snapshots of the shards that it has read.
         self._staged.discard()
-        self.memtable.flush()
+        self.memtable.flush(FlushReason.CHECKPOINT)
         crashpoints.reach("checkpoint-begun")
         connection, applied = duck.cursor(self._instance), self.applied
         try:

@@ -481,7 +481,7 @@ def head_rows(head: Head) -> WriteSet:
     """Return the inserts into `duckraft.prepared` for a transaction's metadata and embedded operations."""
     writes = WriteSet()
     for part, (number, body) in enumerate([(head.home, _encode(head)), *head.known]):
-        writes.put(_LAYOUT, (head.transaction, part), None, (head.transaction, part, number, body), None)
+        writes.put(_LAYOUT, (head.transaction, part), (head.transaction, part, number, body), None)
     return writes
 
 
@@ -495,7 +495,7 @@ def ending_rows(head: Head, write_sets: Mapping[int, WriteSet]) -> dict[int, Wri
         found[number].extend(writes)
         found[number].captured += writes.captured
     for part in range(head.parts + 1):
-        found[head.home].put(_LAYOUT, (head.transaction, part), None, None, None)
+        found[head.home].put(_LAYOUT, (head.transaction, part), None, None)
     return found
 
 

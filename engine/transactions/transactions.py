@@ -11,7 +11,6 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Collection, Hashable, Iterator, Sequence, Set
 from contextlib import AbstractContextManager, ExitStack, contextmanager, suppress
-from contextvars import ContextVar
 from functools import partial
 from pathlib import Path
 from threading import Lock
@@ -26,7 +25,8 @@ from ..catalog.standby import standby_write_error
 from ..errors import Error, OperationalError, SerializationError
 from ..parser.isolation import Isolation
 from ..retry import until
-from ..storage.failures import MemtablePinnedError
+from ..storage.flush_reason import FlushReason
+from ..storage.flusher import Flusher
 from ..storage.gate import CommitGate
 from ..storage.rowid_pins import RowidPins
 from ..storage.shard import alias
@@ -55,9 +55,8 @@ from .watches import Watches
 
 if TYPE_CHECKING:
     from ..storage.commit_log import ClusterLog, Wal
-    from ..storage.row_writes import Filters
+    from ..storage.row_writes import RowFilter
     from ..storage.store import ShardStore
-    from ..storage.write_set import WriteSet
     from .local_wal import LocalWal
     from .writer import ShardWriter
 
@@ -93,9 +92,6 @@ class Undo(Protocol):
         """
 
 
-_READ_SHARDS = ContextVar[Collection[int]]("read_shards", default=())
-
-
 class Transactions:
     """This thread-safe transaction manager is shared by all sessions of a database.
 
@@ -126,6 +122,7 @@ class Transactions:
         self.schema_changes = 0
         """This counts the calls of `note_ddl`."""
         self.stores: dict[int, ShardStore] = {}
+        self.flusher = Flusher(self.stores)
         self.active: dict[str, Transaction] = {}
         self.pins = RowidPins(self.active)
         self.on_changed: Callable[[int], None] = lambda _: None
@@ -170,6 +167,7 @@ class Transactions:
     def add_shard(self, number: int, instance: duck.Connection) -> ShardStore:
         """Register a newly attached shard, or rebind it after a restart, and return its store."""
         if (store := self.stores.get(number)) is not None:
+            store.memtable.wait_for_flush()  # It must not report its WAL position after the replay.
             store.use(instance)
             return store
         from ..storage.store import ShardStore  # Imported lazily: a database without shards opens faster.
@@ -190,82 +188,56 @@ class Transactions:
         self.stores[number] = store
         return store
 
-    def flush_memtables(self, numbers: Collection[int] | None = None, filters: Filters = None) -> None:
+    def flush_memtables(
+        self, numbers: Collection[int] | None = None, reason: FlushReason = FlushReason.STATEMENT
+    ) -> None:
         """Flush the memtables of these shards (None for all), so DuckDB has every commit. Raises errors.Error.
 
-        Call this before reading shards. Snapshots and a session's shard connections call it themselves. With `filters`,
-        it flushes only if they need it, and raises MemtablePinnedError where the query must overlay them instead.
+        Call this before reading shards without an overlay. Snapshots and a session's shard connections do that.
         """
         self.supervisor.check()
-        for number in self._read_shards(numbers):
-            memtable = self.stores[number].memtable
-            if filters is None or memtable.affects(filters):
-                if memtable.prefers_overlay(filters):
-                    raise MemtablePinnedError
-                memtable.flush(waits=filters is None)
+        for number in list(self.stores) if numbers is None else numbers:
+            self.stores[number].memtable.flush(reason)
 
-    @contextmanager
-    def reading_only(self, numbers: Collection[int]) -> Iterator[None]:
-        """Promise that this thread reads no other shards during the block, so that their memtables are not flushed."""
-        token = _READ_SHARDS.set(numbers)
-        try:
-            yield
-        finally:
-            _READ_SHARDS.reset(token)
-
-    def _read_shards(self, numbers: Collection[int] | None) -> Collection[int]:
-        """Return those of some shards, or of all for None, that this thread may read."""
-        numbers, only = list(self.stores) if numbers is None else numbers, _READ_SHARDS.get()
-        return [number for number in numbers if number in only] if only else numbers
-
-    def flush_unpinned(self) -> None:
-        """Flush every memtable to DuckDB unless a checkpoint or compaction blocks it. This never raises.
-
-        That is enough for sizes and estimates.
-        """
-        for store in list(self.stores.values()):
-            with suppress(Error, MemtablePinnedError):
-                self.supervisor.check()
-                store.memtable.flush(waits=False)
+    def has_pending(self, numbers: Collection[int], filters: Sequence[RowFilter]) -> bool:
+        """Return whether the table of one of these filters has pending rows on one of these shards."""
+        self.supervisor.check()
+        tables = [read.table for read in filters]
+        return any(self.stores[number].memtable.has_pending(tables) for number in numbers)
 
     def is_flush_blocked(self, numbers: Collection[int] | None = None) -> bool:
         """Return whether flushing these shards' memtables would wait for a checkpoint. Every snapshot calls this."""
         self._snapshot_s = time.monotonic()
-        return any(self.stores[number].memtable.is_flush_blocked() for number in self._read_shards(numbers))
+        numbers = list(self.stores) if numbers is None else numbers
+        return any(self.stores[number].memtable.is_flush_blocked() for number in numbers)
 
     @contextmanager
-    def frozen(
-        self, numbers: Collection[int], filters: Filters = None, *, waits: bool = True
-    ) -> Iterator[tuple[int, dict[int, WriteSet]]]:
+    def frozen(self, numbers: Collection[int]) -> Iterator[int]:
         """Flush these shards' memtables, and keep DuckDB unchanged while the block takes a snapshot of them.
 
         Point writes can still commit to the memtables, so only commits in DuckDB wait for the flush. Yield the last
-        visible commit's number and, if `waits` is false, the writes by shard that a checkpoint or compaction keeps out
-        of the snapshot.
+        visible commit's number.
         """
-        shards = sorted({*self._read_shards(numbers), REFERENCE_SHARD}) if numbers else ()
-        memtables = {number: self.stores[number].memtable for number in shards}
+        shards = sorted({*numbers, REFERENCE_SHARD}) if numbers else ()
+        memtables = [self.stores[number].memtable for number in shards]
         with ExitStack() as frozen, ExitStack() as gate:
             while True:
-                for memtable in memtables.values():
-                    if waits:
-                        memtable.wait_until_unpinned()
+                for memtable in memtables:
+                    memtable.wait_until_unpinned()
                     memtable.wait_for_flush()  # Otherwise all commits would wait for it.
                 last = gate.enter_context(self.gate.snapshot(()))
-                if not (waits and self.is_flush_blocked(shards)):
+                if not self.is_flush_blocked(shards):
                     break
                 gate.close()
-            unflushed = {}
-            if needed := [memtable for memtable in memtables.values() if memtable.affects(filters)]:
-                for number, memtable in memtables.items():
-                    if (writes := frozen.enter_context(memtable.frozen(filters))) is not None:
-                        unflushed[number] = writes
+            if needed := [memtable for memtable in memtables if not memtable.is_empty]:
+                for memtable in memtables:
+                    frozen.enter_context(memtable.frozen())
                 gate.close()
                 for memtable in needed[1:]:  # What fails in these threads is tried again below.
                     run_in_background(memtable.write_frozen, "duckraft-flush")
                 for memtable in needed:
                     memtable.write_frozen()
-            yield last, unflushed
+            yield last
 
     def recover(self, instance: duck.Connection) -> list[ExpressionIndex]:
         """Replay the WAL before any read or write. Return the indexes that had to be dropped. Raises errors.Error."""
@@ -467,7 +439,7 @@ class Transactions:
         yield from self._after_commit(transaction, writers)
 
     def _after_commit(self, transaction: Transaction, writers: Sequence[ShardWriter]) -> Task[None]:
-        """End a committed transaction, run any due checkpoint or flush, and wait for the required replicas."""
+        """End a committed transaction, run any due checkpoint, and wait for the required replicas."""
         for writer in writers:
             writer.finish()
             writer.store.uncommitted.discard(transaction.log_id)
@@ -484,9 +456,8 @@ class Transactions:
         if writers and transaction.implicit and self.supervisor.is_down and self.is_running_ddl():
             raise outcome_unknown()  # The next step of the DDL would work on shards that lack this one.
         for writer in writers:
-            if writer.store.memtable.is_flush_due:
-                yield BLOCKING
-                writer.store.memtable.flush_if_due()
+            if writer.rows:
+                self.flusher.note_write(writer.store.memtable)
         if self.cluster_log is not None and transaction.sequence:
             # The commit is already visible and its locks are released, so a slow replica delays only this session.
             transaction.enter("acknowledge")

@@ -9,7 +9,6 @@ from __future__ import annotations
 import json
 from collections.abc import Callable
 from contextlib import nullcontext, suppress
-from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from ..adapter.composed_sql import at_position
@@ -81,7 +80,7 @@ def run_on_stored_rows(
             else None
         )
     if statement.kind is StatementKind.QUERY:
-        context = _with_shortcuts(context, statement, query, parameters, substitution)
+        context = _with_shortcuts(context, statement, parameters, substitution)
     with at_position(None):
         result = (_run_query if is_query else _run_write)(
             context, substitution, head + query + tail, run, can_retry
@@ -95,7 +94,7 @@ def run_on_stored_rows(
 
 
 def _with_shortcuts(
-    context: Context, original: Statement, rewritten: str, parameters: Parameters, substitution: Substitution
+    context: Context, original: Statement, parameters: Parameters, substitution: Substitution
 ) -> Context:
     """Spare a rewritten query its planning, which would take longer than its execution."""
     call = context.call
@@ -104,15 +103,15 @@ def _with_shortcuts(
     if substitution.has_edges:  # It spans shards, and its text is new each time.
         call = call._replace(
             request=Execute("", hints=Hint.PLANNED),
-            filters=_filters(context, original, rewritten, parameters, substitution),
+            filters=_filters(context, original, parameters, substitution),
         )
     return context.with_call(call)
 
 
 def _filters(
-    context: Context, original: Statement, rewritten: str, parameters: Parameters, substitution: Substitution
+    context: Context, original: Statement, parameters: Parameters, substitution: Substitution
 ) -> Filters:
-    """Return the row filters of a rewritten query, so that only writes to its tenant and its edges cause a flush."""
+    """Return the row filters of a rewritten query, so that its overlay has only its tenant's rows."""
     storages, sql = substitution.cores.values(), without_terminator(original.text)
     if (
         context.gateway.catalog.grouped
@@ -124,9 +123,6 @@ def _filters(
         context.gateway, sql, lambda: route_or_plan(context, sql, parameters).tier
     )  # It caches a route.
     _, filters = cached_route(context, sql, parameters) or (0, None)
-    if len(filters or ()) < 2 and (edges := substitution.edge_filters(rewritten)):
-        tenant = {read.table: read.values for read in filters or ()}
-        filters = [replace(read, values=tenant.get(read.table, {})) for read in edges]
     own = (
         RowFilter((SCHEMA, name), {})
         for storage in storages

@@ -15,7 +15,6 @@ from ..catalog.capture import Key
 from ..catalog.objects import DistributedTable
 from ..executor.uncommitted_ddl import used_names
 from ..gateway.catalog_cache import ShapePart
-from ..gateway.connections.referenced_names import reachable_tables
 from ..parser.bodies import qualified, view_query
 from ..parser.isolation import Isolation
 from ..parser.lexer import Lexeme
@@ -24,7 +23,6 @@ from ..parser.statement import Statement
 from ..parser.text_cache import cached_by_text
 from ..planner.mergeable import AGGREGATES
 from ..settings import VIEW_REWRITE
-from ..storage.row_writes import RowFilter
 from ..transactions.lock_resources import tables_of
 from ..types import Parameters, fold, quote_identifier
 from .choice import Choice, Chooser
@@ -32,7 +30,6 @@ from .costs import estimate
 from .definition import ViewDefinition, fill_slots
 from .inlining import view_of
 from .storage import CoreStorage, incremental_views
-from .times.ranges import ZONED
 
 if TYPE_CHECKING:
     from ..executor.context import Context
@@ -93,19 +90,6 @@ class Substitution:
     def has_edges(self) -> bool:
         """Return whether the query reads some time ranges from a view's tables."""
         return self._choice is not None and any(split.edges for _, _, split in self._choice.reads)
-
-    def edge_filters(self, sql: str) -> list[RowFilter] | None:
-        """Return the times that a rewritten query reads of its tables, or None if it may read more than edges."""
-        reads, filters = self._choice.reads if self._choice else (), list[RowFilter]()
-        if any(storage.core.may_be_dirty or storage.core.sources[1:] for storage in self.cores.values()):
-            return None
-        for read, _, split in reads:
-            time = read.proof and read.proof.key.time
-            is_plain = time and time.column and time.type in ("TIMESTAMP", ZONED)
-            times = (time.column, split.edges) if time and is_plain else None
-            filters.append(RowFilter(read.core.sources[0].table.key, {}, times))
-        others = reachable_tables(sql, self._catalog, self._catalog.ready_tables())
-        return [*filters, *(RowFilter(table.key, {}) for table in others)]
 
     def colocated_views(self) -> Iterator[DistributedTable]:
         """Yield the views that the query names and that can be routed like distributed tables."""

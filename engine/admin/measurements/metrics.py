@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from ...monitoring.metric import Metric, MetricKind, unlabeled
+from ...storage.flush_reason import FlushReason
 from . import metric_readers as readers
 
 if TYPE_CHECKING:
@@ -101,7 +102,19 @@ DATABASE_METRICS: tuple[Metric[Gateway], ...] = (
         "duckraft_memtable_flushes_total",
         MetricKind.COUNTER,
         "Flushes of committed point writes and change batches to DuckDB.",
-        lambda gateway: unlabeled(sum(memtable.flushes for memtable in readers.read_memtables(gateway))),
+        lambda gateway: unlabeled(
+            sum(memtable.flushes.total() for memtable in readers.read_memtables(gateway))
+        ),
+    ),
+    Metric(
+        "duckraft_memtable_flush_reasons_total",
+        MetricKind.COUNTER,
+        "The same flushes by reason. Statements do not wait for those by `age` or `size`.",
+        lambda gateway: [
+            ((reason.value,), sum(memtable.flushes[reason] for memtable in readers.read_memtables(gateway)))
+            for reason in FlushReason
+        ],
+        ("reason",),
     ),
     Metric(
         "duckraft_compaction_rounds_total",

@@ -17,8 +17,9 @@ from ...catalog import model, objects
 from ...catalog.colocation import colocated
 from ...consensus.coordination.cluster_settings import replicas_of, with_defaults
 from ...errors import Error
+from ...gateway.connections.row_counts import committed_row_counts
 from ...gateway.services.group_queries import query_available_groups
-from ...gateway.shards.definitions import linked_tables, row_counts
+from ...gateway.shards.definitions import linked_tables
 from ...lazy import dataclass
 from ...parser.setting_values import size_bytes
 from ...sharding.rebalancing.state import HOME, Group, Limits, Node, Shard, State, Table
@@ -191,8 +192,11 @@ def _local_shard_sizes(gateway: Gateway, table: objects.Table) -> list[int]:
     The rows are counted, because DuckDB's estimates still include rows that a split has moved away.
     """
     try:
-        with gateway.statistics_connection() as connection:
-            return [gateway.statistics.bytes_of(table, rows) for rows in row_counts(connection, table)]
+        with gateway.internal_connection(about_rows=False) as connection:
+            return [
+                gateway.statistics.bytes_of(table, rows)
+                for rows in committed_row_counts(gateway, connection, table)
+            ]
     except Error:
         if gateway.catalog.tables.get(table.key) is table:
             raise

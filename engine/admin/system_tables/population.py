@@ -77,9 +77,7 @@ def _fill_named(gateway: Gateway, names: list[str], *, asks_shards: bool, with_s
     fetched = _compute_contents(gateway, remote)
     with (
         gateway.system_lock,
-        gateway.statistics_connection()
-        if asks_shards
-        else gateway.internal_connection(about_rows=False) as connection,
+        gateway.internal_connection(about_rows=False) as connection,
     ):
         of_shards = (
             shards.contents(

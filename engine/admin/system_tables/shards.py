@@ -14,7 +14,7 @@ from ...adapter import duck
 from ...catalog.colocation import colocation_key
 from ...catalog.objects import SCHEMA, Table
 from ...errors import Error
-from ...gateway.shards.definitions import row_counts
+from ...gateway.connections.row_counts import committed_row_counts
 from ...gateway.shards.names import shard_table
 from ...types import Row, fold, quote_identifier, quote_string
 from .table import Content, SystemColumn, SystemTable
@@ -174,7 +174,7 @@ def shard_rows(gateway: Gateway, connection: duck.Connection, tables: Iterable[T
     catalog = gateway.catalog
     rows: list[Row] = []
     for table in tables:
-        counts = row_counts(connection, table)
+        counts = committed_row_counts(gateway, connection, table)
         for number in range(table.strategy.shard_count):
             placement = catalog.shard(table.placements[number])
             size = None

@@ -74,7 +74,7 @@ def buffer_changes(
         with work(CHANGE, number) as done:
             values = (value for at, value in global_values if table.placements[shards[at]] == number)
             transaction.write_set(number).add_batch(
-                table.key, user_table(table), target.key_fields, batch, values
+                table.key, user_table(table), target.key_fields, batch, values, target.generated
             )
             done.rows = counts[number]
     for delta in target.capture.deltas if target.capture else ():
@@ -91,8 +91,7 @@ def _add(
     """Add the deletion of some old rows and the insertion of their new versions, which have `keys`, to a batch."""
     if old is not None:
         key = target.names(target.identity)
-        times = [field.name for field in old.schema if pa.types.is_timestamp(field.type)]
-        deleted = Chunk(target.delete_sql, old.select(key), tuple(range(len(key))), old.select(times))
+        deleted = Chunk(target.delete_sql, old.select(key), tuple(range(len(key))))
         batch.delete(deleted, plain_keys(deleted.rows, deleted.key) if keys is None else keys)
     if new is not None:
         batch.insert(Chunk(target.insert_sql, new, target.identity), keys or ())

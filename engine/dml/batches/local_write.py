@@ -20,6 +20,7 @@ from ...parser.dml import Action
 from ...parser.xmax import XMAX_COLUMN
 from ...storage.change_batches import take
 from ...storage.failures import UnsupportedError
+from ...storage.flush_reason import FlushReason
 from ...transactions.lock_resources import rows_of
 from ...transactions.locks import Mode
 from ...types import fold
@@ -113,7 +114,7 @@ class LocalWrite:
         deltas = () if self._target.capture is None else self._target.capture.deltas
         for number in (*values.by_shard, *(delta.placements[0] for delta in deltas)):
             if (memtable := transactions.shared.stores[number].memtable).is_full:
-                memtable.flush()
+                memtable.flush(FlushReason.FULL)
         if table.shard_key:
             lock_rows(transactions, self._target, values)
             return values.shards

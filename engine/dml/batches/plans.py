@@ -10,7 +10,7 @@ from dataclasses import field
 
 from ...gateway.connections.row_guard import Check, RowGuard
 from ...gateway.connections.transport import decoding_list
-from ...gateway.schema.columns import with_generated
+from ...gateway.schema.generated_columns import with_generated
 from ...lazy import dataclass
 from ...parser.dml import Action, DmlParts
 from ...parser.insert import InsertParts

@@ -20,8 +20,9 @@ from ...storage.change_batches import take
 from ...storage.failures import UnsupportedError
 from ...storage.hash_runs import Words
 from ...storage.key_map import Connect, TableMaps
-from ...storage.key_values import Key, batch_of, plain_keys, plain_value
+from ...storage.key_values import Key, plain_keys
 from ...storage.shared_reads import Selection
+from ...storage.tuple_batches import tuples_as_arrow
 from ...storage.write_set import PendingRows
 from ...types import quote_identifier
 from ...wal.rows import empty_batch
@@ -179,14 +180,10 @@ class RowLookup:
         if pending.arrow:
             yield pa.concat_batches(pending.arrow).select(columns)
         if pending.layout is not None:
-            held = {name: (at, kind) for at, (name, kind) in enumerate(pending.layout.fields)}
-            wanted = [held.get(quote_identifier(name)) for name in self.target.names(columns)]
-            if None in wanted:
+            fields = pending.layout.fields
+            if not dict(fields).keys() >= set(map(quote_identifier, self.target.names(columns))):
                 raise UnsupportedError("a point statement has written only some columns of a row")
-            rows = [
-                [plain_value(row[at], kind) for at, kind in filter(None, wanted)] for row in pending.tuples
-            ]
-            yield batch_of(rows, pa.schema(map(self.target.schema.field, columns)))
+            yield tuples_as_arrow(fields, pending.tuples, pa.schema(map(self.target.schema.field, columns)))
 
     def _stored(
         self, number: int, key: LocalKey, hashes: Words, columns: Sequence[int]

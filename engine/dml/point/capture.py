@@ -58,7 +58,7 @@ class PointCapture:
                 note_append(transaction, delta, place)
                 writes = transaction.write_set(place)
                 for weight, row in rows:
-                    writes.put(layout, (), None, (id_, weight, *map(row.__getitem__, positions)), None)
+                    writes.put(layout, (), (id_, weight, *map(row.__getitem__, positions)), None)
 
 
 def _layout(delta: Table) -> RowLayout:

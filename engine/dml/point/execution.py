@@ -26,6 +26,7 @@ from ...parser.statement import Statement
 from ...planner.tier import Tier
 from ...settings import FAST_PATH
 from ...storage.failures import UnsupportedError
+from ...storage.flush_reason import FlushReason
 from ...storage.key_values import Key
 from ...storage.memtable import FLUSH_BYTES
 from ...storage.row_cache import page_of
@@ -386,7 +387,7 @@ class _Execution:
         """Add writes to the transaction's write sets, and to the table's change capture if it has one."""
         table = self._plan.table
         for number, key, old, new, changed in writes:
-            transaction.write_set(number).put(table.layout, key, old, new, changed)
+            transaction.write_set(number).put(table.layout, key, new, changed)
             if table.capture is not None:
                 table.capture.put(transaction, number, old, new, changed)
 
@@ -500,7 +501,7 @@ class _Execution:
         for number in shards:
             if (memtable := self._transactions.shared.stores[number].memtable).is_full:
                 self._check_may_block()
-                memtable.flush()
+                memtable.flush(FlushReason.FULL)
         return places
 
     def _try_lock(self, places: Sequence[tuple[int, Key, RowName | None]]) -> None:

@@ -148,6 +148,7 @@ def describe(gateway: Gateway, table: Table) -> PointTable:
             global_keys,
             partial(_from_arrow, [(column.name, cast_to(type_name(column.type))) for column in columns]),
             partial(has_inexact, [kind for _, kind in fields]),
+            is_whole=len(columns) == len(table.columns),
         ),
         columns,
         tuple(

@@ -30,11 +30,14 @@ from ..used_tables import lock_queried
 from .index_scans import run_index_scan
 from .memory import limit_bytes, needs_single_stream
 from .row_numbers import with_rowids
+from .table_bindings import bind_views
 
 if TYPE_CHECKING:
     import pyarrow as pa
 
     from ...catalog.model import Catalog
+    from ...catalog.objects import Table
+    from ...gateway.connections.pending_overlay import PendingOverlay
 
 _BOUND_PLAN_HINTS = Hint.BOUND | Hint.MOVED_ROWS
 _QUERY, _CREATE = Statement("SELECT 1"), Statement("CREATE OR REPLACE TEMP TABLE moved AS SELECT 1")
@@ -73,11 +76,10 @@ def run_fragment(context: Context, sql: str) -> Result | None:
             wait_for_slot(context, context.gateway.catalog.version, 0, 0)
     context.connections.set_profiling(is_wanted=Hint.PROFILED in hints)
     connection = context.connections.gateway
-    if (overlay := context.connections.snapshots.overlay) is not None:
-        overlay.show(sql)
-        text = sql
-    else:
-        text = over_shards(with_rowids(context, sql) if NUMBERED in sql else sql, context.gateway.catalog)
+    overlay = context.connections.snapshots.overlay
+    text = over_shards(
+        with_rowids(context, sql) if NUMBERED in sql else sql, context.gateway.catalog, overlay
+    )
     if Hint.MOVED_ROWS in hints:
         # The table ends with the snapshot. Tracking it as a temporary table would take four catalog listings.
         ((count,),) = duck.rows(connection, text)
@@ -95,7 +97,11 @@ def run_fragment(context: Context, sql: str) -> Result | None:
         query_start.run()
         return query_start.result()
 
-    narrowed = None if NUMBERED in sql else run_index_scan(context, sql, None, None, start)
+    narrowed = (
+        None
+        if NUMBERED in sql
+        else run_index_scan(context, sql, None, None, lambda found: start(bind_views(sql, found, overlay)))
+    )
     return start(text) if narrowed is None else narrowed
 
 
@@ -124,15 +130,26 @@ def receive_rows(context: Context, sql: str, rows: pa.RecordBatchReader) -> Resu
     return _create_table_result(buffered.obj.num_rows)
 
 
-def over_shards(sql: str, catalog: Catalog) -> str:
+def over_shards(sql: str, catalog: Catalog, overlay: PendingOverlay | None = None) -> str:
     """Rewrite each `(SELECT "a", "b" FROM "schema"."table")` in a bound fragment to read the shards directly.
 
     Through the table's view, DuckDB would bind every column of every shard, which takes longer than many fragments run.
     """
 
+    project = projection_sql if overlay is None else overlay.query
+
+    def table_of(found: re.Match[str]) -> Table | None:
+        return (
+            catalog.table(*(name[1:-1].replace('""', '"') for name in found.group(2, 3)))
+            if found[1]
+            else None
+        )
+
     def expanded(found: re.Match[str]) -> str:
-        table = found[1] and catalog.table(*(name[1:-1].replace('""', '"') for name in found.group(2, 3)))
-        return f"({projection_sql(table, found[1])})" if table else found[0]
+        return found[0] if (table := table_of(found)) is None else f"({project(table, found[1])})"
+
+    if overlay is not None:  # A table may also be read in another form.
+        overlay.shadow(_PROJECTION.sub(lambda found: " " if table_of(found) else found[0], sql))
 
     return _PROJECTION.sub(expanded, sql)
 

@@ -2,17 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 
-from ...adapter.composed_sql import ComposedSql, in_statement, numbered_from
+from ...adapter.composed_sql import in_statement, numbered_from
 from ...catalog.objects import Table
 from ...gateway.results.result import Result
 from ...lazy import regex
 from ...parser.filtered_tables import FilteredTable, filtered_tables
 from ...parser.fingerprint import number_parameters
 from ...storage.key_lookups import find_candidates
-from ...types import Parameters, fold, quote_identifier
+from ...types import Parameters, fold
 from ..context import Context
+from .table_bindings import Reference, with_references
 
 _WHERE = regex(r"(?i)\bwhere\b")
 _SCANNED = regex(r'(?i)\bfrom\s+(?:(?:"[^"]*"|\w+)\.)??(?:(?:"([^"]*)"|(\w+))\.)?(?:"([^"]*)"|(\w++))(?!\.)')
@@ -20,28 +21,27 @@ _SCANNED = regex(r'(?i)\bfrom\s+(?:(?:"[^"]*"|\w+)\.)??(?:(?:"([^"]*)"|(\w+))\.)
 
 
 def run_index_scan(
-    context: Context, sql: str, parameters: Parameters, shard: int | None, run: Callable[[str], Result]
+    context: Context,
+    sql: str,
+    parameters: Parameters,
+    shard: int | None,
+    run: Callable[[Sequence[Reference]], Result],
 ) -> Result | None:
     """Run a query as an index scan, reading only the rows that the in-memory key indexes find for its filters.
 
     Return its result, or None if no index helps or one changed meanwhile. `shard` is the only shard that the query
-    reads, or None. `run` starts an SQL text on a new or already held snapshot. Raises errors.Error.
+    reads, or None. `run` starts it with these references narrowed, on a new or already held snapshot.
+    Raises errors.Error.
     """
-    if context.connections.snapshots.overlay is not None or not _may_use_index(context, sql, shard):
+    if not _may_use_index(context, sql, shard):
         return None
     stores = list(context.gateway.transactions.stores.values())
     epochs, text = [store.key_maps.epoch for store in stores], number_parameters(sql)
-    pieces, position = list[tuple[str, int | None]](), 0
-    for reference in filtered_tables(text):
-        if rows := _candidates(context, reference, parameters, shard):
-            alias = "" if reference.has_alias else f" AS {quote_identifier(reference.name[-1])}"
-            pieces += [(text[position : reference.start], position), (f"({rows}){alias}", None)]
-            position = reference.end
-    if not pieces:
+    found = (_narrowed(context, reference, parameters, shard) for reference in filtered_tables(text))
+    if not (narrowed := list(filter(None, found))):
         return None
-    narrowed = ComposedSql((*pieces, (text[position:], position)))
-    with numbered_from(sql), in_statement(narrowed):
-        result = run(narrowed.sql)
+    with numbered_from(sql), in_statement(with_references(sql, narrowed, None)):
+        result = run(narrowed)
     if all(store.key_maps.is_unchanged(epoch) for store, epoch in zip(stores, epochs, strict=True)):
         return result
     result.close()
@@ -72,14 +72,17 @@ def _shards(table: Table, shard: int | None) -> tuple[int, ...]:
     )
 
 
-def _candidates(context: Context, read: FilteredTable, parameters: Parameters, shard: int | None) -> str:
-    """Return SQL for the rows that a table's in-memory indexes find for its equality filters, or "" for a full scan."""
+def _narrowed(
+    context: Context, read: FilteredTable, parameters: Parameters, shard: int | None
+) -> Reference | None:
+    """Return a reference to the rows that the key maps find for its equality filters, or None for a full scan."""
     transactions, table = context.connections.transactions, context.gateway.find_table(read.name)
     if table is None or fold(read.name[-1]) in context.temporaries.names:
-        return ""
+        return None
     numbers = _shards(table, shard)
     maps = [transactions.shared.stores[number].key_maps for number in numbers]
     found = find_candidates(
         maps, table.key, read.equal, parameters, transactions.nondefault_settings, transactions.snapshot_tick
     )
-    return " UNION ALL ".join(candidates.query for candidates in found)
+    stored = {number: f"({candidates.query})" for number, candidates in zip(numbers, found, strict=False)}
+    return Reference(read, table, stored) if stored else None

@@ -21,23 +21,13 @@ from ...gateway.shards.names import shard_table, table_key_of
 from ...lazy import dataclass
 from ...planner.costs import Cost, Costs, Scans, TableScan, total_scans
 from ...planner.plan import Fragment, Plan, TableSlot
-from ...types import Column, Parameters
 
 _NO_COST = Cost(0, 0.0, 0, 0)
 
 
-def run_profiled(connection: duck.Connection, sql: str, parameters: Parameters) -> Result:
-    """Run a query, throw its rows away, and return DuckDB's profile as one value. Raises errors.Error.
-
-    DuckDB profiles this one statement; the connection's settings stay as they are.
-    """
-    rows = duck.rows(connection, f"EXPLAIN (ANALYZE, FORMAT json) {sql}", parameters)
-    return Result([Column("profile", "JSON")], "EXPLAIN", rows=[rows[0][1:]])
-
-
 def operators_in(profile: Result) -> list[dict[str, Any]]:
-    """Return the tree of operators in a result of `run_profiled`."""
-    operators: list[dict[str, Any]] = json.loads(profile.fetchall()[0][0])["operator"]
+    """Return the tree of operators in a result of `queries.run_profiled`."""
+    operators: list[dict[str, Any]] = json.loads(profile.fetchall()[0][1])["operator"]
     return operators
 
 

@@ -22,7 +22,6 @@ from ...node_requests import Hint
 from ...parser.isolation import Isolation
 from ...parser.statement import Statement
 from ...planner.tier import Tier
-from ...storage.failures import MemtablePinnedError
 from ...storage.row_writes import Filters, RowFilter
 from ...transactions.transaction import Transaction
 from ...types import Parameters
@@ -35,9 +34,11 @@ from .own_writes import run_with_own_writes
 from .plan_cache import ROUTE, keep_route, shared_plans
 from .readers import choose_readers
 from .row_numbers import with_rowids
+from .snapshot_reads import SnapshotRead
+from .table_bindings import Reference, bind_plan, bind_shard, bind_views, references_on_shard
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Collection, Sequence
 
     from ...gateway.connections.overlay import Overlay
     from ...planner.plan import Plan
@@ -179,9 +180,11 @@ def _reads_beyond_routes(context: Context, plan: Plan, sql: str) -> bool:
 
 
 def _filters(context: Context, plan: Plan, sql: str, parameters: Parameters) -> Filters:
-    """Return filters for the rows a plan may read, so only matching buffered writes are flushed. None means all."""
+    """Return filters for the rows that a plan may read, or None if it cannot use an overlay of pending rows."""
     if not context.connections.snapshots.may_overlay:
         return None
+    if context.call.filters:
+        return context.call.filters
     if _reads_beyond_routes(context, plan, sql):
         return [RowFilter(key, {}) for key in {table.key for table, _ in _tables_read(context, plan, sql)}]
     return [table_filter.bind(parameters) for table_filter in plan.filters]
@@ -363,15 +366,13 @@ def _run(context: Context, plan: Plan, sql: str, parameters: Parameters) -> Resu
         return stream(context, context.connections.gateway, sql, parameters)
     snapshots = context.connections.snapshots
     if snapshots.is_held and snapshots.overlay is not None:
-        snapshots.overlay.show(sql)
         return _run_over_views(context, sql, parameters)
-    filters = (snapshots.may_overlay and context.call.filters) or _filters(context, plan, sql, parameters)
+    filters = _filters(context, plan, sql, parameters)
     try:
         if plan.tier is Tier.ROUTE and plan.shard is not None:
-            start = partial(_run_on_shard, context, plan, plan.shard, parameters=parameters, filters=filters)
-            narrowed = run_index_scan(context, sql, parameters, plan.shard, start)
-            return start(sql) if narrowed is None else narrowed
-        start = partial(_run_over_views, context, parameters=parameters, filters=filters)
+            numbers = {plan.shard, *shards_read(context, plan, sql)}
+            return run_on_shard(context, plan.shard, numbers, sql, parameters, filters)
+        start = partial(_run_over_views, context, sql, parameters, filters)
         if not context.call.filters and (narrowed := run_index_scan(context, sql, parameters, None, start)):
             return narrowed
         with at_position(None):
@@ -398,60 +399,94 @@ def _run(context: Context, plan: Plan, sql: str, parameters: Parameters) -> Resu
                 replica_scan,
             )
             return learn_from_run(context, plan, result)
-    except MemtablePinnedError:
-        return _run_overlaid(context, shards_read(context, plan, sql), sql, parameters, filters)
     except (ProgrammingError, DataError, IntegrityError) as error:
         if plan.tier is Tier.ROUTE and not isinstance(error, ProgrammingError):
             raise
-        return _run_original(context, sql, parameters, error)
+        return _run_original(context, sql, parameters, filters, error)
 
 
-def _run_overlaid(
-    context: Context, shards: set[int], sql: str, parameters: Parameters, filters: Filters
-) -> Result:
-    """Start the user's query over views that add the committed writes which cannot be flushed during a checkpoint."""
-    connection, snapshots = context.connections.gateway, context.connections.snapshots
-    context.execution.measure = None  # The SQL that runs is not the plan's.
-    starter = _query_start(context, connection, sql, parameters)
-    snapshots.read_overlaid(shards, filters, starter.run)
-    return starter.result(text=sql, on_close=partial(snapshots.end_reading, connection))
+def run_profiled(context: Context, plan: Plan, sql: str, parameters: Parameters) -> Result:
+    """Run a plan over the attached shards, and return DuckDB's profile instead of its rows. Raises errors.Error."""
+    context = context.with_call(context.call._replace(is_profiled=True))
+    filters = None if "rowid" in sql.lower() else _filters(context, plan, sql, parameters)
+    start = partial(_run_over_views, context, sql, parameters, filters)
+    try:
+        with at_position(None):
+            if plan.tier is Tier.ROUTE and plan.shard is not None:
+                numbers = {plan.shard, *shards_read(context, plan, sql)}
+                return run_on_shard(context, plan.shard, numbers, sql, parameters, filters)
+            narrowed = run_index_scan(context, sql, parameters, None, start)
+            return narrowed or _run_attached(context, plan, sql, parameters, filters)
+    except (ProgrammingError, DataError, IntegrityError) as error:
+        return _run_original(context, sql, parameters, filters, error)
 
 
 def _run_attached(
     context: Context, plan: Plan, sql: str, parameters: Parameters, filters: Filters = None
 ) -> Result:
     """Run a plan as one query of the gateway's DuckDB, to which the shards are attached."""
-    connection, snapshots = context.connections.gateway, context.connections.snapshots
+    connection = context.connections.gateway
     context.connections.watch(connection)
-    is_measured = context.gateway.monitor.slow_queries.was_slow(context.execution.statement)
+    is_measured = not context.call.is_profiled and context.gateway.monitor.slow_queries.was_slow(
+        context.execution.statement
+    )
     context.connections.set_profiling(is_wanted=is_measured)
     if is_measured:
         from .profile import last_costs  # Imported lazily: few queries are profiled.
 
         context.execution.measure = partial(last_costs, connection, plan)
-    merged = attached_sql(plan) if plan.merge else sql
-    parsed = context.session.parsed.statement(connection, merged)
-    starter = _query_start(context, connection, merged, parameters, parsed, plan)
-    snapshots.read_on_snapshot(
-        shards_read(context, plan, sql), starter.run, give_up=starter.give_up, filters=filters
-    )
-    return starter.result(on_close=partial(snapshots.end_reading, connection))
+
+    def prepare(text: str) -> QueryStart:
+        parsed = context.session.parsed.statement(connection, text)
+        return _query_start(context, connection, text, parameters, parsed, plan)
+
+    bind = partial(bind_plan, plan, sql, reads_views=_reads_beyond_routes(context, plan, sql))
+    read = SnapshotRead(context, sql, bind, prepare)
+    return read.start(connection, shards_read(context, plan, sql), filters)
 
 
-def _run_on_shard(
-    context: Context, plan: Plan, shard: int, sql: str, parameters: Parameters, filters: Filters
+def run_on_shard(
+    context: Context,
+    shard: int,
+    numbers: Collection[int],
+    sql: str,
+    parameters: Parameters,
+    filters: Filters,
+    prepare: Callable[[duck.Connection, str], QueryStart] | None = None,
 ) -> Result:
-    """Start the user's unmodified SQL on one shard, and return its streaming result."""
-    connection = context.connections.snapshots.on_shard(shard, filters)
-    if len(shards_read(context, plan, sql)) < 2:
-        return stream(context, connection, sql, parameters)
-    # Reference tables are in a file of their own.
-    snapshots = context.connections.snapshots
-    starter = _query_start(context, connection, sql, parameters)
-    snapshots.read_on_snapshot(
-        {shard}, starter.run, connection=connection, give_up=starter.give_up, filters=filters
-    )
-    return starter.result(text=sql, on_close=partial(snapshots.end_reading, connection))
+    """Start the user's SQL on one shard, by an index scan if possible. Raises errors.Error.
+
+    `numbers` also has the reference shard, if that is read. `prepare` sets up DuckDB's run of a text.
+    """
+    gateway = context.gateway
+    is_overlaid = filters is not None and gateway.transactions.has_pending(numbers, filters)
+    # On two shards, pending rows must be found at the time of the snapshot.
+    is_plain = not is_overlaid and len(numbers) == 1
+    references = [] if is_plain or filters is None else references_on_shard(gateway, sql, shard, filters)
+    if references is None:
+        return _run_over_views(context, sql, parameters, filters, numbers=numbers)
+    connection = context.connections.snapshots.on_shard(shard, flushes=filters is None)
+    if prepare is None:
+        context.connections.watch(connection)
+        prepare = partial(_query_start, context, parameters=parameters)
+
+    def start(narrowed: Sequence[Reference] = ()) -> Result:
+        bind = partial(bind_shard, sql, references, narrowed)
+        if not is_plain:
+            return SnapshotRead(context, sql, bind, partial(prepare, connection)).start(
+                connection, numbers, filters
+            )
+        starter = prepare(connection, bind(None) if narrowed else sql)
+        starter.run()
+        return starter.result(text="" if narrowed else sql)
+
+    try:
+        return run_index_scan(context, sql, parameters, shard, start) or start()
+    except (ProgrammingError, DataError):
+        if not is_overlaid or context.connections.reads_once(sql):
+            raise
+    # DuckDB words the error for the user's own text.
+    return _run_over_views(context, sql, parameters, filters, numbers=numbers)
 
 
 def _query_start(
@@ -463,11 +498,15 @@ def _query_start(
     plan: Plan | None = None,
 ) -> QueryStart:
     """Return an object that will start a query in the session's result format. `plan` names the columns."""
+    if context.call.is_profiled:
+        return QueryStart(connection, f"EXPLAIN (ANALYZE, FORMAT json) {sql}", parameters)
     names = None if plan is None else plan.names
     return QueryStart(connection, sql, parameters, parsed, context.call.wants_arrow, names)
 
 
-def _run_original(context: Context, sql: str, parameters: Parameters, error: Error) -> Result:
+def _run_original(
+    context: Context, sql: str, parameters: Parameters, filters: Filters, error: Error
+) -> Result:
     """Fall back to the user's original SQL, which either runs or fails with the right message and position."""
     snapshots = context.connections.snapshots
     if snapshots.is_held:
@@ -476,16 +515,25 @@ def _run_original(context: Context, sql: str, parameters: Parameters, error: Err
     if context.connections.reads_once(sql) and not isinstance(error, ProgrammingError):
         raise error
     context.execution.measure = None  # The SQL that runs is not the plan's.
-    return _run_over_views(context, sql, parameters)
+    return _run_over_views(context, sql, parameters, filters)
 
 
-def _run_over_views(context: Context, sql: str, parameters: Parameters, filters: Filters = None) -> Result:
-    """Start SQL without a plan, over the gateway's views and on a consistent snapshot of all shards."""
+def _run_over_views(
+    context: Context,
+    sql: str,
+    parameters: Parameters,
+    filters: Filters = None,
+    narrowed: Sequence[Reference] = (),
+    *,
+    numbers: Collection[int] | None = None,
+) -> Result:
+    """Start SQL without a plan, over the gateway's views and on a consistent snapshot of the shards that it uses."""
     connection, snapshots = context.connections.gateway, context.connections.snapshots
-    numbers = list(context.gateway.transactions.stores)
-    starter = _query_start(context, connection, sql, parameters)
-    snapshots.read_on_snapshot(numbers, starter.run, give_up=starter.give_up, filters=filters)
-    return starter.result(text=sql, on_close=partial(snapshots.end_reading, connection))
+    prepare = partial(_query_start, context, connection, parameters=parameters)
+    read = SnapshotRead(context, sql, partial(bind_views, sql, narrowed), prepare)
+    if numbers is None:
+        numbers = snapshots.used_shards() if filters is None else list(context.gateway.transactions.stores)
+    return read.start(connection, numbers, filters)
 
 
 def _original_error(context: Context, sql: str, parameters: Parameters, error: Error) -> Error:

@@ -2,33 +2,27 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
 from functools import partial
 from typing import TYPE_CHECKING
 
 from ...adapter import duck
-from ...adapter.composed_sql import at_position
 from ...adapter.returning import Texts
 from ...catalog.objects import REFERENCE_SHARD
-from ...errors import DataError, ProgrammingError
 from ...gateway.results.query_start import AlwaysArrow, QueryStart
 from ...gateway.results.result import Result
 from ...node_requests import Hint
 from ...parser.isolation import Isolation
 from ...planner.tier import Tier
-from ...storage.failures import MemtablePinnedError
 from ...storage.row_writes import Filters, RowFilter
 from ...transactions.transaction import State, Transaction
 from ...types import Parameters
 from ..context import Context
 from ..used_tables import lock_queried
-from .index_scans import run_index_scan
 from .plan_cache import ROUTE
-from .queries import plan
+from .queries import plan, run_on_shard
 
 if TYPE_CHECKING:
     from ...planner.plan import Plan
-    from ...storage.memtable import Selection
 
 
 def run_routed(context: Context, sql: str, parameters: Parameters) -> Result | None:
@@ -42,12 +36,9 @@ def run_routed(context: Context, sql: str, parameters: Parameters) -> Result | N
             return None
         lock_queried(context, sql)  # The table may change until it is locked.
         route = cached_route(context, sql, parameters)
-    try:
-        if route is None:
-            return _run_by_unique_key(context, sql, parameters)
-        return run_on_route(context, *route, sql, parameters)
-    except MemtablePinnedError:
-        return None
+    if route is None:
+        return _run_by_unique_key(context, sql, parameters)
+    return run_on_route(context, *route, sql, parameters)
 
 
 def _run_by_unique_key(context: Context, sql: str, parameters: Parameters) -> Result | None:
@@ -85,77 +76,27 @@ def run_on_route(context: Context, shard: int, filters: Filters, sql: str, param
     execution = context.execution
     execution.tier, execution.shards, execution.was_known = Tier.ROUTE, (shard,), True
     execution.routed_sql = sql
-    start = partial(_start_on_shard, context, shard, filters, parameters)
-    if (result := run_index_scan(context, sql, parameters, shard, start)) is not None:
-        return result
-    snapshots, shared = context.connections.snapshots, context.gateway.transactions
-    if filters is not None and snapshots.may_overlay:
-        selection = shared.stores[shard].memtable.select(filters)
-        if selection is not None and not selection.tables:
-            return _start(context, snapshots.on_shard(shard, ()), sql, parameters)
-        if selection is not None and (
-            result := _start_overlaid(context, shard, filters, selection, sql, parameters)
-        ):
-            return result
-    return start(sql)
-
-
-def _start_on_shard(
-    context: Context, shard: int, filters: Filters, parameters: Parameters, sql: str
-) -> Result:
-    """Start SQL on the session's connection to one shard, after flushing the writes that it may read."""
-    snapshots = context.connections.snapshots
-    return _start(
-        context, snapshots.on_shard(shard, filters if snapshots.may_overlay else None), sql, parameters
+    numbers, shared, tables = {shard}, context.gateway.transactions, context.gateway.catalog.tables
+    if not context.connections.snapshots.may_overlay:
+        filters = None
+    elif filters and filters[1:] and shared.has_pending((shard, REFERENCE_SHARD), filters):
+        # The overlay may be older than DuckDB's own snapshot of a reference table.
+        numbers.update(
+            REFERENCE_SHARD for read in filters if read.table in tables and tables[read.table].is_reference
+        )
+    return run_on_shard(
+        context, shard, numbers, sql, parameters, filters, partial(_prepare, context, sql, parameters)
     )
 
 
-def _start_overlaid(
-    context: Context,
-    shard: int,
-    filters: Sequence[RowFilter],
-    selection: Selection,
-    sql: str,
-    parameters: Parameters,
-) -> Result | None:
-    """Start a query over a shard and the selected writes of its memtable, or return None if it needs a flush."""
-    # Imported lazily: it may need Arrow.
-    from ...adapter.arrow_queries import BoundBatches
-    from .overlaid_queries import overlaid_query
-
-    if context.gateway.sequences.may_advance(sql):  # The query may have to run again.
-        return None
-    connection = context.connections.snapshots.on_shard(shard, ())
-    batches = BoundBatches(connection)
-    try:
-        if (query := overlaid_query(context, sql, parameters, filters, selection.tables, batches)) is None:
-            return None
-        with at_position(None):
-            result = _start(context, connection, query[0], query[1] or None, sql, batches.release)
-    except (ProgrammingError, DataError):  # DuckDB words the error for the user's own text.
-        batches.release()
-        return None
-    if context.gateway.transactions.stores[shard].memtable.is_unflushed(selection):
-        return result
-    result.close()
-    return None
-
-
-def _start(
-    context: Context,
-    connection: duck.Connection,
-    sql: str,
-    parameters: Parameters,
-    original: str | None = None,
-    on_close: Callable[[], None] | None = None,
-) -> Result:
-    """Start SQL on a connection to a shard, and return its streaming result. It may be a rewrite of `original`."""
-    parsed = context.session.parsed.statement(connection, sql) if parameters is not None or original else None
+def _prepare(
+    context: Context, sql: str, parameters: Parameters, connection: duck.Connection, text: str
+) -> QueryStart:
+    """Set up DuckDB's run of `text`, which is the user's `sql` or a rewrite of it."""
+    parsed = None if parameters is None else context.session.parsed.statement(connection, text)
     wants = context.call.wants_arrow
-    asks = isinstance(wants, AlwaysArrow | Texts) or context.session.was_rerun(original or sql)
-    starter = QueryStart(connection, sql, parameters, parsed, wants if asks else None)
-    starter.run(is_quick=True)
-    return starter.result(text="" if original else sql, on_close=on_close)
+    asks = isinstance(wants, AlwaysArrow | Texts) or context.session.was_rerun(sql)
+    return QueryStart(connection, text, parameters, parsed, wants if asks else None, is_quick=True)
 
 
 def may_route(transaction: Transaction) -> bool:

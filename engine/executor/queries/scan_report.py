@@ -1,4 +1,4 @@
-"""EXPLAIN ANALYZE has lines that compare the scanned and matched rows of each large table."""
+"""EXPLAIN ANALYZE has lines that compare the scanned and matched rows of each large table, and on pending rows."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ from collections import Counter
 from ...adapter import duck
 from ...catalog.model import Catalog
 from ...catalog.objects import Table
+from ...monitoring.execution import Execution
 from ...parser.sort_keys import sort_key_text
 from ...planner.costs import Scans, TableScan
 from ...planner.explain import Values
@@ -47,6 +48,18 @@ def add_scans(scans: list[Values], lines: list[str], values: Values) -> None:
             lines.append(f"  hint: {scan['hint']}")
     if scans:
         values["scans"] = scans
+
+
+def add_pending_rows(execution: Execution, lines: list[str], values: Values) -> None:
+    """Append the size of a query's overlay, or its wait for a flush, to the text and JSON output of EXPLAIN ANALYZE."""
+    if any(execution.pending_rows):
+        values["pending_rows"], values["replaced_keys"] = execution.pending_rows
+        lines.append(
+            "  pending: {pending_rows:,} rows overlaid, {replaced_keys:,} keys replaced".format_map(values)
+        )
+    if execution.flush_wait_s:
+        values["flush_wait_ms"] = round(execution.flush_wait_s * 1000, 3)
+        lines.append("  pending: waited {flush_wait_ms:,.1f} ms for a flush".format_map(values))
 
 
 def _hint(catalog: Catalog, sql: str, table: Table, scan: TableScan) -> str | None:

@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING, Protocol
 
 if TYPE_CHECKING:
     from ...adapter import duck, settings
-    from ...storage.row_writes import Filters
     from ...transactions.transaction import Transaction
     from ...transactions.transactions import Transactions
     from ...transactions.writer import ShardWriter
@@ -28,8 +27,8 @@ class Connections(Protocol):
     def uploaded_rows(self) -> object:
         """Return the rows that the running statement may be able to read only once, or None."""
 
-    def shard(self, number: int, filters: Filters = ...) -> duck.Connection:
-        """Return the session's connection to a shard, after flushing the committed writes that `filters` may match."""
+    def shard(self, number: int, *, flushes: bool = ...) -> duck.Connection:
+        """Return the session's connection to a shard, by default after flushing its pending rows."""
 
     def new_connection(self, number: int | None) -> duck.Connection:
         """Open an extra connection to a shard, or to the gateway for None. The caller must close it."""

@@ -27,7 +27,6 @@ from ..introspection.user_catalog import SEARCH_PATH
 from .transactions import SessionTransactions
 
 if TYPE_CHECKING:
-    from ...storage.row_writes import Filters
     from ..participants.interface import Remote
     from .row_guard import RowGuard
     from .uploaded_rows import UploadedRows
@@ -153,9 +152,9 @@ class SessionConnections:
             duck.execute(self.gateway, "RESET enable_profiling")
             self._profiled = None
 
-    def shard(self, number: int, filters: Filters = None) -> duck.Connection:
-        """Return the session's connection to a shard, after flushing the committed writes that `filters` may match."""
-        self.transactions.shared.flush_memtables([number], filters)
+    def shard(self, number: int, *, flushes: bool = True) -> duck.Connection:
+        """Return the session's connection to a shard, by default after flushing its pending rows."""
+        self.transactions.shared.flush_memtables([number] if flushes else [])
         connection = self._shards.get(number)
         if connection is None:
             connection = duck.cursor(self.instance)

@@ -16,14 +16,14 @@ snapshot ends once it has no reader, also after an exception. `transactions.py` 
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from typing import TYPE_CHECKING
 
 from ...adapter import duck, scratch_drops
 from ...catalog.objects import REFERENCE_SHARD
 from ...errors import Error, SerializationError, invariant
 from ...parser.isolation import Isolation
-from ...storage.failures import MemtablePinnedError
+from ...storage.flush_reason import FlushReason
 from ...transactions.lock_resources import tables_of
 from ...transactions.locks import Mode, relation
 from ...transactions.transaction import State, Transaction
@@ -33,8 +33,9 @@ from ..shards.snapshot_start import start_snapshot
 from .interfaces import Connections
 
 if TYPE_CHECKING:
+    from ...storage.memtable import ShardVersion
     from ...storage.row_writes import Filters
-    from .memtable_overlay import MemtableOverlay
+    from .pending_overlay import PendingOverlay
 
 
 class SessionSnapshots:
@@ -65,8 +66,9 @@ class SessionSnapshots:
         self.layout = 0
         """This layout number was current when the held snapshots were taken."""
         self._commits_seen = -1
-        self.overlay: MemtableOverlay | None = None
-        """This has any committed writes that the snapshot lacks. Queries must apply it, and read only views."""
+        self.overlay: PendingOverlay | None = None
+        """This has any committed writes that the snapshot lacks. Queries must bind their tables through it."""
+        self._used: Callable[[], Collection[int]] | None = None
 
     @property
     def _explicit(self) -> Transaction | None:
@@ -92,9 +94,11 @@ class SessionSnapshots:
         self._hold(transaction, is_gateway_only=True)
 
     def hold_for_views(self, transaction: Transaction) -> None:
-        """Take the snapshot of a transaction that will only query the gateway's views. It waits for no checkpoint."""
+        """Take the snapshot of a transaction that will only run queries through `overlay`. It flushes nothing."""
         self.layout, transaction.redefined = self._shared.layout(), set()
-        with self._overlaying(list(self._shared.stores), None) as commits:
+        self._admit(self._shared.stores)
+        with self._shared.gate.snapshot(()) as commits:
+            self._begin_overlaid(self._connections.gateway, list(self._shared.stores), None)
             transaction.unseen |= self._shared.closed_tables()
             transaction.snapshot = commits
             self._shared.snapshots.hold(commits)
@@ -203,10 +207,10 @@ class SessionSnapshots:
             current is None or not (current.implicit or current.writers or self._shares_snapshot(current))
         )
 
-    def on_shard(self, number: int, filters: Filters = None) -> duck.Connection:
+    def on_shard(self, number: int, *, flushes: bool) -> duck.Connection:
         """Return the connection for a query that needs only this shard, with its snapshot up to date.
 
-        Only the committed writes that `filters` may match have to be flushed first.
+        Unless it `flushes`, the caller sees to the pending rows.
         """
         self._admit((number,))
         self.start_statement((number,))
@@ -216,7 +220,9 @@ class SessionSnapshots:
             or (transaction is not None and number in transaction.writers),
             "a snapshot of the gateway is read at the gateway",
         )
-        return self._connections.shard(number, () if self._held else filters)
+        if flushes and not self._held:
+            self._shared.flush_memtables([number], FlushReason.QUERY)
+        return self._connections.shard(number, flushes=False)
 
     def read_on_snapshot(
         self,
@@ -225,13 +231,11 @@ class SessionSnapshots:
         connection: duck.Connection | None = None,
         *,
         give_up: Callable[[], None] = lambda: None,
-        filters: Filters = None,
     ) -> None:
-        """Run a statement on a consistent snapshot of several shards. Raises errors.Error.
+        """Run a statement on a consistent snapshot of several shards, after flushing them. Raises errors.Error.
 
         `run` starts the statement on `connection`, or on the gateway connection for None, and may be called twice.
         `give_up` discards the rows of the first call in that case. The snapshot lasts until `end_reading`.
-        `Transactions.flush_memtables` describes `filters`.
         """
         gate = self._shared.gate
         transaction = self._explicit
@@ -247,7 +251,7 @@ class SessionSnapshots:
         before = gate.commits
         if before == self._commits_seen and gate.quiet and not (writers or self._connections.uploaded_rows):
             # Nothing has committed recently, so rerunning after a concurrent commit is cheaper than taking a snapshot.
-            self._shared.flush_memtables(numbers, filters)
+            self._shared.flush_memtables(numbers, FlushReason.QUERY)
             run()
             if gate.commits == before:
                 return
@@ -257,12 +261,7 @@ class SessionSnapshots:
                 self.refresh(transaction, numbers)
             else:
                 reader = connection or self._connections.gateway
-                with self._shared.frozen(numbers, filters, waits=filters is None) as (
-                    self._commits_seen,
-                    unflushed,
-                ):
-                    if unflushed:
-                        raise MemtablePinnedError
+                with self._shared.frozen(numbers) as self._commits_seen:
                     self._begin_reading(reader, numbers)
             run()
         except BaseException:
@@ -281,46 +280,134 @@ class SessionSnapshots:
         with self._shared.frozen(numbers):
             self._begin_reading(reader, numbers)
 
-    def read_overlaid(self, numbers: Collection[int], filters: Filters, run: Callable[[], None]) -> None:
-        """Start a query of the gateway's views on a consistent snapshot, without waiting for a checkpoint.
+    def read_overlaid(
+        self,
+        numbers: Collection[int],
+        filters: Filters,
+        run: Callable[[PendingOverlay | None], None],
+        connection: duck.Connection,
+        give_up: Callable[[], None] | None = None,
+    ) -> None:
+        """Run a query on a consistent snapshot of some shards, without a flush. Raises errors.Error.
 
-        Temporary views add the writes that the checkpoint holds back. The snapshot lasts until `end_reading`.
+        This needs `may_overlay`. `run` gets the overlay of the pending rows that `filters` cover, if there are any.
+        With `give_up`, it may be called twice, as in `read_on_snapshot`. The snapshot lasts until `end_reading`.
         """
-        with self._overlaying(numbers, filters):
-            overlay = self.overlay
+        self._admit(numbers)
+        if give_up is not None and self._read_optimistically(numbers, filters, run, connection, give_up):
+            return
+        with self._shared.gate.snapshot(()) as self._commits_seen:
+            self._begin_overlaid(connection, numbers, filters)
         try:
-            if overlay is not None:
-                overlay.show()
-            run()
+            run(self.overlay)
         except BaseException:
             self.end_reading()
             raise
 
+    def _read_optimistically(
+        self,
+        numbers: Collection[int],
+        filters: Filters,
+        run: Callable[[PendingOverlay | None], None],
+        connection: duck.Connection,
+        give_up: Callable[[], None],
+    ) -> bool:
+        """Run a query without a transaction, which takes a millisecond, and return whether its snapshot was consistent.
+
+        On one shard only a flush can spoil it. On several any commit can, so it is tried only after a time without one.
+        """
+        gate, commits = self._shared.gate, self._shared.gate.commits
+        is_routed = len(numbers) == 1 and connection is not self._connections.gateway
+        if (
+            not gate.quiet
+            or self._connections.uploaded_rows
+            or not (is_routed or commits == self._commits_seen)
+        ):
+            return False
+        versions = self._versions(numbers, filters)
+        overlay = self._overlay_of(connection, versions, filters)
+        if overlay is not None and not is_routed:
+            return False
+        with ExitStack() as failed:
+            if overlay is not None:
+                failed.callback(overlay.close)
+            run(overlay)
+            is_overlaid = overlay is not None and overlay.is_used
+            if self._fit(versions) if is_overlaid else is_routed or gate.commits == commits:
+                failed.pop_all()
+                return True
+            give_up()
+            return False
+
     @contextmanager
     def overlaid(self) -> Iterator[None]:
-        """Give the block a consistent snapshot of all shards, without waiting for a checkpoint.
+        """Give the block a consistent snapshot of all shards, without a flush.
 
-        The block must only query the gateway's views, to which unflushed writes are added.
+        The block must only query the gateway's views, to which the pending rows are added.
         """
-        self.read_overlaid(list(self._shared.stores), None, self._check_layout)
+
+        def shadow(overlay: PendingOverlay | None) -> None:
+            self._check_layout()
+            if overlay is not None:
+                overlay.shadow()
+
+        self.read_overlaid(list(self._shared.stores), None, shadow, self._connections.gateway)
         try:
             yield
         finally:
             self.end_reading()
 
     @contextmanager
-    def _overlaying(self, numbers: Collection[int], filters: Filters) -> Iterator[int]:
-        """Begin a snapshot that overlays unflushed writes, and yield its commit number while commits are paused."""
-        self._admit(numbers)
-        reader = self._connections.gateway
-        with self._shared.frozen(numbers, filters, waits=False) as (commits, unflushed):
-            self._begin_reading(reader, numbers)
-            if unflushed and (catalog := self._shared.catalog()) is not None:
-                # Imported lazily: few queries coincide with a checkpoint.
-                from .memtable_overlay import MemtableOverlay
+    def using_only(self, shards: Callable[[], Collection[int]] | None) -> Iterator[None]:
+        """Declare which shards the block's statement may use, so that no others are flushed. None means any."""
+        outer, self._used = self._used, shards
+        try:
+            yield
+        finally:
+            self._used = outer
 
-                self.overlay = MemtableOverlay(reader, catalog, numbers, unflushed)
-            yield commits
+    def used_shards(self) -> Collection[int]:
+        """Return shards among which are all that the running statement may use."""
+        stores = dict(self._shared.stores)
+        if self._used is None or all(store.memtable.is_empty for store in stores.values()):
+            return list(stores)
+        return self._used()
+
+    def _begin_overlaid(
+        self, connection: duck.Connection, numbers: Collection[int], filters: Filters
+    ) -> None:
+        """Begin a snapshot with the `overlay` that completes it. The caller has paused commits, so flushes soon end."""
+        while True:
+            versions = self._versions(numbers, filters)
+            overlay = self._overlay_of(connection, versions, filters)
+            self._begin_reading(connection, numbers)
+            if self._fit(versions):
+                self.overlay = overlay
+                return
+            self.end_reading()
+
+    def _versions(self, numbers: Collection[int], filters: Filters) -> dict[int, ShardVersion]:
+        """Return the current versions of the tables that some filters cover, by shard."""
+        self._shared.supervisor.check()
+        tables = None if filters is None else {read.table for read in filters}
+        return {number: self._shared.stores[number].memtable.version(tables) for number in numbers}
+
+    def _fit(self, versions: Mapping[int, ShardVersion]) -> bool:
+        """Return whether these versions hold for the snapshots that have been taken since they were made."""
+        return all(self._shared.stores[number].memtable.fits(version) for number, version in versions.items())
+
+    def _overlay_of(
+        self, connection: duck.Connection, versions: Mapping[int, ShardVersion], filters: Filters
+    ) -> PendingOverlay | None:
+        """Return the overlay of some versions, or None without rows. DDL flushes, so the catalog fits too."""
+        if (
+            not any(version.tables for version in versions.values())
+            or (catalog := self._shared.catalog()) is None
+        ):
+            return None
+        from .pending_overlay import PendingOverlay  # Imported lazily: a database opens faster without it.
+
+        return PendingOverlay(connection, catalog, versions, filters)
 
     def begin_snapshot(self, connection: duck.Connection) -> None:
         """Begin a DuckDB transaction with a consistent snapshot of all shards, on the caller's own connection."""
@@ -342,7 +429,7 @@ class SessionSnapshots:
             yield
             return
         self._admit(self._shared.stores)
-        with self._shared.gate.snapshot():
+        with self._shared.gate.snapshot(self.used_shards()):
             self._begin_reading(self._connections.gateway, list(self._shared.stores))
         try:
             self._check_layout()
@@ -359,7 +446,7 @@ class SessionSnapshots:
         """
         transaction = self._explicit
         if transaction is not None and not self._held:
-            self.refresh(transaction, list(self._shared.stores))
+            self.refresh(transaction, self.used_shards())
 
     def take(
         self,
@@ -447,7 +534,8 @@ class SessionSnapshots:
         ]
         if numbers is None and all(writer.base == self._commits_of(writer) for writer in writers):
             return
-        with self._shared.gate.snapshot():
+        flushed = {*(writer.number for writer in writers), *(numbers or ())}
+        with self._shared.gate.snapshot(flushed and {REFERENCE_SHARD, *flushed}):
             stale = [writer for writer in writers if writer.base != self._commits_of(writer)]
             for writer in stale:
                 writer.roll_back()
@@ -496,9 +584,12 @@ class SessionSnapshots:
                     duck.clean_up(connection, sql)
 
     def _discard_overlay(self, verb: str) -> str:
-        """Discard any memtable overlay, and return ROLLBACK if there was one, so that its views end, or else `verb`."""
+        """Discard any pending overlay, and return ROLLBACK if there was one, so that its views end, or else `verb`."""
         overlay, self.overlay = self.overlay, None
-        return verb if overlay is None else "ROLLBACK"
+        if overlay is None:
+            return verb
+        overlay.close()
+        return "ROLLBACK"
 
     def _begin_reading(self, connection: duck.Connection, numbers: Collection[int]) -> None:
         """End the previous statement snapshot, and begin one of these shards on a connection, until `end_reading`."""

@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING
 from ... import interruption
 from ...adapter import duck
 from ...adapter.settings import Settings
-from ...catalog.objects import Table
+from ...catalog.objects import REFERENCE_SHARD, Table
 from ...errors import (
     DeadlockError,
     Error,
@@ -581,7 +581,7 @@ class SessionTransactions:
             elif transaction.implicit:
                 writer.begin()
             else:
-                with self.shared.gate.snapshot():
+                with self.shared.gate.snapshot((number, REFERENCE_SHARD)):
                     self.snapshots.begin_writer(writer, is_certain=is_certain)
         return writer
 

@@ -263,12 +263,12 @@ def foreign_keys(gateway: Gateway) -> list[Definition]:
         for table in tables
         for sql in extra_key_statements(table)
     ]
-    with gateway.internal_connection() as connection:
+    with gateway.internal_connection(about_rows=False) as connection:
         linked = linked_tables(connection)
     for table in tables:
         texts = [foreign_key_clause(table, key) for key in table.foreign_keys]
         taken = {fold(key.name) for key in table.foreign_keys}
-        with gateway.internal_connection() as connection:
+        with gateway.internal_connection(about_rows=False) as connection:
             for constraint in (
                 constraints_of(connection, table) if table.key in linked and table.placements else ()
             ):

@@ -34,6 +34,7 @@ from ...transactions.lock_resources import rows_of
 from ...transactions.locks import Mode
 from ...types import Parameters, Row, quote_identifier
 from ...wal.rows import ROWS_NAME, Rows, arrow_rows, bound, compact, slice_batch, split_stream
+from ..connections.row_counts import committed_row_counts
 from ..connections.row_transfer import BATCH_ROWS, create_table_like, describe_query, transfer_rows
 from ..results.result import Result
 from ..shards.definitions import indexes_of, row_counts, unique_keys
@@ -348,8 +349,8 @@ class LocalParticipant:
 
     def turn(self, table: Table) -> int:
         """Return the table's committed row count, which serves as its next round-robin position."""
-        with self._gateway.internal_connection() as connection:
-            return sum(row_counts(connection, table))
+        with self._gateway.internal_connection(about_rows=False) as connection:
+            return sum(committed_row_counts(self._gateway, connection, table))
 
     def written(self, table: Table) -> list[int]:
         """Return the shards on which the transaction has written and holds a write lock on this table."""

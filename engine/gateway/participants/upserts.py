@@ -24,7 +24,8 @@ from ...parser.target import find_target
 from ...parser.xmax import with_merge_xmax
 from ...storage.mapped_keys import bytewise, mapped_key
 from ...types import Parameters, fold, quote_identifier
-from ..schema.columns import TableColumns, described_columns, stand_in, with_generated
+from ..schema.columns import TableColumns, described_columns, stand_in
+from ..schema.generated_columns import with_generated
 from ..shards.names import user_table
 
 if TYPE_CHECKING:

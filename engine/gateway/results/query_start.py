@@ -61,7 +61,8 @@ class QueryStart:
     """A `QueryStart` starts a query and builds its result: call `run`, then `result`.
 
     `parsed` is passed to `duck.execute`. Without `wants_arrow`, rows are Python values. `names` overrides the column
-    names. `failure` returns the underlying cause, if any, of an error that the connection raises.
+    names. `failure` returns the underlying cause, if any, of an error that the connection raises. `is_quick` skips
+    preparing the connection for Arrow export; the query is rerun if Arrow is requested later.
     """
 
     def __init__(
@@ -73,7 +74,10 @@ class QueryStart:
         wants_arrow: WantsArrow | None = None,
         names: Sequence[str] | None = None,
         failure: Callable[[], Exception | None] = lambda: None,
+        *,
+        is_quick: bool = False,
     ) -> None:
+        self._is_quick = is_quick
         self._columns: tuple[Column, ...] = ()
         self._names = names
         self._connection = connection
@@ -84,13 +88,10 @@ class QueryStart:
         self._failure = failure
         self._arrow: ArrowRows | None = None
 
-    def run(self, *, is_quick: bool = False) -> None:
-        """Start the query and leave its rows pending on the connection. Raises errors.Error.
-
-        `is_quick` skips preparing the connection for Arrow export; the query is rerun if Arrow is requested later.
-        """
+    def run(self) -> None:
+        """Start the query and leave its rows pending on the connection. Raises errors.Error."""
         self.give_up()
-        if self._wants_arrow is None and not is_quick:
+        if self._wants_arrow is None and not self._is_quick:
             duck.prepare_export(self._connection)
         if self._wants_arrow is None or not self._run_for_arrow(self._wants_arrow):
             duck.execute(self._connection, self._sql, self._parameters, self._parsed)

@@ -52,17 +52,6 @@ class TableColumns:
     """If a column is an aggregate state, whose type SQL cannot spell, this names a table with the same columns."""
 
 
-def with_generated(table: Table, generated: Mapping[str, str], rows: str) -> str:
-    """Return a query of a table's stored columns with its generated columns added, each after those that it uses."""
-    types, waiting = {column.name: column.type for column in table.columns}, dict(generated)
-    while waiting:
-        name = min(
-            waiting, key=lambda name: any(uses_column(waiting[name], fold(other)) for other in waiting)
-        )
-        rows = f"SELECT *, CAST(({waiting.pop(name)}) AS {types[name]}) AS {quote_identifier(name)} FROM ({rows})"
-    return rows
-
-
 def equal_is_same(kind: str, *, is_collated: bool) -> bool:
     """Return whether equal values of a type are identical, unlike 0.0 and -0.0, or 30 days and one month."""
     return not is_collated if kind == "VARCHAR" else bool(_EQUAL_IS_SAME.fullmatch(kind))

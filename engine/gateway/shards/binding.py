@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
+from ...errors import invariant
 from ...storage.shard import PREFIX
 from ...types import quote_identifier
 from .names import shard_table
@@ -47,6 +48,26 @@ def attached_sql(plan: Plan) -> str:
     if "attached" not in plan.bound:
         plan.bound["attached"] = plan.merge_sql(lambda fragment: f"({union_of(fragment)})")
     return plan.bound["attached"]
+
+
+def overlaid_sql(plan: Plan, on_shard: Callable[[Table, int], str], whole: Callable[[Table], str]) -> str:
+    """Return what `attached_sql` does for a plan without exchanges, over other relations than the shards' tables.
+
+    `on_shard` returns a table's relation on a database shard, and `whole` a query of all its shards.
+    """
+
+    def branch(fragment: Fragment, shard: int) -> str:
+        return fragment.sql(
+            lambda table: on_shard(table, table.placements[0 if table.is_reference else shard])
+        )
+
+    def union(fragment: Fragment) -> str:
+        invariant(not fragment.row_type, "a plan with exchanges is streamed")
+        if _should_use_views(fragment):
+            return fragment.sql(lambda table: f"({whole(table)})")
+        return " UNION ALL ".join(branch(fragment, shard) for shard in fragment.shards)
+
+    return plan.merge_sql(lambda fragment: f"({union(fragment)})")
 
 
 def union_of(fragment: Fragment) -> str:

@@ -2,7 +2,7 @@
 
 Estimates are at least as recent as the last write to any shard. Bounds cover every row that was committed when they
 were read, and record the shard's write count at that time. DuckDB widens them with each row, and prunes by them itself.
-Nothing is scanned: reading costs 0.3 ms per shard, once after each write.
+Both include the pending rows. Nothing is scanned or flushed: reading costs 0.3 ms per shard, once after each write.
 
 The `planner` uses the statistics, and `write_counters.py` detects when they are outdated.
 """
@@ -14,21 +14,22 @@ import re
 import threading
 import time
 from collections.abc import Callable, Mapping, Sequence
-from contextlib import closing, suppress
-from typing import Any, Protocol
+from contextlib import closing
+from typing import TYPE_CHECKING, Any, Protocol
 
 from ...adapter import duck
 from ...catalog.model import Catalog
 from ...catalog.objects import Table, UniqueKey
 from ...planner.estimates import Estimates
 from ...planner.statistics import Bounds, ShardBounds
-from ...storage.failures import MemtablePinnedError
-from ...storage.row_writes import RowFilter
 from ...transactions.transactions import Transactions
-from ...types import quote_identifier
+from ...types import fold, quote_identifier
 from .definitions import estimated_rows
 from .names import shard_table
 from .write_counters import ShardVersions
+
+if TYPE_CHECKING:
+    from ...storage.versions import TableVersion
 
 _WIDTHS = {
     **dict.fromkeys(("BOOLEAN", "TINYINT", "UTINYINT"), 1),
@@ -73,22 +74,29 @@ class ShardStatistics:
         self._lock = threading.Lock()
         self._rows: dict[tuple[int, str, str], int] = {}
         self._read_s = -math.inf
-        self._rows_as_of: tuple[int, int] | None = None
+        self._rows_as_of: tuple[int, int, int] | None = None
         self._widths: dict[tuple[str, str], tuple[int, float]] = {}
         self._bounds: dict[tuple[tuple[str, str], int], tuple[int, ShardBounds | None]] = {}
 
     def rows(self, table: Table, shard: int) -> int:
         """Estimate the number of rows in one shard of a table. Deleted rows may still be counted."""
-        as_of = (self._gateway.catalog.version, self._gateway.versions.total)
-        if as_of != self._rows_as_of:
+        number = _placement(table, shard)
+        store = self._gateway.transactions.stores.get(number)
+        pending = 0 if store is None else store.memtable.growth(table.key)
+        if (as_of := self._state()) != self._rows_as_of:
             self._read_rows(as_of)
-        return self._rows.get((_placement(table, shard), *table.key), 0)
+        return self._rows.get((number, *table.key), 0) + max(pending, 0)
 
-    def _read_rows(self, as_of: tuple[int, int] | None) -> None:
-        """Refresh the row counts. If `as_of` is None, skip the memtables, whose flush would take most of the time."""
+    def _state(self) -> tuple[int, int, int]:
+        """Return the catalog's version, and the counts of writes and flushes."""
+        flushes = sum(
+            store.memtable.flushes.total() for store in list(self._gateway.transactions.stores.values())
+        )
+        return self._gateway.catalog.version, self._gateway.versions.total, flushes
+
+    def _read_rows(self, as_of: tuple[int, int, int]) -> None:
+        """Refresh the counts of stored rows."""
         self._read_s = time.monotonic()
-        if as_of is not None:
-            self._gateway.transactions.flush_unpinned()
         with self._lock, self._gateway.internal_connection(about_rows=False) as connection:
             self._rows = estimated_rows(connection)
             self._rows_as_of = as_of
@@ -108,19 +116,15 @@ class ShardStatistics:
 
     def recent_bytes(self, table: Table, shard: int) -> int:
         """Estimate the uncompressed bytes of a table's shard cheaply, from row counts that may be a second old."""
-        as_of = (self._gateway.catalog.version, self._gateway.versions.total)
-        if time.monotonic() - self._read_s > _RECENT_S and as_of != self._rows_as_of:
-            is_flushed = all(
-                store.memtable.is_empty for store in list(self._gateway.transactions.stores.values())
-            )
-            self._read_rows(as_of if is_flushed else None)
+        if time.monotonic() - self._read_s > _RECENT_S and (as_of := self._state()) != self._rows_as_of:
+            self._read_rows(as_of)
         known = self._rows.get((_placement(table, shard), *table.key), 0)
         return round(known * self._width(table)) if known else 0
 
     def bounds(self, table: Table, columns: Sequence[str]) -> list[ShardBounds | None]:
         """Return the minimum and maximum of these lowercase columns on each of the table's shards, in order.
 
-        An entry is None if the shard is being written, or if a checkpoint holds back its latest rows.
+        An entry is None if the shard is being written.
         """
         versions = self._gateway.versions
         found: list[ShardBounds | None] = []
@@ -129,10 +133,7 @@ class ShardStatistics:
             changes = versions.changes(placement)
             known = self._cached_bounds(table, number, changes)
             if changes is not None and (known is None or any(name not in known.columns for name in columns)):
-                known = None
-                with suppress(MemtablePinnedError):
-                    self._gateway.transactions.flush_memtables([placement], [RowFilter(table.key, {})])
-                    unknown[number] = changes
+                known, unknown[number] = None, changes
             found.append(known)
         read = self._read_bounds(table, columns, list(unknown)) if unknown else {}
         for number, changes in unknown.items():
@@ -163,7 +164,13 @@ class ShardStatistics:
     def _read_bounds(
         self, table: Table, columns: Sequence[str], numbers: Sequence[int]
     ) -> dict[int, dict[str, Bounds | None]]:
-        """Read each column's minimum and maximum from DuckDB's statistics, and return them by shard and column."""
+        """Read each column's minimum and maximum from the statistics and the pending rows, by shard and column."""
+        stores = self._gateway.transactions.stores
+        # These come first, because a flush moves rows from them to DuckDB.
+        pending = {
+            at: stores[table.placements[at]].memtable.version([table.key]).tables.get(table.key)
+            for at in numbers
+        }
         select_list = ", ".join(f"system.main.stats({quote_identifier(name)})" for name in columns)
         parts = [
             f"(SELECT {number}, {select_list} FROM {shard_table(table, number)} LIMIT 1)"
@@ -174,13 +181,19 @@ class ShardStatistics:
         # An empty shard returns no statistics, and gets empty bounds.
         nothing: dict[str, Bounds | None] = dict.fromkeys(columns, Bounds(None, None, nullable=False))
         reported = {row[0]: dict(zip(columns, map(_bounds_of, row[1:]), strict=True)) for row in rows}
-        return {number: reported.get(number, nothing) for number in numbers}
+        return {
+            number: {
+                name: _widened(bounds, name, pending[number])
+                for name, bounds in reported.get(number, nothing).items()
+            }
+            for number in numbers
+        }
 
     def _width(self, table: Table) -> float:
         """Estimate the bytes per row. String lengths are measured on the largest shard, once per table version."""
         known = self._widths.get(table.key)
         if known is None or known[0] != table.version:
-            self.rows(table, 0)  # Beside writers, each further call would flush all memtables again.
+            self.rows(table, 0)
             counts = [
                 self._rows.get((_placement(table, number), *table.key), 0)
                 for number in range(table.strategy.shard_count)
@@ -212,6 +225,27 @@ def _bounds_of(statistics: Mapping[str, Any] | None) -> Bounds | None:
     if statistics.get("min") is None or statistics.get("max") is None:
         return None if statistics.get("has_no_null", True) else Bounds(None, None, nullable=True)
     return Bounds(statistics["min"], statistics["max"], bool(statistics.get("has_null", True)))
+
+
+def _widened(bounds: Bounds | None, column: str, version: TableVersion | None) -> Bounds | None:
+    """Return the bounds of a lowercase column, widened to cover its pending values, or None if unknown."""
+    if bounds is None or version is None or (changes := version.changes) is None:
+        return bounds
+    import pyarrow as pa
+    import pyarrow.compute as pc
+
+    extremes, is_nullable = [bounds.least, bounds.greatest], bounds.nullable
+    try:
+        for rows in filter(None, (changes.rows, changes.patches)):
+            values = rows.column(list(map(fold, rows.schema.names)).index(column))
+            if pa.types.is_decimal(values.type):
+                values = values.cast(pa.decimal128(values.type.precision, values.type.scale))
+            extremes += pc.min_max(values).as_py().values()
+            is_nullable |= values.null_count > 0
+        known = [value for value in extremes if value is not None]
+        return Bounds(min(known, default=None), max(known, default=None), is_nullable)
+    except (ValueError, OverflowError, TypeError, NotImplementedError):
+        return None  # The column is generated, or Python cannot represent one of its values.
 
 
 def _fixed_width(kind: str) -> int:

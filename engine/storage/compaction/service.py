@@ -17,6 +17,7 @@ from ...errors import Error, OperationalError, as_error
 from ...interruption import CancellableLock
 from ...lazy import dataclass, logger
 from ...threads import start_thread
+from ..flush_reason import FlushReason
 
 if TYPE_CHECKING:
     from ...catalog.model import Catalog
@@ -129,7 +130,7 @@ class Compactor:
         for index, number in enumerate(sorted(homes)):
             store, history = self._shards.stores[number], ShardHistory()
             with self._vacuum_lock(number).requested():
-                store.memtable.flush()
+                store.memtable.flush(FlushReason.COMPACTION)
                 is_done = self._compact(store, history, request.part(index, len(homes)))
             if not is_done:
                 return [*reasons, "An open transaction or result, a backup or resharding is using a shard."]

@@ -20,6 +20,7 @@ from ...lazy import dataclass
 from ...parser.target import name_of_target
 from ...types import fold, quote_identifier
 from .. import shard
+from ..flush_reason import FlushReason
 from ..gate import CommitGate
 from ..outdated_rows import OutdatedRows
 from ..rowid_pins import RowidPins
@@ -92,7 +93,7 @@ class ShardSteps:
         outdated = OutdatedRows(deleted_from={fold(name[-1])}) if name else None
         with self._without_writers(wait), store.mutex:
             self._check()
-            store.memtable.flush()
+            store.memtable.flush(FlushReason.COMPACTION)
             with (
                 store.memtable.pinned(),
                 store.mutex.admitting_write_sets(),

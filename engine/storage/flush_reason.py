@@ -1,0 +1,20 @@
+"""Every flush of a memtable has a reason, by which a metric counts it."""
+
+from __future__ import annotations
+
+from enum import StrEnum
+
+
+class FlushReason(StrEnum):
+    """A `FlushReason` says who needed pending rows in DuckDB. No statement waits for the first two."""
+
+    AGE = "age"
+    SIZE = "size"
+    FULL = "full"
+    """A writer has outrun the background flusher."""
+    QUERY = "query"
+    """A query cannot use an overlay, or is much faster without one."""
+    STATEMENT = "statement"
+    """DML or DDL runs in DuckDB, or a transaction takes a snapshot on which it may write."""
+    CHECKPOINT = "checkpoint"
+    COMPACTION = "compaction"

@@ -1,0 +1,92 @@
+"""The flusher moves pending rows into DuckDB in the background, so that overlays stay small and end after the writes.
+
+Its thread begins with a write, and ends when all memtables are empty, so an idle database has none. It skips a shard
+that a checkpoint or a compaction step has pinned. A failed flush loses nothing and is tried again; the statements that
+need the rows in DuckDB report the error.
+"""
+
+from __future__ import annotations
+
+import threading
+import time
+from collections.abc import Mapping
+from contextlib import suppress
+from typing import TYPE_CHECKING
+
+from ..errors import Error, OperationalError
+from ..lazy import logger
+from ..threads import start_thread
+from .flush_reason import FlushReason
+
+if TYPE_CHECKING:
+    from .memtable import Memtable
+    from .store import ShardStore
+
+log = logger("duckraft.flusher")
+
+PERIOD_S = 2.0
+"""All memtables are flushed this often. One that grows large is flushed at once."""
+_CPU_SHARE = 0.1
+"""The period is extended if flushes by age would take more than this share of a processor."""
+_MAX_PERIOD_S = 30.0
+
+
+class Flusher:
+    """A `Flusher` serves the shards of one database. It is thread-safe."""
+
+    def __init__(self, stores: Mapping[int, ShardStore]) -> None:
+        self._stores = stores
+        self._lock = threading.Lock()
+        self._woken = threading.Event()
+        self._is_closed = False
+        self._thread: threading.Thread | None = None
+
+    def note_write(self, memtable: Memtable) -> None:
+        """Schedule the flush of a memtable that a commit has added to. This never raises."""
+        with self._lock:
+            if self._thread is None and not self._is_closed:
+                with suppress(OperationalError):  # If no thread can start, the next commit retries.
+                    self._thread = start_thread(self._run, name="duckraft-flusher", daemon=True)
+        if memtable.is_large:
+            self._woken.set()
+
+    def close(self) -> None:
+        """End the thread, after any flush that it has begun."""
+        with self._lock:
+            self._is_closed, thread = True, self._thread
+        self._woken.set()
+        if thread is not None:
+            thread.join()
+
+    def _run(self) -> None:
+        """Flush by age and by size, until nothing is pending or the database closes."""
+        due_s = time.monotonic() + PERIOD_S
+        while self._has_work():
+            self._woken.wait(due_s - time.monotonic())
+            self._woken.clear()
+            is_due, began_s = time.monotonic() >= due_s, time.thread_time()
+            for store in list(self._stores.values()):
+                if not self._is_closed and (is_due or store.memtable.is_large):
+                    _flush(store)
+            if is_due:
+                budgeted_s = min((time.thread_time() - began_s) / _CPU_SHARE, _MAX_PERIOD_S)
+                due_s = time.monotonic() + max(PERIOD_S, budgeted_s)
+
+    def _has_work(self) -> bool:
+        """Return whether rows are pending. Otherwise the next write starts a new thread."""
+        with self._lock:
+            if self._is_closed or all(store.memtable.is_empty for store in list(self._stores.values())):
+                self._thread = None
+            return self._thread is not None
+
+
+def _flush(store: ShardStore) -> None:
+    """Flush a shard's memtable, unless it is pinned or DuckDB is being restarted. This never raises."""
+    memtable = store.memtable
+    try:
+        store.supervisor.check()
+        memtable.flush(FlushReason.SIZE if memtable.is_large else FlushReason.AGE, waits=False)
+    except Error as error:
+        log.debug("could not flush shard %d: %s", store.number, error.message)
+    except Exception:  # A bug must show in the log, rather than end all flushing.
+        log.exception("could not flush shard %d", store.number)
