@@ -11,6 +11,7 @@ Breaking one of these invariants raises Violation:
 
 from __future__ import annotations
 
+import math
 import random
 import tempfile
 from collections import Counter
@@ -22,6 +23,7 @@ from unittest.mock import patch
 
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, QueryCanceledError
+from duckraft.engine.executor.queries import overlay_costs
 from duckraft.engine.session import Session
 from duckraft.engine.storage import extent_cache, extents, key_map
 from duckraft.engine.storage.compaction import steps
@@ -81,6 +83,7 @@ class Simulation:
     def run(self):
         with tempfile.TemporaryDirectory() as folder, Database.open(folder, shards=1, threads=1) as database:
             database.gateway.compactor.close()
+            database.gateway.transactions.flusher.close()  # The seed decides when `_flush` does its work.
             self._set_up(database)
             with self._patched():
                 actions = (
@@ -91,8 +94,9 @@ class Simulation:
                     self._free_tail,
                     self._move_under_writer,
                     self._write_after_copy,
+                    self._flush,
                 )
-                for action in self._random.choices(actions, (24, 4, 2, 2, 1, 2, 2), k=STEPS):
+                for action in self._random.choices(actions, (24, 4, 2, 2, 1, 2, 2, 3), k=STEPS):
                     with suppress(steps.ShardBusyError):
                         action()
             self._commit_all()
@@ -139,7 +143,7 @@ class Simulation:
             extent = read_extent(*arguments)
             self.counts["copied extents"] += 1
             self._interleave_statements()
-            shared.flush_unpinned()
+            self._flush()
             return extent
 
         def ignoring(**ignored):
@@ -166,6 +170,7 @@ class Simulation:
         with ExitStack() as stack:
             for replaced in (
                 (key_map, "SMALL_ROWS", 1),
+                (overlay_costs, "MIN_SLOW_S", math.inf),
                 (steps, "_begin_move", interleaved),
                 (extent_cache.ExtentCache, "read", read_after_move),
                 (extent_cache, "QUERY_COST", self._random.choice((10**6, 10**9, 10**9))),
@@ -175,6 +180,11 @@ class Simulation:
             ):
                 stack.enter_context(patch.object(*replaced))
             yield
+
+    def _flush(self):
+        """Flush as the background flusher does, which skips a pinned shard."""
+        self._trace("flush")
+        self._store.memtable.flush(waits=False)
 
     # Compaction
 
@@ -229,6 +239,8 @@ class Simulation:
     def _interleave_statements(self):
         for _ in range(self._random.randrange(4) if len(self._running) < TENANTS else 0):
             self.counts["statements during compaction"] += self._statement()
+            if self._random.random() < 0.3:
+                self._flush()
 
     # Sequences that rarely occur at random
 
@@ -260,7 +272,7 @@ class Simulation:
             self._random.choice((self._update, self._delete)),
             self._upsert,
         ):
-            self._shared.flush_unpinned()
+            self._flush()
             for client in self._clients:
                 self._attempt(client, action)
 

@@ -11,6 +11,11 @@ from .memtable import Bug, Simulation
 
 pytestmark = pytest.mark.slow
 
+SYMPTOMS = {
+    Bug.SNAPSHOT_NEWER_THAN_VERSION: "a scan of t gave",
+    Bug.DELTA_COUNTS_TWICE: "a scan of delta gave",
+}
+
 
 def test_readers_see_acknowledged_commits_in_every_interleaving() -> None:
     counts: Counter[str] = Counter()
@@ -21,7 +26,7 @@ def test_readers_see_acknowledged_commits_in_every_interleaving() -> None:
     # A simulation in which nothing goes wrong, or nothing is ever committed, would show nothing.
     wanted = ("commit", "commit batch", "lookup", "flush", "bulk write", "failed call", "scan")
     assert min(counts[what] for what in wanted) > 20
-    assert counts["overlay"]
+    assert min(counts[what] for what in ("overlay", "repeated scan", "scan during a flush's commit")) > 0
 
 
 @pytest.mark.parametrize("bug", Bug)
@@ -30,5 +35,5 @@ def test_an_injected_bug_is_detected(bug: Bug) -> None:
         for seed in range(1, 41):
             Simulation(seed, bug).run()
 
-    with pytest.raises(Violation):
+    with pytest.raises(Violation, match=SYMPTOMS.get(bug)):
         live_through_all()
