@@ -36,6 +36,9 @@ def _is_sum_of(amount, choices):
 class Ledger:
     """A `Ledger` tracks the expected sum across all workload processes. `faults` lists the violations found."""
 
+    workload = "tests.faults.keys.workload"
+    """This module is the program whose events the ledger understands."""
+
     def __init__(self):
         self.counts = Counter()
         self.faults = []
@@ -77,13 +80,14 @@ def run(
     progress=lambda _: None,
     layout="embedded",
     seconds=math.inf,
+    ledger_class=Ledger,
 ):
     """Restart and kill the workload until it has run `statements` statements or has a fault. Return the ledger.
 
     It also ends with the first kill after `seconds`.
     """
     ends_at_s = time.monotonic() + seconds
-    ledger, rng = Ledger(), random.Random(seed)
+    ledger, rng = ledger_class(), random.Random(seed)
     with nullcontext() if layout == "embedded" else running(folder, layout) as servers:
         for round_number in itertools.count():
             done = ledger.counts["statements"]
@@ -114,7 +118,7 @@ def _run_round(arguments, ledger, statements, kill_nodes):
     """
     audits, timer = ledger.counts["audits"], None
     ledger.expects_outages = False
-    command = [sys.executable, "-m", "tests.faults.keys.workload", *map(str, arguments)]
+    command = [sys.executable, "-m", ledger.workload, *map(str, arguments)]
     with zygote.Popen(command, stdout=subprocess.PIPE, cwd=Path(__file__).parents[3]) as process:
         try:
             for line in process.stdout:  # After the kill, the pipe still holds acknowledged commits.

@@ -49,7 +49,7 @@ from .statements import (
 SESSIONS, EPOCH_TRANSACTIONS = 4, 40
 _LEVELS = ("READ COMMITTED", "READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE")
 _POINT_TABLES = [table for table in TABLES if not (table.unique or table.has_all_types)]
-_RETRYABLE = ("40001", "40P01")
+RETRYABLE = ("40001", "40P01")
 _CHECKPOINT_BLOCKED, _UNDEFINED = "55006", "42704"
 _MAINTENANCE_PAUSE_S, _POLL_S, _HUNG_S = 0.8, 0.1, 180
 _TABLE_WEIGHTS = [4 if table.is_related else 2 if table.name == "composite" else 1 for table in TABLES]
@@ -62,7 +62,7 @@ def report(*event):
     os.write(1, json.dumps(event).encode() + b"\n")
 
 
-def _reset_watchdog():
+def reset_watchdog():
     """End the process with all threads' tracebacks, unless this is called again in time."""
     faulthandler.dump_traceback_later(_HUNG_S, exit=True)
 
@@ -102,7 +102,7 @@ class Client:
 
     def work(self, burst):
         for _ in range(EPOCH_TRANSACTIONS):
-            _reset_watchdog()
+            reset_watchdog()
             table = self._table()
             first = self._next(table)
             if first.deletes or self._rng.random() < 0.25:
@@ -197,7 +197,7 @@ class Client:
             return self._driver.execute(sql, source, data)
         except StatementError as error:
             # DuckDB reports a conflict only if locks or pins have failed to prevent it.
-            is_retryable = error.sqlstate in _RETRYABLE and "Conflict on" not in str(error)
+            is_retryable = error.sqlstate in RETRYABLE and "Conflict on" not in str(error)
             if not is_retryable and error.sqlstate not in violations:
                 error.add_note(self._describe(sql, source))
                 raise
@@ -263,14 +263,15 @@ class Remote:
             assert {row[4] for row in rows} == {"ok"}, f"CHECK TABLE {table.name} gave {rows}"
 
 
-def _maintain(driver, rng, is_over):
+def maintain(driver, rng, is_over, maintenance=maintenance):
+    """Run the statements that `maintenance` chooses, with random pauses, until `is_over` is set."""
     while not is_over.wait(rng.uniform(0, 2 * _MAINTENANCE_PAUSE_S)):
         try:
             for sql in (statements := maintenance(rng)):
                 driver.execute(sql)
             report("count", {"DDL" if len(statements) > 1 else statements[0].split()[0]: 1})
         except StatementError as error:
-            if error.sqlstate not in (*_RETRYABLE, _CHECKPOINT_BLOCKED):
+            if error.sqlstate not in (*RETRYABLE, _CHECKPOINT_BLOCKED):
                 error.add_note(sql)
                 raise
             if driver.in_transaction:
@@ -292,7 +293,7 @@ def _create(driver, deployment, rng):
         driver.execute(f"INSERT INTO {table.name} ({COLUMNS}) VALUES {rows}")
 
 
-def _settle(driver, deployment):
+def settle(driver, deployment):
     """Commit the prepared transactions of the killed workload, and wait until its other transactions have ended."""
     while True:
         for number in range(SESSIONS):
@@ -334,13 +335,13 @@ def _audit_copies(folder, databases, rng, *, restores):
     report("count", counts)
 
 
-_has_outage = threading.Event()
+has_outage = threading.Event()
 
 
 def _fail(error):
     text = " ".join([repr(error), *getattr(error, "__notes__", ())])[:1500]
     if isinstance(error, StatementError | Error) and is_outage(error.sqlstate):
-        _has_outage.set()
+        has_outage.set()
         report("outage", text)
         return
     traceback.print_exception(error)
@@ -350,22 +351,22 @@ def _fail(error):
 
 def run_until_killed(folder, seed, burst, servers):
     """Run epochs on the nodes that `servers` describes, or on an embedded database if it is None."""
-    _reset_watchdog()
+    reset_watchdog()
     rng = random.Random(seed)
     deployment = Remote(folder, rng, **servers) if servers else Embedded(folder)
     driver = deployment.connect(SESSIONS)
-    _settle(driver, deployment)
+    settle(driver, deployment)
     if not (was_killed := bool(driver.execute("SHOW TABLES")[0])):
         _create(driver, deployment, rng)
         driver.execute(f"SET GLOBAL archive = '{folder}/archive'")
     clients = [Client(deployment.connect(number), number, seed) for number in range(SESSIONS)]
-    while not _has_outage.is_set():  # If the parent is gone, `report` fails and ends the loop.
-        _reset_watchdog()
+    while not has_outage.is_set():  # If the parent is gone, `report` fails and ends the loop.
+        reset_watchdog()
         _audit_copies(folder, deployment.databases, rng, restores=was_killed)
         _audit(driver, deployment, clients)
         was_killed, is_over = False, threading.Event()
         workers = [threading.Thread(target=client.work, args=(burst,)) for client in clients]
-        maintainer = threading.Thread(target=_maintain, args=(driver, rng, is_over))
+        maintainer = threading.Thread(target=maintain, args=(driver, rng, is_over))
         with catalog_scans(deployment.databases, partial(report, "count")):
             for thread in (*workers, maintainer):
                 thread.start()
@@ -375,7 +376,12 @@ def run_until_killed(folder, seed, burst, servers):
             maintainer.join()
 
 
-if __name__ == "__main__":
+def main(workload):
+    """Call a workload with the runner's arguments, and report the errors of all its threads."""
     threading.excepthook = lambda failed: _fail(failed.exc_value)
     sys.excepthook = lambda _kind, error, _traceback: _fail(error)
-    run_until_killed(Path(sys.argv[1]), sys.argv[2], int(sys.argv[3]), json.loads(sys.argv[4]))
+    workload(Path(sys.argv[1]), sys.argv[2], int(sys.argv[3]), json.loads(sys.argv[4]))
+
+
+if __name__ == "__main__":
+    main(run_until_killed)
