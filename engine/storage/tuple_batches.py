@@ -36,6 +36,7 @@ _TYPES = {
     "TIMESTAMP": pa.timestamp("us"),
     "TIMESTAMPTZ": pa.timestamp("us", "UTC"),
 }
+_VIEWS = {pa.string_view().id: pa.string(), pa.binary_view().id: pa.binary()}
 _EXACT = Context(prec=38)
 
 
@@ -63,6 +64,8 @@ def _arrow_type(kind: str) -> pa.DataType:
 
 def _array(values: Sequence[Any], kind: str, arrow_type: pa.DataType) -> pa.Array:
     """Return Python values of a DuckDB type as an array."""
+    if (with_offsets := _VIEWS.get(arrow_type.id)) is not None:
+        return _array(values, kind, with_offsets).cast(arrow_type)
     if not is_already_plain([kind]):
         values = [plain_value(value, kind) for value in values]
     stored, validity = storage_type(arrow_type), None

@@ -5,7 +5,8 @@ from __future__ import annotations
 import pytest
 
 from duckraft.engine.adapter import duck
-from duckraft.engine.storage.key_values import batch_of, has_plain_form, plain_keys, plain_value
+from duckraft.engine.storage.key_values import has_plain_form, plain_keys, plain_value
+from duckraft.engine.storage.tuple_batches import tuples_as_arrow
 
 VALUES = {
     "BIGINT": "-9223372036854775808",
@@ -31,7 +32,7 @@ def test_arrow_and_python_agree(duck_cursor, kind):
     keys = plain_keys(rows, [0])
     assert has_plain_form(kind)
     assert keys == [(plain_value(value, kind),)]
-    assert batch_of(keys, rows.schema).equals(rows)
+    assert tuples_as_arrow([('"k"', kind)], [(value,)], rows.schema).equals(rows)
 
 
 @pytest.mark.parametrize("kind", ["DOUBLE", "FLOAT", "INTERVAL", "INTEGER[]", "TIME WITH TIME ZONE"])
