@@ -111,3 +111,12 @@ def legacy() -> Iterator[None]:
 
     with legacy_tables():
         yield
+
+
+@pytest.fixture
+def rows_stay_pending() -> Iterator[None]:
+    """Keep committed rows in the memtables until a statement needs them flushed."""
+    from tests.support.pending_rows import no_timed_flushes
+
+    with no_timed_flushes():
+        yield

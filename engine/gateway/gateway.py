@@ -36,6 +36,7 @@ from ..transactions.expression_indexes import ExpressionIndexes
 from ..transactions.transactions import Transactions
 from ..types import fold, fold_sql, quote_string
 from .admission.scheduler import Scheduler
+from .connections.referenced_names import name_matcher
 from .connections.transactions import SessionTransactions
 from .default_database import HOME
 from .instance import open_instance, restore_settings
@@ -111,7 +112,7 @@ class Gateway:
         self.compactor = Compactor(self.transactions, lambda: self.catalog)
         self._services: Services | None = None
         self._are_alerts_closed = False
-        self.round_robin = RoundRobin(self.internal_connection)
+        self.round_robin = RoundRobin(self.schema_connection)
         self.coordinator = CoordinatorState()
         self.node_formats: Callable[[], Mapping[str, int | None]] = dict
         """This returns the newest catalog format that each other node can read, or None if it has not reported."""
@@ -279,6 +280,11 @@ class Gateway:
             return False  # A schema hides a database of the same name, so DuckDB need not be asked.
         return (first == "temp" or first in self._attached()) and not self.has_schema(first)
 
+    def may_name_attached(self, sql: str) -> bool:
+        """Return whether SQL may name an attached database, directly or through the catalog's views and macros."""
+        attached = self._attached() - {HOME, "system", "temp"} if self.has_foreign_functions else ()
+        return bool(attached) and any(map(name_matcher(sql, self.catalog), attached))
+
     def has_schema(self, schema: str) -> bool:
         """Return whether this database has a schema of this name."""
         if schema == "main":
@@ -405,6 +411,10 @@ class Gateway:
             ):  # A shard that has no space to flush its latest rows can still be queried for the rest.
                 self.transactions.flush_memtables()
         return closing(duck.cursor(self.instance))
+
+    def schema_connection(self) -> closing[duck.Connection]:
+        """Return an internal connection for definitions and estimates, which need no flush."""
+        return self.internal_connection(about_rows=False)
 
     @contextmanager
     def writing(self) -> Iterator[SessionTransactions]:

@@ -22,6 +22,7 @@ from ...node_requests import Hint
 from ...parser.isolation import Isolation
 from ...parser.statement import Statement
 from ...planner.tier import Tier
+from ...storage.flush_reason import FlushReason
 from ...storage.row_writes import Filters, RowFilter
 from ...transactions.transaction import Transaction
 from ...types import Parameters
@@ -35,12 +36,13 @@ from .plan_cache import ROUTE, keep_route, shared_plans
 from .readers import choose_readers
 from .row_numbers import with_rowids
 from .snapshot_reads import SnapshotRead
-from .table_bindings import Reference, bind_plan, bind_shard, bind_views, references_on_shard
+from .table_bindings import Binding, Reference, bind_plan, bind_shard, bind_views, references_on_shard
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Sequence
 
     from ...gateway.connections.overlay import Overlay
+    from ...gateway.connections.pending_overlay import PendingOverlay
     from ...planner.plan import Plan
     from ...planner.planner import Planned
     from .replica_scan import ReplicaScan
@@ -59,6 +61,11 @@ def run_query(context: Context, statement: Statement, parameters: Parameters) ->
     if not context.gateway.catalog.tables:
         # Skip the planner, which is slow to import.
         return stream(context, connection, sql, parameters)
+    if context.gateway.may_name_attached(sql):
+        # Its views and macros may read tables that no plan lists, and so no overlay covers.
+        context.gateway.transactions.flush_memtables(
+            context.connections.snapshots.used_shards(), FlushReason.QUERY
+        )
     transaction = context.connections.transactions.explicit
     text = with_rowids(context, sql)
     if text is not sql:
@@ -179,9 +186,29 @@ def _reads_beyond_routes(context: Context, plan: Plan, sql: str) -> bool:
     return is_over_views or plan.reads_more or may_call
 
 
+def may_overlay(context: Context, sql: str) -> bool:
+    """Return whether a query may read pending rows through an overlay.
+
+    In a recursive CTE, DuckDB 2.0 finds no row for EXISTS over a UNION ALL, which an overlay is.
+    """
+    text = sql.lower()
+    return context.connections.snapshots.may_overlay and not ("recursive" in text and "exists" in text)
+
+
+def _through_temporaries(context: Context, bind: Binding) -> Binding:
+    """Extend a binding at the gateway to the tables of temporary views and macros, which the SQL does not name."""
+
+    def bind_all(overlay: PendingOverlay | None) -> str:
+        if overlay is not None:
+            overlay.shadow()
+        return bind(overlay)
+
+    return bind_all if context.temporaries.has_state else bind
+
+
 def _filters(context: Context, plan: Plan, sql: str, parameters: Parameters) -> Filters:
     """Return filters for the rows that a plan may read, or None if it cannot use an overlay of pending rows."""
-    if not context.connections.snapshots.may_overlay:
+    if not may_overlay(context, sql):
         return None
     if context.call.filters:
         return context.call.filters
@@ -441,7 +468,7 @@ def _run_attached(
         return _query_start(context, connection, text, parameters, parsed, plan)
 
     bind = partial(bind_plan, plan, sql, reads_views=_reads_beyond_routes(context, plan, sql))
-    read = SnapshotRead(context, sql, bind, prepare)
+    read = SnapshotRead(context, sql, _through_temporaries(context, bind), prepare)
     return read.start(connection, shards_read(context, plan, sql), filters)
 
 
@@ -530,7 +557,8 @@ def _run_over_views(
     """Start SQL without a plan, over the gateway's views and on a consistent snapshot of the shards that it uses."""
     connection, snapshots = context.connections.gateway, context.connections.snapshots
     prepare = partial(_query_start, context, connection, parameters=parameters)
-    read = SnapshotRead(context, sql, partial(bind_views, sql, narrowed), prepare)
+    bind = _through_temporaries(context, partial(bind_views, sql, narrowed))
+    read = SnapshotRead(context, sql, bind, prepare)
     if numbers is None:
         numbers = snapshots.used_shards() if filters is None else list(context.gateway.transactions.stores)
     return read.start(connection, numbers, filters)

@@ -19,7 +19,7 @@ from ...types import Parameters
 from ..context import Context
 from ..used_tables import lock_queried
 from .plan_cache import ROUTE
-from .queries import plan, run_on_shard
+from .queries import may_overlay, plan, run_on_shard
 
 if TYPE_CHECKING:
     from ...planner.plan import Plan
@@ -77,7 +77,7 @@ def run_on_route(context: Context, shard: int, filters: Filters, sql: str, param
     execution.tier, execution.shards, execution.was_known = Tier.ROUTE, (shard,), True
     execution.routed_sql = sql
     numbers, shared, tables = {shard}, context.gateway.transactions, context.gateway.catalog.tables
-    if not context.connections.snapshots.may_overlay:
+    if not may_overlay(context, sql):
         filters = None
     elif filters and filters[1:] and shared.has_pending((shard, REFERENCE_SHARD), filters):
         # The overlay may be older than DuckDB's own snapshot of a reference table.

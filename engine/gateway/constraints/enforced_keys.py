@@ -319,7 +319,7 @@ def bind_unique_key(
         query = f"DESCRIBE SELECT {', '.join(key.parts)} FROM {defining_table(table)}"
         types = tuple(str(row[1]) for row in duck.rows(connection or own, query))
     reads = _reads(gateway, table, columns_in(table, key))
-    is_collated = Collations(gateway.internal_connection).has(table)
+    is_collated = Collations(gateway.schema_connection).has(table)
     bound = Key(_placed(gateway, table), key.columns, key.parts, types, key.condition, reads, is_collated)
     return BoundUniqueKey(key, replace(bound, nulls_equal=key.nulls_equal))
 
@@ -352,7 +352,7 @@ def key_of(gateway: Gateway, table: Table, columns: Sequence[str]) -> Key:
                 f'Table "{table.name}" does not have a column with name "{name}"', sqlstate="42703"
             )
     types = tuple(known[fold(name)] for name in columns)
-    is_collated = "VARCHAR" in types and Collations(gateway.internal_connection).has(table)
+    is_collated = "VARCHAR" in types and Collations(gateway.schema_connection).has(table)
     parts = tuple(map(quote_identifier, columns))
     return Key(
         _placed(gateway, table),

@@ -1,15 +1,20 @@
 """A query of one tenant sees the memtable's writes exactly as if they had been flushed."""
 
 import random
+import re
 from contextlib import closing
+from unittest.mock import patch
 
 import duckdb
 import pytest
 
+from duckraft.engine.adapter import duck
 from duckraft.engine.database import Database
 from duckraft.engine.errors import DataError, Error
-from duckraft.engine.executor.queries import overlaid_queries
-from duckraft.engine.storage.memtable import Memtable
+from duckraft.engine.gateway.connections.pending_overlay import PendingOverlay
+from tests.support.pending_rows import flush_counts, has_pending_rows
+
+pytestmark = pytest.mark.usefixtures("rows_stay_pending")
 
 COLUMNS = {
     "numbers": ("tenant INT, id BIGINT, v INT", "{}", "{}", "{}"),
@@ -39,13 +44,6 @@ def session():
         yield session
 
 
-def memtable_of(session):
-    """Return the memtable, which from now on takes a flush to be far slower than any overlay."""
-    memtable = session.database.gateway.transactions.stores[0].memtable
-    memtable.policy.note_flush(1e6)
-    return memtable
-
-
 def random_write(rng, tenant, key, value):
     def row():
         return tenant.format(rng.randrange(3)), key.format(rng.randrange(12)), value.format(rng.randrange(60))
@@ -68,23 +66,25 @@ def random_write(rng, tenant, key, value):
 @pytest.mark.parametrize("seed", range(3))
 @pytest.mark.parametrize("kind", COLUMNS)
 def test_random_writes_are_seen_as_in_duckdb(session, kind, seed, monkeypatch):
-    (columns, *forms), rng, rewritten = COLUMNS[kind], random.Random(seed), []
-    rewrite = overlaid_queries.overlaid_query
-    monkeypatch.setattr(
-        overlaid_queries, "overlaid_query", lambda *given: rewritten.append(rewrite(*given)) or rewritten[-1]
-    )
+    (columns, *forms), rng, overlaid = COLUMNS[kind], random.Random(seed), set()
+    relation = PendingOverlay.relation
+
+    def recorded(overlay, *given):
+        overlaid.add(overlay)
+        return relation(overlay, *given)
+
+    monkeypatch.setattr(PendingOverlay, "relation", recorded)
     with closing(duckdb.connect(config={"threads": 1})) as oracle:
         oracle.execute(table := f"CREATE TABLE t ({columns}, PRIMARY KEY (tenant, id))")
         session.execute(f"{table} SHARD BY HASH (tenant)")
         for _ in range(80):
-            memtable_of(session)
             oracle.execute(write := random_write(rng, *forms))
             session.execute(write)
             query = rng.choices(QUERIES, [20, 1, 4, 4, 4, 1])[0].format(forms[0].format(rng.randrange(3)))
             ours, theirs = session.execute(query), oracle.execute(query)
             assert [column.name for column in ours.columns] == [column[0] for column in theirs.description]
             assert ours.fetchall() == theirs.fetchall(), query
-    assert sum(one is not None for one in rewritten) > 15
+    assert sum(overlay.is_used for overlay in overlaid) > 15
 
 
 @pytest.fixture
@@ -97,9 +97,9 @@ def written(session):
     for _ in range(3):
         session.execute("UPDATE t SET v = '0' WHERE tenant = 1 AND id = 0")
         session.execute(TOTAL, [1]).fetchall()
-    session.execute("SELECT count(*) FROM t").fetchall()
-    memtable_of(session)
+    session.database.gateway.transactions.flush_memtables()
     session.execute("UPDATE t SET v = '5' WHERE tenant = 1 AND id = 0")
+    assert has_pending_rows(session.database)
     return session
 
 
@@ -107,40 +107,17 @@ TOTAL = "SELECT sum(v::INT) FROM t WHERE tenant = ?"
 
 
 def test_a_query_flushes_nothing_even_during_a_checkpoint(written):
-    memtable = memtable_of(written)
-    flushes = memtable.flushes
+    before = flush_counts(written.database)
     assert written.execute(TOTAL, [1]).fetchall() == [(5,)]
-    memtable.policy.note_flush(0)
-    with memtable.pinned():
+    with written.database.gateway.transactions.stores[0].memtable.pinned():
         assert written.execute(TOTAL, [1]).fetchall() == [(5,)]
-    assert memtable.flushes == flushes
-
-
-@pytest.mark.parametrize(("is_planted", "total"), [(False, 5), (True, 8)])
-def test_a_flush_before_the_snapshot_tears_no_commit(written, monkeypatch, is_planted, total):
-    rewrite, other = overlaid_queries.overlaid_query, written.database.session()
-
-    def after_a_transfer(*given):
-        for sql in (
-            "BEGIN",
-            "UPDATE t SET v = '2' WHERE id = 0",
-            "UPDATE t SET v = '3' WHERE id = 1",
-            "COMMIT",
-        ):
-            other.execute(sql)
-        return rewrite(*given)
-
-    monkeypatch.setattr(overlaid_queries, "overlaid_query", after_a_transfer)
-    if is_planted:
-        monkeypatch.setattr(Memtable, "is_unflushed", lambda *_: True)
-    assert written.execute(TOTAL, [1]).fetchall() == [(total,)]
+    assert flush_counts(written.database) == before
 
 
 def test_a_missing_parameter_is_not_taken_from_the_overlay(written):
     for _ in range(3):
         with pytest.raises(Error, match="not provided"):
             written.execute("SELECT $2, count(*) FROM t WHERE tenant = $1", [1]).fetchall()
-        memtable_of(written)
         written.execute("UPDATE t SET v = '6' WHERE tenant = 1 AND id = 0")
 
 
@@ -148,7 +125,6 @@ def test_a_query_sees_its_own_text(written):
     sql = "SELECT current_query(), count(*) FROM t WHERE tenant = 1"
     for _ in range(3):
         assert written.execute(sql).fetchall() == [(sql, 2)]
-        memtable_of(written)
         written.execute("UPDATE t SET v = '6' WHERE tenant = 1 AND id = 0")
 
 
@@ -157,3 +133,57 @@ def test_an_error_in_a_pending_row_is_reported_for_the_users_text(written):
     with pytest.raises(DataError, match="Could not convert string 'x'") as caught:
         written.execute(TOTAL, [1]).fetchall()
     assert "ANTI" not in str(caught.value)
+
+
+@pytest.mark.parametrize(
+    ("definitions", "sql"),
+    [
+        (["CREATE TEMP VIEW own AS FROM t"], "SELECT sum(v::INT) FROM own"),
+        (["CREATE TEMP MACRO total() AS (SELECT sum(v::INT) FROM t)"], "SELECT total()"),
+        (
+            ["ATTACH ':memory:' AS ext", "CREATE VIEW ext.own AS FROM memory.main.t"],
+            "SELECT sum(v::INT) FROM ext.own",
+        ),
+        (
+            [
+                "ATTACH ':memory:' AS ext",
+                "CREATE MACRO ext.total() AS (SELECT sum(v::INT) FROM memory.main.t)",
+            ],
+            "SELECT ext.total()",
+        ),
+    ],
+)
+def test_a_view_or_macro_outside_the_catalog_sees_pending_rows(written, definitions, sql):
+    reader = written.database.session()
+    for definition in definitions:
+        reader.execute(definition)
+    for value in (6, 7, 8):
+        written.execute(f"UPDATE t SET v = '{value}' WHERE tenant = 1 AND id = 0")
+        assert reader.execute(sql).fetchall() == [(value,)]
+    written.execute("UPDATE t SET v = '9' WHERE tenant = 1 AND id = 0")
+    assert has_pending_rows(written.database)
+    assert reader.execute(sql).fetchall() == [(9,)]
+
+
+def test_exists_in_a_recursive_cte_finds_its_row(written):
+    step = "SELECT n + 1 FROM c WHERE n < 3 AND EXISTS (FROM t WHERE tenant = 1)"
+    for number in range(10, 13):
+        written.execute(f"INSERT INTO t VALUES (1, {number}, '0')")
+        rows = written.execute(f"WITH RECURSIVE c(n) AS (SELECT 1 UNION ALL {step}) FROM c").fetchall()
+        assert rows == [(1,), (2,), (3,)]
+
+
+def test_a_user_cannot_read_pending_rows_by_the_name_of_their_source(written):
+    for sql in ("CREATE ROLE reader", "GRANT SELECT ON t TO reader"):
+        written.execute(sql)
+    reader = written.database.session()
+    reader.execute("SET ROLE reader")
+    for _ in range(2):
+        written.execute("UPDATE t SET v = '6' WHERE tenant = 1 AND id = 0")
+    with patch.object(duck, "_execute", wraps=duck._execute) as executed:
+        reader.execute("FROM t WHERE tenant = 1").fetchall()
+    names = set(re.findall(r"__duckdb_source\w+", str(executed.mock_calls)))
+    assert names
+    for name in names:
+        with pytest.raises(Error, match="does not exist"):
+            reader.execute(f"FROM t, {name} WHERE t.tenant = 1")
