@@ -10,7 +10,7 @@
 - `store.py` is one shard. It applies commits in the order of the WAL (`commit_log.py`), and writes checkpoints. If
   DuckDB fails to follow the WAL, `supervisor.py` keeps all sessions away until the instance has been restarted.
 - Writes by key bypass DuckDB. They go from a transaction's `write_set.py` to the shard's `memtable.py`, which is
-  flushed in bulk (`flush_policy.py`). Point statements read through `row_cache.py`, and change batches through
+  flushed in bulk (`flusher.py`). Point statements read through `row_cache.py`, and change batches through
   `row_reader.py`. Both take rows that are often fetched from `extent_cache.py`.
 - Shards have no DuckDB indexes. `key_map.py` finds rows by a key, and `keyed_writes.py` keeps writes from defeating it.
 - `compaction/` frees deleted rows and sorts tables. `rowid_pins.py` keeps it away from open writers.

@@ -6,7 +6,10 @@ import pytest
 
 from duckraft.engine.adapter import duck
 from duckraft.engine.database import Database
-from duckraft.engine.storage import extent_cache, extents, key_map, keyed_writes
+from duckraft.engine.storage import extent_cache, extents, key_map
+from duckraft.engine.storage.row_reader import RowReader
+
+pytestmark = pytest.mark.usefixtures("rows_stay_pending")
 
 ROWS = 40
 TOUCH = f"UPDATE t SET v = v + 1 FROM range({ROWS}) AS r(i) WHERE id = 'k' || i RETURNING id, v"
@@ -58,6 +61,7 @@ def warm(session):
 
 
 def check_old_rows(session):
+    store_of(session).memtable.flush()  # Pending rows would hide an outdated extent.
     expected = sorted(session.execute("SELECT id, v + 1 FROM t").fetchall())
     for _ in range(2):  # The first read may repair an extent for the second.
         session.execute("BEGIN")
@@ -105,11 +109,12 @@ def test_a_point_write_reads_an_extent_and_outdates_only_its_row(session, sql):
     check_old_rows(session)
 
 
-def test_a_large_flush_returns_no_rowids(session, monkeypatch):
-    monkeypatch.setattr(keyed_writes, "_MAX_RETURNED_ROWS", 1)
+def test_a_flush_that_deletes_by_key_outdates_the_extents(session, monkeypatch):
+    monkeypatch.setattr(RowReader, "deleted_by", lambda *_: None)  # As after a collision of hashes.
     create(session)
     warm(session)
     session.execute("DELETE FROM t WHERE id IN (SELECT unnest(['k1', 'k2']))")
+    store_of(session).memtable.flush()
     check_old_rows(session)
 
 

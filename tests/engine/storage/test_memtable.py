@@ -20,11 +20,11 @@ from duckraft.engine.errors import Error, IntegrityError, OperationalError
 from duckraft.engine.gateway.connections.write_sets import SessionWriteSets
 from duckraft.engine.session import Session
 from duckraft.engine.storage import store
-from duckraft.engine.storage.memtable import Memtable
 from duckraft.engine.storage.row_cache import RowCache
 from duckraft.engine.storage.row_reader import RowReader
 from duckraft.engine.storage.write_set import TableWrites
 from tests.support import zygote
+from tests.support.pending_rows import has_pending_rows
 
 TABLE = "CREATE TABLE t (id BIGINT PRIMARY KEY, v INTEGER) SHARD BY HASH (id) SHARDS 2"
 INSERT = "INSERT INTO t VALUES (?, ?)"
@@ -38,22 +38,13 @@ def database(tmp_path: Path) -> Iterator[Database]:
 
 
 @pytest.fixture
-def session(database: Database) -> Session:
+def session(database: Database, rows_stay_pending: None) -> Session:
     session = database.session()
     session.execute(TABLE)
     for number in range(ENOUGH):
         session.execute(INSERT, [number, number])
-    assert has_unflushed_rows(database)
+    assert has_pending_rows(database)
     return session
-
-
-def memtables(database: Database) -> list[Memtable]:
-    return [store.memtable for store in database.gateway.transactions.stores.values()]
-
-
-def has_unflushed_rows(database: Database) -> bool:
-    """Return whether some rows are not yet in DuckDB."""
-    return any(memtable._active.tables for memtable in memtables(database))
 
 
 def listed(first: int) -> str:
@@ -85,7 +76,7 @@ def test_reads_and_writes_see_unflushed_rows(
 )
 def test_monitoring_statements_do_not_flush(database: Database, session: Session, sql: str) -> None:
     database.session().execute(sql).close()
-    assert has_unflushed_rows(database)
+    assert has_pending_rows(database)
 
 
 @pytest.mark.parametrize(
@@ -136,7 +127,7 @@ def test_a_plan_with_pruned_shards_sees_later_inserts(database: Database, sessio
     assert other.execute(asked).fetchall() == [(0,)]
     for number in range(1000, 1000 + ENOUGH):
         session.execute(INSERT, [number, 800])
-    assert has_unflushed_rows(database)
+    assert has_pending_rows(database)
     assert other.execute(asked).fetchall() == [(ENOUGH,)]
 
 
@@ -157,7 +148,7 @@ def test_a_duplicate_key_is_detected_for_every_form_of_insert(database: Database
     other = "INSERT INTO t (v, id) VALUES (?, ?)"
     for number in range(1000, 1000 + 2 * ENOUGH):
         session.execute(INSERT if number % 2 else other, [number] * 2)
-    assert has_unflushed_rows(database)
+    assert has_pending_rows(database)
     for text in (INSERT, other):
         for number in (1000, 1001, 1000 + 2 * ENOUGH - 2, 1000 + 2 * ENOUGH - 1):
             with pytest.raises(IntegrityError):
@@ -329,11 +320,12 @@ def test_a_flush_that_fails_loses_nothing(
     with monkeypatch.context() as patched:
         patched.setattr(TableWrites, "batched", no_room)
         with pytest.raises(Error, match=r"could not make committed rows visible on .*: no room") as raised:
-            session.execute("SELECT count(*) FROM t")
+            session.execute("SELECT count(rowid) FROM t")
         assert raised.value.sqlstate == "53200"
         with pytest.raises(Error, match="no room"):
             session.execute("DELETE FROM t WHERE v = 1")
-    assert session.execute("SELECT count(*) FROM t").fetchall() == [(ENOUGH,)]
+        assert session.execute("SELECT count(*) FROM t").fetchall() == [(ENOUGH,)]
+    assert session.execute("SELECT count(rowid) FROM t").fetchall() == [(ENOUGH,)]
 
 
 def test_a_flush_interrupted_after_its_commit_duplicates_no_rows(
@@ -345,8 +337,9 @@ def test_a_flush_interrupted_after_its_commit_duplicates_no_rows(
     with monkeypatch.context() as patched:
         patched.setattr(RowCache, "_follow", interrupted)
         with pytest.raises(KeyboardInterrupt):
-            session.execute("SELECT count(*) FROM t")
-    assert session.execute("SELECT count(*) FROM t").fetchall() == [(ENOUGH,)]
+            database.gateway.transactions.flush_memtables()
+    for counted in ("*", "rowid"):
+        assert session.execute(f"SELECT count({counted}) FROM t").fetchall() == [(ENOUGH,)]
 
 
 @pytest.mark.slow

@@ -62,7 +62,7 @@ def test_text_keys_above_the_greatest_are_known_to_be_free_until_they_are_writte
     for number in range(8):
         cache.load(layout, (str(number),))
     assert [cache.get(layout, (key,)) for key in "mné"] == [UNKNOWN, None, None]
-    (writes := WriteSet()).put(layout, ("z",), None, ("z",), None)
+    (writes := WriteSet()).put(layout, ("z",), ("z",), None)
     with cache.changing(writes):
         pass
     assert [cache.get(layout, (key,)) for key in "zé"] == [UNKNOWN, None]

@@ -1,4 +1,4 @@
-"""Reading and compacting a view flush the writes of its table only where they need them."""
+"""Reading and compacting a view flush none of the writes of its table."""
 
 import pytest
 
@@ -12,7 +12,7 @@ _QUERY = (
 
 
 @pytest.fixture
-def flushes(database, session):
+def flushes(database, session, rows_stay_pending):
     """Create a row for each minute, and return a function that counts the flushes of their shard."""
     rows(
         session,
@@ -23,22 +23,21 @@ def flushes(database, session):
     database.close_tasks()
     assert rows(session, "SET view_rewrite = always", _QUERY) == [(240,)]
     (number,) = database.catalog.table("main", "event").placements
-    return lambda: database.gateway.transactions.stores[number].memtable.flushes
+    return lambda: database.gateway.transactions.stores[number].memtable.flushes.total()
 
 
 @pytest.mark.parametrize("condition", ["id = {}", "id IN (SELECT unnest([{}, -1]))"])
 @pytest.mark.parametrize(
-    ("minute", "time", "total", "is_flushed"),
-    [(200, "08:00", 239, False), (100, "08:00", 239, True), (500, "05:29", 241, True)],
+    ("minute", "time", "total"), [(200, "08:00", 239), (100, "08:00", 239), (500, "05:29", 241)]
 )
-def test_only_a_write_into_or_out_of_an_edge_is_flushed(
-    session, flushes, condition, minute, time, total, is_flushed
+def test_a_write_into_or_out_of_an_edge_is_seen_without_a_flush(
+    session, flushes, condition, minute, time, total
 ):
     update = f"UPDATE event SET ts = '2026-01-01 {time}' WHERE {condition}"
     rows(session, update.format(9000), update.format(9001), update.format(minute))
     before = flushes()
     assert rows(session, _QUERY) == [(total,)]
-    assert flushes() - before == is_flushed
+    assert flushes() == before
 
 
 def test_a_compaction_waits_for_a_pause_in_a_few_writes_and_flushes_none(database, session, flushes):

@@ -17,6 +17,7 @@ from duckraft.engine.adapter import duck
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
 from duckraft.engine.storage import extent_cache
+from tests.support.pending_rows import flush_counts, has_pending_rows
 
 from .forms import FORMS, INSERTS, KINDS, TOTALS, statement, write, write_in_duckdb
 
@@ -31,7 +32,7 @@ def oracle():
 
 
 @pytest.fixture
-def own():
+def own(rows_stay_pending):
     """Provide a session of an embedded database whose background jobs are stopped."""
     with Database.open(shards=SHARDS, threads=1) as database, database.session() as session:
         database.gateway.compactor.close()
@@ -92,7 +93,7 @@ def test_every_form_stays_on_the_batch_path(own, kind, monkeypatch):
         extent_cache, "_COPY_COST", float("inf")
     )  # The counts are those for rows that are not cached.
     write(own, "arrow", range(4000))
-    rows(own, "SELECT count(*) FROM t")
+    own.database.gateway.transactions.flush_memtables()
     calls = []
 
     def counted(call, connection, sql, *arguments, **options):
@@ -288,20 +289,19 @@ def test_recovery_replays_batches_among_point_writes(tmp_path, oracle, kind):
         assert rows(session, ALL_ROWS) == rows(oracle, ALL_ROWS)
 
 
-def test_a_selective_query_overlays_batches_and_a_full_scan_flushes_them(own):
+def test_a_selective_query_and_a_full_scan_overlay_batches(own):
     KINDS["generated"].create(own)
     write(own, "arrow", range(100))
-    rows(own, "SELECT count(*) FROM t")
+    own.database.gateway.transactions.flush_memtables()
     write(own, "merge", range(50, 150), amount=100)
-    memtables = [store.memtable for store in own.database.gateway.transactions.stores.values()]
-    for memtable in memtables:
-        memtable.policy.note_flush(60)
-    before = [memtable.flushes for memtable in memtables]
+    before = flush_counts(own.database)
     query = "SELECT id, twice FROM t WHERE tenant {}= 1 ORDER BY id"
     overlaid = rows(own, query.format(""))
-    assert [memtable.flushes for memtable in memtables] == before
     assert overlaid == rows(own, query.format("+ 0 "))
-    assert all(memtable.is_empty for memtable in memtables)
+    assert has_pending_rows(own.database)
+    assert flush_counts(own.database) == before
+    own.database.gateway.transactions.flush_memtables()
+    assert overlaid == rows(own, query.format(""))
 
 
 @pytest.mark.parametrize(

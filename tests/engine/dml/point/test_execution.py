@@ -93,6 +93,7 @@ def test_point_writes_commit_while_a_scan_flushes(database, session):
     assert reader.execute(query).fetchall() == [(3, 3)]
 
 
+@pytest.mark.usefixtures("rows_stay_pending")
 def test_serial_keys_wait_in_the_memtable(database, session):
     session.execute("CREATE SEQUENCE ids")
     session.execute("CREATE TABLE s (id INT PRIMARY KEY DEFAULT nextval('ids'), v INT)")

@@ -1,7 +1,8 @@
-"""Queries see all committed rows without waiting for a checkpoint, and flush only the writes that they may read."""
+"""Queries see all committed rows without waiting for a checkpoint, and overlay only the writes that they may read."""
 
 from __future__ import annotations
 
+import json
 from contextlib import ExitStack, contextmanager
 from unittest.mock import patch
 
@@ -10,9 +11,9 @@ import pytest
 
 from duckraft.engine.errors import DataError
 from duckraft.engine.storage.memtable import Memtable
-from tests.support.configurations.groups import with_groups
+from tests.support.pending_rows import flush_counts, has_pending_rows, memtables
 
-pytestmark = pytest.mark.sql
+pytestmark = [pytest.mark.sql, pytest.mark.usefixtures("rows_stay_pending")]
 
 TABLES = {
     "CREATE TABLE t (id INT PRIMARY KEY, tenant INT, name TEXT, share FLOAT)": " SHARD BY HASH (id)",
@@ -43,11 +44,6 @@ def writes(turn):
         f"INSERT INTO t (id, tenant, name) VALUES ({60 + turn}, 8, 'again')",
         f"INSERT INTO log VALUES (7, 'line {turn}')",
     ]
-
-
-def memtables(database):
-    stores = (one.gateway.transactions.stores for one in with_groups(database))
-    return [store.memtable for each in stores for store in each.values()]
 
 
 @contextmanager
@@ -87,7 +83,7 @@ def compare(session, oracle, statements):
 def test_queries_see_the_writes_that_a_checkpoint_holds_back(database, session, oracle):
     with pinned(database):
         compare(session, oracle, writes(10) + writes(11))
-        assert not all(one.is_empty for one in memtables(database))
+        assert has_pending_rows(database)
         with pytest.raises(DataError):
             session.execute("SELECT name::INT FROM t").fetchall()
         session.execute(QUERIES[0])  # Nobody reads this result.
@@ -101,7 +97,10 @@ def test_exports_files_and_temporary_objects_need_no_flush(database, session, or
     compare(session, oracle, own)
     path = f"'{tmp_path}/t.parquet'"
     with pinned(database):
-        compare(session, oracle, writes(10))
+        compare(
+            database.session(), oracle, [*TABLES][-1:] + writes(10)
+        )  # Temporary macros disable the fast path.
+        assert has_pending_rows(database)
         session.execute(f"COPY (SELECT id::HUGEINT AS id, name FROM t) TO {path}")
         for sql in ("FROM own", "SELECT total()", f"FROM t FULL JOIN {path} AS f USING (id)"):
             ordered = f"{sql} ORDER BY ALL"
@@ -124,25 +123,32 @@ def test_a_batch_is_overlaid_and_its_open_result_outlasts_the_flush(database, se
 
 
 @pytest.mark.internals
-def test_a_query_flushes_only_for_rows_that_it_may_read(database, session, oracle):
+def test_a_query_overlays_only_rows_that_it_may_read(database, session, oracle):
     compare(session, oracle, [])
     count = "SELECT count(*) FROM {} WHERE {} = ?".format
     cases = [
-        ("UPDATE t SET tenant = 7 WHERE id = 90", count("t", "tenant"), 1, False),
-        ("UPDATE t SET tenant = 7 WHERE id = 93", count("t", "tenant"), 0, True),
-        ("UPDATE t SET tenant = 7 WHERE id = 96", count("t", "tenant"), "7", True),
-        ("DELETE FROM t WHERE id = 80", count("t", "name"), "new", False),
-        ("DELETE FROM t WHERE id = 81", count("t", "name"), "old", True),
-        ("DELETE FROM t WHERE id = 82", count("t", "name COLLATE nocase"), "OLD", True),
-        ("DELETE FROM t WHERE id = 83", count("t", "name = 'old' OR tenant"), 55, True),
-        ("INSERT INTO log VALUES (7, 'a')", count("t", "tenant"), 7, False),
-        ("INSERT INTO log VALUES (7, 'b')", count("log", "tenant = 7 AND line"), "a", False),
-        ("INSERT INTO log VALUES (7, 'c')", count("log", "tenant = 7 AND line"), "c", True),
+        # A changed row may have had any value before, so its key is replaced unless a filter on the key excludes it.
+        ("UPDATE t SET tenant = 7 WHERE id = 90", count("t", "tenant"), 1, (1, 1)),
+        ("UPDATE t SET tenant = 7 WHERE id = 93", count("t", "tenant"), 0, (1, 1)),
+        ("UPDATE t SET tenant = 7 WHERE id = 96", count("t", "tenant"), "7", (1, 1)),
+        ("DELETE FROM t WHERE id = 80", count("t", "name"), "new", (0, 1)),
+        ("DELETE FROM t WHERE id = 81", count("t", "name"), "old", (0, 1)),
+        ("DELETE FROM t WHERE id = 82", count("t", "name COLLATE nocase"), "OLD", (0, 1)),
+        ("DELETE FROM t WHERE id = 83", count("t", "name = 'old' OR tenant"), 55, (0, 1)),
+        ("DELETE FROM t WHERE id = 84", count("t", "id"), 85, (0, 0)),
+        ("INSERT INTO log VALUES (7, 'a')", count("t", "tenant"), 7, (0, 0)),
+        ("INSERT INTO log VALUES (7, 'b')", count("log", "tenant = 7 AND line"), "a", (0, 0)),
+        ("INSERT INTO log VALUES (7, 'c')", count("log", "tenant = 7 AND line"), "c", (1, 0)),
     ]
-    for write, query, value, flushes in cases:
-        session.execute(query, [value]).close()  # Planning may flush for statistics.
+    for write, query, value, overlaid in cases:
         database.gateway.transactions.flush_memtables()
+        before = flush_counts(database)
         session.execute(write)
         oracle.execute(write)
-        assert session.execute(query, [value]).fetchall() == oracle.execute(query, [value]).fetchall()
-        assert all(one.is_empty for one in memtables(database)) == flushes, write
+        for _ in range(2):  # The second run has a cached plan.
+            assert session.execute(query, [value]).fetchall() == oracle.execute(query, [value]).fetchall()
+        ((text,),) = session.execute(f"EXPLAIN (ANALYZE, FORMAT json) {query}", [value]).fetchall()
+        plan = json.loads(text)
+        assert (plan.get("pending_rows", 0), plan.get("replaced_keys", 0)) == overlaid, write
+        assert has_pending_rows(database)
+        assert flush_counts(database) == before, write

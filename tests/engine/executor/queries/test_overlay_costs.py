@@ -1,0 +1,46 @@
+"""A query flushes only if overlays slow it down severalfold, and then takes at most twice the best time."""
+
+import pytest
+
+from duckraft.engine.executor.queries.overlay_costs import MIN_SLOW_S, OverlayCosts
+
+RUNS = 1000
+
+
+def choices(plain_s, overlaid_s, flush_s, costs=None):
+    """Return for each run of a query that always finds new pending rows whether it has flushed."""
+    costs, flushed = costs or OverlayCosts(), []
+    for _ in range(RUNS):
+        flushed.append(costs.prefers_flush)
+        if flushed[-1]:
+            costs.note_flush(flush_s)
+        costs.note_run(plain_s if flushed[-1] else overlaid_s, is_overlaid=not flushed[-1])
+    return flushed
+
+
+def test_a_fast_query_never_flushes():
+    assert not any(choices(0.0001, 0.9 * MIN_SLOW_S, 0.0001))
+
+
+def test_a_query_that_is_slow_either_way_flushes_once_to_find_that_out():
+    assert sum(choices(1, 2, 0.01)) == 1
+
+
+@pytest.mark.parametrize("flush_s", [0.001, 0.1, 0.2, 0.5, 10])
+def test_a_ruined_query_takes_at_most_twice_the_time_of_the_better_choice(flush_s):
+    plain_s, overlaid_s = 0.005, 0.2
+    total_s = sum(plain_s + flush_s if one else overlaid_s for one in choices(plain_s, overlaid_s, flush_s))
+    assert total_s <= 2.1 * RUNS * min(plain_s + flush_s, overlaid_s)
+
+
+def test_one_slow_run_under_load_causes_no_flush():
+    costs = OverlayCosts()
+    for duration_s in (0.005, 0.005, 5):
+        costs.note_run(duration_s, is_overlaid=True)
+    assert not costs.prefers_flush
+
+
+def test_a_query_returns_to_an_overlay_that_has_become_cheap():
+    costs = OverlayCosts()
+    assert choices(0.005, 0.2, 0.001, costs)[2]
+    assert not any(choices(0.005, 0.006, 0.001, costs)[RUNS // 2 :])

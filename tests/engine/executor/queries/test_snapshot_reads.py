@@ -1,0 +1,127 @@
+"""A query's snapshot fits its version, and flushes happen only for the reasons that the metric reports."""
+
+import json
+
+import pytest
+
+from duckraft.engine.database import Database
+from duckraft.engine.executor.queries.overlay_costs import OverlayCosts
+from duckraft.engine.gateway.connections.snapshots import SessionSnapshots
+from duckraft.engine.storage.memtable import Memtable
+from tests.support.pending_rows import has_pending_rows
+
+METRIC = "duckraft_memtable_flush_reasons_total"
+SET = "UPDATE t SET v = ? WHERE tenant = 1 AND id = ?"
+TOTAL = "SELECT sum(v) FROM t WHERE tenant = 1"
+SHARDED = "SHARD BY RANGE (tenant) (VALUES LESS THAN (2), MAXVALUE)"
+
+
+@pytest.fixture
+def session(rows_stay_pending):
+    """Provide a session with one pending update on the first shard. Tenant 2 and its tables are on the second."""
+    with Database.open(shards=2, threads=1) as database, database.session() as session:
+        database.close_tasks()
+        for name in ("t", "other"):
+            session.execute(
+                f"CREATE TABLE {name} (tenant INT, id INT, v INT, PRIMARY KEY (tenant, id)) {SHARDED}"
+            )
+            session.execute(f"INSERT INTO {name} VALUES (1, 0, 0), (1, 1, 0), (2, 0, 0)")
+        session.execute("CREATE TABLE unrelated (v INT) REFERENCE")
+        for _ in range(2):
+            session.execute(SET, [0, 0])
+            session.execute(TOTAL).fetchall()
+        database.gateway.transactions.flush_memtables()
+        session.execute(SET, [5, 0])
+        assert has_pending_rows(database)
+        yield session
+
+
+def flushes_of(session, *statements):
+    """Run statements, and return the increases of the metric by reason."""
+
+    def read():
+        families = session.database.gateway.monitor.families()
+        samples = [one for family in families for one in family.samples if one.name == METRIC]
+        return {sample.labels["reason"]: sample.value for sample in samples}
+
+    before = read()
+    for sql in statements:
+        session.execute(sql).fetchall()
+    return {reason: count - before[reason] for reason, count in read().items() if count != before[reason]}
+
+
+@pytest.mark.parametrize(
+    "statements",
+    [
+        [
+            TOTAL,
+            "SELECT sum(v) FROM t",
+            "FROM t WHERE v > 3",
+            "FROM t JOIN other USING (id) ORDER BY t.v LIMIT 1",
+        ],
+        [f"EXPLAIN {TOTAL}", f"EXPLAIN ANALYZE {TOTAL}", "EXPLAIN ANALYZE FROM t", "EXPLAIN DELETE FROM t"],
+        [
+            "FROM duckraft.tables",
+            "FROM duckraft.shards",
+            "FROM duckraft.metrics",
+            "FROM pg_class",
+            "SHOW TABLES",
+        ],
+        ["INSERT INTO unrelated VALUES (1)", "UPDATE unrelated SET v = v + 1", "DELETE FROM unrelated"],
+        ["BEGIN", TOTAL, "SELECT sum(v) FROM t", "COMMIT"],
+    ],
+    ids=["queries", "EXPLAIN", "system tables", "DML on another shard", "READ COMMITTED"],
+)
+def test_statements_that_need_no_stored_rows_cause_no_flush(session, statements):
+    for sql in statements:
+        assert flushes_of(session, sql) == {}, sql
+    assert has_pending_rows(session.database)
+
+
+@pytest.mark.parametrize(
+    ("sql", "reason"),
+    [("SELECT max(rowid) FROM t", "query"), ("UPDATE t SET v = v + 1 WHERE v > 3", "statement")],
+)
+def test_the_metric_has_the_reason_of_a_flush(session, sql, reason):
+    assert flushes_of(session, sql) == {reason: 1}
+
+
+def pending_lines(session, sql):
+    lines = "\n".join(row[-1] for row in session.execute(f"EXPLAIN ANALYZE {sql}").fetchall()).splitlines()
+    return [line.strip() for line in lines if "pending:" in line]
+
+
+@pytest.mark.parametrize("sql", [TOTAL, "SELECT sum(v) FROM t"])
+def test_explain_analyze_reports_the_overlay(session, sql):
+    assert pending_lines(session, sql) == ["pending: 1 rows overlaid, 1 keys replaced"]
+    ((text,),) = session.execute(f"EXPLAIN (ANALYZE, FORMAT json) {sql}").fetchall()
+    assert json.loads(text).items() >= {"pending_rows": 1, "replaced_keys": 1}.items()
+    assert pending_lines(session, "SELECT sum(v) FROM t WHERE tenant = 2") == []
+    session.database.gateway.transactions.flush_memtables()
+    assert pending_lines(session, sql) == []
+
+
+def test_a_query_that_prefers_a_flush_reports_its_wait(session, monkeypatch):
+    monkeypatch.setattr(OverlayCosts, "prefers_flush", True)
+    (line,) = pending_lines(session, "SELECT sum(v) FROM t")
+    assert line.startswith("pending: waited ")
+    session.execute(SET, [6, 0])
+    assert flushes_of(session, TOTAL) == {}
+    assert flushes_of(session, "SELECT sum(v) FROM t") == {"query": 1}
+
+
+@pytest.mark.parametrize(("is_planted", "total"), [(False, 5), (True, 8)])
+def test_a_flush_before_the_snapshot_tears_no_commit(session, monkeypatch, is_planted, total):
+    versions, other = SessionSnapshots._versions, session.database.session()
+
+    def before_a_transfer(*given):
+        monkeypatch.setattr(SessionSnapshots, "_versions", versions)
+        found = versions(*given)
+        other.execute("UPDATE t SET v = 2 + id WHERE tenant = 1")
+        session.database.gateway.transactions.flush_memtables()
+        return found
+
+    monkeypatch.setattr(SessionSnapshots, "_versions", before_a_transfer)
+    if is_planted:
+        monkeypatch.setattr(Memtable, "fits", lambda *_: True)
+    assert session.execute(TOTAL).fetchall() == [(total,)]
