@@ -133,7 +133,7 @@ class Simulation:
             return count
 
         def read_after_move(reads, *arguments):
-            if not self._is_moving and self._random.random() < 0.3:
+            if not (self._is_moving or self._is_flushing) and self._random.random() < 0.3:
                 self.counts["moves during a lookup"] += 1
                 with suppress(steps.ShardBusyError):
                     self._move(is_whole=True)
@@ -142,8 +142,9 @@ class Simulation:
         def copy_before_commits(*arguments):
             extent = read_extent(*arguments)
             self.counts["copied extents"] += 1
-            self._interleave_statements()
-            self._flush()
+            if not self._is_flushing:
+                self._interleave_statements()
+                self._flush()
             return extent
 
         def ignoring(**ignored):
@@ -180,6 +181,11 @@ class Simulation:
             ):
                 stack.enter_context(patch.object(*replaced))
             yield
+
+    @property
+    def _is_flushing(self):
+        """Return whether a flush is looking up rowids. Whatever needs another flush would wait for it."""
+        return self._store.memtable._writing.locked()
 
     def _flush(self):
         """Flush as the background flusher does, which skips a pinned shard."""
