@@ -326,8 +326,8 @@ class SessionSnapshots:
             return False
         versions = self._versions(numbers, filters)
         overlay = self._overlay_of(connection, versions, filters)
-        if overlay is not None and not is_routed:
-            return False
+        if overlay is not None and not (is_routed and self._fit(versions)):
+            return False  # After a flush, DDL may also have changed the catalog.
         with ExitStack() as failed:
             if overlay is not None:
                 failed.callback(overlay.close)

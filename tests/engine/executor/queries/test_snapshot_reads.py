@@ -5,7 +5,9 @@ import json
 import pytest
 
 from duckraft.engine.database import Database
+from duckraft.engine.errors import ProgrammingError
 from duckraft.engine.executor.queries.overlay_costs import OverlayCosts
+from duckraft.engine.gateway.connections.pending_overlay import PendingOverlay
 from duckraft.engine.gateway.connections.snapshots import SessionSnapshots
 from duckraft.engine.storage.memtable import Memtable
 from tests.support.pending_rows import has_pending_rows
@@ -110,18 +112,34 @@ def test_a_query_that_prefers_a_flush_reports_its_wait(session, monkeypatch):
     assert flushes_of(session, "SELECT sum(v) FROM t") == {"query": 1}
 
 
+def once_after(monkeypatch, owner, name, action):
+    """Run an action just after the next call of a method."""
+    method = getattr(owner, name)
+
+    def followed(*given):
+        monkeypatch.setattr(owner, name, method)
+        result = method(*given)
+        action()
+        return result
+
+    monkeypatch.setattr(owner, name, followed)
+
+
 @pytest.mark.parametrize(("is_planted", "total"), [(False, 5), (True, 8)])
 def test_a_flush_before_the_snapshot_tears_no_commit(session, monkeypatch, is_planted, total):
-    versions, other = SessionSnapshots._versions, session.database.session()
-
-    def before_a_transfer(*given):
-        monkeypatch.setattr(SessionSnapshots, "_versions", versions)
-        found = versions(*given)
-        other.execute("UPDATE t SET v = 2 + id WHERE tenant = 1")
+    def transfer():
+        session.database.session().execute("UPDATE t SET v = 2 + id WHERE tenant = 1")
         session.database.gateway.transactions.flush_memtables()
-        return found
 
-    monkeypatch.setattr(SessionSnapshots, "_versions", before_a_transfer)
+    once_after(monkeypatch, PendingOverlay, "relation", transfer)
     if is_planted:
         monkeypatch.setattr(Memtable, "fits", lambda *_: True)
     assert session.execute(TOTAL).fetchall() == [(total,)]
+
+
+def test_a_table_that_is_dropped_after_its_version_was_taken_does_not_exist(session, monkeypatch):
+    once_after(
+        monkeypatch, SessionSnapshots, "_versions", lambda: session.database.session().execute("DROP TABLE t")
+    )
+    with pytest.raises(ProgrammingError, match="does not exist"):
+        session.execute(TOTAL)
