@@ -12,6 +12,7 @@ from duckraft.engine.adapter import duck
 from duckraft.engine.database import Database
 from duckraft.engine.errors import DataError, Error
 from duckraft.engine.gateway.connections.pending_overlay import PendingOverlay
+from duckraft.engine.storage import key_map
 from tests.support.pending_rows import flush_counts, has_pending_rows
 
 pytestmark = pytest.mark.usefixtures("rows_stay_pending")
@@ -187,3 +188,23 @@ def test_a_user_cannot_read_pending_rows_by_the_name_of_their_source(written):
     for name in names:
         with pytest.raises(Error, match="does not exist"):
             reader.execute(f"FROM t, {name} WHERE t.tenant = 1")
+
+
+@pytest.mark.parametrize("more_columns", ["", ", list INT[]"], ids=["replaced", "patched"])
+@pytest.mark.parametrize("route", ["", "tenant = 1 AND"])
+def test_an_index_scan_finds_a_row_by_its_pending_value(session, monkeypatch, more_columns, route):
+    monkeypatch.setattr(key_map, "SMALL_ROWS", 1)
+    session.execute(
+        f"CREATE TABLE t (tenant INT, id INT, v INT{more_columns}, PRIMARY KEY (tenant, id)) SHARD BY HASH (tenant)"
+    )
+    session.execute("INSERT INTO t (tenant, id, v) SELECT 1, range, range FROM range(300000)")
+    session.execute("CREATE INDEX by_v ON t (v)")
+    for value in (-1, -2, -3):
+        session.execute("UPDATE t SET v = ? WHERE tenant = 1 AND id = 7", [value])
+        with patch.object(duck, "_execute", wraps=duck._execute) as executed:
+            assert session.execute(
+                f"SELECT id FROM t WHERE {route} v IN (7, 8, {value}) ORDER BY id"
+            ).fetchall() == [(7,), (8,)]
+            assert session.execute(f"SELECT id FROM t WHERE {route} v = {value}").fetchall() == [(7,)]
+    assert has_pending_rows(session.database)
+    assert more_columns or "rowid" in str(executed.mock_calls)  # A patch may need a full scan.
