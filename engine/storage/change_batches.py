@@ -11,8 +11,8 @@ after the deletes, and that DuckDB accepts the rows, so that replay can merge ma
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from itertools import accumulate, count, groupby, islice
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence, Set
+from itertools import accumulate, count, filterfalse, groupby, islice
 from typing import TYPE_CHECKING
 
 from ..lazy import dataclass, regex
@@ -89,7 +89,7 @@ class ChangeBatch:
     key, a table takes only inserts. `size_bytes` estimates the memory, including rows that were overwritten.
     """
 
-    __slots__ = ("_by_columns", "_deletes", "_inserts", "_rows", "locations", "size_bytes")
+    __slots__ = ("_by_columns", "_deletes", "_inserts", "_overwritten", "_rows", "locations", "size_bytes")
 
     def __init__(self) -> None:
         self.locations: dict[Key, int] = {}
@@ -97,6 +97,8 @@ class ChangeBatch:
         self._deletes: list[Chunk] = []
         self._inserts: dict[int, Chunk] = {}
         self._rows = 0
+        self._overwritten: list[int] = []
+        """These are the locations that keys had before a later write, possibly `DELETED`."""
         self._by_columns: dict[tuple[int, ...], tuple[dict[Key, Key], int]] = {}
         """These indexes are built on demand. Each has the number of chunks that it covers."""
 
@@ -119,7 +121,7 @@ class ChangeBatch:
     def delete(self, chunk: Chunk, keys: Sequence[Key]) -> None:
         """Record the deletion of a chunk's keys. A key may have no row."""
         self._deletes.append(chunk)
-        self.locations.update(dict.fromkeys(keys, DELETED))
+        self._relocate(dict.fromkeys(keys, DELETED))
         self.size_bytes += _size_of(chunk, keys)
 
     def insert(self, chunk: Chunk, keys: Sequence[Key]) -> None:
@@ -133,15 +135,21 @@ class ChangeBatch:
     def discard(self, key: Key) -> None:
         """Drop the row of a key that something else deletes from the stored rows."""
         if key in self.locations:
-            self.locations[key] = DELETED
+            self._relocate({key: DELETED})
 
     def extend(self, later: ChangeBatch) -> None:
         """Merge a later batch into this one, and leave it unchanged."""
         self._deletes += later._deletes
         self._inserts.update(later._inserts)
         self._rows += later._rows
-        self.locations.update(later.locations)
+        self._overwritten += later._overwritten
+        self._relocate(later.locations)
         self.size_bytes += later.size_bytes
+
+    def _relocate(self, locations: dict[Key, int]) -> None:
+        """Give some keys new locations, and record their old ones."""
+        self._overwritten += map(self.locations.__getitem__, self.locations.keys() & locations.keys())
+        self.locations.update(locations)
 
     def row_at(self, location: int) -> pa.RecordBatch:
         """Return the row at a location."""
@@ -164,33 +172,29 @@ class ChangeBatch:
         """Yield as few statements as possible that delete the old rows, each with the keys that it reads."""
         return _merged(self._deletes)
 
-    def inserts(self, without: Iterable[Key] = ()) -> Iterator[tuple[str, pa.RecordBatch]]:
-        """Yield as few statements as possible that insert the latest rows, each with the rows that it reads.
-
-        The rows of the keys in `without` are left out.
-        """
-        import numpy as np
-
-        locations = (
-            {**self.locations, **omitted} if (omitted := dict.fromkeys(without, DELETED)) else self.locations
-        )
-        live = np.fromiter(locations.values(), np.int64, len(locations))
-        live = live[live != DELETED]
-        if not self.locations or len(live) == self._rows:
-            yield from _merged(self._inserts.values())
-            return
-        numbers = np.fromiter(self._inserts, np.int64)
-        starts = np.fromiter(
-            accumulate((len(chunk.rows) for chunk in self._inserts.values()), initial=0), np.int64
-        )
-        order = numbers.argsort()  # Chunks are numbered when they are made, and not when they commit.
-        chunks = order[numbers[order].searchsorted(live >> _ROW_BITS)]
-        is_live = np.zeros(self._rows, np.bool_)
-        is_live[starts[chunks] + (live & (1 << _ROW_BITS) - 1)] = True
+    def inserts(self) -> Iterator[tuple[str, pa.RecordBatch]]:
+        """Yield as few statements as possible that insert the latest rows, each with the rows that it reads."""
+        dead, start = self.dead_positions(), 0
         for sql, rows in _merged(self._inserts.values()):
-            positions, is_live = np.flatnonzero(is_live[: len(rows)]), is_live[len(rows) :]
-            if len(positions):
+            if positions := without(range(len(rows)), {at - start for at in dead}):
                 yield sql, take(rows, positions)
+            start += len(rows)
+
+    @property
+    def deleted_keys(self) -> list[pa.RecordBatch]:
+        """Return the keys of each deletion. Later writes only add to the end of this list."""
+        return [chunk.rows for chunk in self._deletes]
+
+    @property
+    def inserted_rows(self) -> list[pa.RecordBatch]:
+        """Return the rows of each insertion, even if overwritten. Later writes only add to the end of this list."""
+        return [chunk.rows for chunk in self._inserts.values()]
+
+    def dead_positions(self, keys: Iterable[Key] = ()) -> set[int]:
+        """Return the positions among all `inserted_rows` of those that were overwritten, or have one of these keys."""
+        locations = {*self._overwritten, *(self.locations.get(key, DELETED) for key in keys)} - {DELETED}
+        starts = dict(zip(self._inserts, accumulate(map(len, self.inserted_rows), initial=0), strict=False))
+        return {starts[at >> _ROW_BITS] + (at & (1 << _ROW_BITS) - 1) for at in locations}
 
     def _chunks_at(self, locations: Collection[int]) -> Iterator[Chunk]:
         """Yield the parts of the chunks that have the rows at these locations, oldest first."""
@@ -214,6 +218,11 @@ def take(rows: pa.RecordBatch, positions: Sequence[int] | NDArray[np.intp]) -> p
     # `pa.array` would import pandas.
     indexes = pa.py_buffer(np.ascontiguousarray(positions, np.int64))
     return rows.take(pa.Array.from_buffers(pa.int64(), len(positions), [None, indexes]))
+
+
+def without(positions: Sequence[int], dropped: Set[int]) -> Sequence[int]:
+    """Return the positions that are not among some, in their order."""
+    return list(filterfalse(dropped.__contains__, positions)) if dropped else positions
 
 
 def _merged(chunks: Iterable[Chunk]) -> Iterator[tuple[str, pa.RecordBatch]]:

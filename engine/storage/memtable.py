@@ -17,7 +17,8 @@ a write in DuckDB needs them. Otherwise `flusher.py` does.
 from __future__ import annotations
 
 import threading
-from collections import Counter
+import time
+from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import contextmanager
 from functools import partial
@@ -36,7 +37,7 @@ from .key_values import Key
 from .keyed_writes import KeyedWrites
 from .row_cache import RowCache
 from .row_reader import RowReader
-from .versions import TableVersion
+from .versions import MergedBatches, TableVersion
 from .write_set import UNKNOWN, PendingRows, RowLayout, TableKey, TableWrites, WriteSet
 
 FLUSH_BYTES = 1 << 20
@@ -46,6 +47,7 @@ BATCH_FLUSH_BYTES = 24 << 20
 """This is about 60,000 short rows of batches."""
 _BATCH_SHARE = 64
 """Batches are flushed earlier if they take more than `memory_limit` divided by this."""
+_FIRST_FLUSH_S, _SMOOTHING = 0.02, 0.25
 
 
 class ShardVersion(NamedTuple):
@@ -72,6 +74,8 @@ class Memtable:
         self.cache = RowCache(number, self._query, key_maps=key_maps, extents=extents)
         self._rows = rows
         self.flushes = Counter(dict.fromkeys(FlushReason, 0))
+        self.flush_s = _FIRST_FLUSH_S
+        """This estimates how long a flush takes."""
         self.was_flush_blocked = False
         """This is true if a flush was needed during the latest checkpoint."""
         self._key_maps = key_maps
@@ -88,6 +92,7 @@ class Memtable:
         """This is true from just before DuckDB commits the frozen writes until the outcome is known."""
         self._flush_commits = 0
         self._versions: dict[TableKey, TableVersion] = {}
+        self._merged = defaultdict[TableKey, MergedBatches](MergedBatches)
         self._flushing = threading.Lock()
         """The holder of this lock decides what reaches DuckDB next."""
         self._writing = threading.Lock()
@@ -146,7 +151,7 @@ class Memtable:
                 }
                 if not (pending and self._may_have_committed):
                     for key in pending - self._versions.keys():
-                        self._versions[key] = TableVersion(self._writes_to(key))
+                        self._versions[key] = TableVersion(self._writes_to(key), self._merged[key])
                     return ShardVersion({key: self._versions[key] for key in pending}, self._flush_commits)
             self.write_frozen()
 
@@ -278,6 +283,7 @@ class Memtable:
 
     def _write(self, writes: WriteSet, sequence: int) -> None:
         """Commit the frozen writes to DuckDB and drop them. Raises a retryable OperationalError."""
+        began_s = time.thread_time()
         try:
             self._memory.run_with_reserve(partial(self._commit, writes, sequence))
         except Error as error:
@@ -288,9 +294,11 @@ class Memtable:
                 retryable=True,
             ) from None
         self._applied(sequence)
+        self.flush_s += _SMOOTHING * (time.thread_time() - began_s - self.flush_s)
         with self._lock:
             self._frozen, self._may_have_committed = None, False
             self._versions.clear()
+            self._merged.clear()
             self.flushes[self._reason] += 1
 
     def _commit(self, writes: WriteSet, sequence: int) -> None:

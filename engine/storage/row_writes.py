@@ -116,6 +116,13 @@ class RowWrites:
     def extend(self, later: RowWrites) -> None:
         """Merge a later set of deletes, inserts and updates into this one, keeping their net effect per key."""
         self.key = later.key or self.key
+        if not (self._deleted or self._inserted or self._updated or self.batch):
+            self._deleted, self._inserted = [*later._deleted], {**later._inserted}
+            self._updated = {**later._updated}
+            if later.batch is not None:
+                self.batch = ChangeBatch()
+                self.batch.extend(later.batch)
+            return
         for key in later._deleted:
             self.delete(key)
         if later.batch is not None:

@@ -18,7 +18,7 @@ from ...gateway.participants.row_locks import note_writes
 from ...gateway.results.result import Result
 from ...parser.dml import Action
 from ...parser.xmax import XMAX_COLUMN
-from ...storage.change_batches import take
+from ...storage.change_batches import take, without
 from ...storage.failures import UnsupportedError
 from ...storage.flush_reason import FlushReason
 from ...transactions.lock_resources import rows_of
@@ -137,7 +137,7 @@ class LocalWrite:
         if plan.is_blind and plan.is_bound:
             replaced = self._lookup.possible_rows(values)
             yield Changes(replaced, rows := take(source, replaced), rows)
-            yield Changes(new := _others(every, replaced), None, take(source, new))
+            yield Changes(new := without(every, {*replaced}), None, take(source, new))
             return
         matched, old = self._old_rows(values)
         if matched and not plan.merge.matched and plan.verb == "INSERT":
@@ -145,7 +145,7 @@ class LocalWrite:
         if plan.merge.matched and (matched or not plan.is_bound or plan.verb == "UPDATE"):
             changes, matched = self._apply_matched(take(source, matched), matched, old)
             yield from changes
-        new = _others(every, matched)
+        new = without(every, {*matched})
         if plan.verb == "INSERT":
             yield Changes(new, None, take(source, new) if matched else source)
         elif plan.unmatched and (new or not plan.is_bound):
@@ -262,8 +262,3 @@ class LocalWrite:
         buffer_changes(transaction, self._target, changes, shards, self.plan.assigned, added)
         for number in () if transaction.implicit else list(transaction.write_sets):
             transactions.write_sets.spill_if_large(number)
-
-
-def _others(every: range, some: Sequence[int]) -> Sequence[int]:
-    """Return the positions that are not among some."""
-    return sorted(set(every).difference(some)) if some else every
