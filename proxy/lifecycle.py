@@ -77,9 +77,10 @@ class ClientOptions:
 
 def prepare_process(options: ClientOptions) -> None:
     """Tune the process's memory use and raise its open file limit. Call this before opening a database."""
-    from .memory import freeze_modules, limit_malloc_retention
+    from .memory import collect_less_often, freeze_modules, limit_malloc_retention
 
     limit_malloc_retention()
+    collect_less_often()
     freeze_modules()
     # Arrow's own allocator retains about 5 MB for each thread that has converted a batch. The system's does not.
     os.environ.setdefault("ARROW_DEFAULT_MEMORY_POOL", "system")

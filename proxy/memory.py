@@ -16,6 +16,7 @@ _TRIM_THRESHOLD, _MMAP_THRESHOLD = -1, -3
 _RETAINED_BYTES = 1 << 20
 _OLDEST_GENERATION = 2
 _MANY_MODULES = 50
+_YOUNG_OBJECTS = 10_000
 
 
 def limit_malloc_retention() -> None:
@@ -31,6 +32,11 @@ def trim_malloc() -> None:
     trim = getattr(ctypes.CDLL(None), "malloc_trim", None)
     if trim is not None:
         trim(0)
+
+
+def collect_less_often() -> None:
+    """Let the garbage collector wait for more new objects, since the keys of one batch would start it ten times."""
+    gc.set_threshold(_YOUNG_OBJECTS, *gc.get_threshold()[1:])
 
 
 def freeze_modules() -> None:

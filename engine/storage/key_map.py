@@ -392,14 +392,6 @@ class KeyMaps:
                 self.epoch += 2 * has_uncovered
 
 
-def rowids_condition(rowids: Sequence[int]) -> str:
-    """Return the SQL condition that a row has one of these rowids, of which there is at least one."""
-    listed = ", ".join(map(str, rowids))
-    if len(rowids) > MAX_LISTED_ROWIDS:
-        return f"rowid IN (SELECT unnest(CAST('[{listed}]' AS BIGINT[])))"
-    return f"rowid IN ({listed}, -2)"
-
-
 def _macros(definitions: Collection[Definition]) -> list[Definition]:
     """Return the macros and types among the definitions, on which a key's expression may depend."""
     return [definition for definition in definitions if definition.kind in ("MACRO", "TYPE")]

@@ -27,10 +27,11 @@ from ..types import Parameters, fold, quote_identifier
 from . import operations
 from .change_batches import marked_table
 from .key_lookups import key_for, lookup_hashes
-from .key_map import MAX_LISTED_ROWIDS, KeyMaps, TableMaps, may_compute_keys, rowids_condition
+from .key_map import MAX_LISTED_ROWIDS, KeyMaps, TableMaps, may_compute_keys
 from .mapped_keys import MappedKey, hashed_rows
 from .operations import Operation
 from .outdated_rows import OutdatedRows
+from .shared_reads import rowid_join
 from .write_set import TableKey, TableWrites
 
 if TYPE_CHECKING:
@@ -176,7 +177,7 @@ class KeyedWrites:
             outdated.deleted_from.add(maps.bare_name)
         elif deleted:
             outdated.deleted[maps.name] = array("q", deleted)
-            duck.rows(self.connection, f"DELETE FROM {maps.name} WHERE {rowids_condition(deleted)}")
+            duck.rows(self.connection, f"DELETE FROM {maps.name} WHERE {rowid_join(deleted)}")
         self._outdated = OutdatedRows()  # The statements' texts would blame the whole table.
         for operation in steps:
             if deleted is None or not (operation.sql.startswith("DELETE") and marked_table(operation.sql)):

@@ -21,8 +21,8 @@ from ..adapter.arrow_queries import query_batch
 from ..adapter.input_stream import projected
 from .extent_cache import ExtentCache
 from .key_map import MAX_LISTED_ROWIDS, Candidates, KeyMaps, TableMaps
-from .key_values import plain_column, plain_keys
-from .mapped_keys import MappedKey
+from .key_values import plain_keys
+from .mapped_keys import MappedKey, as_uint64
 from .row_writes import RowWrites
 from .shared_reads import Selection, SharedReads, rowid_query
 
@@ -51,6 +51,17 @@ class RowReader:
         writer: duck.Connection | None = None,
     ) -> list[pa.RecordBatch]:
         """Return the rows that may have these hashes, as committed or as the connection `writer` sees them."""
+        return self._read(table, key, hashes, selection, writer)[1]
+
+    def _read(
+        self,
+        table: TableMaps,
+        key: MappedKey,
+        hashes: Words,
+        selection: Selection,
+        writer: duck.Connection | None = None,
+    ) -> tuple[list[int], list[pa.RecordBatch]]:
+        """Return the key map's rowids for these hashes, and what `read` does."""
         maps, is_changing = self._maps, False
         while True:
             interruption.check()
@@ -73,11 +84,13 @@ class RowReader:
                 wanted = f"{key.row_hash} IN (SELECT unnest(CAST('{hashes.tolist()}' AS UBIGINT[])))"
                 query = f"SELECT {selection.sql} FROM {table.name} WHERE {condition} AND {wanted}"
                 if writer is not None:
-                    return self._rows(writer, query, selection)  # Its transaction has pinned the rowids.
+                    return rowids, self._rows(
+                        writer, query, selection
+                    )  # Its transaction has pinned the rowids.
                 with maps.connect() as connection:
                     rows = self._rows(connection, query, selection)
             if maps.is_unchanged(epoch):
-                return rows
+                return rowids, rows
 
     def deleted_by(self, table: TableMaps, writes: RowWrites) -> list[int] | None:
         """Return the rowids of the rows that the batches among some writes delete, and perhaps some of dead rows.
@@ -86,18 +99,29 @@ class RowReader:
         """
         if writes.batch is None or not (deletes := [keys for _, keys in writes.batch.deletes()]):
             return []
-        import numpy as np
-
         if (key := table.key_on([name for name, _ in writes.key])) is None:
             return None
-        with self._maps.connect() as connection:
-            hashed = [rows for keys in deletes for rows in projected(connection, keys, key.row_hash)]
-        hashes = np.array([value for rows in hashed for value in plain_column(rows.column(0))], np.uint64)
         # The writers have usually just read these rows, so the extent cache has them.
-        for rows in self.read(table, key, hashes, Selection(key.parts, is_plain=True)):
-            if not all(map(writes.batch.locations.__contains__, plain_keys(rows, range(len(key.parts))))):
-                return None
-        return table.current(key).rowids(hashes)
+        rowids, found = self._read(
+            table, key, self._hashes(key, deletes), Selection(key.parts, is_plain=True)
+        )
+        keys = (value for rows in found for value in plain_keys(rows, range(len(key.parts))))
+        return rowids if all(map(writes.batch.locations.__contains__, keys)) else None
+
+    def _hashes(self, key: MappedKey, values: Sequence[pa.RecordBatch]) -> Words:
+        """Return the hashes of a key's values, none of which is NULL."""
+        import numpy as np
+
+        from .duckdb_hash import (  # Imported lazily: it loads the sharding strategies.
+            hash_columns,
+            is_computable,
+        )
+
+        if "VARCHAR" not in key.types and is_computable(key, self._maps.connect):
+            return np.concatenate([hash_columns(key, rows.columns) for rows in values])
+        with self._maps.connect() as connection:
+            hashed = [part for rows in values for part in projected(connection, rows, key.row_hash)]
+        return np.concatenate([as_uint64(part.column(0)) for part in hashed])
 
     def _by_rowid(self, table: str, selection: Selection, rowids: Sequence[int]) -> list[pa.RecordBatch]:
         """Run the query for some rowids."""

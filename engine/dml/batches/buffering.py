@@ -5,7 +5,9 @@ Nothing here may fail for a reason in the data, so that a statement is buffered 
 
 from __future__ import annotations
 
-from collections.abc import Sequence, Set
+from bisect import bisect_left
+from collections import Counter, defaultdict
+from collections.abc import Iterator, Sequence, Set
 
 import numpy as np
 import pyarrow as pa
@@ -51,25 +53,24 @@ def buffer_changes(
     `shards` has the shard of each source row, and `assigned` the updated columns. `global_values` has what the source
     rows at some positions add to keys that span shards.
     """
-    table, batches, counts = target.table, dict[int, ChangeBatch](), dict[int, int]()
-    is_streamed = target.capture is not None and target.capture.is_streamed
+    table, batches, counts = target.table, defaultdict[int, ChangeBatch](ChangeBatch), Counter[int]()
+    key = target.names(target.identity)
     for change in changes:
-        keys = None if change.new is None else plain_keys(change.new, target.identity)
-        is_whole = change.positions == range(len(shards))
-        for shard, positions in by_shard(shards if is_whole else shards[change.positions]).items():
-            number = table.placements[shard]
-            batch = batches.get(number) or batches.setdefault(number, ChangeBatch())
-            counts[number] = counts.get(number, 0) + len(positions)
-            old, new = (None if rows is None else take(rows, positions) for rows in (change.old, change.new))
-            _add(batch, target, old, new, keys and list(map(keys.__getitem__, positions.tolist())))
-            if is_streamed:
-                weighted = [
-                    _with_constants(rows, weight=sign)
-                    for rows, sign in ((old, -1), (new, 1))
-                    if rows is not None
-                ]
-                captured = Operation(CAPTURED, list(lowered(table.key)), arrow_rows(weighted))
-                transaction.write_set(number).captured.append(captured)
+        if change.new is None and change.old is not None:
+            for number, _, rows in _by_placement(table, _at(shards, change), change.old.select(key)):
+                _delete(batches[number], target, rows, plain_keys(rows, range(len(key))))
+                counts[number] += len(rows)
+    # The updated rows come first, so that they also do on each shard.
+    if written := sorted((one for one in changes if one.new is not None), key=lambda one: one.old is None):
+        new = written[0].new if len(written) == 1 else pa.concat_batches([one.new for one in written])
+        sources = np.concatenate([_at(shards, one) for one in written])
+        updated = sum(len(one.positions) for one in written if one.old is not None)
+        for number, positions, rows in _by_placement(table, sources, new):
+            keys = plain_keys(rows, target.identity)
+            if replaced := bisect_left(positions, updated):
+                _delete(batches[number], target, rows.select(key).slice(0, replaced), keys[:replaced])
+            batches[number].insert(Chunk(target.insert_sql, rows, target.identity), keys)
+            counts[number] += len(rows)
     for number, batch in batches.items():
         with work(CHANGE, number) as done:
             values = (value for at, value in global_values if table.placements[shards[at]] == number)
@@ -77,24 +78,40 @@ def buffer_changes(
                 table.key, user_table(table), target.key_fields, batch, values, target.generated
             )
             done.rows = counts[number]
+    for change in changes if target.capture is not None and target.capture.is_streamed else ():
+        _buffer_stream(transaction, table, change, _at(shards, change))
     for delta in target.capture.deltas if target.capture else ():
         _buffer_deltas(transaction, delta, changes, set(target.names(assigned)))
 
 
-def _add(
-    batch: ChangeBatch,
-    target: BatchTable,
-    old: pa.RecordBatch | None,
-    new: pa.RecordBatch | None,
-    keys: Sequence[Key] | None,
-) -> None:
-    """Add the deletion of some old rows and the insertion of their new versions, which have `keys`, to a batch."""
-    if old is not None:
-        key = target.names(target.identity)
-        deleted = Chunk(target.delete_sql, old.select(key), tuple(range(len(key))))
-        batch.delete(deleted, plain_keys(deleted.rows, deleted.key) if keys is None else keys)
-    if new is not None:
-        batch.insert(Chunk(target.insert_sql, new, target.identity), keys or ())
+def _at(shards: Shards, change: Changes) -> Shards:
+    """Return the shard of each row of a change, given those of the source."""
+    return shards if change.positions == range(len(shards)) else shards[change.positions]
+
+
+def _by_placement(
+    table: Table, shards: Shards, rows: pa.RecordBatch
+) -> Iterator[tuple[int, list[int], pa.RecordBatch]]:
+    """Divide rows by their shards. Yield each database shard with the positions of its rows, and these rows."""
+    for shard, positions in by_shard(shards).items():
+        yield table.placements[shard], positions.tolist(), take(rows, positions)
+
+
+def _delete(batch: ChangeBatch, target: BatchTable, rows: pa.RecordBatch, keys: Sequence[Key]) -> None:
+    """Add the deletion of some keys to a batch. `rows` has only their columns."""
+    batch.delete(Chunk(target.delete_sql, rows, tuple(range(rows.num_columns))), keys)
+
+
+def _buffer_stream(transaction: Transaction, table: Table, change: Changes, shards: Shards) -> None:
+    """Capture old and new rows for subscribers. `shards` has the shard of each."""
+    for shard, positions in by_shard(shards).items():
+        weighted = [
+            _with_constants(take(rows, positions), weight=sign)
+            for rows, sign in ((change.old, -1), (change.new, 1))
+            if rows is not None
+        ]
+        captured = Operation(CAPTURED, list(lowered(table.key)), arrow_rows(weighted))
+        transaction.write_set(table.placements[shard]).captured.append(captured)
 
 
 def _buffer_deltas(

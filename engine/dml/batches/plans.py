@@ -212,8 +212,13 @@ def _copied(plan: BatchPlan, guard: RowGuard | None) -> frozenset[int] | None:
         return frozenset()
     if guard is not None or (clause.action is Action.UPDATE and plan.verb != "INSERT"):
         return None
-    is_whole = len({*clause.values, *(merge.key.positions if merge.key else ())}) == len(target.columns)
-    is_checked = clause.action is not Action.UPDATE or is_whole or not (target.checks or target.generated)
+    # A check holds if it reads only proposed values, which have passed it, or only old ones.
+    proposed = {*clause.values, *(merge.key.positions if merge.key else ())}
+    checked = (_positions(target, identifiers(check)) for check in target.checks)
+    is_mixed = target.generated or any(
+        not (read <= proposed or read.isdisjoint(clause.values)) for read in checked
+    )
+    is_checked = clause.action is not Action.UPDATE or len(proposed) == len(target.columns) or not is_mixed
     is_copy = all(copies(target, at, sql) for at, sql in clause.values.items())
     return frozenset(clause.values) if is_copy and is_checked else None
 
