@@ -1,4 +1,4 @@
-"""Whether Python values convert to DuckDB's Arrow without loss is decided without importing Arrow."""
+"""Whether Python values have all that DuckDB's Arrow would is decided without importing Arrow."""
 
 from __future__ import annotations
 
@@ -13,6 +13,8 @@ _EXACT = re.compile(
     r"U?(?:TINYINT|SMALLINT|INTEGER|BIGINT)|HUGEINT|FLOAT|DOUBLE|DECIMAL\(\d+,\d+\)|BOOLEAN|VARCHAR|BLOB|UUID"
     r"|DATE|TIMESTAMP"
 )
+_TEMPORAL = re.compile(r"\b(?:INTERVAL|DATE|TIME)")
+_ZONED_YEARS = range(1973, 2037)
 
 
 def are_exact(columns: Sequence[Column], rows: Sequence[Row] | None) -> bool:
@@ -29,6 +31,26 @@ def are_exact(columns: Sequence[Column], rows: Sequence[Row] | None) -> bool:
     return True
 
 
+def are_unchanged(columns: Sequence[Column], rows: Sequence[Row] | None) -> bool:
+    """Return whether rows of Python values have DuckDB's dates, times and intervals. `rows` is as in `are_exact`.
+
+    That is enough for a reader that encodes Python values of all other types itself.
+    """
+    for at, column in enumerate(columns):
+        if _TEMPORAL.search(column.type) and (
+            (fits := _TIME_CHECKS.get(column.type)) is None
+            or rows is None
+            or not all(row[at] is None or fits(row[at]) for row in rows)
+        ):
+            return False
+    return True
+
+
+def _has_known_offset(value: datetime.datetime | str) -> bool:
+    """Return whether an instant is in the years for which Python's time zones list every offset."""
+    return not isinstance(value, str) and value.year in _ZONED_YEARS
+
+
 def _is_finite(value: datetime.date | str) -> bool:
     """Return whether a date is in range. DuckDB's client clamps infinity, and returns text for out-of-range dates."""
     return not isinstance(value, str) and datetime.MINYEAR < value.year < datetime.MAXYEAR
@@ -40,3 +62,8 @@ _RANGE_CHECKS: dict[str, Callable[[Any], bool]] = {
     "HUGEINT": lambda value: abs(value) < 10**38,
 }
 """These types are exact except at their extremes. Each function tests whether a value is in the exact range."""
+_TIME_CHECKS: dict[str, Callable[[Any], bool]] = {
+    "DATE": _is_finite,
+    "TIMESTAMP": _is_finite,
+    "TIMESTAMP WITH TIME ZONE": _has_known_offset,
+}

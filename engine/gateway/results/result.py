@@ -30,7 +30,7 @@ from ...errors import (
 from ...parser.sequences import may_advance_sequence
 from ...retry import until
 from ...types import Column, Row
-from .exact import are_exact
+from .exact import are_exact, are_unchanged
 from .row_source import ARROW_BATCH_ROWS, BATCH_ROWS, RowObserver, RowSource, nests_too_deep
 
 if TYPE_CHECKING:
@@ -215,7 +215,7 @@ class Result:
         rerun = self.again
         if rerun is None or not self.streaming or self._arrow is not None or self.held_arrow is not None:
             return False
-        if not self._should_convert_values():
+        if not self._prefetch_if(are_unchanged):
             self._run_again(rerun)
             return False
         return self._source is None and length_hint(self._ahead) <= max_rows
@@ -474,7 +474,7 @@ class Result:
             self._source, self.again, self._arrow_pending, self._arrow_only = None, None, True, True
             return waiting
         rerun = self.again
-        if rerun is not None and self.streaming and not self._should_convert_values():
+        if rerun is not None and self.streaming and not self._prefetch_if(are_exact):
             return self._run_again(rerun)._for_arrow(batch_rows)
         self._arrow = rows_of_values(self.columns, self.fetchmany, batch_rows)
         return self._arrow
@@ -500,23 +500,23 @@ class Result:
             lambda: self._read_or_end(lambda: export_pending_rows(source, self.columns, self._text))
         )
 
-    def _should_convert_values(self) -> bool:
-        """Return whether to build Arrow from Python values instead of rerunning the query. This may prefetch rows.
+    def _prefetch_if(self, suit: Callable[[Sequence[Column], Sequence[Row] | None], bool]) -> bool:
+        """Return whether to use Python values instead of rerunning the query for Arrow. This may prefetch rows.
 
-        The values must convert without loss, and either be few or come from a query that may advance a sequence.
+        The values must `suit` the reader, and either be few or come from a query that may advance a sequence.
         """
-        if any(self.arrow_types) or not are_exact(self.columns, []):
+        if any(self.arrow_types) or not suit(self.columns, []):
             return False
         if (
             self.execution is not None
             and may_advance_sequence(self.execution.statement)
-            and are_exact(self.columns, None)
+            and suit(self.columns, None)
         ):
             return True
         rows = list(self._ahead) + self._pull(BATCH_ROWS)  # `keep` may have prefetched some.
         if self.streaming and len(rows) < BATCH_ROWS:
             rows += self._pull(BATCH_ROWS)  # A short batch marks the end only on DuckDB connections.
-        is_enough = not self.streaming and are_exact(self.columns, rows)
+        is_enough = not self.streaming and suit(self.columns, rows)
         self._ahead = iter(rows if is_enough else ())
         return is_enough
 
