@@ -12,6 +12,7 @@ An index scan *narrows* some references to the candidates of a key map. The over
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
+from functools import partial
 from typing import TYPE_CHECKING
 
 from ...adapter.composed_sql import ComposedSql
@@ -19,6 +20,7 @@ from ...gateway.shards.binding import attached_sql, overlaid_sql
 from ...lazy import dataclass
 from ...parser.filtered_tables import ScannedTable, scanned_tables
 from ...parser.fingerprint import number_parameters
+from ...parser.top_n import top_n
 from ...types import quote_identifier
 
 if TYPE_CHECKING:
@@ -51,7 +53,8 @@ def bind_plan(plan: Plan, sql: str, overlay: PendingOverlay | None, *, reads_vie
         return attached_sql(plan)
     if reads_views:
         overlay.shadow(sql)
-    return overlaid_sql(plan, overlay.relation, overlay.query)
+    top = None if reads_views else top_n(number_parameters(sql))
+    return overlaid_sql(plan, partial(overlay.relation, top=top), overlay.query)
 
 
 def bind_views(sql: str, narrowed: Sequence[Reference], overlay: PendingOverlay | None) -> str:
@@ -98,10 +101,11 @@ def with_references(sql: str, references: Sequence[Reference], overlay: PendingO
     """Return SQL with subqueries for some of its references, which are in text order."""
     text = number_parameters(sql) if references else sql
     pieces, position = list[tuple[str, int | None]](), 0
+    top = top_n(text) if references and overlay is not None else None
     for reference in references:
         span = reference.span
         relations = [
-            stored if overlay is None else overlay.relation(reference.table, number, stored)
+            stored if overlay is None else overlay.relation(reference.table, number, stored, top)
             for number, stored in reference.stored.items()
         ]
         rows = relations[0] if len(relations) == 1 else f"({' UNION ALL '.join(relations)})"

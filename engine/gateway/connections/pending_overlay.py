@@ -30,10 +30,14 @@ from .transport import are_changed_by_arrow, decoding_list
 if TYPE_CHECKING:
     import pyarrow as pa
 
+    from ...parser.top_n import TopN
     from ...storage.memtable import ShardVersion
     from ...storage.row_writes import Filters
     from ...storage.versions import PendingChanges
     from ...storage.write_set import TableKey
+
+_MIN_SPARE_ROWS = 63
+"""For a smaller limit, DuckDB would fetch the other columns in a second scan, which takes longer to plan."""
 
 
 class PendingOverlay:
@@ -70,15 +74,18 @@ class PendingOverlay:
         """Return whether the queries may notice a pending change of a table on one of these database shards."""
         return any(self._changes_of(table.key, number) is not None for number in numbers)
 
-    def relation(self, table: Table, number: int, stored: str = "") -> str:
+    def relation(self, table: Table, number: int, stored: str = "", top: TopN | None = None) -> str:
         """Return the relation with a table's committed rows on a database shard.
 
-        `stored` is a relation to use instead of the shard's table, with all its rows that the query needs.
+        `stored` is a relation to use instead of the shard's table, with all its rows that the query needs. With `top`,
+        only the first rows are needed.
         """
         rows = stored or shard.qualified(number, table.schema, table.name)
         if (changes := self._changes_of(table.key, number)) is None:
             return rows
         table, key = self._catalog.tables[table.key], ", ".join(name for name, _ in changes.key)
+        if top is not None and not stored and changes.patches is None:
+            rows = _first_rows(rows, top, len(changes.replaced or ()))
         query = f"FROM {rows} AS stored"
         if changes.replaced is not None:
             query += f" ANTI JOIN {self._source(table, changes.replaced)} AS replaced USING ({key})"
@@ -139,3 +146,13 @@ class PendingOverlay:
         name, names = self._batches.name_of(rows), set(rows.schema.names)
         columns = [column for column in table.columns if column.name in names]
         return f"(SELECT {decoding_list(columns, {})} FROM {name})" if are_changed_by_arrow(columns) else name
+
+
+def _first_rows(stored: str, top: TopN, replaced: int) -> str:
+    """Return the stored rows that may be among a query's first ones once some are replaced.
+
+    DuckDB reads row groups in the order of a top-N only if that is directly above the scan. Below the overlay, the
+    latest rows of a large tenant would take twenty times as long.
+    """
+    spare = 1 << max(replaced, _MIN_SPARE_ROWS).bit_length()  # It is rounded up so that the text recurs.
+    return f"(FROM {stored} {top.clauses} LIMIT {top.count} + {spare})"
