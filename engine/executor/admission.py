@@ -91,6 +91,8 @@ def wait_for_slot(context: Context, catalog_version: int, shape: int, multiplier
         return
     context.connections.transactions.check_usable()
     scan = Scan(ticket.role, ticket.shape, max(gateway.threads, _MIN_SLOTS) * multiplier, quota)
+    if context.connections.transactions.current is None:
+        context.execution.arrival = gateway.transactions.gate.commits
     gateway.admission.admit(running, scan, partial(_may_block_others, context))
     if gateway.catalog.version != catalog_version:
         raise MovedError  # Its tables or privileges may have changed while it waited.

@@ -54,6 +54,8 @@ class Execution:
     """This is true if that rewrite showed in the names of the result columns, which had to be restored."""
     pending_rows: tuple[int, int] = (0, 0)
     """A query's overlay has added this many rows, and hidden the stored rows of this many keys."""
+    arrival: int | None = None
+    """A scan outside any transaction has asked for admission after the commit with this number."""
     flush_wait_s: float = 0.0
     """A query has waited this long for the flush of pending rows instead."""
     plan: Plan | None = None

@@ -25,6 +25,7 @@ from ..catalog.standby import standby_write_error
 from ..errors import Error, OperationalError, SerializationError
 from ..parser.isolation import Isolation
 from ..retry import until
+from ..storage.flush_cut import FlushCut
 from ..storage.flush_reason import FlushReason
 from ..storage.flusher import Flusher
 from ..storage.gate import CommitGate
@@ -123,6 +124,8 @@ class Transactions:
         """This counts the calls of `note_ddl`."""
         self.stores: dict[int, ShardStore] = {}
         self.flusher = Flusher(self.stores)
+        self.last_cut: FlushCut | None = None
+        """This is the latest flush that `frozen` has made."""
         self.active: dict[str, Transaction] = {}
         self.pins = RowidPins(self.active)
         self.on_changed: Callable[[int], None] = lambda _: None
@@ -169,6 +172,7 @@ class Transactions:
         if (store := self.stores.get(number)) is not None:
             store.memtable.wait_for_flush()  # It must not report its WAL position after the replay.
             store.use(instance)
+            self.last_cut = None
             return store
         from ..storage.store import ShardStore  # Imported lazily: a database without shards opens faster.
 
@@ -237,6 +241,7 @@ class Transactions:
                     run_in_background(memtable.write_frozen, "duckraft-flush")
                 for memtable in needed:
                     memtable.write_frozen()
+                self.last_cut = FlushCut(last, {number: self.stores[number].key_maps for number in shards})
             yield last
 
     def recover(self, instance: duck.Connection) -> list[ExpressionIndex]:

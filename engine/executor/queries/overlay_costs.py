@@ -1,8 +1,9 @@
-"""A query that an overlay slows down severalfold learns to wait for a flush instead.
+"""A query waits for a flush instead of using an overlay if that saves more time than the flush takes.
 
-DuckDB answers `count(*)` from its metadata and skips most rows for a top ten, but not below an anti join, which also
-hides statistics from its join order. Such a query flushes once its overlays have cost as much as its last flush did.
-That takes at most twice the time of the better choice. Either choice gives the same rows. This module has no clock.
+An anti join doubles the time of a large scan, which matters if many are queued, since they can all share one flush
+(`storage/flush_cut.py`). It ruins some plans altogether: DuckDB answers `count(*)` from its metadata, but not below a
+join, which also hides statistics from its join order. Such a query flushes once its overlays have cost as much as a
+flush, which takes at most twice the time of the better choice. Either choice is correct. This module has no clock.
 """
 
 from __future__ import annotations
@@ -11,7 +12,7 @@ from ...lazy import dataclass
 
 MIN_SLOW_S = 0.02
 """A query that is faster than this with its overlay never flushes."""
-_SLOWDOWN = 3
+_RUINOUS_SLOWDOWN, _USUAL_SLOWDOWN = 3, 2
 _MAX_GROWTH = 1.5
 """Load only ever adds time, so an estimate falls at once, but rises by at most this factor in each run."""
 _MIN_RUNS = 2
@@ -25,16 +26,16 @@ class OverlayCosts:
 
     plain_s: float = 0
     overlaid_s: float = 0
-    flush_s: float = 0
     overlaid_runs: int = 0
     runs_since_flush: int = 0
 
-    @property
-    def prefers_flush(self) -> bool:
-        """Return whether the next query that has pending rows should wait for their flush."""
-        if self.overlaid_runs < _MIN_RUNS or self.overlaid_s < max(MIN_SLOW_S, _SLOWDOWN * self.plain_s):
+    def prefers_flush(self, flush_s: float, queued: int) -> bool:
+        """Return whether the next query should wait for a flush that takes `flush_s`, with so many scans behind it."""
+        if self.overlaid_runs < _MIN_RUNS or self.overlaid_s < MIN_SLOW_S:
             return False
-        return (self.runs_since_flush + 1) * (self.overlaid_s - self.plain_s) >= self.flush_s
+        plain_s = self.plain_s or self.overlaid_s / _USUAL_SLOWDOWN
+        wasted_runs = self.runs_since_flush if self.overlaid_s >= _RUINOUS_SLOWDOWN * plain_s else 0
+        return (1 + queued + wasted_runs) * (self.overlaid_s - plain_s) > flush_s
 
     def note_run(self, duration_s: float, *, is_overlaid: bool) -> None:
         """Record the time that DuckDB took for a query's first rows."""
@@ -45,9 +46,9 @@ class OverlayCosts:
         else:
             self.plain_s = _updated(self.plain_s, duration_s)
 
-    def note_flush(self, wait_s: float) -> None:
+    def note_flush(self) -> None:
         """Record that a query has chosen to wait for a flush."""
-        self.flush_s, self.runs_since_flush = _updated(self.flush_s, wait_s), 0
+        self.runs_since_flush = 0
         self.overlaid_s *= _DECAY
 
 

@@ -7,7 +7,7 @@ filters, as in a transaction that has written, or if `overlay_costs.py` says so.
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Sequence
 from typing import TYPE_CHECKING
 
 from ...gateway.catalog_cache import ShapePart
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from ...gateway.connections.pending_overlay import PendingOverlay
     from ...gateway.results.query_start import QueryStart
     from ...gateway.results.result import Result
-    from ...storage.row_writes import Filters
+    from ...storage.row_writes import Filters, RowFilter
     from ..context import Context
     from .table_bindings import Binding
 
@@ -45,28 +45,13 @@ class SnapshotRead:
     def start(self, connection: duck.Connection, numbers: Collection[int], filters: Filters) -> Result:
         """Start the query on a snapshot of these shards, and return its result. Raises errors.Error."""
         gateway, snapshots = self._context.gateway, self._context.connections.snapshots
-        execution = self._context.execution
-        shared, costs = gateway.transactions, _COSTS.cached(gateway, self._sql, OverlayCosts)
+        execution, costs = self._context.execution, _COSTS.cached(gateway, self._sql, OverlayCosts)
         if snapshots.is_held and snapshots.overlay is not None:
             self._run(snapshots.overlay)
             return self._started.result(text=self._text)
-        is_ruined = (
-            filters is not None
-            and costs.prefers_flush
-            # With conditions, the times say more about their values than about the overlay.
-            and shared.has_pending(numbers, [read for read in filters if not read.values or len(numbers) > 1])
-            and not shared.is_flush_blocked(numbers)
-        )
-        if filters is None or is_ruined:
-            began_s, has_rows = (
-                time.monotonic(),
-                not all(shared.stores[at].memtable.is_empty for at in numbers),
-            )
-            snapshots.read_on_snapshot(numbers, self._run, connection, give_up=self._give_up)
-            if has_rows and not snapshots.is_held:
-                execution.flush_wait_s = time.monotonic() - began_s - self._run_s
-                costs.note_flush(execution.flush_wait_s)
-        else:
+        if filters is None:
+            self._read_flushed(connection, numbers)
+        elif not self._read_without_overlay(connection, numbers, filters, costs):
             may_repeat = costs.overlaid_s < _MAX_REPEATED_S and not gateway.sequences.may_advance(self._sql)
             snapshots.read_overlaid(
                 numbers, filters, self._run, connection, self._give_up if may_repeat else None
@@ -82,6 +67,50 @@ class SnapshotRead:
                 overlay.close()
 
         return self._started.result(text=self._text, on_close=close)
+
+    def _read_without_overlay(
+        self,
+        connection: duck.Connection,
+        numbers: Collection[int],
+        filters: Sequence[RowFilter],
+        costs: OverlayCosts,
+    ) -> bool:
+        """Run the query on a flush that it may share or does well to wait for, and return whether there was one."""
+        gateway, snapshots = self._context.gateway, self._context.connections.snapshots
+        shared, tables = gateway.transactions, gateway.catalog.tables
+        # With conditions on one shard, the times say more about their values than about the overlay.
+        scans = [read for read in filters if not read.values or len(numbers) > 1]
+        if not shared.has_pending(numbers, scans):
+            return False
+        # Statistics have pruned the other shards by their latest rows, so these must be in the same flush.
+        shards = {
+            *numbers,
+            *(at for read in filters if read.table in tables for at in tables[read.table].placements),
+        }
+        memtables = [shared.stores[number].memtable for number in sorted(shards)]
+        flush_s = sum(memtable.flush_s for memtable in memtables if not memtable.is_empty)
+        may_wait = costs.prefers_flush(flush_s, gateway.admission.queued) and not shared.is_flush_blocked(
+            shards
+        )
+        # The statement's later queries must see all that this one may.
+        arrival, self._context.execution.arrival = self._context.execution.arrival, None
+        if arrival is not None and self._context.connections.transactions.current is None:
+            for memtable in memtables if may_wait else ():
+                memtable.wait_for_flush()
+            if snapshots.read_on_cut(arrival, shards, self._run, connection):
+                return True
+        if may_wait:
+            costs.note_flush()
+            self._read_flushed(connection, shards)
+        return may_wait
+
+    def _read_flushed(self, connection: duck.Connection, numbers: Collection[int]) -> None:
+        """Flush some shards, run the query, and record any wait."""
+        snapshots, stores = self._context.connections.snapshots, self._context.gateway.transactions.stores
+        began_s, has_rows = time.monotonic(), not all(stores[at].memtable.is_empty for at in numbers)
+        snapshots.read_on_snapshot(numbers, self._run, connection, give_up=self._give_up)
+        if has_rows and not snapshots.is_held:
+            self._context.execution.flush_wait_s = time.monotonic() - began_s - self._run_s
 
     def _run(self, overlay: PendingOverlay | None = None) -> None:
         """Bind the query and run it up to its first rows."""

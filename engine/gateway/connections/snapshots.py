@@ -280,6 +280,28 @@ class SessionSnapshots:
         with self._shared.frozen(numbers):
             self._begin_reading(reader, numbers)
 
+    def read_on_cut(
+        self, arrival: int, numbers: Collection[int], run: Callable[[], None], connection: duck.Connection
+    ) -> bool:
+        """Run a query on an earlier flush of these shards, or return False if none has followed commit `arrival`.
+
+        This needs `may_overlay`. The snapshot lasts until `end_reading`. Raises errors.Error.
+        """
+        if (cut := self._shared.last_cut) is None or not cut.serves(arrival, numbers):
+            return False
+        self._admit(numbers)
+        self._begin_reading(connection, numbers)
+        try:
+            self._shared.supervisor.check()
+            if is_served := cut.serves(arrival, numbers):
+                run()
+            else:
+                self.end_reading()
+        except BaseException:
+            self.end_reading()
+            raise
+        return is_served
+
     def read_overlaid(
         self,
         numbers: Collection[int],
