@@ -36,7 +36,25 @@ def blocks_by_group(
 
     `terms` come from `sort_terms`.
     """
-    starts, found = [group.start for group in groups], dict[int, list[Zone]]()
+    found = _blocks(connection, table, [group.start for group in groups], terms)
+    return {
+        combine_zones(blocks): [combine_zones(blocks)] if _is_unsorted(blocks) else blocks for blocks in found
+    }
+
+
+def unsorted_rows(
+    connection: duck.Connection, table: ShardTable, start: int, terms: Sequence[tuple[str, str]]
+) -> Zone | None:
+    """Return the rows of a table from rowid `start` on, unless they are about in order."""
+    found = _blocks(connection, table, [start], terms)
+    return combine_zones(found[0]) if found and _is_unsorted(found[0]) else None
+
+
+def _blocks(
+    connection: duck.Connection, table: ShardTable, starts: Sequence[int], terms: Sequence[tuple[str, str]]
+) -> list[list[Zone]]:
+    """Return the blocks of each part of a table that has rows, given the first rowid of each part."""
+    found = dict[int, list[Zone]]()
     key = ", ".join(f"{value}, '{direction}'" for value, direction in terms)
     # Row groups begin at any rowid, so a block that has rows of several is divided.
     group = _row_group_index_sql(starts, 0, len(starts))
@@ -44,7 +62,7 @@ def blocks_by_group(
         connection,
         "SELECT system.main.min(id), system.main.max(id), system.main.count(*), system.main.min(key),"
         f" system.main.max(key) FROM (SELECT rowid AS id, {group} AS part, system.main.create_sort_key({key}) AS key"
-        f" FROM {table.source}) GROUP BY part, id // {BLOCK_ROWS}",
+        f" FROM {table.source} WHERE rowid >= {min(starts, default=0)}) GROUP BY part, id // {BLOCK_ROWS}",
     )
     end = 0
     for first, last, *rest in sorted(listed):
@@ -52,15 +70,15 @@ def blocks_by_group(
         # A block includes the deleted rows before it, so that neighbors form one range.
         blocks.append(Zone(range(end if blocks else first, last + 1), *rest))
         end = last + 1
-    return {combine_zones(blocks): _merge_if_unsorted(blocks) for blocks in found.values()}
+    return list(found.values())
 
 
-def _merge_if_unsorted(blocks: list[Zone]) -> list[Zone]:
-    """Return a row group's rowid blocks, merged into one if their key ranges show it to be unsorted.
+def _is_unsorted(blocks: Sequence[Zone]) -> bool:
+    """Return whether the key ranges of some blocks show them to be unsorted.
 
-    Its parts would otherwise be merged in random order, and many ranges are slow to scan.
+    Such a row group is merged as one block, since its parts would be opened in random order, as many slow ranges.
     """
-    return [combine_zones(blocks)] if len(runs_of(blocks)) > _SORTED_RUNS else blocks
+    return len(runs_of(blocks)) > _SORTED_RUNS
 
 
 def _row_group_index_sql(starts: Sequence[int], first: int, end: int) -> str:

@@ -1,12 +1,13 @@
 """A round of compaction on one shard: it finds wasteful or unsorted tables, moves their rows, and frees row groups.
 
 A round moves rows only after a checkpoint has shown that space can be freed, and frees again after every few steps,
-so the dead rows that compaction itself leaves are bounded.
+so the dead rows that compaction itself leaves are bounded. Freeing pauses scans, so the small merges of a large table
+leave it to a later round, up to a few row groups. The newest rows of such a table are sorted early, by one step.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Generator, Iterator, Sequence
 from dataclasses import field
 
 from ...errors import DataError, Error, IntegrityError, ProgrammingError
@@ -14,7 +15,7 @@ from ...lazy import dataclass
 from ...parser.sort_keys import order_by, sort_terms
 from ..store import ShardStore
 from . import policy
-from .merge import Merge, blocks_by_group, step_rows
+from .merge import Merge, blocks_by_group, step_rows, unsorted_rows
 from .policy import FULL_ROWS, Policy, RowGroup, Step
 from .row_groups import ShardTable, count_live, last_rowid_of, locate_row_groups, row_groups, tables_on
 from .sorted_runs import Zone, partition_merges, to_merge
@@ -29,6 +30,8 @@ _FAN_IN = 32
 """A merge reads at most this many runs. Each adds a rowid range to its scans, whose time grows quadratically."""
 _PASSES = 4
 """Unsorted rows take two passes, or three beyond about 10 million on a shard."""
+_LARGE_GROUPS, _UNFREED_GROUPS, _TAILS_PER_GROUP = 8, 4, 4
+"""In full row groups, these are the size of a large table, its dead rows that may wait, and its unsorted tail."""
 
 _Terms = Sequence[tuple[str, str]]
 
@@ -40,12 +43,16 @@ class ShardHistory:
     - `tidy` has a table's stored rows and dead rows, and the shard's checkpoint count, when it last needed no work.
     - `refused` has the error with which DuckDB refused to move a table's rows.
     - `ordered` has a table's sort key and highest rowid when it last needed no merge.
+    - `tails` has the rowid from which a large table's rows have not been checked for their order.
+    - `unfreed_rows` counts the rows that were moved since row groups were last freed.
     - `patience` multiplies the time for which the next round may make statements wait.
     """
 
     tidy: dict[str, tuple[int, int, int]] = field(default_factory=dict)
     refused: dict[str, Error] = field(default_factory=dict)
     ordered: dict[str, tuple[_Terms, int]] = field(default_factory=dict)
+    tails: dict[str, int] = field(default_factory=dict)
+    unfreed_rows: int = 0
     patience: float = 1
 
 
@@ -59,40 +66,59 @@ class Round:
         self._steps = steps
         self._policy = policy
         self._history = history
+        self._tails: dict[str, Zone] = {}
+        """These tables need only their newest rows sorted."""
+        self._must_free = False
 
     def tables_to_compact(self, is_wanted: Callable[[ShardTable], bool]) -> list[ShardTable]:
         """Return the wanted tables that need compaction: those with dead rows, small row groups or bad order."""
         with self._store.key_maps.connect() as connection:
             tables = tables_on(connection, self._store.number)
-        for known in (self._history.tidy, self._history.ordered):
+        for known in (self._history.tidy, self._history.ordered, self._history.tails):
             for name in known.keys() - {table.name for table in tables}:
                 del known[name]
         return [table for table in tables if is_wanted(table) and self._needs_work(table)]
 
     def compact(self, tables: Sequence[ShardTable], wait: Wait) -> Iterator[int]:
         """Compact tables step by step, with checkpoints that free the space, and yield each step's row count."""
-        self._steps.free(wait)  # This also ends the last row group, which may be among those to empty.
-        yield 0
+        if self._must_free:
+            self._free(wait)  # This also ends the last row group, which may be among those to empty.
+            yield 0
         unfreed: list[int] = []
         for table in tables:
             # A checkpoint ends a row group, and the small steps of a merge must not leave small ones to merge again.
             min_rows = policy.FULL_ROWS // 2 if self._sort_terms(table) else 0
             for moved in self._move(table, wait):
+                self._history.unfreed_rows += moved
                 yield moved
                 unfreed.append(moved)
                 if len(unfreed) >= _STEPS_PER_CHECKPOINT and sum(unfreed) >= min_rows:
                     unfreed.clear()
-                    self._steps.free(wait)
+                    self._free(wait)
                     yield 0
-        if unfreed:
-            self._steps.free(wait)
+        if unfreed and (self._must_free or self._has_much_to_free()):
+            self._free(wait)
             yield 0
+
+    def _free(self, wait: Wait) -> None:
+        """Free the row groups that have no live rows."""
+        self._steps.free(wait)
+        self._history.unfreed_rows = 0
+
+    def _has_much_to_free(self) -> bool:
+        """Return whether earlier steps have left as many dead rows as may wait."""
+        return self._history.unfreed_rows >= _UNFREED_GROUPS * policy.FULL_ROWS
 
     def _move(self, table: ShardTable, wait: Wait) -> Iterator[int]:
         """Sort or compact one table, yielding each step's row count. Stop if DDL or a constraint interferes."""
         try:
             if terms := self._sort_terms(table):
-                yield from self._sort(table, terms, wait)
+                tail = self._tails.get(table.name)
+                yield from (
+                    self._sort(table, terms, wait)
+                    if tail is None
+                    else self._sort_tail(table, tail, terms, wait)
+                )
                 return
             for step in self._plan(table, self._row_groups(table)):
                 yield self._steps.move(table.name, step, wait)
@@ -101,6 +127,13 @@ class Round:
         except (IntegrityError, DataError) as error:
             # The cause is a CHECK that depends on a setting, or DuckDB's foreign key.
             self._history.refused[table.name] = error
+
+    def _sort_tail(self, table: ShardTable, tail: Zone, terms: _Terms, wait: Wait) -> Iterator[int]:
+        """Sort a table's newest rows among themselves, so that a lookup reads few of their vectors."""
+        moved = yield from self._merge(table, Merge(table, [tail]), terms, wait)
+        self._history.tails[table.name] = self._last_rowid(table) + 1
+        if (ordered := self._history.ordered.get(table.name)) is not None:  # These rowids are no new rows.
+            self._history.ordered[table.name] = ordered[0], ordered[1] + moved
 
     def _sort(self, table: ShardTable, terms: _Terms, wait: Wait) -> Iterator[int]:
         """Merge a table's row groups into key order in up to `_PASSES` passes, yielding each step's row count."""
@@ -120,10 +153,11 @@ class Round:
                     yield moved
             if _is_last_pass(merges):
                 self._history.ordered[table.name] = terms, last_rowid + done
+                self._history.tails[table.name] = last_rowid + done + 1
                 return
 
-    def _merge(self, table: ShardTable, merge: Merge, terms: _Terms, wait: Wait) -> Iterator[int]:
-        """Run one merge by repeatedly moving its lowest rows to the table's end, yielding each row count."""
+    def _merge(self, table: ShardTable, merge: Merge, terms: _Terms, wait: Wait) -> Generator[int, None, int]:
+        """Run one merge by repeatedly moving its lowest rows to the table's end. Yield each count; return the sum."""
         done = 0
         # The rowids of a deleted tail are used again, so open blocks might never become empty.
         while done < merge.rows and (step := self._next_step(merge)):
@@ -131,6 +165,7 @@ class Round:
                 rows = step_rows(connection, table, step, self._store.memory.limit_bytes)
             done += (moved := self._steps.move(table.name, step, wait, TopN(rows, order_by(terms))))
             yield moved
+        return done
 
     def _next_step(self, merge: Merge) -> Step:
         """Return the rowid ranges from which a merge moves rows next, or [] when it is complete."""
@@ -171,9 +206,34 @@ class Round:
     def _needs_work(self, table: ShardTable) -> bool:
         """Return whether a table wastes space or is out of order; False if DDL has just changed it."""
         try:
-            return self._is_bloated(table) or self._is_unsorted(table)
+            is_bloated = self._is_bloated(table)
+            needs_work = is_bloated or self._is_unsorted(table) or self._has_unsorted_tail(table)
         except ProgrammingError:  # DDL has changed the table.
             return False
+        self._must_free |= needs_work and (
+            is_bloated or not self._is_large(table) or self._has_much_to_free()
+        )
+        return needs_work
+
+    def _is_large(self, table: ShardTable) -> bool:
+        """Return whether a table is compacted in the background, and so large that a few row groups hardly count."""
+        return self._policy is policy.AUTOMATIC and table.stored_rows >= _LARGE_GROUPS * policy.FULL_ROWS
+
+    def _has_unsorted_tail(self, table: ShardTable) -> bool:
+        """Return whether enough rows have been appended out of order to a large sorted table. This scans only them."""
+        if not (self._is_large(table) and (terms := self._sort_terms(table))):
+            return False
+        end = self._last_rowid(table) + 1
+        start = self._history.tails[table.name] = min(self._history.tails.get(table.name, end), end)
+        if end - start < policy.FULL_ROWS // _TAILS_PER_GROUP:
+            return False
+        with self._store.key_maps.connect() as connection:
+            tail = unsorted_rows(connection, table, start, terms)
+        if tail is None or tail.rows > policy.FULL_ROWS:  # A merge sees to that many.
+            self._history.tails[table.name] = end
+            return False
+        self._tails[table.name] = tail
+        return True
 
     def _is_unsorted(self, table: ShardTable) -> bool:
         """Return whether a sorted table's row groups overlap enough to need sorting again.

@@ -8,6 +8,7 @@ This module has no clock or thread of its own.
 
 from __future__ import annotations
 
+from array import array
 from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from typing import Protocol
@@ -17,7 +18,6 @@ from ...adapter import duck
 from ...adapter.table_info import generated_columns
 from ...errors import Error, IntegrityError, invariant
 from ...lazy import dataclass
-from ...parser.target import name_of_target
 from ...types import fold, quote_identifier
 from .. import shard
 from ..flush_reason import FlushReason
@@ -89,8 +89,7 @@ class ShardSteps:
 
     def move(self, table: str, step: Step, wait: Wait, lowest: TopN | None = None) -> int:
         """Delete a table's rows in the given rowid ranges, append them again, commit, and return their count."""
-        store, name = self._store, name_of_target(f"DELETE FROM {table}")
-        outdated = OutdatedRows(deleted_from={fold(name[-1])}) if name else None
+        store = self._store
         with self._without_writers(wait), store.mutex:
             self._check()
             store.memtable.flush(FlushReason.COMPACTION)
@@ -99,7 +98,8 @@ class ShardSteps:
                 store.mutex.admitting_write_sets(),
                 store.key_maps.connect() as connection,
             ):
-                count = _begin_move(connection, table, step, lowest)
+                count, rowids = _begin_move(connection, table, step, lowest)
+                outdated = None if rowids is None else OutdatedRows(deleted={table: rowids})
                 with (
                     store.memory.reserve(),
                     self._shards.gate.committing(),
@@ -204,8 +204,10 @@ def hides_rowid(connection: duck.Connection, table: str) -> bool:
     return any(fold(name) == "rowid" for name, *_ in duck.rows(connection, f"DESCRIBE {table}"))
 
 
-def _begin_move(connection: duck.Connection, table: str, step: Step, lowest: TopN | None = None) -> int:
-    """Delete and append a step's rows in a new transaction that stays open, and return their count.
+def _begin_move(
+    connection: duck.Connection, table: str, step: Step, lowest: TopN | None = None
+) -> tuple[int, array[int] | None]:
+    """Delete and append a step's rows in a new transaction that stays open. Return their count and any known rowids.
 
     They are deleted first, as a DuckDB index requires.
     """
@@ -219,7 +221,7 @@ def _begin_move(connection: duck.Connection, table: str, step: Step, lowest: Top
         ", ".join(aliases[name] for name in stored),
     )
     condition, order = rowid_condition(step), "ORDER BY rowid ASC"
-    if hides_rowid(connection, table):
+    if is_hidden := hides_rowid(connection, table):
         condition, lowest = "true", None
     if lowest is not None:
         # Only the keys of the other rows are sorted. For a constant limit DuckDB would use a heap, which is slower.
@@ -229,6 +231,8 @@ def _begin_move(connection: duck.Connection, table: str, step: Step, lowest: Top
     duck.execute(
         connection, f"CREATE TEMP TABLE {_MOVED} AS SELECT {values} FROM {source} WHERE {condition} {order}"
     )
+    listed = f"SELECT coalesce(system.main.list(rowid), []) FROM {source} WHERE {condition}"
+    rowids = None if is_hidden else array("q", duck.rows(connection, listed)[0][0])
     ((deleted,),) = duck.rows(connection, f"DELETE FROM {table} WHERE {condition}")
     names = ", ".join(map(quote_identifier, stored))
     ((inserted,),) = duck.rows(connection, f"INSERT INTO {table} ({names}) FROM {_MOVED}")
@@ -236,7 +240,7 @@ def _begin_move(connection: duck.Connection, table: str, step: Step, lowest: Top
     duck.execute(connection, f"DROP TABLE {_MOVED}")
     if lowest is not None:
         duck.execute(connection, f"DROP TABLE {_CHOSEN}")
-    return int(inserted)
+    return int(inserted), rowids
 
 
 def _require(condition: bool) -> None:
