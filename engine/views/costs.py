@@ -65,12 +65,16 @@ class Statistics:
 
 @dataclass(frozen=True, slots=True)
 class Estimate:
-    """An `Estimate` has what a query selects of a core at all times, and the rows that a scan would only skip."""
+    """An `Estimate` has what a query selects of a core at all times, and the rows that a scan would only skip.
+
+    With `scans_all_times`, a scan must also skip the rows of other times, since the table is sorted by tenant first.
+    """
 
     core: Core
     size: Size
     skipped_rows: float
     periods: Sequence[Period] = ()
+    scans_all_times: bool = False
 
     def saving(self, split: Split | None = None, *, is_zoned: bool | None = None) -> float:
         """Return the saved work, which is negative if the table is cheaper. The defaults give an upper bound."""
@@ -81,7 +85,9 @@ class Estimate:
             self.size.rows * row_cost - self.size.groups * _GROUP_COST + self.skipped_rows * _SKIPPED_ROW_COST
         )
         if split is not None and self.periods:
-            saved *= sum(share * share_of(split.stored, times) for times, share in self.periods)
+            stored = sum(share * share_of(split.stored, times) for times, share in self.periods)
+            is_spared = self.scans_all_times and not split.edges
+            saved = stored * saved + is_spared * (1 - stored) * self.size.rows * _SKIPPED_ROW_COST
         return saved - FIXED_COST
 
 
@@ -101,7 +107,8 @@ def estimate(
             return None
         statistics = _refreshed(gateway, storage, statistics or Statistics(0))
     table, size, scanned = core.sources[0].table, statistics.whole, statistics.table_rows
-    if _tenant_key(core) and (tenants := _tenants_in(sql, _tenant_column(core), parameters)):
+    tenants = _tenants_in(sql, _tenant_column(core), parameters) if _tenant_key(core) else set()
+    if tenants:
         size = Size(
             *map(
                 sum,
@@ -111,7 +118,8 @@ def estimate(
         scanned *= (
             size.rows / max(statistics.whole.rows, 1) if table.sort_key else 1 / table.strategy.shard_count
         )
-    return Estimate(core, size, max(scanned - size.rows, 0), statistics.periods)
+    scans_all_times = bool(table.sort_key and _tenant_key(core) and not tenants)
+    return Estimate(core, size, max(scanned - size.rows, 0), statistics.periods, scans_all_times)
 
 
 def note_compaction(gateway: Gateway, storage: CoreStorage, deltas: int) -> None:
