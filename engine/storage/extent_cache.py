@@ -51,6 +51,7 @@ class _Range:
     debt: float = 0
     missed_at: int = 0
     used_at: int = 0
+    copied_at: int = 0
 
 
 @dataclass(slots=True)
@@ -153,6 +154,27 @@ class ExtentCache:
             if (due := self._charge(table, rowids)) is None or self._concurrent is not None:
                 return
             due.debt, self._concurrent = 0, []
+        self._fill(table, due)
+
+    def follow(self, maps: TableMaps, end: int, epoch: int) -> None:
+        """Copy the rows that a flush has appended, if those before them are being read. The arguments are as above."""
+        with self._lock:
+            table = self._table(maps)
+            if (
+                table is None
+                or table.epoch != epoch
+                or not 0 < table.end < end
+                or self._concurrent is not None
+            ):
+                return
+            if (last := table.ranges[-1]).extent is None or last.used_at == last.copied_at:
+                return
+            table.extend(end)
+            due, self._concurrent = table.ranges[-1], []
+        self._fill(table, due)
+
+    def _fill(self, table: _Table, due: _Range) -> None:
+        """Make a range readable. The caller has begun to collect concurrent commits. Raises QueryCanceledError."""
         try:
             if (extent := _unchecked_extent(table, due)) is not None:
                 self._find_dead(table, due, extent)
@@ -242,9 +264,8 @@ class ExtentCache:
                 extent = _after(commit, table, extent)
             if extent is not None and self._make_room(limit_bytes - extent.size_bytes, replaced):
                 kept = [other for other in table.ranges if other.rowids.start not in rowids]
-                table.ranges = sorted(
-                    [*kept, _Range(rowids, extent, used_at=tick())], key=lambda other: other.rowids.start
-                )
+                copied = _Range(rowids, extent, used_at=(now := tick()), copied_at=now)
+                table.ranges = sorted([*kept, copied], key=lambda other: other.rowids.start)
 
     def _make_room(self, max_bytes: float, replaced: Sequence[_Range]) -> bool:
         """Evict useless and idle extents, and return whether those that are not replaced take at most `max_bytes`."""

@@ -41,6 +41,11 @@ class Flusher:
         self._is_closed = False
         self._thread: threading.Thread | None = None
 
+    @property
+    def is_active(self) -> bool:
+        """Return whether rows were written within about the last period."""
+        return self._thread is not None
+
     def note_write(self, memtable: Memtable) -> None:
         """Schedule the flush of a memtable that a commit has added to. This never raises."""
         with self._lock:
@@ -82,10 +87,12 @@ class Flusher:
 
 def _flush(store: ShardStore) -> None:
     """Flush a shard's memtable, unless it is pinned or DuckDB is being restarted. This never raises."""
-    memtable = store.memtable
+    memtable, tables = store.memtable, store.memtable.tables
     try:
         store.supervisor.check()
         memtable.flush(FlushReason.SIZE if memtable.is_large else FlushReason.AGE, waits=False)
+        for maps in filter(None, map(store.key_maps.of, tables)):
+            store.rows.follow(maps)
     except Error as error:
         log.debug("could not flush shard %d: %s", store.number, error.message)
     except Exception:  # A bug must show in the log, rather than end all flushing.

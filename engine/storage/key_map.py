@@ -274,6 +274,11 @@ class TableMaps:
         return has_uncovered
 
     @property
+    def built_keys(self) -> list[MappedKey]:
+        """Return the keys whose maps have been built."""
+        return list(self._maps)
+
+    @property
     def is_in_use(self) -> bool:
         """Return whether any of the table's hash-to-rowid indexes is built or being built."""
         return any(lock.locked() for lock in self._locks.values()) or bool(self._maps)

@@ -126,6 +126,12 @@ class Memtable:
         self.was_flush_blocked |= is_blocked
         return is_blocked
 
+    @property
+    def tables(self) -> set[TableKey]:
+        """Return the tables that have writes which are not yet flushed to DuckDB."""
+        with self._lock:
+            return {table for writes in self._layers() for table in writes.tables}
+
     def has_pending(self, tables: Collection[TableKey]) -> bool:
         """Return whether one of these tables has writes that are not yet flushed to DuckDB."""
         with self._lock:

@@ -92,6 +92,12 @@ class RowReader:
             if maps.is_unchanged(epoch):
                 return rowids, rows
 
+    def follow(self, table: TableMaps) -> None:
+        """Extend the key maps and extents that are in use over flushed rows, so that no writer has to."""
+        for key in table.built_keys:
+            epoch = self._maps.epoch
+            self._extents.follow(table, table.current(key).covered, epoch)
+
     def deleted_by(self, table: TableMaps, writes: RowWrites) -> list[int] | None:
         """Return the rowids of the rows that the batches among some writes delete, and perhaps some of dead rows.
 

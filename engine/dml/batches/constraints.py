@@ -73,7 +73,8 @@ def check_foreign_key(
     """Check that the parent has the values that whole rows reference."""
     if not link.by_value or link.parent.table.is_distributed:
         raise UnsupportedError("a foreign key links different types, or a distributed table")
-    position_of = {value: at for at, value in key_texts(link.child, rows).items()}
+    texts = key_texts(link.child, rows)
+    position_of = dict(zip(texts.values(), texts, strict=True))
     if not position_of:
         return
     transactions, values = finder.transactions, frozenset(position_of)
