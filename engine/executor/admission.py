@@ -90,7 +90,8 @@ def wait_for_slot(context: Context, catalog_version: int, shape: int, multiplier
     if not multiplier or (running := interruption.current()) is None:
         return
     context.connections.transactions.check_usable()
-    scan = Scan(ticket.role, ticket.shape, max(gateway.threads, _MIN_SLOTS) * multiplier, quota)
+    slots = max(gateway.threads, _MIN_SLOTS) * multiplier
+    scan = Scan(ticket.role, ticket.shape, slots, quota, gateway.transactions.flusher.is_active)
     if context.connections.transactions.current is None:
         context.execution.arrival = gateway.transactions.gate.commits
     gateway.admission.admit(running, scan, partial(_may_block_others, context))

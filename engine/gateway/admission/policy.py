@@ -48,12 +48,16 @@ class Quota(NamedTuple):
 
 @dataclass(slots=True, eq=False)
 class Scan:
-    """A scan is one statement's request to run. `slots`, at least 2, is how many like it keep all threads busy."""
+    """A scan is one statement's request to run. `slots`, at least 2, is how many like it keep all threads busy.
+
+    `is_beside_writes` says that its database is being written.
+    """
 
     role: str
     shape: Hashable
     slots: int
     quota: Quota
+    is_beside_writes: bool = False
     lane: int = UNKNOWN
     lease_ends_at: float = math.inf
     is_held: bool = False
@@ -252,10 +256,10 @@ class Policy:
 
     def _slots(self, scan: Scan, now: float) -> int:
         """Return how many scans like this may run at once: doubled if cheap, halved if slow while cheap ones arrive."""
-        if (
-            scan.lane == CHEAP
-        ):  # These spend about half of their time waiting for the interpreter or a hand-off.
-            return 2 * scan.slots
+        if scan.lane == CHEAP:
+            # These spend half of their time waiting for the interpreter or a hand-off. But a write is a chain of short
+            # steps, each of which would wait for a processor behind the extra scans.
+            return scan.slots if scan.is_beside_writes else 2 * scan.slots
         return (scan.slots + 1) // 2 if scan.lane > UNKNOWN and now < self._reserved_until else scan.slots
 
     def _has_slot(self, scan: Scan, now: float) -> bool:
