@@ -26,9 +26,9 @@ log = logger("duckraft.flusher")
 
 PERIOD_S = 2.0
 """All memtables are flushed this often. One that grows large is flushed at once."""
-_CPU_SHARE = 0.1
+_CPU_SHARE = 0.2
 """The period is extended if flushes by age would take more than this share of a processor."""
-_MAX_PERIOD_S = 30.0
+_MAX_PERIOD_S = 10.0
 
 
 class Flusher:

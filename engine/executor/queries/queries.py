@@ -61,11 +61,7 @@ def run_query(context: Context, statement: Statement, parameters: Parameters) ->
     if not context.gateway.catalog.tables:
         # Skip the planner, which is slow to import.
         return stream(context, connection, sql, parameters)
-    if context.gateway.may_name_attached(sql):
-        # Its views and macros may read tables that no plan lists, and so no overlay covers.
-        context.gateway.transactions.flush_memtables(
-            context.connections.snapshots.used_shards(), FlushReason.QUERY
-        )
+    flush_for_attached(context, sql)
     transaction = context.connections.transactions.explicit
     text = with_rowids(context, sql)
     if text is not sql:
@@ -193,6 +189,12 @@ def may_overlay(context: Context, sql: str) -> bool:
     """
     text = sql.lower()
     return context.connections.snapshots.may_overlay and not ("recursive" in text and "exists" in text)
+
+
+def flush_for_attached(context: Context, sql: str) -> None:
+    """Flush if a query may name an attached database, whose views and macros may read tables that no plan lists."""
+    if context.gateway.may_name_attached(sql):
+        context.gateway.transactions.flush_memtables(reason=FlushReason.QUERY)
 
 
 def _through_temporaries(context: Context, bind: Binding) -> Binding:

@@ -19,7 +19,7 @@ from ...types import Parameters
 from ..context import Context
 from ..used_tables import lock_queried
 from .plan_cache import ROUTE
-from .queries import may_overlay, plan, run_on_shard
+from .queries import flush_for_attached, may_overlay, plan, run_on_shard
 
 if TYPE_CHECKING:
     from ...planner.plan import Plan
@@ -76,6 +76,7 @@ def run_on_route(context: Context, shard: int, filters: Filters, sql: str, param
     execution = context.execution
     execution.tier, execution.shards, execution.was_known = Tier.ROUTE, (shard,), True
     execution.routed_sql = sql
+    flush_for_attached(context, sql)
     numbers, shared, tables = {shard}, context.gateway.transactions, context.gateway.catalog.tables
     if not may_overlay(context, sql):
         filters = None

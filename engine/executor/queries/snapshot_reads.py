@@ -53,7 +53,7 @@ class SnapshotRead:
             self._read_flushed(connection, numbers)
         elif not self._read_without_overlay(connection, numbers, filters, costs):
             may_repeat = costs.overlaid_s < _MAX_REPEATED_S and not gateway.sequences.may_advance(self._sql)
-            snapshots.read_overlaid(
+            snapshots.overlaid_reads.read(
                 numbers, filters, self._run, connection, self._give_up if may_repeat else None
             )
         overlay = self._overlay
@@ -97,7 +97,7 @@ class SnapshotRead:
         if arrival is not None and self._context.connections.transactions.current is None:
             for memtable in memtables if may_wait else ():
                 memtable.wait_for_flush()
-            if snapshots.read_on_cut(arrival, shards, self._run, connection):
+            if snapshots.overlaid_reads.read_on_cut(arrival, shards, self._run, connection):
                 return True
         if may_wait:
             costs.note_flush()

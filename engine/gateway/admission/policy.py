@@ -259,7 +259,7 @@ class Policy:
         if scan.lane == CHEAP:
             # These spend half of their time waiting for the interpreter or a hand-off. But a write is a chain of short
             # steps, each of which would wait for a processor behind the extra scans.
-            return scan.slots if scan.is_beside_writes else 2 * scan.slots
+            return scan.slots + (scan.slots // 2 if scan.is_beside_writes else scan.slots)
         return (scan.slots + 1) // 2 if scan.lane > UNKNOWN and now < self._reserved_until else scan.slots
 
     def _has_slot(self, scan: Scan, now: float) -> bool:

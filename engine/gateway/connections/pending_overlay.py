@@ -7,7 +7,7 @@ It binds a table's shard to a subquery over Arrow, whose filters still reach the
 The text recurs with other rows, so its parse can be cached. Where a reference cannot be edited, as inside a view or a
 macro, a temporary view of the same subquery shadows the table. The snapshot must then end with ROLLBACK.
 
-`storage/versions.py` has the rows, and `snapshots.py` takes a snapshot that fits them. `overlay.py` is for a
+`storage/versions.py` has the rows, and `overlaid_reads.py` takes a snapshot that fits them. `overlay.py` is for a
 transaction's own uncommitted writes.
 """
 
@@ -20,10 +20,10 @@ from ...adapter import duck
 from ...adapter.arrow_queries import BoundBatches
 from ...catalog.model import Catalog
 from ...catalog.objects import Table
-from ...storage import shard
 from ...types import quote_identifier
 from ..schema.generated_columns import with_generated
 from ..shards.binding import row_view_name
+from ..shards.names import table_on
 from .referenced_names import reachable_tables
 from .transport import are_changed_by_arrow, decoding_list
 
@@ -80,12 +80,14 @@ class PendingOverlay:
         `stored` is a relation to use instead of the shard's table, with all its rows that the query needs. With `top`,
         only the first rows are needed.
         """
-        rows = stored or shard.qualified(number, table.schema, table.name)
+        whole = table_on(number, table.schema, table.name)
         if (changes := self._changes_of(table.key, number)) is None:
-            return rows
+            return stored or whole
         table, key = self._catalog.tables[table.key], ", ".join(name for name, _ in changes.key)
-        if top is not None and not stored and changes.patches is None:
-            rows = _first_rows(rows, top, len(changes.replaced or ()))
+        if changes.patches is not None:  # A patch may bring any stored row into the result.
+            rows = whole
+        else:
+            rows = stored or (whole if top is None else _first_rows(whole, top, len(changes.replaced or ())))
         query = f"FROM {rows} AS stored"
         if changes.replaced is not None:
             query += f" ANTI JOIN {self._source(table, changes.replaced)} AS replaced USING ({key})"

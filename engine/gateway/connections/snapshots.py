@@ -16,7 +16,7 @@ snapshot ends once it has no reader, also after an exception. `transactions.py` 
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING
 
 from ...adapter import duck, scratch_drops
@@ -31,9 +31,9 @@ from ...transactions.transactions import Transactions
 from ...transactions.writer import ShardWriter
 from ..shards.snapshot_start import start_snapshot
 from .interfaces import Connections
+from .overlaid_reads import OverlaidReads, PendingVersions
 
 if TYPE_CHECKING:
-    from ...storage.memtable import ShardVersion
     from ...storage.row_writes import Filters
     from .pending_overlay import PendingOverlay
 
@@ -65,7 +65,9 @@ class SessionSnapshots:
         """This connection from `begin_snapshot` joins every snapshot that the session holds."""
         self.layout = 0
         """This layout number was current when the held snapshots were taken."""
-        self._commits_seen = -1
+        self.commits_seen = -1
+        """This is the last commit of the session's latest snapshot."""
+        self.overlaid_reads = OverlaidReads(self, connections, shared)
         self.overlay: PendingOverlay | None = None
         """This has any committed writes that the snapshot lacks. Queries must bind their tables through it."""
         self._used: Callable[[], Collection[int]] | None = None
@@ -96,9 +98,9 @@ class SessionSnapshots:
     def hold_for_views(self, transaction: Transaction) -> None:
         """Take the snapshot of a transaction that will only run queries through `overlay`. It flushes nothing."""
         self.layout, transaction.redefined = self._shared.layout(), set()
-        self._admit(self._shared.stores)
+        self.admit(self._shared.stores)
         with self._shared.gate.snapshot(()) as commits:
-            self._begin_overlaid(self._connections.gateway, list(self._shared.stores), None)
+            self.begin_overlaid(self._connections.gateway, list(self._shared.stores), None)
             transaction.unseen |= self._shared.closed_tables()
             transaction.snapshot = commits
             self._shared.snapshots.hold(commits)
@@ -212,7 +214,7 @@ class SessionSnapshots:
 
         Unless it `flushes`, the caller sees to the pending rows.
         """
-        self._admit((number,))
+        self.admit((number,))
         self.start_statement((number,))
         transaction = self._explicit
         invariant(
@@ -247,9 +249,9 @@ class SessionSnapshots:
         if connection is not None and any(writer.connection is connection for writer in writers.values()):
             run()  # A writer's snapshot already covers everything that it reads.
             return
-        self._admit(numbers)
+        self.admit(numbers)
         before = gate.commits
-        if before == self._commits_seen and gate.quiet and not (writers or self._connections.uploaded_rows):
+        if before == self.commits_seen and gate.quiet and not (writers or self._connections.uploaded_rows):
             # Nothing has committed recently, so rerunning after a concurrent commit is cheaper than taking a snapshot.
             self._shared.flush_memtables(numbers, FlushReason.QUERY)
             run()
@@ -261,8 +263,8 @@ class SessionSnapshots:
                 self.refresh(transaction, numbers)
             else:
                 reader = connection or self._connections.gateway
-                with self._shared.frozen(numbers) as self._commits_seen:
-                    self._begin_reading(reader, numbers)
+                with self._shared.frozen(numbers) as self.commits_seen:
+                    self.begin_reading(reader, numbers)
             run()
         except BaseException:
             with suppress(Error):
@@ -275,91 +277,10 @@ class SessionSnapshots:
         if transaction is not None and self._shares_snapshot(transaction):
             self._hold(transaction)
             return
-        self._admit(numbers)
+        self.admit(numbers)
         reader = self._connections.gateway
         with self._shared.frozen(numbers):
-            self._begin_reading(reader, numbers)
-
-    def read_on_cut(
-        self, arrival: int, numbers: Collection[int], run: Callable[[], None], connection: duck.Connection
-    ) -> bool:
-        """Run a query on an earlier flush of these shards, or return False if none has followed commit `arrival`.
-
-        This needs `may_overlay`. The snapshot lasts until `end_reading`. Raises errors.Error.
-        """
-        if (cut := self._shared.last_cut) is None or not cut.serves(arrival, numbers):
-            return False
-        self._admit(numbers)
-        self._begin_reading(connection, numbers)
-        try:
-            self._shared.supervisor.check()
-            if is_served := cut.serves(arrival, numbers):
-                run()
-            else:
-                self.end_reading()
-        except BaseException:
-            self.end_reading()
-            raise
-        return is_served
-
-    def read_overlaid(
-        self,
-        numbers: Collection[int],
-        filters: Filters,
-        run: Callable[[PendingOverlay | None], None],
-        connection: duck.Connection,
-        give_up: Callable[[], None] | None = None,
-    ) -> None:
-        """Run a query on a consistent snapshot of some shards, without a flush. Raises errors.Error.
-
-        This needs `may_overlay`. `run` gets the overlay of the pending rows that `filters` cover, if there are any.
-        With `give_up`, it may be called twice, as in `read_on_snapshot`. The snapshot lasts until `end_reading`.
-        """
-        self._admit(numbers)
-        if give_up is not None and self._read_optimistically(numbers, filters, run, connection, give_up):
-            return
-        with self._shared.gate.snapshot(()) as self._commits_seen:
-            self._begin_overlaid(connection, numbers, filters)
-        try:
-            run(self.overlay)
-        except BaseException:
-            self.end_reading()
-            raise
-
-    def _read_optimistically(
-        self,
-        numbers: Collection[int],
-        filters: Filters,
-        run: Callable[[PendingOverlay | None], None],
-        connection: duck.Connection,
-        give_up: Callable[[], None],
-    ) -> bool:
-        """Run a query without a transaction, which takes a millisecond, and return whether its snapshot was consistent.
-
-        On one shard only a flush can spoil it. On several any commit can, so it is tried only after a time without one.
-        """
-        gate, commits = self._shared.gate, self._shared.gate.commits
-        is_routed = len(numbers) == 1 and connection is not self._connections.gateway
-        if (
-            not gate.quiet
-            or self._connections.uploaded_rows
-            or not (is_routed or commits == self._commits_seen)
-        ):
-            return False
-        versions = self._versions(numbers, filters)
-        overlay = self._overlay_of(connection, versions, filters)
-        if overlay is not None and not (is_routed and self._fit(versions)):
-            return False  # After a flush, DDL may also have changed the catalog.
-        with ExitStack() as failed:
-            if overlay is not None:
-                failed.callback(overlay.close)
-            run(overlay)
-            is_overlaid = overlay is not None and overlay.is_used
-            if self._fit(versions) if is_overlaid else is_routed or gate.commits == commits:
-                failed.pop_all()
-                return True
-            give_up()
-            return False
+            self.begin_reading(reader, numbers)
 
     @contextmanager
     def overlaid(self) -> Iterator[None]:
@@ -373,10 +294,21 @@ class SessionSnapshots:
             if overlay is not None:
                 overlay.shadow()
 
-        self.read_overlaid(list(self._shared.stores), None, shadow, self._connections.gateway)
+        self.overlaid_reads.read(list(self._shared.stores), None, shadow, self._connections.gateway)
         try:
             yield
         finally:
+            self.end_reading()
+
+    def begin_overlaid(self, connection: duck.Connection, numbers: Collection[int], filters: Filters) -> None:
+        """Begin a snapshot with the `overlay` that completes it. The caller has paused commits, so flushes soon end."""
+        while True:
+            versions = PendingVersions(self._shared, numbers, filters)
+            overlay = versions.overlay(connection)
+            self.begin_reading(connection, numbers)
+            if versions.fit():
+                self.overlay = overlay
+                return
             self.end_reading()
 
     @contextmanager
@@ -395,45 +327,9 @@ class SessionSnapshots:
             return list(stores)
         return self._used()
 
-    def _begin_overlaid(
-        self, connection: duck.Connection, numbers: Collection[int], filters: Filters
-    ) -> None:
-        """Begin a snapshot with the `overlay` that completes it. The caller has paused commits, so flushes soon end."""
-        while True:
-            versions = self._versions(numbers, filters)
-            overlay = self._overlay_of(connection, versions, filters)
-            self._begin_reading(connection, numbers)
-            if self._fit(versions):
-                self.overlay = overlay
-                return
-            self.end_reading()
-
-    def _versions(self, numbers: Collection[int], filters: Filters) -> dict[int, ShardVersion]:
-        """Return the current versions of the tables that some filters cover, by shard."""
-        self._shared.supervisor.check()
-        tables = None if filters is None else {read.table for read in filters}
-        return {number: self._shared.stores[number].memtable.version(tables) for number in numbers}
-
-    def _fit(self, versions: Mapping[int, ShardVersion]) -> bool:
-        """Return whether these versions hold for the snapshots that have been taken since they were made."""
-        return all(self._shared.stores[number].memtable.fits(version) for number, version in versions.items())
-
-    def _overlay_of(
-        self, connection: duck.Connection, versions: Mapping[int, ShardVersion], filters: Filters
-    ) -> PendingOverlay | None:
-        """Return the overlay of some versions, or None without rows. DDL flushes, so the catalog fits too."""
-        if (
-            not any(version.tables for version in versions.values())
-            or (catalog := self._shared.catalog()) is None
-        ):
-            return None
-        from .pending_overlay import PendingOverlay  # Imported lazily: a database opens faster without it.
-
-        return PendingOverlay(connection, catalog, versions, filters)
-
     def begin_snapshot(self, connection: duck.Connection) -> None:
         """Begin a DuckDB transaction with a consistent snapshot of all shards, on the caller's own connection."""
-        self._admit(self._shared.stores)
+        self.admit(self._shared.stores)
         with self._shared.gate.snapshot():
             duck.begin(connection)
             if self._shared.stores:
@@ -450,9 +346,9 @@ class SessionSnapshots:
         if self._held or self._reading is not None or (current is not None and current.has_written):
             yield
             return
-        self._admit(self._shared.stores)
+        self.admit(self._shared.stores)
         with self._shared.gate.snapshot(self.used_shards()):
-            self._begin_reading(self._connections.gateway, list(self._shared.stores))
+            self.begin_reading(self._connections.gateway, list(self._shared.stores))
         try:
             self._check_layout()
             yield
@@ -485,12 +381,12 @@ class SessionSnapshots:
         if transaction is not None and self._shares_snapshot(transaction):
             self._hold(transaction)
             return {number: self._connections.shard(number) for number in numbers}
-        self._admit({*numbers, *other_shards})
+        self.admit({*numbers, *other_shards})
         opened = {number: self._connections.new_connection(number) for number in numbers}
 
         def begin() -> None:
             with self._shared.gate.snapshot({*numbers, *other_shards}):
-                self._begin_reading(self._connections.gateway, numbers)
+                self.begin_reading(self._connections.gateway, numbers)
                 for number, connection in opened.items():
                     duck.begin(connection)
                     start_snapshot(connection, {number, *other_shards})
@@ -563,7 +459,7 @@ class SessionSnapshots:
                 writer.roll_back()
                 self.begin_writer(writer)
             if numbers is not None:
-                self._begin_reading(self._connections.gateway, numbers)
+                self.begin_reading(self._connections.gateway, numbers)
         if stale:
             self._rebuild(stale)
 
@@ -613,7 +509,7 @@ class SessionSnapshots:
         overlay.close()
         return "ROLLBACK"
 
-    def _begin_reading(self, connection: duck.Connection, numbers: Collection[int]) -> None:
+    def begin_reading(self, connection: duck.Connection, numbers: Collection[int]) -> None:
         """End the previous statement snapshot, and begin one of these shards on a connection, until `end_reading`."""
         self.end_reading()
         self._reading = connection
@@ -624,7 +520,7 @@ class SessionSnapshots:
             self.end_reading()
             raise
 
-    def _admit(self, numbers: Collection[int]) -> None:
+    def admit(self, numbers: Collection[int]) -> None:
         """Wait while compaction drains the readers of one of these shards, unless the session may be among them."""
         if not self._held and self._reading is None and self.companion is None:
             self._shared.pins.admit_scan(numbers)
@@ -644,7 +540,7 @@ class SessionSnapshots:
             return
         if transaction.isolation is Isolation.REPEATABLE_READ and not transaction.read_only:
             self._shared.pins.pin(transaction, list(self._shared.stores))
-        self._admit(self._shared.stores)
+        self.admit(self._shared.stores)
         self.layout = self._shared.layout()
         if transaction.redefined is None:
             transaction.redefined = set()

@@ -307,7 +307,7 @@ class Simulation:
 
         give_up = (lambda: self.counts.update(["repeated scan"])) if self._rng.random() < 0.7 else None
         try:
-            reader.snapshots.read_overlaid(
+            reader.snapshots.overlaid_reads.read(
                 [0], [read for read, _ in scans.values()], run, connection, give_up
             )
             self.counts["overlay"] += overlays[-1] is not None and overlays[-1].is_used
