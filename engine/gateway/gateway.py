@@ -36,7 +36,6 @@ from ..transactions.expression_indexes import ExpressionIndexes
 from ..transactions.transactions import Transactions
 from ..types import fold, fold_sql, quote_string
 from .admission.scheduler import Scheduler
-from .connections.referenced_names import name_matcher
 from .connections.transactions import SessionTransactions
 from .default_database import HOME
 from .instance import open_instance, restore_settings
@@ -278,12 +277,7 @@ class Gateway:
             return len(qualifiers) > 1
         if (key := (first, fold(last))) in self.catalog.tables or key in self.catalog.grouped:
             return False  # A schema hides a database of the same name, so DuckDB need not be asked.
-        return (first == "temp" or first in self._attached()) and not self.has_schema(first)
-
-    def may_name_attached(self, sql: str) -> bool:
-        """Return whether SQL may name an attached database, directly or through the catalog's views and macros."""
-        attached = self._attached() - {HOME, "system", "temp"} if self.has_foreign_functions else ()
-        return bool(attached) and any(map(name_matcher(sql, self.catalog), attached))
+        return (first == "temp" or first in self.attached_databases()) and not self.has_schema(first)
 
     def has_schema(self, schema: str) -> bool:
         """Return whether this database has a schema of this name."""
@@ -462,7 +456,7 @@ class Gateway:
         self.transactions.memory.attach(None)
         self.instance_in_any_state.close()
 
-    def _attached(self) -> set[str]:
+    def attached_databases(self) -> set[str]:
         """Return the lowercase names of DuckDB's databases."""
         with self.internal_connection(about_rows=False) as connection:
             return {

@@ -22,7 +22,6 @@ from ...node_requests import Hint
 from ...parser.isolation import Isolation
 from ...parser.statement import Statement
 from ...planner.tier import Tier
-from ...storage.flush_reason import FlushReason
 from ...storage.row_writes import Filters, RowFilter
 from ...transactions.transaction import Transaction
 from ...types import Parameters
@@ -31,6 +30,7 @@ from ..used_tables import lock_queried
 from .cardinality_feedback import learn_from_run
 from .index_scans import run_index_scan
 from .memory import run_within_memory
+from .overlay_limits import flush_for_attached, may_overlay
 from .own_writes import run_with_own_writes
 from .plan_cache import ROUTE, keep_route, shared_plans
 from .readers import choose_readers
@@ -180,21 +180,6 @@ def _reads_beyond_routes(context: Context, plan: Plan, sql: str) -> bool:
         context.temporaries.has_state or context.gateway.calls_macro(sql)
     )
     return is_over_views or plan.reads_more or may_call
-
-
-def may_overlay(context: Context, sql: str) -> bool:
-    """Return whether a query may read pending rows through an overlay.
-
-    In a recursive CTE, DuckDB 2.0 finds no row for EXISTS over a UNION ALL, which an overlay is.
-    """
-    text = sql.lower()
-    return context.connections.snapshots.may_overlay and not ("recursive" in text and "exists" in text)
-
-
-def flush_for_attached(context: Context, sql: str) -> None:
-    """Flush if a query may name an attached database, whose views and macros may read tables that no plan lists."""
-    if context.gateway.may_name_attached(sql):
-        context.gateway.transactions.flush_memtables(reason=FlushReason.QUERY)
 
 
 def _through_temporaries(context: Context, bind: Binding) -> Binding:

@@ -18,8 +18,9 @@ from ...transactions.transaction import State, Transaction
 from ...types import Parameters
 from ..context import Context
 from ..used_tables import lock_queried
+from .overlay_limits import flush_for_attached, may_overlay
 from .plan_cache import ROUTE
-from .queries import flush_for_attached, may_overlay, plan, run_on_shard
+from .queries import plan, run_on_shard
 
 if TYPE_CHECKING:
     from ...planner.plan import Plan

@@ -49,9 +49,11 @@ class SnapshotRead:
         if snapshots.is_held and snapshots.overlay is not None:
             self._run(snapshots.overlay)
             return self._started.result(text=self._text)
+        # A later query of the statement must see all that this one may.
+        arrival, execution.arrival = execution.arrival, None
         if filters is None:
             self._read_flushed(connection, numbers)
-        elif not self._read_without_overlay(connection, numbers, filters, costs):
+        elif not self._read_without_overlay(connection, numbers, filters, costs, arrival):
             may_repeat = costs.overlaid_s < _MAX_REPEATED_S and not gateway.sequences.may_advance(self._sql)
             snapshots.overlaid_reads.read(
                 numbers, filters, self._run, connection, self._give_up if may_repeat else None
@@ -74,34 +76,31 @@ class SnapshotRead:
         numbers: Collection[int],
         filters: Sequence[RowFilter],
         costs: OverlayCosts,
+        arrival: int | None,
     ) -> bool:
         """Run the query on a flush that it may share or does well to wait for, and return whether there was one."""
-        gateway, snapshots = self._context.gateway, self._context.connections.snapshots
+        gateway, connections = self._context.gateway, self._context.connections
         shared, tables = gateway.transactions, gateway.catalog.tables
         # With conditions on one shard, the times say more about their values than about the overlay.
-        scans = [read for read in filters if not read.values or len(numbers) > 1]
-        if not shared.has_pending(numbers, scans):
+        if not shared.has_pending(numbers, [read for read in filters if not read.values or len(numbers) > 1]):
             return False
-        # Statistics have pruned the other shards by their latest rows, so these must be in the same flush.
-        shards = {
-            *numbers,
-            *(at for read in filters if read.table in tables for at in tables[read.table].placements),
-        }
-        memtables = [shared.stores[number].memtable for number in sorted(shards)]
+        memtables = [shared.stores[number].memtable for number in numbers]
         flush_s = sum(memtable.flush_s for memtable in memtables if not memtable.is_empty)
         may_wait = costs.prefers_flush(flush_s, gateway.admission.queued) and not shared.is_flush_blocked(
-            shards
+            numbers
         )
-        # The statement's later queries must see all that this one may.
-        arrival, self._context.execution.arrival = self._context.execution.arrival, None
-        if arrival is not None and self._context.connections.transactions.current is None:
+        if arrival is not None and connections.transactions.current is None:
             for memtable in memtables if may_wait else ():
                 memtable.wait_for_flush()
-            if snapshots.overlaid_reads.read_on_cut(arrival, shards, self._run, connection):
+            # Statistics have pruned the other shards by their latest rows, so these must be in the same flush.
+            pruned = (at for read in filters if read.table in tables for at in tables[read.table].placements)
+            if connections.snapshots.overlaid_reads.read_on_cut(
+                arrival, {*numbers, *pruned}, self._run, connection
+            ):
                 return True
         if may_wait:
             costs.note_flush()
-            self._read_flushed(connection, shards)
+            self._read_flushed(connection, numbers)
         return may_wait
 
     def _read_flushed(self, connection: duck.Connection, numbers: Collection[int]) -> None:
