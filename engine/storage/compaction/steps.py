@@ -18,6 +18,7 @@ from ...adapter import duck
 from ...adapter.table_info import generated_columns
 from ...errors import Error, IntegrityError, invariant
 from ...lazy import dataclass
+from ...parser.target import name_of_target
 from ...types import fold, quote_identifier
 from .. import shard
 from ..flush_reason import FlushReason
@@ -99,7 +100,7 @@ class ShardSteps:
                 store.key_maps.connect() as connection,
             ):
                 count, rowids = _begin_move(connection, table, step, lowest)
-                outdated = None if rowids is None else OutdatedRows(deleted={table: rowids})
+                outdated = self._outdated(table, rowids)
                 with (
                     store.memory.reserve(),
                     self._shards.gate.committing(),
@@ -110,6 +111,14 @@ class ShardSteps:
                     with interruption.uninterruptible(), store.key_maps.committing(outdated=outdated):
                         duck.execute(connection, "COMMIT")
         return count
+
+    def _outdated(self, table: str, rowids: array[int] | None) -> OutdatedRows | None:
+        """Describe the deletion of these rows for the extent cache, which may spell the table's name differently."""
+        *_, schema, name = map(fold, name_of_target(f"DELETE FROM {table}") or ("", ""))
+        maps = self._store.key_maps.of((schema, name))
+        if maps is not None and rowids is not None:
+            return OutdatedRows(deleted={maps.name: rowids})
+        return OutdatedRows(deleted_from={name}) if name else None
 
     def is_resharded(self, table: str) -> bool:
         """Return whether resharding, whose cursor is a rowid, may be reading a table."""
