@@ -19,9 +19,11 @@ _DIRECTIONS = frozenset({"ASC", "DESC", "NULLS", "FIRST", "LAST"})
 class TopN:
     """A `TopN` query has the same result for any subset of its table that includes the first `count` rows.
 
-    `clauses` is its text from the table's alias to the end of ORDER BY, and `count` is SQL.
+    `table` is a folded schema and name, which may also be those of a view. `clauses` is the query's text from the
+    table's alias to the end of ORDER BY, and `count` is SQL.
     """
 
+    table: tuple[str, ...]
     clauses: str
     count: str
 
@@ -46,8 +48,8 @@ def top_n(sql: str) -> TopN | None:
         return None
     if condition is not None and not is_replayable_expression(without_clock_calls(condition.text)):
         return None
-    count = _count(reader, limit)
-    return TopN(sql[tables[0].end : reader.lexemes[limit - 1].end], count) if count else None
+    table, count = tuple(map(fold, ("main", *tables[0].name)[-2:])), _count(reader, limit)
+    return TopN(table, sql[tables[0].end : reader.lexemes[limit - 1].end], count) if count else None
 
 
 def _column(reader: Reader, start: int, end: int) -> str:

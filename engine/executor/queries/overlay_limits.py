@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from ...gateway.catalog_cache import while_unchanged
+from ...gateway.catalog_cache import ShapePart, while_unchanged
 from ...gateway.connections.referenced_names import name_matcher
 from ...gateway.default_database import HOME
 from ...storage.flush_reason import FlushReason
@@ -13,14 +13,18 @@ if TYPE_CHECKING:
     from ...gateway.gateway import Gateway
     from ..context import Context
 
+_MAY_RECURSE = ShapePart[bool]()
+
 
 def may_overlay(context: Context, sql: str) -> bool:
     """Return whether a query may read pending rows through an overlay.
 
-    In a recursive CTE, DuckDB 2.0 finds no row for EXISTS over a UNION ALL, which an overlay is.
+    In a recursive CTE, DuckDB 2.0 gets a LIMIT or EXISTS wrong over a UNION ALL, which an overlay is.
     """
-    text = sql.lower()
-    return context.connections.snapshots.may_overlay and not ("recursive" in text and "exists" in text)
+    gateway = context.gateway
+    return context.connections.snapshots.may_overlay and not _MAY_RECURSE.cached(
+        gateway, sql, lambda: name_matcher(sql, gateway.catalog)("recursive")
+    )
 
 
 def flush_for_attached(context: Context, sql: str) -> None:

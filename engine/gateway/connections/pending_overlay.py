@@ -84,10 +84,11 @@ class PendingOverlay:
         if (changes := self._changes_of(table.key, number)) is None:
             return stored or whole
         table, key = self._catalog.tables[table.key], ", ".join(name for name, _ in changes.key)
+        rows = stored or whole
         if changes.patches is not None:  # A patch may bring any stored row into the result.
             rows = whole
-        else:
-            rows = stored or (whole if top is None else _first_rows(whole, top, len(changes.replaced or ())))
+        elif not stored and top is not None and top.table == table.key:
+            rows = _first_rows(whole, top, len(changes.replaced or ()))
         query = f"FROM {rows} AS stored"
         if changes.replaced is not None:
             query += f" ANTI JOIN {self._source(table, changes.replaced)} AS replaced USING ({key})"
