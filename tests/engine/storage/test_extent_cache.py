@@ -7,6 +7,7 @@ import pytest
 from duckraft.engine.adapter import duck
 from duckraft.engine.database import Database
 from duckraft.engine.storage import extent_cache, extents, key_map
+from duckraft.engine.storage.compaction.steps import ShardSteps
 from duckraft.engine.storage.row_reader import RowReader
 
 pytestmark = pytest.mark.usefixtures("rows_stay_pending")
@@ -172,4 +173,41 @@ def test_a_table_that_does_not_fit_causes_no_churn(session, monkeypatch):
     assert 0 < cache.size_bytes <= 450
     first_rows = READ.replace(f"range({ROWS})", f"range({ROWS // 4})")
     assert not [queries_by_rowid(session, first_rows) for _ in range(4)][-1], "an idle extent is evicted"
+    check_old_rows(session)
+
+
+def test_flushed_rows_are_copied_only_while_their_predecessors_are_read(session):
+    def flush():
+        session.execute(TOUCH).fetchall()
+        store.memtable.flush()
+        store.rows.follow(store.key_maps.of(("main", "t")))
+
+    create(session)
+    warm(session)
+    store = store_of(session)
+    flush()
+    assert not queries_by_rowid(session, READ)
+    session.execute("INSERT INTO t SELECT 'other' || range, 0, 0 FROM range(3)")
+    for is_copied in (True, False):
+        session.execute(f"INSERT INTO t VALUES ('{is_copied}', 0, 0), ('{is_copied}!', 0, 0)")
+        store.memtable.flush()
+        with patch.object(extents, "read_extent", wraps=extents.read_extent) as copy:
+            store.rows.follow(store.key_maps.of(("main", "t")))
+        assert copy.called == is_copied
+
+
+def test_a_compaction_step_leaves_the_other_rows_readable(session):
+    create(session)
+    warm(session)
+    store = store_of(session)
+    name = store.key_maps.of(("main", "t")).name
+    assert (
+        ShardSteps(session.context.gateway.transactions, store).move(name, [range(3)], lambda ready: ready())
+        == 3
+    )
+    session.execute(
+        READ.replace("SELECT 'k' || range", "SELECT 'none' || range")
+    )  # This extends the key map.
+    assert not queries_by_rowid(session, READ.replace(f"range({ROWS})", f"range(3, {ROWS})"))
+    session.execute("DELETE FROM t WHERE id LIKE 'none%'")
     check_old_rows(session)

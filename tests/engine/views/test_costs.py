@@ -1,8 +1,8 @@
-"""Reading and compacting a view flush none of the writes of its table."""
+"""A view is read where that is cheaper, and neither that nor its compaction flushes the writes of its table."""
 
 import pytest
 
-from duckraft.engine.views import maintenance
+from duckraft.engine.views import costs, maintenance
 
 from .model import create, rows
 
@@ -50,3 +50,20 @@ def test_a_compaction_waits_for_a_pause_in_a_few_writes_and_flushes_none(databas
     before = flushes()
     assert (compact(), compact(), flushes()) == (0, 2, before)
     assert rows(session, _QUERY) == [(238,)]
+
+
+@pytest.mark.parametrize(("order", "is_used"), [("tenant, ts", True), ("ts", False)])
+def test_a_short_range_of_all_tenants_reads_the_view_unless_the_table_prunes_it(
+    database, session, monkeypatch, order, is_used
+):
+    monkeypatch.setattr(costs, "FIXED_COST", 2500)
+    rows(
+        session,
+        f"CREATE TABLE event (tenant INT, ts TIMESTAMP) SHARD BY HASH (tenant) SORTED BY ({order})",
+        "INSERT INTO event SELECT range % 2, TIMESTAMP '2026-01-01' + to_minutes(4 * range) FROM range(36000)",
+    )
+    create(session, "days", "SELECT tenant, date_trunc('day', ts), count(*) FROM event GROUP BY ALL")
+    session.execute("RESET view_rewrite")
+    before = database.gateway.monitor.view_reads
+    assert rows(session, "SELECT count(*) FROM event WHERE ts >= '2026-04-10'") == [(360,)]
+    assert database.gateway.monitor.view_reads - before == is_used

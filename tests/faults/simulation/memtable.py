@@ -1,7 +1,8 @@
 """This simulation runs the memtable and row cache on a real shard, interleaving lookups, commits and flushes.
 
 A commit has point writes or a change batch for the table `t`. It also appends a row to `delta`, which has no key, like
-the deltas of a view. Scans take their snapshots and overlays through the real `SessionSnapshots`.
+the deltas of a view. Scans take their snapshots and overlays through the real `SessionSnapshots`. Some wait as in
+admission control, and then read the flush of another query.
 
 These release their locks only around calls to DuckDB. So other actions, chosen by the seed, run before and after each
 such call, and the call may fail.
@@ -33,6 +34,7 @@ from duckraft.engine.dml.point.tables import describe
 from duckraft.engine.errors import OperationalError
 from duckraft.engine.storage import operations, shard
 from duckraft.engine.storage.change_batches import ChangeBatch, Chunk
+from duckraft.engine.storage.flush_cut import FlushCut
 from duckraft.engine.storage.row_cache import RowCache
 from duckraft.engine.storage.row_writes import RowFilter
 from duckraft.engine.storage.tuple_batches import tuples_as_arrow
@@ -60,6 +62,8 @@ class Bug(Enum):
     """A version of the table with a key is laid over a snapshot that has a later commit."""
     DELTA_COUNTS_TWICE = auto()
     """A version of the table without a key is laid over a snapshot that has its rows, and no later ones."""
+    CUT_OLDER_THAN_ARRIVAL = auto()
+    """A scan reads the flush of another query although that lacks a commit from before its arrival."""
 
 
 class Simulation:
@@ -113,7 +117,7 @@ class Simulation:
                 self._expect(self._stored() == self._state(-1), "replay gave other rows")
 
     def _inject_bug(self):
-        select = TableVersion.select
+        select, serves = TableVersion.select, FlushCut.serves
 
         def selecting(change):
             return patch.object(
@@ -123,6 +127,9 @@ class Simulation:
         return {
             Bug.SNAPSHOT_NEWER_THAN_VERSION: self._accepting(TABLE, is_newer=True),
             Bug.DELTA_COUNTS_TWICE: self._accepting(DELTA, is_newer=False),
+            Bug.CUT_OLDER_THAN_ARRIVAL: patch.object(
+                FlushCut, "serves", lambda cut, _, at: serves(cut, 0, at)
+            ),
             Bug.FILTER_IGNORES_OLD_ROWS: selecting(lambda changes: None if changes.rows is None else changes),
             Bug.OVERLAY_KEEPS_CHANGED_ROWS: selecting(lambda changes: replace(changes, replaced=None)),
             Bug.FILL_IGNORES_CHANGES: patch.object(
@@ -251,11 +258,11 @@ class Simulation:
         self._expect(self._stored() in self._states_since(began), "a flush gave other rows")
 
     def _snapshot(self):
-        """Freeze and flush the memtable as `Transactions.frozen` does, and check that later commits are left out."""
-        with self._memtable.frozen():
-            snapshot_rows = self._state(-1)
-            self._interleave_actions()
-            self._memtable.write_frozen()
+        """Flush for a query, and check that the commits during the flush are left out."""
+        snapshot_rows, has_rows = self._state(-1), not self._memtable.is_empty
+        with self._gateway.transactions.frozen([0]):
+            if has_rows:
+                self._interleave_actions()
             self._expect(
                 self._stored() == snapshot_rows, "a snapshot has other rows than those of its moment"
             )
@@ -306,10 +313,14 @@ class Simulation:
             )
 
         give_up = (lambda: self.counts.update(["repeated scan"])) if self._rng.random() < 0.7 else None
+        reads, arrival = reader.snapshots.overlaid_reads, self._gateway.transactions.gate.commits
         try:
-            reader.snapshots.overlaid_reads.read(
-                [0], [read for read, _ in scans.values()], run, connection, give_up
-            )
+            if self._rng.random() < 0.3:
+                self._interleave_actions()
+            if reads.read_on_cut(arrival, [0], run, connection):
+                self.counts["shared flush"] += 1
+            else:
+                reads.read([0], [read for read, _ in scans.values()], run, connection, give_up)
             self.counts["overlay"] += overlays[-1] is not None and overlays[-1].is_used
             return connection.fetchall()
         finally:

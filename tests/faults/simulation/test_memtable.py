@@ -14,6 +14,7 @@ pytestmark = pytest.mark.slow
 SYMPTOMS = {
     Bug.SNAPSHOT_NEWER_THAN_VERSION: "a scan of t gave",
     Bug.DELTA_COUNTS_TWICE: "a scan of delta gave",
+    Bug.CUT_OLDER_THAN_ARRIVAL: "a scan of",
 }
 
 
@@ -26,7 +27,13 @@ def test_readers_see_acknowledged_commits_in_every_interleaving() -> None:
     # A simulation in which nothing goes wrong, or nothing is ever committed, would show nothing.
     wanted = ("commit", "commit batch", "lookup", "flush", "bulk write", "failed call", "scan")
     assert min(counts[what] for what in wanted) > 20
-    assert min(counts[what] for what in ("overlay", "repeated scan", "scan during a flush's commit")) > 0
+    assert (
+        min(
+            counts[what]
+            for what in ("overlay", "shared flush", "repeated scan", "scan during a flush's commit")
+        )
+        > 0
+    )
 
 
 @pytest.mark.parametrize("bug", Bug)

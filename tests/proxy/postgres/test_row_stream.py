@@ -8,6 +8,7 @@ import pytest
 
 from duckraft.engine.dispatch.lifecycle import Lifecycle
 from duckraft.proxy.postgres import messages as m
+from duckraft.proxy.postgres.values import RowEncoder
 
 
 @pytest.mark.parametrize(
@@ -17,9 +18,12 @@ from duckraft.proxy.postgres import messages as m
         ("DATE", "0044-03-15", 300, 0),
         ("TIMESTAMP", "infinity", 2, 1),
         ("INTERVAL", "1 mon", 2, 1),
+        ("TIMESTAMPTZ", "2026-01-02 03:04:05.5+00", 2, 0),
+        ("TIMESTAMPTZ", "2040-07-02 03:04:05+00", 2, 1),
     ],
 )
 def test_a_routed_query_is_rerun_for_arrow_at_most_once(client, kind, text, count, reruns):
+    client.say(m.Query("SET TimeZone = 'UTC'"))
     client.say(m.Query(f"CREATE TABLE e (k INT, v {kind}) SHARD BY HASH (k)"))
     client.say(m.Query(f"INSERT INTO e SELECT 1, '{text}' FROM range({count})"))
     with patch.object(
@@ -28,3 +32,17 @@ def test_a_routed_query_is_rerun_for_arrow_at_most_once(client, kind, text, coun
         answers = {client.say(m.Query("SELECT v FROM e WHERE k = 1")) for _ in range(4)}
     assert answers == {f"T {f'D({text}) ' * count}C(SELECT {count}) ZI"}
     assert again.call_count == reruns
+
+
+@pytest.mark.parametrize(
+    ("zone", "text"),
+    [("Europe/Berlin", "2026-07-01 14:00:00+02"), ("Asia/Kolkata", "2026-07-01 17:30:00+05:30")],
+)
+def test_few_rows_with_times_and_json_need_no_arrow(client, zone, text):
+    client.say(m.Query("CREATE TABLE e (k INT, t TIMESTAMPTZ, j JSON) SHARD BY HASH (k)"))
+    client.say(m.Query(f"INSERT INTO e VALUES (1, '2026-07-01 12:00Z', '123'); SET TimeZone = '{zone}'"))
+    query = m.Query("SELECT t, j FROM e WHERE k = 1")
+    first = client.say(query)
+    with patch.object(RowEncoder, "batch") as batch:
+        assert client.say(query) == first
+    assert (first, batch.called) == (f"T D({text}) C(SELECT 1) ZI", False)

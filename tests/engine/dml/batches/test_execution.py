@@ -370,3 +370,17 @@ def test_concurrent_upserts_of_the_same_rows_lose_no_update(own):
     for thread in threads:
         thread.join()
     assert rows(own, "SELECT count(*), sum(amount) FROM t") == [(100, 3 * 10 * 80)]
+
+
+@pytest.mark.parametrize(
+    ("check", "sqlstate"), [("a > 0", None), ("b > 0", None), ("a > id", None), ("a < b", "23514")]
+)
+def test_an_upsert_checks_proposed_values_together_with_old_ones(own, check, sqlstate):
+    own.execute(f"CREATE TABLE c (id INT PRIMARY KEY, a INT, b INT, CHECK ({check}))")
+    own.execute("INSERT INTO c VALUES (1, 3, 5), (2, 3, 5)")
+    upsert = "INSERT INTO c SELECT unnest([1, 2]), ?, 100 ON CONFLICT DO UPDATE SET a = excluded.a"
+    for _ in range(2):
+        own.execute(upsert, [4])
+    assert own.context.execution.is_batch
+    assert sqlstate_of(partial(own.execute, upsert, [7])) == sqlstate
+    assert rows(own, "SELECT DISTINCT a, b FROM c") == [(4 if sqlstate else 7, 5)]

@@ -7,8 +7,8 @@ import pytest
 from duckraft.engine.database import Database
 from duckraft.engine.errors import ProgrammingError
 from duckraft.engine.executor.queries.overlay_costs import OverlayCosts
+from duckraft.engine.gateway.connections.overlaid_reads import PendingVersions
 from duckraft.engine.gateway.connections.pending_overlay import PendingOverlay
-from duckraft.engine.gateway.connections.snapshots import SessionSnapshots
 from duckraft.engine.storage.memtable import Memtable
 from tests.support.pending_rows import has_pending_rows
 
@@ -104,7 +104,7 @@ def test_explain_analyze_reports_the_overlay(session, sql):
 
 
 def test_a_query_that_prefers_a_flush_reports_its_wait(session, monkeypatch):
-    monkeypatch.setattr(OverlayCosts, "prefers_flush", True)
+    monkeypatch.setattr(OverlayCosts, "prefers_flush", lambda *_: True)
     (line,) = pending_lines(session, "SELECT sum(v) FROM t")
     assert line.startswith("pending: waited ")
     session.execute(SET, [6, 0])
@@ -139,7 +139,7 @@ def test_a_flush_before_the_snapshot_tears_no_commit(session, monkeypatch, is_pl
 
 def test_a_table_that_is_dropped_after_its_version_was_taken_does_not_exist(session, monkeypatch):
     once_after(
-        monkeypatch, SessionSnapshots, "_versions", lambda: session.database.session().execute("DROP TABLE t")
+        monkeypatch, PendingVersions, "__init__", lambda: session.database.session().execute("DROP TABLE t")
     )
     with pytest.raises(ProgrammingError, match="does not exist"):
         session.execute(TOTAL)

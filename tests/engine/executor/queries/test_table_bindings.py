@@ -11,6 +11,7 @@ import pytest
 from duckraft.engine.adapter import duck
 from duckraft.engine.database import Database
 from duckraft.engine.errors import DataError, Error
+from duckraft.engine.gateway.connections import pending_overlay
 from duckraft.engine.gateway.connections.pending_overlay import PendingOverlay
 from duckraft.engine.storage import key_map
 from tests.support.pending_rows import flush_counts, has_pending_rows
@@ -70,9 +71,9 @@ def test_random_writes_are_seen_as_in_duckdb(session, kind, seed, monkeypatch):
     (columns, *forms), rng, overlaid = COLUMNS[kind], random.Random(seed), set()
     relation = PendingOverlay.relation
 
-    def recorded(overlay, *given):
+    def recorded(overlay, *given, **options):
         overlaid.add(overlay)
-        return relation(overlay, *given)
+        return relation(overlay, *given, **options)
 
     monkeypatch.setattr(PendingOverlay, "relation", recorded)
     with closing(duckdb.connect(config={"threads": 1})) as oracle:
@@ -166,12 +167,15 @@ def test_a_view_or_macro_outside_the_catalog_sees_pending_rows(written, definiti
     assert reader.execute(sql).fetchall() == [(9,)]
 
 
-def test_exists_in_a_recursive_cte_finds_its_row(written):
-    step = "SELECT n + 1 FROM c WHERE n < 3 AND EXISTS (FROM t WHERE tenant = 1)"
-    for number in range(10, 13):
+@pytest.mark.parametrize("condition", ["EXISTS (FROM t WHERE tenant = 1)", "(SELECT 1 FROM t LIMIT 1) = 1"])
+def test_a_subquery_of_a_recursive_cte_finds_its_row(written, condition):
+    query = (
+        f"WITH RECURSIVE c(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM c WHERE n < 3 AND {condition}) FROM c"
+    )
+    written.execute(f"CREATE VIEW steps AS {query}")
+    for number, sql in enumerate([query, "FROM steps"] * 3, 10):
         written.execute(f"INSERT INTO t VALUES (1, {number}, '0')")
-        rows = written.execute(f"WITH RECURSIVE c(n) AS (SELECT 1 UNION ALL {step}) FROM c").fetchall()
-        assert rows == [(1,), (2,), (3,)]
+        assert written.execute(sql).fetchall() == [(1,), (2,), (3,)]
 
 
 def test_a_user_cannot_read_pending_rows_by_the_name_of_their_source(written):
@@ -208,3 +212,55 @@ def test_an_index_scan_finds_a_row_by_its_pending_value(session, monkeypatch, mo
             assert session.execute(f"SELECT id FROM t WHERE {route} v = {value}").fetchall() == [(7,)]
     assert has_pending_rows(session.database)
     assert more_columns or "rowid" in str(executed.mock_calls)  # A patch may need a full scan.
+
+
+@pytest.mark.parametrize("tenant", ["tenant = 1", "tenant > 0"], ids=["routed", "split"])
+@pytest.mark.parametrize(
+    "write",
+    [
+        "DELETE FROM t WHERE tenant = 1 AND id IN (SELECT unnest(range(300, 500)))",
+        "INSERT OR REPLACE INTO t SELECT 1, unnest(range(300, 500)), -1",
+        "INSERT OR REPLACE INTO t SELECT 1, unnest(range(3)), 1000",
+        "UPDATE t SET v = 1000 WHERE tenant = 1 AND id = 0",
+    ],
+)
+def test_a_top_n_reads_enough_stored_rows_to_replace_those_that_are_gone(tenant, write):
+    table, load = (
+        "CREATE TABLE t (tenant INT, id INT, v INT, PRIMARY KEY (tenant, id))",
+        "INSERT INTO t SELECT range // 500, range % 500, range % 500 - range // 1000 * 400 FROM range(2000)",
+    )
+    query = f"SELECT tenant, id FROM t AS x WHERE {tenant} AND id <> ? ORDER BY v DESC, x.id, tenant LIMIT ? OFFSET 2"
+    with Database.open(shards=2, threads=1) as database, closing(duckdb.connect()) as oracle:
+        session = database.session()
+        for connection, layout in ((session, "SHARD BY HASH (tenant)"), (oracle, "")):
+            connection.execute(f"{table} {layout}")
+            connection.execute(load)
+        database.gateway.transactions.flush_memtables()
+        for sql in (write.replace("tenant = 1", "tenant = 9"), write):
+            session.execute(sql)
+            oracle.execute(sql)
+        with patch.object(pending_overlay, "_first_rows", wraps=pending_overlay._first_rows) as narrowed:
+            for limit in (5, 0, None):
+                expected = oracle.execute(query, [298, limit]).fetchall()
+                assert session.execute(query, [298, limit]).fetchall() == expected
+        assert narrowed.called
+
+
+def test_a_top_n_does_not_fail_for_a_row_that_is_gone(written):
+    written.execute("INSERT INTO t VALUES (1, 2, 'no number')")
+    written.database.gateway.transactions.flush_memtables()
+    written.execute("DELETE FROM t WHERE tenant = 1 AND id IN (SELECT unnest([2, 3]))")
+    assert has_pending_rows(written.database)
+    query = "SELECT id FROM t WHERE tenant = 1 AND v::INT >= 0 ORDER BY id DESC LIMIT 1"
+    assert written.execute(query).fetchall() == [(1,)]
+
+
+def test_a_top_n_of_a_view_is_none_of_its_table():
+    with Database.open(shards=2, threads=1) as database, database.session() as session:
+        session.execute("CREATE TABLE t (id INT PRIMARY KEY, v INT) SHARD BY HASH (id)")
+        session.execute("INSERT INTO t SELECT range, range FROM range(1000)")
+        session.execute("CREATE VIEW negated AS SELECT id, -v AS v FROM t")
+        database.gateway.transactions.flush_memtables()
+        session.execute("DELETE FROM t WHERE id IN (SELECT unnest(range(500, 520)))")
+        assert has_pending_rows(database)
+        assert session.execute("SELECT id FROM negated ORDER BY v LIMIT 2").fetchall() == [(999,), (998,)]

@@ -196,3 +196,11 @@ def test_the_oldest_estimate_is_forgotten():
     scans = [Scan("a", shape, SLOTS, NORMAL) for shape in (0, 1)]
     assert all(policy.try_start(scan, 0) for scan in scans)
     assert [scan.lane for scan in scans] == [module.UNKNOWN, CHEAP]
+
+
+@pytest.mark.parametrize(("is_beside_writes", "running"), [(False, 4), (True, 3)])
+def test_fewer_cheap_scans_run_beside_writes(is_beside_writes, running):
+    policy = Policy()
+    policy.finish(Scan("role", "shape", SLOTS, NORMAL), 0.001, 0)
+    started = [policy.try_start(Scan("role", "shape", SLOTS, NORMAL, is_beside_writes), 0) for _ in range(8)]
+    assert sum(started) == running

@@ -227,3 +227,30 @@ def test_wide_rows_are_loaded_and_merged_in_little_memory(tmp_path):
         session.execute("OPTIMIZE TABLE t")
         assert is_sorted(session)
         assert rows(session, "SELECT count(*), count(DISTINCT id) FROM t") == [(130_000, 130_000)]
+
+
+@pytest.mark.usefixtures("small_steps")
+def test_the_tail_of_a_large_table_is_sorted_early_and_freed_late(on_disk, monkeypatch):
+    def moved_by_a_pass():
+        before = compactor.moved_rows
+        assert compactor._visit(0)
+        return compactor.moved_rows - before
+
+    monkeypatch.setattr(merge, "BLOCK_ROWS", 2)
+    monkeypatch.setattr(service, "PERIOD_S", 3600)
+    monkeypatch.setattr(service, "_STEP_SLEEP_FACTOR", 0)
+    session, compactor = on_disk.session(), on_disk.gateway.compactor
+    for sql in (f"{TABLE} SORTED BY (k)", LOAD.format(0, 2000), "OPTIMIZE TABLE t"):
+        session.execute(sql)
+    assert moved_by_a_pass() == 0
+    store = on_disk.gateway.transactions.stores[0]
+    checkpoints = store.checkpoints
+    for start in range(2000, 2020, 2):  # Each flush is sorted by itself.
+        session.execute(
+            f"INSERT INTO t (id, k) VALUES ({start}, {start % 7}), ({start + 1}, {400 + start % 9})"
+        )
+        store.memtable.flush()
+    before = rows(session, "FROM t ORDER BY id")
+    assert (moved_by_a_pass(), moved_by_a_pass(), store.checkpoints) == (20, 0, checkpoints)
+    tail = rows(session, "SELECT k FROM t WHERE id >= 2000 ORDER BY rowid")
+    assert (tail, rows(session, "FROM t ORDER BY id")) == (sorted(tail), before)
