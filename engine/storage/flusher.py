@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 log = logger("duckraft.flusher")
 
 PERIOD_S = 2.0
-"""All memtables are flushed this often. One that grows large is flushed at once."""
+"""Memtables are flushed this often, unless a query has done so meanwhile. One that grows large is flushed at once."""
 _CPU_SHARE = 0.2
 """The period is extended if flushes by age would take more than this share of a processor."""
 _MAX_PERIOD_S = 10.0
@@ -65,17 +65,26 @@ class Flusher:
 
     def _run(self) -> None:
         """Flush by age and by size, until nothing is pending or the database closes."""
-        due_s = time.monotonic() + PERIOD_S
+        due_s, flushes = time.monotonic() + PERIOD_S, self._count_query_flushes()
         while self._has_work():
             self._woken.wait(due_s - time.monotonic())
             self._woken.clear()
             is_due, began_s = time.monotonic() >= due_s, time.thread_time()
-            for store in list(self._stores.values()):
-                if not self._is_closed and (is_due or store.memtable.is_large):
+            latest = self._count_query_flushes()
+            for number, store in list(self._stores.items()):
+                # Another flush would spoil the one that queued queries are about to share.
+                is_old = is_due and latest.get(number, 0) == flushes.get(number, 0)
+                if not self._is_closed and (is_old or store.memtable.is_large):
                     _flush(store)
             if is_due:
                 budgeted_s = min((time.thread_time() - began_s) / _CPU_SHARE, _MAX_PERIOD_S)
-                due_s = time.monotonic() + max(PERIOD_S, budgeted_s)
+                due_s, flushes = time.monotonic() + max(PERIOD_S, budgeted_s), latest
+
+    def _count_query_flushes(self) -> dict[int, int]:
+        """Return how often queries have flushed each shard."""
+        return {
+            number: store.memtable.flushes[FlushReason.QUERY] for number, store in list(self._stores.items())
+        }
 
     def _has_work(self) -> bool:
         """Return whether rows are pending. Otherwise the next write starts a new thread."""

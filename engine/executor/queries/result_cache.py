@@ -96,6 +96,8 @@ def run_cached(
     cache.count("miss")
     table_shards = {shard for table in query.reads.tables if not groups for shard in table.shard_numbers}
     before = {shard: gateway.versions.changes(shard) for shard in table_shards}
+    # After an earlier attempt has queued, its arrival would admit older rows.
+    context.execution.arrival = None
     context.execution.plan = None  # An earlier query of the same statement may have left its plan here.
     result = run()
     needed = _needed(context, statement.written, parameters, table_shards) if table_shards else table_shards

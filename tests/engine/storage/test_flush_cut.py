@@ -79,3 +79,14 @@ def test_a_later_flush_of_one_shard_tears_no_commit(database, monkeypatch, is_pl
     if is_planted:
         monkeypatch.setattr(FlushCut, "serves", lambda *_: True)
     assert read_after_queueing(database, monkeypatch, meanwhile)[0] == row
+
+
+def test_the_result_cache_keeps_no_older_rows_than_it_has_recorded(database, monkeypatch):
+    def meanwhile():
+        database.session().execute("CREATE TABLE restarts_the_query (v INT)")
+        write(database, 1)
+        cut(database)
+        write(database, 2)
+
+    read_after_queueing(database, monkeypatch, meanwhile, "SET GLOBAL result_cache_size = '1MB'")
+    assert rows(database.session(), SUMS) == [(2, 2)]
