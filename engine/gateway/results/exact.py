@@ -13,7 +13,7 @@ _EXACT = re.compile(
     r"U?(?:TINYINT|SMALLINT|INTEGER|BIGINT)|HUGEINT|FLOAT|DOUBLE|DECIMAL\(\d+,\d+\)|BOOLEAN|VARCHAR|BLOB|UUID"
     r"|DATE|TIMESTAMP"
 )
-_TEMPORAL = re.compile(r"\b(?:INTERVAL|DATE|TIME)")
+_UNCHANGED = re.compile(rf"(?s){_EXACT.pattern}|JSON|ENUM\(.*\)|TIMESTAMP WITH TIME ZONE")
 _ZONED_YEARS = range(1973, 2037)
 
 
@@ -22,26 +22,21 @@ def are_exact(columns: Sequence[Column], rows: Sequence[Row] | None) -> bool:
 
     If `rows` is None, return whether all possible rows of these column types do.
     """
-    for at, column in enumerate(columns):
-        if _EXACT.fullmatch(column.type) is None:
-            return False
-        fits = _RANGE_CHECKS.get(column.type)
-        if fits is not None and (rows is None or not all(row[at] is None or fits(row[at]) for row in rows)):
-            return False
-    return True
+    return _are_in_range(_EXACT, columns, rows)
 
 
 def are_unchanged(columns: Sequence[Column], rows: Sequence[Row] | None) -> bool:
-    """Return whether rows of Python values have DuckDB's dates, times and intervals. `rows` is as in `are_exact`.
+    """Return whether rows of Python values are as good as Arrow for a reader that encodes them. See `are_exact`."""
+    return _are_in_range(_UNCHANGED, columns, rows)
 
-    That is enough for a reader that encodes Python values of all other types itself.
-    """
+
+def _are_in_range(types: re.Pattern[str], columns: Sequence[Column], rows: Sequence[Row] | None) -> bool:
+    """Return whether all columns have one of some types, and no value is at an extreme of its type."""
     for at, column in enumerate(columns):
-        if _TEMPORAL.search(column.type) and (
-            (fits := _TIME_CHECKS.get(column.type)) is None
-            or rows is None
-            or not all(row[at] is None or fits(row[at]) for row in rows)
-        ):
+        if types.fullmatch(column.type) is None:
+            return False
+        fits = _RANGE_CHECKS.get(column.type)
+        if fits is not None and (rows is None or not all(row[at] is None or fits(row[at]) for row in rows)):
             return False
     return True
 
@@ -59,11 +54,7 @@ def _is_finite(value: datetime.date | str) -> bool:
 _RANGE_CHECKS: dict[str, Callable[[Any], bool]] = {
     "DATE": _is_finite,
     "TIMESTAMP": _is_finite,
+    "TIMESTAMP WITH TIME ZONE": _has_known_offset,
     "HUGEINT": lambda value: abs(value) < 10**38,
 }
 """These types are exact except at their extremes. Each function tests whether a value is in the exact range."""
-_TIME_CHECKS: dict[str, Callable[[Any], bool]] = {
-    "DATE": _is_finite,
-    "TIMESTAMP": _is_finite,
-    "TIMESTAMP WITH TIME ZONE": _has_known_offset,
-}

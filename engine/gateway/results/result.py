@@ -208,9 +208,10 @@ class Result:
             yield batch
 
     def has_few_exact_values(self, max_rows: int) -> bool:
-        """Read ahead, and return whether at most `max_rows` rows remain, all of which Python represents exactly.
+        """Read ahead, and return whether all rows are now Python values that represent them exactly, and few.
 
-        Otherwise the caller must read Arrow, for which this may run the query again. Raises errors.Error.
+        More than `max_rows` count as few only if Arrow could not be made of them. Otherwise the caller must read Arrow,
+        for which this may run the query again. Raises errors.Error.
         """
         rerun = self.again
         if rerun is None or not self.streaming or self._arrow is not None or self.held_arrow is not None:
@@ -218,7 +219,8 @@ class Result:
         if not self._prefetch_if(are_unchanged):
             self._run_again(rerun)
             return False
-        return self._source is None and length_hint(self._ahead) <= max_rows
+        self._ahead = iter(rows := list(self._ahead))
+        return self._source is None and (len(rows) <= max_rows or not are_exact(self.columns, rows))
 
     def take_all(self, take: Callable[[duck.Connection], Any]) -> Any:
         """Return all rows as the DataFrame or arrays that the callback `take` fetches from the DuckDB connection.

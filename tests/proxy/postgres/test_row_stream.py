@@ -38,11 +38,20 @@ def test_a_routed_query_is_rerun_for_arrow_at_most_once(client, kind, text, coun
     ("zone", "text"),
     [("Europe/Berlin", "2026-07-01 14:00:00+02"), ("Asia/Kolkata", "2026-07-01 17:30:00+05:30")],
 )
-def test_few_rows_with_times_and_json_need_no_arrow(client, zone, text):
+@pytest.mark.parametrize("count", [1, 300])
+def test_few_rows_with_times_and_json_need_no_arrow(client, zone, text, count):
     client.say(m.Query("CREATE TABLE e (k INT, t TIMESTAMPTZ, j JSON) SHARD BY HASH (k)"))
-    client.say(m.Query(f"INSERT INTO e VALUES (1, '2026-07-01 12:00Z', '123'); SET TimeZone = '{zone}'"))
+    client.say(m.Query(f"INSERT INTO e SELECT 1, '2026-07-01 12:00Z', '123' FROM range({count})"))
+    client.say(m.Query(f"SET TimeZone = '{zone}'"))
     query = m.Query("SELECT t, j FROM e WHERE k = 1")
     first = client.say(query)
     with patch.object(RowEncoder, "batch") as batch:
         assert client.say(query) == first
-    assert (first, batch.called) == (f"T D({text}) C(SELECT 1) ZI", False)
+    assert (first, batch.called) == (f"T {f'D({text}) ' * count}C(SELECT {count}) ZI", False)
+
+
+def test_a_nested_value_beside_a_time_looks_the_same_when_its_query_is_repeated(client):
+    client.say(
+        m.Query("CREATE TABLE e (k INT, d DATE) SHARD BY HASH (k); INSERT INTO e VALUES (1, '2026-07-01')")
+    )
+    assert len({client.say(m.Query("SELECT MAP {[k]: 'a'}, d FROM e WHERE k = 1")) for _ in range(3)}) == 1
