@@ -11,7 +11,7 @@ output, and `monitoring/recorder.py` measures streamed fragments.
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Any
 
@@ -82,11 +82,15 @@ class _Operator:
     tables: frozenset[str]
     children: tuple[_Operator, ...]
     source: str
+    stored: tuple[_Operator, ...] = ()
+    """An overlay counts as one scan, and has its branch of stored rows here instead of among its children."""
 
     @classmethod
     def of(cls, node: dict[str, Any]) -> _Operator:
         """Build an operator and its subtree from a node of DuckDB's JSON profile, summing up their costs."""
         children = tuple(cls.of(child) for child in node.get("children", ()))
+        if node["type"] == "UNION" and len(children := _with_overlays(node["children"], children)) == 1:
+            return children[0]
         rows, size, work_ms = (
             node["intermediate_rows"],
             node["intermediate_size_bytes"],
@@ -110,6 +114,28 @@ class _Operator:
     def cost(self) -> Cost:
         """Return the operator's output row count and bytes, with the time and scanned rows of its whole subtree."""
         return replace(self.own, work_ms=self.total.work_ms, scanned=self.total.scanned)
+
+
+def _with_overlays(nodes: Sequence[dict[str, Any]], branches: Sequence[_Operator]) -> tuple[_Operator, ...]:
+    """Return the branches of a union, with each scan of pending rows joined to the stored rows before it."""
+    joined: list[_Operator] = []
+    for node, branch in zip(nodes, branches, strict=True):
+        if not joined or (rows := _pending_rows(node)) is None:
+            joined.append(branch)
+            continue
+        stored = joined.pop()
+        own = replace(stored.own.plus(branch.own), work_ms=0.0, scanned=0)
+        total = stored.total.plus(replace(branch.total, scanned=rows))
+        joined.append(_Operator("OVERLAY", own, total, stored.tables, (), "", (stored,)))
+    return tuple(joined)
+
+
+def _pending_rows(node: dict[str, Any]) -> int | None:
+    """Return how many rows a branch reads if it only scans Arrow, as that of an overlay does, and otherwise None."""
+    while node["type"] in ("PROJECTION", "FILTER"):
+        (node,) = node["children"]
+    is_arrow = (node.get("extra_info") or {}).get("Function") == "PYTHON_ARROW_SCAN"
+    return node["intermediate_rows"] if is_arrow else None
 
 
 class _Attribution:
@@ -177,7 +203,7 @@ def _scans(operator: _Operator) -> Iterator[tuple[tuple[str, str], TableScan]]:
     if scan.source and (key := table_key_of(scan.source)) is not None:
         yield key, TableScan(scan.own.scanned or 0, operator.own.rows, 1)
     else:
-        for child in operator.children:
+        for child in (*operator.children, *operator.stored):
             yield from _scans(child)
 
 

@@ -14,7 +14,7 @@ import re
 import threading
 import time
 from collections.abc import Callable, Mapping, Sequence
-from contextlib import closing
+from contextlib import closing, suppress
 from typing import TYPE_CHECKING, Any, Protocol
 
 from ...adapter import duck
@@ -215,7 +215,24 @@ class ShardStatistics:
                 )
             for name, known in zip(texts, found[0] if found else (), strict=False):
                 lengths[name] = known.get("total_string_length", 0) / max(1, rows)
+            lengths = lengths or self._pending_lengths(table, texts)
         return [_fixed_width(column.type) + lengths.get(column.name, 0.0) for column in table.columns]
+
+    def _pending_lengths(self, table: Table, texts: Sequence[str]) -> dict[str, float]:
+        """Return the mean lengths of some string columns in the shard with the most pending rows."""
+        import pyarrow.compute as pc
+
+        stores = self._gateway.transactions.stores
+        versions = (stores[at].memtable.version([table.key]).tables.get(table.key) for at in table.placements)
+        batches = [each.changes.rows for each in versions if each and each.changes and each.changes.rows]
+        if not batches:
+            return {}
+        rows = max(batches, key=len)
+        lengths = {}
+        for name in set(texts).intersection(rows.schema.names):
+            with suppress(NotImplementedError):  # Arrow cannot measure an extension type.
+                lengths[name] = (pc.sum(pc.binary_length(rows.column(name))).as_py() or 0) / len(rows)
+        return lengths
 
 
 def _bounds_of(statistics: Mapping[str, Any] | None) -> Bounds | None:

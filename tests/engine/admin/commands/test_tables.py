@@ -80,7 +80,7 @@ def test_it_finds_a_row_that_a_key_map_lacks_and_drops_that_map(session, databas
     session.execute("CREATE TABLE t (id INT PRIMARY KEY)")
     for start in (0, 100):  # The second batch extends the maps over the first.
         session.execute(f"INSERT INTO t FROM range({start}, {start + 100})")
-        rows(session, "SELECT sum(id) FROM t")
+        rows(session, "SELECT max(rowid) FROM t")  # This flushes.
     on_every_shard(database, "t", "UPDATE {} SET id = -1 WHERE id = 7")
     assert violated(session, "t") == [(None, 1, None)]
     assert violated(session, "t") == []
