@@ -278,6 +278,7 @@ class Database:
                 self._close_sessions()
             self._services.close_archiver()
             self.gateway.transactions.supervisor.close()
+            self.gateway.transactions.flusher.close()
             if (
                 is_shared
             ):  # A session also calls DuckDB between its statements, for example to bind a relation.

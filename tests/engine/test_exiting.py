@@ -47,6 +47,17 @@ has_run.wait()
     output_of(program, tmp_path)
 
 
+def test_the_flusher_is_stopped_before_it_could_abort_the_process(tmp_path):
+    program = f"""{OPEN}
+class Finalized:
+    def __del__(self, threads=threading.enumerate):
+        print([thread.name for thread in threads() if "flusher" in thread.name])
+finalized = Finalized()
+connection.execute("INSERT INTO t VALUES (1)")
+"""
+    assert output_of(program, tmp_path) == "[]\n"
+
+
 def test_resharding_is_stopped_but_exit_handlers_and_finalizers_can_still_write(tmp_path):
     program = f"""
 import atexit
