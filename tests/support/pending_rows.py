@@ -22,11 +22,11 @@ def no_timed_flushes() -> Iterator[None]:
 
     Tests get this from the fixture `rows_stay_pending`.
     """
-    flush = Memtable.flush
+    real_flush = Memtable.flush
 
     def flush_for_statements(memtable, reason=FlushReason.STATEMENT, **options):
         if reason not in (FlushReason.AGE, FlushReason.SIZE):
-            flush(memtable, reason, **options)
+            real_flush(memtable, reason, **options)
 
     with (
         patch.object(Memtable, "flush", flush_for_statements),
@@ -39,6 +39,12 @@ def memtables(database: Database) -> list[Memtable]:
     """Return the memtables of a database and of its replication groups."""
     stores = (one.gateway.transactions.stores for one in with_groups(database))
     return [store.memtable for each in stores for store in each.values()]
+
+
+def flush(database: Database) -> None:
+    """Move all pending rows of a database and of its replication groups into DuckDB."""
+    for one in with_groups(database):
+        one.gateway.transactions.flush_memtables()
 
 
 def has_pending_rows(database: Database) -> bool:

@@ -111,12 +111,20 @@ class Samples:
             measure,
         )
         is_known, counts = key in cache, cache.get(key)
+        if not is_known and self._is_mostly_pending(table):
+            self.is_complete = False
+            return None
         if not is_known and self._may_sample:
             counts = self._sample_shards(table, question)
             if self._may_sample:
                 cache[key] = counts
         self.is_complete &= is_known or self._may_sample
         return counts
+
+    def _is_mostly_pending(self, table: Table) -> bool:
+        """Return whether a sample, which reads stored rows only, would miss most of a table until the next flush."""
+        stores = list(self._context.gateway.transactions.stores.values())
+        return 2 * sum(store.memtable.growth(table.key) for store in stores) > self.rows(table)
 
     def _sample_shards(self, table: Table, question: SampleQuery) -> list[Counts] | None:
         """Run a sampling query on each shard of a table, and return their counts, or None if one fails."""

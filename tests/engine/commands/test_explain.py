@@ -10,6 +10,7 @@ import pytest
 
 from duckraft.engine.session import Session
 from tests.engine.gateway.support import error_of, rows
+from tests.support.pending_rows import flush
 
 pytestmark = pytest.mark.slow
 
@@ -81,7 +82,7 @@ def test_fragments_that_read_the_same_tables_are_counted_together(shop: Session)
 
 @pytest.mark.not_slow
 def test_branches_that_duckdb_answers_from_its_statistics_have_their_shards(shop: Session) -> None:
-    shop.database.gateway.transactions.flush_memtables()
+    flush(shop.database)
     (fragment,) = _values(shop, "SELECT count(*) FROM orders")["fragments"]
     assert _per_shard(fragment, "rows") == dict.fromkeys(_counts(shop, "orders"), 1)
     assert set(_per_shard(fragment, "rows_scanned").values()) == {0}

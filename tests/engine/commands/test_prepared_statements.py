@@ -146,9 +146,9 @@ def test_a_statement_by_key_goes_to_one_shard(session: Session, monkeypatch: pyt
     asked: list[int] = []
     shard = session.context.connections.shard
 
-    def noted(number: int, *filters) -> duck.Connection:
+    def noted(number: int, **options) -> duck.Connection:
         asked.append(number)
-        return shard(number, *filters)
+        return shard(number, **options)
 
     monkeypatch.setattr(session.context.connections, "shard", noted)
     for key in range(20):

@@ -226,6 +226,7 @@ def test_preparing_fails_if_the_primary_was_deposed_and_elected_again_meanwhile(
             # It does not open its log before this transaction has ended.
             until(lambda member=member: member.replica.journal.driver.status().leads)
             until(lambda: not primary.replica.is_primary)
+        until(lambda: not any(other.replica.is_primary for other in others(members, primary)))
         return head
 
     with monkeypatch.context() as patched:

@@ -12,6 +12,7 @@ from duckraft.engine.gateway.results.query_start import always
 from duckraft.engine.planner.tier import Tier
 from duckraft.engine.session import Session
 from tests.engine.cluster.distributed.in_process import InProcess
+from tests.support.pending_rows import flush
 
 pytestmark = pytest.mark.slow
 
@@ -75,9 +76,12 @@ def test_partial_results_give_no_feedback(session: Session) -> None:
     assert len(session.database.gateway.statistics.estimates) == 0
 
 
+@pytest.mark.usefixtures("rows_stay_pending")
 def test_a_join_over_streams_needs_no_feedback_since_it_is_sampled(session: Session) -> None:
     fill(session)
     session.execute("SET duckraft_binding = 'streamed'")
+    session.execute(f"EXPLAIN {JOIN}")  # No empty sample may be kept while the rows are pending.
+    flush(session.database)
     assert session.execute(JOIN).fetchall() == []
     assert 0 < session.context.execution.bytes < 1000
 

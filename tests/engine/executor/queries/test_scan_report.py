@@ -15,6 +15,8 @@ from tests.engine.gateway.support import rows
 
 ROWS = "SELECT range AS id, range // 20000 AS tenant, range % 100 AS k FROM range(40000)"
 FILTERED = 'SELECT sum(id) FROM "A.b" WHERE k = 7'
+FLUSHING = 'SELECT max(rowid) FROM "A.b"'
+"""The report counts stored rows, and only those have a rowid."""
 HINT = 'ALTER TABLE "main"."A.b" SET SORTED BY ({}) may let this query scan fewer rows'
 SHARDED = "SHARD BY RANGE (tenant) (VALUES LESS THAN (1), MAXVALUE)"
 
@@ -28,6 +30,7 @@ def small_tables_get_hints(monkeypatch):
 def coordinator():
     with opened("east", "west") as both:
         both.session.execute(f'CREATE TABLE "A.b" {SHARDED} ON GROUPS (east, west) AS {ROWS}')
+        rows(both.session, FLUSHING)
         yield both.session
 
 
@@ -42,6 +45,7 @@ def analyzed(session, sql, parameters=None):
 @pytest.mark.sql
 def test_the_scans_of_all_shards_are_added_up(session):
     session.execute(f'CREATE TABLE "A.b" SHARD BY HASH (id) AS {ROWS}')
+    rows(session, FLUSHING)
     for binding in ("attached", "streamed"):
         session.execute(f"SET duckraft_binding = {binding}")
         assert analyzed(session, FILTERED) == (1, [("A.b", 40_000, 400, HINT.format('"k"'))])
