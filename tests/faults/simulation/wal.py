@@ -154,7 +154,7 @@ class Node:
                 self.transactions.stores[home], self.instance, transaction.id, rebuilds=False
             )
             transaction.writers[home], writer.rows = writer, WriteSet()
-            writer.rows.put(_LAYOUT, (number,), None, (number,), None)
+            writer.rows.put(_LAYOUT, (number,), (number,), None)
             writer.record_rows(writer.rows)
         return transaction
 

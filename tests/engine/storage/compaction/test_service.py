@@ -178,11 +178,11 @@ def test_an_unexpected_error_is_logged_and_compaction_continues(on_disk, monkeyp
     begin_move = steps._begin_move
 
     def failing(*arguments):
-        count = begin_move(*arguments)
+        count, rowids = begin_move(*arguments)
         if count > 1:  # These are the table's rows, and not the shard's identity.
             monkeypatch.setattr(steps, "_begin_move", begin_move)
             raise ZeroDivisionError
-        return count
+        return count, rowids
 
     monkeypatch.setattr(steps, "_begin_move", failing)
     monkeypatch.setattr(service, "PERIOD_S", 0.01)
