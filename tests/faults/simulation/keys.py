@@ -128,9 +128,9 @@ class Simulation:
 
         def interleaved(*arguments):
             self._interleave_statements()
-            count = begin_move(*arguments)
+            moved = begin_move(*arguments)
             self._interleave_statements()
-            return count
+            return moved
 
         def read_after_move(reads, *arguments):
             if not (self._is_moving or self._is_flushing) and self._random.random() < 0.3:
