@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 from ...adapter import duck
 from ...catalog import objects
 from ...parser.text_cache import cached_by_text
+from ...storage.flush_reason import FlushReason
 from ...types import fold
 from . import shards
 
@@ -44,11 +45,19 @@ def _mentioned(text: str) -> frozenset[str]:
     return frozenset(fold(name) for name in _MENTIONED.findall(text))
 
 
+@cached_by_text
+def _reads_stored_sizes(text: str) -> bool:
+    """Return whether a text names the row count in DuckDB's catalog, which knows nothing of pending rows."""
+    return "estimated_size" in text.lower()
+
+
 def fill_system_tables(gateway: Gateway, text: str) -> None:
     """Refresh the rows of the `duckraft.*` system tables that an SQL text mentions, before it runs.
 
     Distributed tables' row counts are also refreshed if it may read them from `duckdb_tables()` or `pg_class`.
     """
+    if _reads_stored_sizes(text):
+        gateway.transactions.flush_memtables(reason=FlushReason.QUERY)
     if gateway.catalog.grouped and _ROW_COUNTS.search(text):
         from .distributed import refresh_row_counts  # Imported lazily: few databases have groups.
 

@@ -21,6 +21,7 @@ from ...gateway.sequences.auto_increment import column_sequences
 from ...gateway.shards.declarations import local_constraints
 from ...lazy import dataclass
 from ...parser.full_names import qualify_builtin_calls
+from ...storage.flush_reason import FlushReason
 from ...types import fold, quote_string
 from . import activity, contents, databases, functions, information, roles, static
 from .layout import INFORMATION, SCHEMA, relations
@@ -57,6 +58,8 @@ def refresh(gateway: Gateway, sql: str, session: str = "") -> None:
 
     `sql` is the client's text or its translation, and `session` the name of its session. Raises errors.Error.
     """
+    if _BYTES.search(sql) or _COUNTS.search(sql):  # DuckDB's catalog knows nothing of pending rows.
+        gateway.transactions.flush_memtables(reason=FlushReason.QUERY)
     try:
         _refresh(gateway, sql, session)
     except ProgrammingError:  # DuckDB's lists miss a table that is concurrently renamed or dropped.

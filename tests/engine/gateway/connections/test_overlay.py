@@ -18,6 +18,7 @@ from duckraft.engine.planner.tier import Tier
 from duckraft.engine.session import Session
 from duckraft.engine.types import Parameters, Row
 from tests.engine.gateway.support import rows
+from tests.support.pending_rows import flush
 
 pytestmark = pytest.mark.slow
 
@@ -161,6 +162,7 @@ def check(
     """Compare what queries give inside a transaction with what they give after it, and before it."""
     before = {sql: in_order(rows(session, sql, parameters)) for sql in asked}
     inside: dict[str, Sequence[Row]] = {}
+    flush(session.database)  # `seen` bypasses the executor, which would see to the pending rows.
     with begun(session, changes) as writers:
         for sql in asked:
             inside[sql] = in_order(seen(session, writers, sql, parameters))

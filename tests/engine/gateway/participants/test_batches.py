@@ -9,6 +9,7 @@ import pytest
 from duckraft.engine.database import Database
 from duckraft.engine.gateway.participants import batches
 from tests.engine.gateway.support import error_of, rows
+from tests.support.pending_rows import flush
 
 BULK = 150_000
 UPSERT = " ON CONFLICT DO UPDATE SET v = t.v + 1"
@@ -104,6 +105,7 @@ def test_overlapping_upserts_neither_deadlock_nor_lose_an_update(database):
     assert rows(first, "SELECT v, count(*) FROM t GROUP BY v ORDER BY v") == [(8, 99), (17, 1)]
 
 
+@pytest.mark.usefixtures("rows_stay_pending")
 @pytest.mark.parametrize("tail", ["", UPSERT])
 def test_small_loads_reach_duckdb_together_and_are_seen_before(database, tail):
     first, session = sessions(database)
@@ -118,6 +120,8 @@ def test_small_loads_reach_duckdb_together_and_are_seen_before(database, tail):
     assert stores[0].key_maps.commits == before
     assert [rows(session, lookup, [250]) for _ in range(2)] == [[(0,)]] * 2
     assert rows(session, "SELECT count(*) FROM t") == [(500,)]
+    assert stores[0].key_maps.commits == before
+    flush(database)
     assert stores[0].key_maps.commits == before + 1
     assert error_of(session, load(900, 9, " ON CONFLICT DO UPDATE SET w = 1")).sqlstate.startswith("42")
 
