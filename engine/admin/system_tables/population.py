@@ -47,8 +47,8 @@ def _mentioned(text: str) -> frozenset[str]:
 
 @cached_by_text
 def _reads_stored_sizes(text: str) -> bool:
-    """Return whether a text names the row count in DuckDB's catalog, which knows nothing of pending rows."""
-    return "estimated_size" in text.lower()
+    """Return whether a text names DuckDB's own row counts or segments, which know nothing of pending rows."""
+    return any(name in text.lower() for name in ("estimated_size", "storage_info"))
 
 
 def fill_system_tables(gateway: Gateway, text: str) -> None:
