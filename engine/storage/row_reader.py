@@ -84,9 +84,8 @@ class RowReader:
                 wanted = f"{key.row_hash} IN (SELECT unnest(CAST('{hashes.tolist()}' AS UBIGINT[])))"
                 query = f"SELECT {selection.sql} FROM {table.name} WHERE {condition} AND {wanted}"
                 if writer is not None:
-                    return rowids, self._rows(
-                        writer, query, selection
-                    )  # Its transaction has pinned the rowids.
+                    # Its transaction has pinned the rowids.
+                    return rowids, self._rows(writer, query, selection)
                 with maps.connect() as connection:
                     rows = self._rows(connection, query, selection)
             if maps.is_unchanged(epoch):

@@ -1,4 +1,4 @@
-"""Whether Python values have all that DuckDB's Arrow would is decided without importing Arrow."""
+"""These checks tell, without importing Arrow, whether Python values are as exact as DuckDB's Arrow results."""
 
 from __future__ import annotations
 
