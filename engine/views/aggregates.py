@@ -56,6 +56,8 @@ class AggregateRewriter:
         """The reader must repeat each row of these `n` times, with `n` = 1, and number the copies in `copy`."""
         self.windows: dict[str, str] = {}
         """The reader must compute these window functions, under these names, before it groups."""
+        self.is_additive = True
+        """All aggregates add up stored counts and sums, so they can also add the signed changes of a group."""
         self._builder = builder
         self._select = builder.select
         self._parser = builder.select.parser
@@ -77,10 +79,13 @@ class AggregateRewriter:
         if call["filter"] and (condition := self._builder.over_keys(call["filter"])):
             call, filters = call | {"filter": None}, [self._parser.sql(condition)]
         if call["export_state"]:
+            self.is_additive = False
             if (state := self._from_state(call | {"export_state": False}, filters)) is None:
                 raise unsupported_error(f"EXPORT_STATE of this {function_name(call)}()")
             return state
-        sql = self._from_keys(call, filters) or self._from_totals(call, filters)
+        by_keys = self._from_keys(call, filters)
+        sql = by_keys or self._from_totals(call, filters)
+        self.is_additive &= by_keys is None and sql is not None
         if sql is None and (state := self._from_state(call, filters)):
             sql = (
                 f"coalesce(finalize({state}), 0)"
@@ -125,9 +130,9 @@ class AggregateRewriter:
         if function == "sum":
             kind = self._parser.describe(f"SELECT sum(CAST(NULL AS {kind}))")[0].type
         if self._builder.is_matching:
-            derived = self._builder.stored_partial(function, value) or Partials(
-                self._builder, function, self._select.type_of(value), kind
-            ).of(value)
+            stored = self._builder.stored_partial(function, value)
+            self.is_additive &= stored is not None and function in ("count", "sum")
+            derived = stored or Partials(self._builder, function, self._select.type_of(value), kind).of(value)
             return _filtered(
                 Aggregate(function, "", kind).merged(derived),
                 [*filters, *[f"{GROUPS}.part = 0"] * self._builder.has_values],

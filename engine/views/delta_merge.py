@@ -72,10 +72,11 @@ class DeltaMerge:
             f" FROM {self._probe_state_sql('ANTI')}"
         )
 
-    def read_by(self, keys: Collection[str], condition: str, *, is_guarded: bool) -> str:
+    def read_by(self, keys: Collection[str], condition: str, *, is_guarded: bool, merges: bool) -> str:
         """Return SQL for the current groups that pass a condition, merged by only some keys. The others are NULL.
 
-        A query then evaluates its expressions of these keys on fewer rows.
+        A query then evaluates its expressions of these keys on fewer rows. Without `merges`, a group may instead have
+        a stored row and a row of changes, which saves a hash table as large as the state.
         """
         core, columns = self.core, _names(self.core.columns)
         unused = ", ".join(
@@ -87,6 +88,8 @@ class DeltaMerge:
                 return f"SELECT * FROM ({rows}) WHERE {condition}"
         else:
             rows = f"SELECT {columns} FROM {self.state} UNION ALL {self._changes()}"
+            if not merges:
+                return f"SELECT * FROM ({rows}) WHERE {condition}"
         rows = f"SELECT * {unused and f'REPLACE ({unused})'} FROM ({rows}) WHERE {condition}"
         return f"FROM (SELECT {merge_select_list(core)} FROM ({rows}) GROUP BY {_names(core.identity)}) WHERE n > 0"
 

@@ -41,12 +41,16 @@ _KEY = re.compile(rf"{GROUPS}\.(k\d+)\b")
 
 @dataclass(frozen=True, slots=True)
 class Read:
-    """One SELECT reads these `keys` of a core under the name `slot`. With a `proof`, it also reads the time."""
+    """One SELECT reads these `keys` of a core under the name `slot`. With a `proof`, it also reads the time.
+
+    `is_additive` is as in `SelectRewriter`.
+    """
 
     slot: str
     core: Core
     keys: frozenset[str]
     proof: TimeProof | None
+    is_additive: bool
 
     @property
     def columns(self) -> list[Column]:
@@ -65,13 +69,16 @@ class Read:
     def sql(self, merge: DeltaMerge, split: Split, *, may_fail: bool) -> str:
         """Return the query for the slot. `may_fail` is as in `CoreStorage.read_sql`."""
         core, merge = self.core, replace(merge, core=self.core, is_netted=not may_fail)
+        # Unmerged rows include those of groups that are gone, for which an expression may fail.
+        merges = not (self.is_additive and may_fail) or self.is_zoned
+        read = partial(merge.read_by, is_guarded=may_fail, merges=merges)
         if self.proof is None:
-            return merge.read_by(self.keys, "true", is_guarded=may_fail)
+            return read(self.keys, "true")
         key, time = self.proof.key.key, self.proof.key.time
         condition = (
             range_condition(key.name, key.type, split.stored) + f" OR {key.name} IS NULL" * split.needs_nulls
         )
-        groups = merge.read_by(self.keys | {key.name}, condition, is_guarded=may_fail)
+        groups = read(self.keys | {key.name}, condition)
         stored = f"SELECT *, {self.proof.key.start_sql} AS {time.name} FROM ({groups})"
         if not split.edges:
             return stored
@@ -164,7 +171,7 @@ class _Matcher:
         rewriter = SelectRewriter(select, builder, has_unique_rows=prover is None and not builder.lookups)
         rewritten, _ = rewriter.rewrite(self._gateway, slot)
         keys = frozenset(_KEY.findall(self._parser.query_sql(rewritten)))
-        self._reads.append(Read(slot, core, keys, prover.proof if prover else None))
+        self._reads.append(Read(slot, core, keys, prover.proof if prover else None, rewriter.is_additive))
         return rewritten
 
 

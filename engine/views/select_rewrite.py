@@ -64,6 +64,13 @@ class SelectRewriter:
             has_unique_values=has_unique_rows and is_single and has_all_keys,
         )
 
+    @property
+    def is_additive(self) -> bool:
+        """Return whether the rewritten SELECT of a match may read each group as several rows, with signed counts."""
+        return (
+            self._builder.is_matching and self._aggregates.is_additive and not self._select["group_sets"][1:]
+        )
+
     def rewrite(self, gateway: Gateway, slot: str = "") -> tuple[Node, Core]:
         """Return the SELECT's tree, rewritten to read a view's stored rows, and the `Core` that defines those.
 
@@ -82,6 +89,9 @@ class SelectRewriter:
         for node in nodes([items, clauses, self._builder.other_conditions, *self._flat.left_joins.values()]):
             if "subquery" in node:  # A correlated subquery would lose its tables.
                 parser.describe(parser.query_sql(node["subquery"]["node"]))
+        if self.is_additive and self._groups:  # Its counts add up to 0 if a group has lost all its rows.
+            having = [parser.sql(clauses["having"])] if clauses["having"] else []
+            clauses["having"] = parser.expression(all_of([f"sum({GROUPS}.n) > 0", *having]))
         core = self._builder.finish(gateway, is_grouped=self._is_grouped)
         return select | clauses | {
             "select_list": [

@@ -85,6 +85,27 @@ def test_a_query_uses_a_view_only_if_its_groups_answer_it(session, sql, is_answe
     assert is_stored(session, f"({sql})") == is_answered
 
 
+@pytest.mark.parametrize(
+    "sql",
+    [
+        "SELECT kind, count(*), sum(v), avg(v) FROM positive GROUP BY 1",
+        "SELECT kind, sum(v) FROM positive GROUP BY 1 HAVING count(*) < 10 OR kind = 2",
+        "SELECT count(*), sum(v) FROM positive WHERE kind = 0",
+        "SELECT DISTINCT kind FROM positive",
+        "SELECT 'all', count(*) FROM positive WHERE kind = 0 GROUP BY 1",
+        "SELECT kind, count(*) FROM positive WHERE kind = 0 GROUP BY ROLLUP (kind)",
+        "SELECT min(kind), count(DISTINCT kind), sum(kind) FROM positive",
+        "SELECT CAST(6 / kind AS INTEGER), count(*) FROM positive GROUP BY 1",
+    ],
+)
+def test_a_group_that_has_lost_all_its_rows_is_in_no_result(session, sql):
+    rows(session, "UPDATE t SET v = 0 WHERE k = 0", "DELETE FROM t WHERE k = 1 AND id > 9")
+    with without_rewrite(session):
+        wanted = rows_as_text(session, f"({sql})")
+    assert rows_as_text(session, f"({sql})") == wanted
+    assert is_stored(session, f"({sql})")
+
+
 def test_one_match_serves_all_values_of_a_parameter(session):
     sql = "SELECT count(*) FROM positive WHERE ts < ? AND kind <> ?"
     rows(session, "SET view_rewrite = always")
