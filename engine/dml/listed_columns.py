@@ -7,13 +7,14 @@ is therefore converted by the type that it is written to or compared with, and n
 from __future__ import annotations
 
 import re
+from array import array
 from collections.abc import Mapping, Sequence
 from datetime import date, datetime
 from decimal import Decimal
 from functools import partial
-from itertools import count, product
+from itertools import accumulate, count, product
 from types import MappingProxyType
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 from uuid import UUID
 
 from ..adapter import duck
@@ -242,13 +243,23 @@ def _are_all(pattern: str, cells: set[str]) -> bool:
 
 
 def as_array(texts: Sequence[str | None]) -> pa.Array:
-    """Return texts as Arrow. Raises DoubtfulError if Arrow rejects them."""
+    """Return texts as Arrow. Raises DoubtfulError if Arrow rejects them.
+
+    `pa.array` would import pandas, and wait for the GIL several times.
+    """
+    import numpy as np
     import pyarrow as pa
 
+    present, validity = cast("Sequence[str]", texts), None
+    if None in texts:
+        validity = pa.py_buffer(np.packbits([text is not None for text in texts], bitorder="little"))
+        present = [text or "" for text in texts]
     try:
-        array = pa.array(texts, pa.string())
-    except (pa.ArrowException, UnicodeError):
+        data = (joined := "".join(present)).encode()
+        lengths = map(len, present if len(data) == len(joined) else map(str.encode, present))
+        offsets = array("i", accumulate(lengths, initial=0))
+    except (UnicodeError, OverflowError):  # A text has a lone surrogate, or all take more than 2 GB.
         raise DoubtfulError from None
-    if not isinstance(array, pa.Array):  # It takes more than 2 GB.
-        raise DoubtfulError
-    return array
+    return pa.Array.from_buffers(
+        pa.string(), len(texts), [validity, pa.py_buffer(offsets), pa.py_buffer(data)]
+    )

@@ -11,19 +11,19 @@ after the deletes, and that DuckDB accepts the rows, so that replay can merge ma
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence, Set
-from itertools import accumulate, count, filterfalse, groupby, islice
+from bisect import bisect_left
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from itertools import accumulate, count, groupby, islice
 from typing import TYPE_CHECKING
 
 from ..lazy import dataclass, regex
 from ..types import quote_identifier
 from ..wal.rows import ROWS_NAME
 from .key_values import Key, plain_keys
+from .row_selection import pieces_at, take, without
 
 if TYPE_CHECKING:
-    import numpy as np
     import pyarrow as pa
-    from numpy.typing import NDArray
 
 DELETED = -1
 """This is the location of a key that has no row."""
@@ -32,22 +32,25 @@ _QUOTED = r'"(?>[^"]|"")*+"'
 _HEAD = regex(rf"(INSERT INTO|DELETE FROM) ({_QUOTED}\.{_QUOTED}) /\*batch((?: \d+)*)\*/")
 _KEYS = '"duckraft keys"'
 _ROW_BITS = 32
+_ROW_MASK = (1 << _ROW_BITS) - 1
 _KEY_BYTES = 160
 """This is the memory that a key takes in the index: its tuple, its values and a dictionary entry."""
 _CHUNK_BYTES = 2048
-_FEW_ROWS = 8
-"""Up to this many rows of a chunk are sliced out of it, which is faster than one call of `take`."""
 
 _chunk_numbers = count()
 
 
 @dataclass(frozen=True, slots=True)
 class Chunk:
-    """A `Chunk` is a statement with the rows that it reads. `key` has the positions of their key columns."""
+    """A `Chunk` is a statement with the rows that it reads. `key` has the positions of their key columns.
+
+    `share` is the fraction of their buffers that is theirs. The chunks of other shards have the rest.
+    """
 
     sql: str
     rows: pa.RecordBatch
     key: tuple[int, ...]
+    share: float = 1
 
 
 def insert_sql(table: str, columns: Sequence[str], key: Sequence[int], order_by: str = "") -> str:
@@ -157,8 +160,14 @@ class ChangeBatch:
         return self._inserts[number].rows.slice(row, 1)
 
     def rows_at(self, locations: Collection[int]) -> list[pa.RecordBatch]:
-        """Return the rows at these locations, in ascending order of these."""
-        return [chunk.rows for chunk in self._chunks_at(locations)]
+        """Return the rows at these locations, in ascending order of these, as batches to concatenate."""
+        found, ascending, start = [], sorted(locations), 0
+        while start < len(ascending):
+            number = ascending[start] >> _ROW_BITS
+            end = bisect_left(ascending, number + 1 << _ROW_BITS, start)
+            found += pieces_at(self._inserts[number].rows, [at & _ROW_MASK for at in ascending[start:end]])
+            start = end
+        return found
 
     def owners(self, columns: tuple[int, ...], values: Collection[Key]) -> set[Key]:
         """Return the keys of the rows that have or had one of these values in some other columns."""
@@ -194,35 +203,7 @@ class ChangeBatch:
         """Return the positions among all `inserted_rows` of those that were overwritten, or have one of these keys."""
         locations = {*self._overwritten, *(self.locations.get(key, DELETED) for key in keys)} - {DELETED}
         starts = dict(zip(self._inserts, accumulate(map(len, self.inserted_rows), initial=0), strict=False))
-        return {starts[at >> _ROW_BITS] + (at & (1 << _ROW_BITS) - 1) for at in locations}
-
-    def _chunks_at(self, locations: Collection[int]) -> Iterator[Chunk]:
-        """Yield the parts of the chunks that have the rows at these locations, oldest first."""
-        for number, group in groupby(sorted(locations), key=lambda location: location >> _ROW_BITS):
-            chunk, positions = self._inserts[number], [at & (1 << _ROW_BITS) - 1 for at in group]
-            if len(positions) == chunk.rows.num_rows:
-                yield chunk
-            elif len(positions) <= _FEW_ROWS:
-                yield from (Chunk(chunk.sql, chunk.rows.slice(at, 1), chunk.key) for at in positions)
-            else:
-                yield Chunk(chunk.sql, take(chunk.rows, positions), chunk.key)
-
-
-def take(rows: pa.RecordBatch, positions: Sequence[int] | NDArray[np.intp]) -> pa.RecordBatch:
-    """Return the rows at these positions, in buffers of their own unless a range selects them all."""
-    import numpy as np
-    import pyarrow as pa
-
-    if isinstance(positions, range) and positions == range(len(rows)):
-        return rows
-    # `pa.array` would import pandas.
-    indexes = pa.py_buffer(np.ascontiguousarray(positions, np.int64))
-    return rows.take(pa.Array.from_buffers(pa.int64(), len(positions), [None, indexes]))
-
-
-def without(positions: Sequence[int], dropped: Set[int]) -> Sequence[int]:
-    """Return the positions that are not among some, in their order."""
-    return list(filterfalse(dropped.__contains__, positions)) if dropped else positions
+        return {starts[at >> _ROW_BITS] + (at & _ROW_MASK) for at in locations}
 
 
 def _merged(chunks: Iterable[Chunk]) -> Iterator[tuple[str, pa.RecordBatch]]:
@@ -236,4 +217,4 @@ def _merged(chunks: Iterable[Chunk]) -> Iterator[tuple[str, pa.RecordBatch]]:
 
 def _size_of(chunk: Chunk, keys: Sequence[Key]) -> int:
     """Estimate the memory of a chunk and of its keys in bytes."""
-    return _CHUNK_BYTES + int(chunk.rows.get_total_buffer_size()) + _KEY_BYTES * len(keys)
+    return _CHUNK_BYTES + int(chunk.share * chunk.rows.get_total_buffer_size()) + _KEY_BYTES * len(keys)

@@ -2,8 +2,8 @@
 
 DuckDB cannot fetch scattered rows: it scans every rowid between them, and decompresses a vector for each. A range of
 rows is therefore copied (`extents.py`) once the queries for its rows have cost as much as copying it. Copies that
-are never used thus cost about as much as those queries. A full cache evicts only extents that were unused meanwhile,
-so a table that does not fit causes no churn.
+are never used thus cost about as much as those queries. The flusher's thread makes them, so no statement waits for
+one. A full cache evicts only extents that were unused meanwhile, so a table that does not fit causes no churn.
 
 The values at a rowid change only by an update in place, and every commit reports what it has updated or deleted. A read
 that overlaps no commit returns what DuckDB would; its caller checks that, as it does for the key map. The cache is
@@ -18,7 +18,7 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import field
 from typing import TYPE_CHECKING
 
-from ..errors import Error, QueryCanceledError
+from ..errors import Error
 from ..lazy import dataclass
 from .key_map import KeyMaps, TableMaps, tick
 from .outdated_rows import OutdatedRows
@@ -104,13 +104,18 @@ class _Table:
 
 
 class ExtentCache:
-    """An `ExtentCache` belongs to one shard. `limit_bytes` returns how much its extents may take."""
+    """An `ExtentCache` belongs to one shard. `limit_bytes` returns how much its extents may take.
+
+    It calls `on_due` when there is work for `fill`.
+    """
 
     def __init__(self, maps: KeyMaps, limit_bytes: Callable[[], int]) -> None:
         self.limit_bytes = limit_bytes
+        self.on_due: Callable[[], None] = lambda: None
         self._maps = maps
         self._lock = threading.Lock()
         self._tables: dict[str, _Table] = {}
+        self._due: dict[_Range, _Table] = {}
         self._concurrent: list[OutdatedRows] | None = None
         """While one thread reads an extent from DuckDB, this collects the commits that it may have missed."""
 
@@ -118,6 +123,11 @@ class ExtentCache:
     def size_bytes(self) -> int:
         """Return the size of all extents."""
         return sum(extent.size_bytes for _, extent in self._extents())
+
+    @property
+    def is_due(self) -> bool:
+        """Return whether a range is waiting for `fill`."""
+        return bool(self._due)
 
     def read(
         self, maps: TableMaps, rowids: Sequence[int], selection: Selection
@@ -132,7 +142,7 @@ class ExtentCache:
                 missed += own
                 continue
             rows, changed = extent.read(own, selection)
-            found += [] if rows is None else [rows]
+            found += rows
             missed += changed
             part.used_at = tick()
         return found, missed
@@ -140,9 +150,9 @@ class ExtentCache:
     def note_query(
         self, maps: TableMaps, rowids: Sequence[int], selection: Selection, end: int, epoch: int
     ) -> None:
-        """Record that DuckDB has fetched these ascending rowids, and copy one range if that is now worth its cost.
+        """Record that DuckDB has fetched these ascending rowids, which may make their ranges worth copying.
 
-        In `epoch`, all rowids below `end` were committed. Raises QueryCanceledError.
+        In `epoch`, all rowids below `end` were committed.
         """
         with self._lock:
             if not self._maps.is_unchanged(epoch):
@@ -151,7 +161,17 @@ class ExtentCache:
             table.selection = table.selection.joined(selection)
             if self._concurrent is None:
                 table.extend(end)
-            if (due := self._charge(table, rowids)) is None or self._concurrent is not None:
+            self._due.update(dict.fromkeys(self._charge(table, rowids), table))
+        if self._due:
+            self.on_due()
+
+    def fill(self) -> None:
+        """Copy one of the ranges that are due, if there is one. This never raises an Error."""
+        with self._lock:
+            if not self._due or self._concurrent is not None:
+                return
+            due, table = self._due.popitem()
+            if self._table(table.maps) is not table or due not in table.ranges:
                 return
             due.debt, self._concurrent = 0, []
         self._fill(table, due)
@@ -174,19 +194,18 @@ class ExtentCache:
         self._fill(table, due)
 
     def _fill(self, table: _Table, due: _Range) -> None:
-        """Make a range readable. The caller has begun to collect concurrent commits. Raises QueryCanceledError."""
+        """Make a range readable. The caller has begun to collect concurrent commits."""
         try:
             if (extent := _unchecked_extent(table, due)) is not None:
                 self._find_dead(table, due, extent)
             else:
                 self._copy(table, due)
-        except QueryCanceledError:
-            raise
-        except (Error, OSError, MemoryError):  # The statement has its rows, and a cache must not fail it.
+        except (Error, OSError, MemoryError):  # Statements go on fetching their rows from DuckDB.
             pass
         finally:
             with self._lock:
                 self._concurrent = None
+                self._due.pop(due, None)  # Its misses during the copy call for no other.
 
     def note_commit(self, outdated: OutdatedRows) -> None:
         """Apply a commit to the extents. It must not count as finished before this call."""
@@ -210,9 +229,9 @@ class ExtentCache:
         ranges = (part for table in list(self._tables.values()) for part in table.ranges)
         return [(part, extent) for part in ranges if (extent := part.extent) is not None]
 
-    def _charge(self, table: _Table, rowids: Sequence[int]) -> _Range | None:
-        """Divide the cost of a query among the ranges of its rowids, and return the last whose debt is due."""
-        due = None
+    def _charge(self, table: _Table, rowids: Sequence[int]) -> list[_Range]:
+        """Divide the cost of a query among the ranges of its rowids, and return those whose debt is due."""
+        due = []
         for part, own in table.split(rowids):
             if part is None:
                 break
@@ -223,7 +242,7 @@ class ExtentCache:
                 part.debt += min(rowids[-1], part.rowids.stop) - max(rowids[0], part.rowids.start)
             width = 1 if _unchecked_extent(table, part) else 1 + len(table.selection.columns)
             if part.debt >= _COPY_COST + _COPIED_VALUE_COST * width * len(part.rowids):
-                due = part
+                due.append(part)
         return due
 
     def _find_dead(self, table: _Table, part: _Range, extent: Extent) -> None:

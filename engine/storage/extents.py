@@ -19,8 +19,8 @@ from numpy.typing import NDArray
 
 from ..adapter import duck
 from ..wal.rows import without_views
-from .change_batches import take
 from .mapped_keys import as_uint64
+from .row_selection import pieces_at
 from .shared_reads import Selection
 
 _DEAD, _CHANGED = -1, -2
@@ -57,17 +57,17 @@ class Extent:
         """Return whether more than half of the copied rows are out of date."""
         return 2 * self._current_rows < len(self._rows)
 
-    def read(self, rowids: Collection[int], selection: Selection) -> tuple[pa.RecordBatch | None, list[int]]:
-        """Return the current rows with these rowids, if there are any, and the rowids that DuckDB must be asked for."""
+    def read(self, rowids: Collection[int], selection: Selection) -> tuple[list[pa.RecordBatch], list[int]]:
+        """Return the current rows with these rowids, and the rowids that DuckDB must be asked for."""
         slots, start = self._slots.data, self.rowids.start
         found = [slots[rowid - start] for rowid in rowids]
         changed = [rowid for rowid, slot in zip(rowids, found, strict=True) if slot == _CHANGED]
         if not (positions := [slot for slot in found if slot >= 0]):
-            return None, changed
+            return [], changed
         if (rows := self._selected.get(selection.columns)) is None:
             rows = self._rows.select([*map(self.selection.columns.index, selection.columns)])
             self._selected[selection.columns] = rows
-        return rows.slice(positions[0], 1) if len(positions) == 1 else take(rows, positions), changed
+        return pieces_at(rows, positions), changed
 
     def mark(self, deleted: Collection[int], changed: Collection[int]) -> None:
         """Record that some rows are gone, and that others may be gone or updated. Other extents' rowids are ignored."""

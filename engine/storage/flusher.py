@@ -1,16 +1,16 @@
 """The flusher moves pending rows into DuckDB in the background, so that overlays stay small and end after the writes.
 
-Its thread begins with a write, and ends when all memtables are empty, so an idle database has none. It skips a shard
-that a checkpoint or a compaction step has pinned. A failed flush loses nothing and is tried again; the statements that
-need the rows in DuckDB report the error.
+It skips a shard that a checkpoint or a compaction step has pinned. A failed flush loses nothing and is tried again; the
+statements that need the rows in DuckDB report the error. Between flushes, it fills the extent caches. Its thread ends
+when there is nothing to do, so an idle database has none.
 """
 
 from __future__ import annotations
 
 import threading
 import time
-from collections.abc import Mapping
-from contextlib import suppress
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING
 
 from ..errors import Error, OperationalError
@@ -48,12 +48,21 @@ class Flusher:
 
     def note_write(self, memtable: Memtable) -> None:
         """Schedule the flush of a memtable that a commit has added to. This never raises."""
-        with self._lock:
-            if self._thread is None and not self._is_closed:
-                with suppress(OperationalError):  # If no thread can start, the next commit retries.
-                    self._thread = start_thread(self._run, name="duckraft-flusher", daemon=True)
+        self._start()
         if memtable.is_large:
             self._woken.set()
+
+    def wake(self) -> None:
+        """Have the extent caches filled. This never raises."""
+        self._start()
+        self._woken.set()
+
+    def _start(self) -> None:
+        """Start the thread unless it is running."""
+        with self._lock:
+            if self._thread is None and not self._is_closed:
+                with suppress(OperationalError):  # If no thread can start, the next call retries.
+                    self._thread = start_thread(self._run, name="duckraft-flusher", daemon=True)
 
     def close(self) -> None:
         """End the thread, after any flush that it has begun."""
@@ -67,7 +76,8 @@ class Flusher:
         """Flush by age and by size, until nothing is pending or the database closes."""
         due_s, flushes = time.monotonic() + PERIOD_S, self._count_query_flushes()
         while self._has_work():
-            self._woken.wait(due_s - time.monotonic())
+            if not self._fill_extent():
+                self._woken.wait(due_s - time.monotonic())
             self._woken.clear()
             is_due, began_s = time.monotonic() >= due_s, time.thread_time()
             latest = self._count_query_flushes()
@@ -80,6 +90,14 @@ class Flusher:
                 budgeted_s = min((time.thread_time() - began_s) / _CPU_SHARE, _MAX_PERIOD_S)
                 due_s, flushes = time.monotonic() + max(PERIOD_S, budgeted_s), latest
 
+    def _fill_extent(self) -> bool:
+        """Copy one range of rows that is due, so that a flush waits for no more. Return whether there was one."""
+        due = [store for store in list(self._stores.values()) if store.extents.is_due]
+        if due:
+            with _logging_errors("fill the extent cache of", store := due[0]):
+                store.extents.fill()
+        return bool(due)
+
     def _count_query_flushes(self) -> dict[int, int]:
         """Return how often queries have flushed each shard."""
         return {
@@ -87,9 +105,12 @@ class Flusher:
         }
 
     def _has_work(self) -> bool:
-        """Return whether rows are pending. Otherwise the next write starts a new thread."""
+        """Return whether rows are pending or an extent is due. Otherwise the next write starts a new thread."""
         with self._lock:
-            if self._is_closed or all(store.memtable.is_empty for store in list(self._stores.values())):
+            stores = list(self._stores.values())
+            if self._is_closed or all(
+                store.memtable.is_empty and not store.extents.is_due for store in stores
+            ):
                 self._thread = None
             return self._thread is not None
 
@@ -97,12 +118,19 @@ class Flusher:
 def _flush(store: ShardStore) -> None:
     """Flush a shard's memtable, unless it is pinned or DuckDB is being restarted. This never raises."""
     memtable, tables = store.memtable, store.memtable.tables
-    try:
+    with _logging_errors("flush", store):
         store.supervisor.check()
         memtable.flush(FlushReason.SIZE if memtable.is_large else FlushReason.AGE, waits=False)
         for maps in filter(None, map(store.key_maps.of, tables)):
             store.rows.follow(maps)
+
+
+@contextmanager
+def _logging_errors(action: str, store: ShardStore) -> Iterator[None]:
+    """Log whatever the block raises, so that the thread goes on."""
+    try:
+        yield
     except Error as error:
-        log.debug("could not flush shard %d: %s", store.number, error.message)
-    except Exception:  # A bug must show in the log, rather than end all flushing.
-        log.exception("could not flush shard %d", store.number)
+        log.debug("could not %s shard %d: %s", action, store.number, error.message)
+    except Exception:
+        log.exception("could not %s shard %d", action, store.number)

@@ -30,6 +30,8 @@ _MAPPED_ROWS = 1 << 20
 """Shorter runs stay on the heap, because every mapping holds a file descriptor."""
 _MERGED_ROWS = 4096
 _FEW_HASHES = 4
+_SORTED_HASHES = 1024
+"""So many hashes are worth sorting, since neighbors then find their part of a run in the CPU's cache."""
 _GROWTH = 4
 """A run is merged into its predecessor unless that is longer than `_MERGED_ROWS` and so many times its own length."""
 
@@ -78,15 +80,22 @@ class HashRuns:
         return sorted(found)
 
     def all_rowids(self, hashes: Words | list[int]) -> Words:
-        """Return the rowids that may have one of many hashes, in any order."""
-        lowest, found = np.sort(np.asarray(hashes, np.uint64) & ~_OFFSET), [NONE]
+        """Return the rowids that may have one of many hashes, in any order. Each run is searched once."""
+        lowest, found = np.asarray(hashes, np.uint64) & ~_OFFSET, [NONE]
+        if len(lowest) >= _SORTED_HASHES:
+            lowest.sort()
+        bounds = np.empty((len(lowest), 2), np.uint64)
+        bounds[:, 0], bounds[:, 1] = lowest, lowest + (_OFFSET + np.uint64(1))
+        has_overflowed = bounds[:, 1] == 0
         for number, runs in self.segments.items():
+            words = bytearray()
             for run in runs:
-                if len(hits := lowest[_has(run, lowest)]):
-                    starts = run.searchsorted(hits)
-                    counts = run.searchsorted(hits | _OFFSET, "right") - starts
-                    at = np.repeat(starts - counts.cumsum() + counts, counts) + np.arange(counts.sum())
-                    found.append(run[at] & _OFFSET | np.uint64(number << SEGMENT_BITS))
+                starts, ends = run.searchsorted(bounds).T
+                ends[has_overflowed] = len(run)
+                is_hit = starts < ends
+                spans = map(slice, starts[is_hit].tolist(), ends[is_hit].tolist())
+                words += b"".join(map(run.data.__getitem__, spans))
+            found.append(np.frombuffer(words, np.uint64) & _OFFSET | np.uint64(number << SEGMENT_BITS))
         return np.concatenate(found)
 
     def may_have(self, hashes: Words) -> NDArray[np.bool_]:

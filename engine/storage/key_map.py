@@ -98,7 +98,8 @@ class KeyMap:
 
     def rowids(self, hashes: Words) -> list[int]:
         """Return the covered rowids that may have one of any number of hashes, in ascending order."""
-        return sorted({rowid for rowid in self.runs.all_rowids(hashes).tolist() if rowid < self.covered})
+        found = self.runs.all_rowids(hashes)
+        return sorted(set(found[found < self.covered].tolist()))
 
     def candidates(self, hashes: Words | Collection[int]) -> Candidates | None:
         """Return the rows that may have these hashes, or None if a scan is faster than fetching them."""

@@ -68,6 +68,10 @@ def plain_column(column: pa.Array) -> list[Any]:
         code = f"{'i' if pa.types.is_signed_integer(stored) else 'u'}{stored.byte_width}"
         numbers = np.frombuffer(column.buffers()[1], code, len(column), stored.byte_width * column.offset)
         return cast("list[int]", numbers.tolist())  # Arrow's own `to_numpy` imports pandas.
+    if pa.types.is_fixed_size_binary(stored) and len(column) and not column.null_count:
+        width = stored.byte_width
+        values = np.frombuffer(column.buffers()[1], f"V{width}", len(column), width * column.offset)
+        return cast("list[bytes]", values.tolist())
     return list((column if stored == column.type else column.view(stored)).to_pylist())
 
 

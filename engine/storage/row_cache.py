@@ -44,6 +44,7 @@ _MAPPED_MISSES = 64
 _SMALL_ROWS = 100_000
 _CHEAP_PAGE = 6.0
 """A page that costs no more than this many single rows is read on its first miss, if the cache has space."""
+_SPARSE_ROWS = 1 << PAGE_BITS - 3
 _SPARSE_PAGES = 4
 """After so many nearly empty pages in a row, as of a tenant with global ids, only single rows are read."""
 _SINGLE_READS = 16
@@ -188,7 +189,7 @@ class RowCache:
             blocks = self._read_pages(layout, key, numbers)
             row, table.page_bytes = blocks[name[1]].get(key), _PAGE_BYTES + blocks[name[1]].size_bytes
             if row is not None and not expects_neighbors:
-                is_sparse = len(key) > 1 and len(blocks[name[1]]) <= _CHEAP_PAGE
+                is_sparse = len(key) > 1 and len(blocks[name[1]]) <= self._sparse_rows(layout)
                 table.sparse_pages = (table.sparse_pages + 1) * is_sparse
         else:
             blocks, row = {}, self._read_row(layout, key)
@@ -251,6 +252,11 @@ class RowCache:
 
         found = known.candidates([hash_value(mapped, key)]) if is_verified(mapped) else None
         return None if found is None else (maps, found)
+
+    def _sparse_rows(self, layout: RowLayout) -> float:
+        """Return up to how many rows a page is not worth reading. The extent cache serves a large table better."""
+        maps = None if self._extents is None else self._key_maps.of(layout.table)
+        return _SPARSE_ROWS if maps is not None and maps.is_large() else _CHEAP_PAGE
 
     def _mapped_key(self, layout: RowLayout) -> MappedKey | None:
         """Return the description of the key map for a table's primary key, or None if it can have none."""

@@ -23,6 +23,7 @@ from .extent_cache import ExtentCache
 from .key_map import MAX_LISTED_ROWIDS, Candidates, KeyMaps, TableMaps
 from .key_values import plain_keys
 from .mapped_keys import MappedKey, as_uint64
+from .row_selection import concatenated
 from .row_writes import RowWrites
 from .shared_reads import Selection, SharedReads, rowid_query
 
@@ -110,7 +111,7 @@ class RowReader:
         rowids, found = self._read(
             table, key, self._hashes(key, deletes), Selection(key.parts, is_plain=True)
         )
-        keys = (value for rows in found for value in plain_keys(rows, range(len(key.parts))))
+        keys = plain_keys(concatenated(found), range(len(key.parts))) if found else []
         return rowids if all(map(writes.batch.locations.__contains__, keys)) else None
 
     def _hashes(self, key: MappedKey, values: Sequence[pa.RecordBatch]) -> Words:

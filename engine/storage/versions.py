@@ -11,18 +11,18 @@ one, its inserts would count twice, and its rows would hide newer ones.
 from __future__ import annotations
 
 import threading
-from bisect import bisect_left
+from bisect import bisect_left, bisect_right
 from collections import defaultdict
 from collections.abc import Callable, Collection, Mapping, Sequence, Set
 from dataclasses import field
-from itertools import chain, compress, count
+from itertools import accumulate, chain, compress, count
 from operator import itemgetter
 from typing import TYPE_CHECKING, Any
 
 from ..lazy import dataclass
 from ..types import Row, quote_identifier
-from .change_batches import take, without
 from .key_values import plain_column, plain_value
+from .row_selection import FEW_ROWS, concatenated, take, without
 from .row_writes import Field, RowFilter
 from .write_set import TableWrites
 
@@ -67,7 +67,7 @@ class _Concatenation:
         with self._lock:
             if self._rows is None or self._merged < len(batches):
                 earlier = [] if self._rows is None else [self._rows]
-                self._rows, self._merged = _concatenated([*earlier, *batches[self._merged :]]), len(batches)
+                self._rows, self._merged = concatenated([*earlier, *batches[self._merged :]]), len(batches)
             return self._rows
 
     def index(self, batches: Sequence[pa.RecordBatch], name: str) -> Mapping[Any, Sequence[int]]:
@@ -98,14 +98,22 @@ class _BatchRows:
         self._batches = batches
         self._merged = merged
         self._dead = dead
-        self._length = sum(map(len, batches))
+        self._starts = list(accumulate(map(len, batches), initial=0))
+        self._length = self._starts[-1]
         self._names = {quote_identifier(name): name for name in self.schema.names}
 
     def where(self, conditions: _Conditions) -> pa.RecordBatch | None:
         """Return the rows that may pass some conditions, or None if there are none."""
         if not (positions := without(_passing(self._length, conditions, self._matches), self._dead)):
             return None
+        if len(positions) <= FEW_ROWS:
+            return concatenated(list(map(self._row_at, positions)))
         return take(self._merged.rows(self._batches).slice(0, self._length), positions)
+
+    def _row_at(self, position: int) -> pa.RecordBatch:
+        """Return one row, without merging the batches."""
+        number = bisect_right(self._starts, position) - 1
+        return self._batches[number].slice(position - self._starts[number], 1)
 
     def _matches(self, column: Field, values: Set[Any]) -> list[int] | None:
         """Return the positions of the rows that have one of some values in a column, or None if they lack it."""
@@ -133,7 +141,7 @@ class _Rows:
 
         rows = [self.tuples[at] for at in positions]
         converted = tuples_as_arrow(self.fields, rows, self.batches and self.batches.schema)
-        return converted if found is None else _concatenated([found, converted])
+        return converted if found is None else concatenated([found, converted])
 
     def _matches(self, column: Field, values: Set[Any]) -> list[int] | None:
         """Return the positions of the tuples that have one of some values in a column, or None if they lack it."""
@@ -207,13 +215,3 @@ def _passing(
             return range(length)
         found.update(fewest)
     return sorted(found)
-
-
-def _concatenated(batches: Sequence[pa.RecordBatch]) -> pa.RecordBatch:
-    """Return the rows of one or more batches as one, in the types of the first."""
-    if len(batches) == 1:
-        return batches[0]
-    import pyarrow as pa
-
-    schema = batches[0].schema
-    return pa.concat_batches([rows if rows.schema == schema else rows.cast(schema) for rows in batches])

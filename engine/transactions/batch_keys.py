@@ -65,10 +65,10 @@ class BatchKeys:
 
     def overlaps(self, other: BatchKeys) -> bool:
         """Return whether two batches may write the same row, or add the same value to a key."""
-        if self.unique is not None and other.unique is not None:
-            return any(_intersect(hashes, other.unique.get(key, NONE)) for key, hashes in self.unique.items())
         if self.rows is not None and other.rows is not None:
             return any(not values.isdisjoint(other.rows.get(name, ())) for name, values in self.rows.items())
+        if self.unique is not None and other.unique is not None:
+            return any(_intersect(hashes, other.unique.get(key, NONE)) for key, hashes in self.unique.items())
         return _intersect(self.shard_keys, other.shard_keys)
 
     def union(self, other: BatchKeys) -> BatchKeys:

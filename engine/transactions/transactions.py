@@ -189,6 +189,7 @@ class Transactions:
             self.scratch,
         )
         store.on_changed = lambda: self.on_changed(number)
+        store.extents.on_due = self.flusher.wake
         self.stores[number] = store
         return store
 

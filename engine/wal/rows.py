@@ -14,7 +14,7 @@ import tempfile
 import zlib
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager
-from functools import partial
+from functools import lru_cache, partial
 from itertools import chain
 from pathlib import Path
 from typing import TYPE_CHECKING, Literal, TypeAlias
@@ -118,16 +118,20 @@ def chunked(batches: Iterable[pa.RecordBatch], *, whole: bool = False) -> Iterat
 def arrow_rows(batches: Sequence[pa.RecordBatch], *, compresses: bool = True) -> Rows:
     """Serialize batches of one schema as an Arrow stream, LZ4-compressed from 4 KiB on if `compresses` is set."""
     compresses = compresses and sum(batch.nbytes for batch in batches) >= _COMPRESSED_FROM_BYTES
-    if (
-        not compresses
-        and len(batches) == 1
-        and not any("dictionary" in str(kind) for kind in batches[0].schema.types)
-    ):
+    if not compresses and len(batches) == 1:
         # A stream writer would take five times as long for a small batch.
-        return Rows(
-            "arrow", b"".join((batches[0].schema.serialize(), batches[0].serialize(), _END_OF_STREAM))
-        )
+        head = batches[0].schema.serialize().to_pybytes()
+        if not _has_dictionaries(head):
+            return Rows("arrow", b"".join((head, batches[0].serialize(), _END_OF_STREAM)))
     return Rows("arrow", b"".join(stream_pieces(batches, compresses=compresses)))
+
+
+@lru_cache(256)
+def _has_dictionaries(head: bytes) -> bool:
+    """Return whether the batches of a serialized schema need dictionaries, which only a stream writer adds."""
+    import pyarrow as pa
+
+    return any("dictionary" in str(kind) for kind in pa.ipc.read_schema(pa.py_buffer(head)).types)
 
 
 def stream_pieces(batches: Sequence[pa.RecordBatch], *, compresses: bool = False) -> list[Piece]:

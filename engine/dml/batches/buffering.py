@@ -7,7 +7,8 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections import Counter, defaultdict
-from collections.abc import Iterator, Sequence, Set
+from collections.abc import Sequence, Set
+from itertools import chain
 
 import numpy as np
 import pyarrow as pa
@@ -15,16 +16,18 @@ import pyarrow as pa
 from ...catalog.capture import DELTA_COLUMNS, delta_columns, delta_id, lowered
 from ...catalog.objects import Table
 from ...gateway.constraints.enforced_keys import Value
-from ...gateway.participants.key_hashes import Shards, by_shard
+from ...gateway.participants.key_hashes import Shards, by_shard, spans_of
 from ...gateway.shards.names import user_table
 from ...lazy import dataclass
 from ...monitoring.recorder import CHANGE, work
-from ...storage.change_batches import ChangeBatch, Chunk, insert_sql, take
-from ...storage.key_values import Key, plain_keys
+from ...storage.change_batches import ChangeBatch, Chunk, insert_sql
+from ...storage.key_values import Key
 from ...storage.operations import CAPTURED, Operation
+from ...storage.row_selection import concatenated, take
 from ...transactions.lock_resources import note_append
 from ...transactions.transaction import Transaction
 from ...wal.rows import arrow_rows
+from .row_lookup import KeyValues, values_in
 from .tables import BatchTable
 
 
@@ -44,33 +47,35 @@ def buffer_changes(
     transaction: Transaction,
     target: BatchTable,
     changes: Sequence[Changes],
-    shards: Shards,
+    source: KeyValues,
     assigned: Set[int],
     global_values: Sequence[tuple[int, Value]],
 ) -> None:
-    """Buffer a statement's changes.
+    """Buffer a statement's changes to the rows of its `source`.
 
-    `shards` has the shard of each source row, and `assigned` the updated columns. `global_values` has what the source
-    rows at some positions add to keys that span shards.
+    `assigned` has the updated columns. `global_values` has what the source rows at some positions add to keys that
+    span shards.
     """
     table, batches, counts = target.table, defaultdict[int, ChangeBatch](ChangeBatch), Counter[int]()
-    key = target.names(target.identity)
+    key, shards = target.names(target.identity), source.shards
     for change in changes:
         if change.new is None and change.old is not None:
-            for number, _, rows in _by_placement(table, _at(shards, change), change.old.select(key)):
-                _delete(batches[number], target, rows, plain_keys(rows, range(len(key))))
-                counts[number] += len(rows)
+            deleted = _ByShard(target, source, change.old.select(key), change.positions)
+            for number, span in deleted.spans.items():
+                _delete(batches[number], target, deleted.rows, span, deleted.keys)
+                counts[number] += span.stop - span.start
     # The updated rows come first, so that they also do on each shard.
     if written := sorted((one for one in changes if one.new is not None), key=lambda one: one.old is None):
-        new = written[0].new if len(written) == 1 else pa.concat_batches([one.new for one in written])
-        sources = np.concatenate([_at(shards, one) for one in written])
+        positions = [*chain.from_iterable(one.positions for one in written)]
+        new = _ByShard(target, source, concatenated([one.new for one in written]), positions)
         updated = sum(len(one.positions) for one in written if one.old is not None)
-        for number, positions, rows in _by_placement(table, sources, new):
-            keys = plain_keys(rows, target.identity)
-            if replaced := bisect_left(positions, updated):
-                _delete(batches[number], target, rows.select(key).slice(0, replaced), keys[:replaced])
-            batches[number].insert(Chunk(target.insert_sql, rows, target.identity), keys)
-            counts[number] += len(rows)
+        replaced = new.rows.select(key) if updated else None
+        for number, span in new.spans.items():
+            end = bisect_left(new.order, updated, span.start, span.stop)
+            if replaced is not None and end > span.start:
+                _delete(batches[number], target, replaced, slice(span.start, end), new.keys)
+            batches[number].insert(_chunk(target.insert_sql, new.rows, span, target.identity), new.keys[span])
+            counts[number] += span.stop - span.start
     for number, batch in batches.items():
         with work(CHANGE, number) as done:
             values = (value for at, value in global_values if table.placements[shards[at]] == number)
@@ -89,17 +94,41 @@ def _at(shards: Shards, change: Changes) -> Shards:
     return shards if change.positions == range(len(shards)) else shards[change.positions]
 
 
-def _by_placement(
-    table: Table, shards: Shards, rows: pa.RecordBatch
-) -> Iterator[tuple[int, list[int], pa.RecordBatch]]:
-    """Divide rows by their shards. Yield each database shard with the positions of its rows, and these rows."""
-    for shard, positions in by_shard(shards).items():
-        yield table.placements[shard], positions.tolist(), take(rows, positions)
+class _ByShard:
+    """`_ByShard` sorts rows by shard once, so that each shard's are a slice. They stem from `positions` of the source.
+
+    `order` has the former position of each of the `rows`, `keys` its identifying key, and `spans` the rows of each
+    database shard.
+    """
+
+    def __init__(
+        self, target: BatchTable, source: KeyValues, rows: pa.RecordBatch, positions: Sequence[int]
+    ) -> None:
+        sources = np.asarray(positions, np.intp)
+        shards = source.shards[sources]
+        order = shards.argsort(kind="stable")
+        self.order: list[int] = order.tolist()
+        self.rows = take(rows, order)
+        self.spans = {target.table.placements[shard]: span for shard, span in spans_of(shards).items()}
+        is_identifying = source.key is not None and not source.key.name
+        self.keys = (
+            source.plain_at(sources[order].tolist())
+            if is_identifying
+            else values_in(target, self.rows, target.identity)
+        )
 
 
-def _delete(batch: ChangeBatch, target: BatchTable, rows: pa.RecordBatch, keys: Sequence[Key]) -> None:
-    """Add the deletion of some keys to a batch. `rows` has only their columns."""
-    batch.delete(Chunk(target.delete_sql, rows, tuple(range(rows.num_columns))), keys)
+def _chunk(sql: str, rows: pa.RecordBatch, span: slice, key: tuple[int, ...]) -> Chunk:
+    """Return the chunk of one shard's rows."""
+    count = span.stop - span.start
+    return Chunk(sql, rows.slice(span.start, count), key, count / len(rows))
+
+
+def _delete(
+    batch: ChangeBatch, target: BatchTable, rows: pa.RecordBatch, span: slice, keys: Sequence[Key]
+) -> None:
+    """Add the deletion of a span of some keys to a batch. `rows` has only their columns."""
+    batch.delete(_chunk(target.delete_sql, rows, span, tuple(range(rows.num_columns))), keys[span])
 
 
 def _buffer_stream(transaction: Transaction, table: Table, change: Changes, shards: Shards) -> None:

@@ -20,9 +20,9 @@ from ...gateway.constraints.enforced_keys import (
 )
 from ...gateway.constraints.finder import Finder
 from ...gateway.constraints.references import lock_referenced, uncached_values
-from ...storage.change_batches import take
 from ...storage.failures import UnsupportedError
 from ...storage.key_values import plain_column
+from ...storage.row_selection import take
 from ...transactions.lock_manager import WaitPolicy
 from ...types import INTEGER_TYPES, fold
 from .row_locks import lock_rows
@@ -37,7 +37,7 @@ def check_local_key(finder: Finder, lookup: RowLookup, key: LocalKey, rows: pa.R
     if not len(rows):
         return
     values = lookup.values(key, rows)
-    if len(set(values.plain)) < len(rows):
+    if len(values.position_of) < len(rows):
         raise UnsupportedError("two rows have the same key")
     lock_rows(finder.transactions, target, values)
     positions, owners = lookup.rows(values, sorted({*key.positions, *target.identity}))

@@ -31,8 +31,8 @@ from ...gateway.results.row_references import exact_result
 from ...gateway.shards.names import user_table
 from ...parser.dml import Action, DmlParts
 from ...parser.insert import InsertParts
-from ...storage.change_batches import take
 from ...storage.failures import UnsupportedError
+from ...storage.row_selection import take
 from ...types import Column, fold, quote_identifier
 from ...wal.rows import CHUNK_BYTES, ROWS_NAME
 from ..returning import wants_exact

@@ -23,8 +23,8 @@ from ...node_requests import Execute
 from ...parser.dml import Action
 from ...parser.parameters import check_parameters, parameters_in
 from ...parser.statement import Statement
-from ...storage.change_batches import take
 from ...storage.failures import UnsupportedError
+from ...storage.row_selection import take
 from ...types import Parameters
 from ...wal.rows import INPUT_ROWS, ROWS_NAME, without_views
 from ..returning import wants_exact

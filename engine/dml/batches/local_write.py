@@ -13,14 +13,13 @@ import pyarrow as pa
 from ...gateway.connections.locked_rows import MAX_KEYS
 from ...gateway.constraints.enforced_keys import Value
 from ...gateway.constraints.finder import Finder
-from ...gateway.participants.key_hashes import Shards
 from ...gateway.participants.row_locks import note_writes
 from ...gateway.results.result import Result
 from ...parser.dml import Action
 from ...parser.xmax import XMAX_COLUMN
-from ...storage.change_batches import take, without
 from ...storage.failures import UnsupportedError
 from ...storage.flush_reason import FlushReason
+from ...storage.row_selection import take, without
 from ...transactions.lock_resources import rows_of
 from ...transactions.locks import Mode
 from ...types import fold
@@ -60,7 +59,7 @@ class LocalWrite:
         try:
             with declining():
                 values, skipped = self._distinct(source)
-                shards = self._lock(values)
+                self._lock(values)
                 changes = [change for change in self._changes(values) if change.positions]
                 added = self._check(changes)
                 result = self._result(changes)
@@ -71,7 +70,7 @@ class LocalWrite:
         if skipped and plan.merge.key is not None:
             names = self._target.names(plan.merge.key.positions)
             report_duplicates(self._context.connections, self._target.table, names, skipped)
-        self._buffer(changes, shards, added)
+        self._buffer(changes, values, added)
         self._evaluation.note_last_value()
         if self._row_counts is not None:
             changed = {at for change in changes for at in change.positions}
@@ -89,7 +88,7 @@ class LocalWrite:
                 raise UnsupportedError("a key is NULL")
             source = take(source, present)
         values = self._lookup.values(merge.key, source)
-        if len(set(values.plain)) == len(source):
+        if len(values.position_of) == len(source):
             return values, 0
         if self._row_counts is not None and merge.matched:
             return self._lookup.values(merge.key, source.slice(0, distinct_prefix(values.plain))), 0
@@ -105,8 +104,8 @@ class LocalWrite:
             len(source) - len(first)
         )
 
-    def _lock(self, values: KeyValues) -> Shards:
-        """Lock the rows of the source once their memtables have room, and return the shard of each."""
+    def _lock(self, values: KeyValues) -> None:
+        """Lock the rows of the source once their memtables have room."""
         context, transactions, table = self._context, self._transactions, self._target.table
         if not table.shard_key:
             values.shards = np.array(context.gateway.round_robin.spread(table, len(values.rows)), np.uint16)
@@ -117,7 +116,7 @@ class LocalWrite:
                 memtable.flush(FlushReason.FULL)
         if table.shard_key:
             lock_rows(transactions, self._target, values)
-            return values.shards
+            return
         for number in sorted(values.by_shard):
             transactions.shared.locks.acquire(
                 transactions.open().id,
@@ -126,7 +125,6 @@ class LocalWrite:
                 timeout_s=transactions.lock_timeout_s,
             )
         note_writes(transactions, table, values.by_shard)
-        return values.shards
 
     def _changes(self, values: KeyValues) -> Iterator[Changes]:
         """Yield what the statement makes of the rows that exist, and then of the others."""
@@ -158,7 +156,7 @@ class LocalWrite:
         if matched and values.key is not None and values.key.name:
             lock_rows(self._transactions, target, owners := lookup.values(target.keys[0], old))
             _, old = lookup.rows(owners, columns)
-            if values_in(target, old, values.key.positions) != [values.plain[at] for at in matched]:
+            if values_in(target, old, values.key.positions) != values.plain_at(matched):
                 raise UnsupportedError("another transaction has changed a key")
         return matched, old
 
@@ -255,10 +253,12 @@ class LocalWrite:
             rows = rows.append_column(XMAX_COLUMN, pa.array([existed[at] for at in order], pa.bool_()))
         return self._evaluation.returned(rows)
 
-    def _buffer(self, changes: Sequence[Changes], shards: Shards, added: Sequence[tuple[int, Value]]) -> None:
+    def _buffer(
+        self, changes: Sequence[Changes], values: KeyValues, added: Sequence[tuple[int, Value]]
+    ) -> None:
         """Add the changes to the write sets, and move those into DuckDB if an explicit transaction has too many."""
         transactions, transaction = self._transactions, self._transactions.open()
         self._context.gateway.sequences.settle()  # The commit of a write set does not reserve sequence values.
-        buffer_changes(transaction, self._target, changes, shards, self.plan.assigned, added)
+        buffer_changes(transaction, self._target, changes, values, self.plan.assigned, added)
         for number in () if transaction.implicit else list(transaction.write_sets):
             transactions.write_sets.spill_if_large(number)

@@ -4,12 +4,10 @@ from __future__ import annotations
 
 from typing import Any
 
-import numpy as np
-
 from ...gateway.connections.locked_rows import MAX_KEYS, LockedRows, PinnedRow, lock_order, row_order
 from ...gateway.connections.transactions import SessionTransactions
 from ...gateway.participants import batches
-from ...gateway.participants.key_hashes import shard_key_types
+from ...gateway.participants.key_hashes import shard_key_types, sorted_by_shard
 from ...gateway.participants.row_locks import lock_batch, note_writes
 from ...sharding import UNDECIDED
 from ...storage.failures import UnsupportedError
@@ -66,14 +64,17 @@ def _lock_hashes(transactions: SessionTransactions, target: BatchTable, values: 
     count, wanted = shared.locks.batch_rows(transactions.open().id) + len(values.rows), {}
     if count > batches.MAX_LOCKED_ROWS:
         raise UnsupportedError("the transaction has locked too many rows")
-    for number, positions in values.by_shard.items():
-        unique = {} if key is None else {key.mapped: np.sort(hashes.unique[0][positions])}
-        rows = {} if key is None else {key.name: set(map(values.plain.__getitem__, positions))}
+    is_named, unique = count <= _MAX_NAMED_ROWS, {} if key is None else {key.mapped: hashes.unique[0]}
+    by_key = {mapped: sorted_by_shard(own, values.shards) for mapped, own in unique.items()}
+    types = shard_key_types(table)
+    for shard, shard_keys in sorted_by_shard(hashes.shard_keys, values.shards).items():
+        number = table.placements[shard]
+        rows = {key.name: values.positions[number].keys()} if key is not None and is_named else {}
         wanted[number] = BatchKeys(
-            shard_key_types(table),
-            np.sort(hashes.shard_keys[positions]),
-            unique,
-            rows if count <= _MAX_NAMED_ROWS else None,
+            types,
+            shard_keys,
+            {mapped: own[shard] for mapped, own in by_key.items()},
+            rows if is_named else None,
         )
     if not lock_batch(transactions, table, wanted):
         raise UnsupportedError("other transactions keep locking its rows")

@@ -6,25 +6,24 @@ transaction has locked cannot change, so the result for it is exact.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Sequence
+from dataclasses import field
 from functools import cached_property
-from itertools import groupby
+from itertools import chain, compress, count, repeat
 
 import numpy as np
 import pyarrow as pa
 
 from ...gateway.connections.transactions import SessionTransactions
-from ...gateway.connections.transport import are_plain
 from ...gateway.participants.key_hashes import KeyHashes, Shards, by_shard, hash_keys, shards_of
-from ...storage.change_batches import take
+from ...lazy import dataclass
 from ...storage.failures import UnsupportedError
 from ...storage.hash_runs import Words
 from ...storage.key_map import Connect, TableMaps
 from ...storage.key_values import Key, plain_keys
-from ...storage.shared_reads import Selection
+from ...storage.row_selection import concatenated, take
 from ...storage.tuple_batches import tuples_as_arrow
 from ...storage.write_set import PendingRows
-from ...types import quote_identifier
 from ...wal.rows import empty_batch
 from .tables import BatchTable, LocalKey
 
@@ -32,7 +31,8 @@ from .tables import BatchTable, LocalKey
 class KeyValues:
     """`KeyValues` has the value of one key for each of some rows, whose columns have the table's names.
 
-    Its properties raise UnsupportedError if a row has no shard, or errors.Error.
+    Each form of the values is computed once, for locks, lookups and write sets. The properties raise
+    UnsupportedError if a row has no shard, or errors.Error.
     """
 
     def __init__(
@@ -68,6 +68,22 @@ class KeyValues:
         placements = self._target.table.placements
         return {placements[shard]: positions.tolist() for shard, positions in by_shard(self.shards).items()}
 
+    @cached_property
+    def position_of(self) -> dict[Key, int]:
+        """Return the position of the last row with each plain value."""
+        return dict(zip(self.plain, count()))
+
+    @cached_property
+    def positions(self) -> dict[int, dict[Key, int]]:
+        """Return `position_of` for the rows of each database shard."""
+        return {
+            number: dict(zip(self.plain_at(own), own, strict=True)) for number, own in self.by_shard.items()
+        }
+
+    def plain_at(self, positions: Iterable[int]) -> list[Key]:
+        """Return the plain values of some rows."""
+        return list(map(self.plain.__getitem__, positions))
+
 
 def values_in(target: BatchTable, rows: pa.RecordBatch, positions: Sequence[int]) -> list[Key]:
     """Return the plain values of the table's columns at these positions, from rows that have at least those."""
@@ -86,6 +102,18 @@ def without_nulls(rows: pa.RecordBatch, names: Sequence[str]) -> Sequence[int]:
     return (
         [at for at, valid in enumerate(zip(*masks, strict=True)) if all(valid)] if masks else range(len(rows))
     )
+
+
+@dataclass(slots=True)
+class _Found:
+    """`_Found` has the candidates of a lookup on all shards.
+
+    A `stored` row is current only if its identifying key is in `unknown`, which no write set has.
+    """
+
+    pending: list[pa.RecordBatch] = field(default_factory=list)
+    stored: list[pa.RecordBatch] = field(default_factory=list)
+    unknown: dict[Key, int] = field(default_factory=dict)
 
 
 class RowLookup:
@@ -108,64 +136,62 @@ class RowLookup:
         The columns must include the key's, and the identifying key's. For any other key than that one, a row may be
         returned that has just lost the value, unless it is locked.
         """
-        key, found = wanted.key or self.target.keys[0], list[pa.RecordBatch]()
-        for number, positions in wanted.by_shard.items():
-            values = dict(zip(map(wanted.plain.__getitem__, positions), positions, strict=True))
-            find = self._by_other_key if key.name else self._by_identity
-            found += find(number, key, values, wanted, columns)
-        if not found:
-            return [], empty_batch(pa.schema(map(self.target.schema.field, columns)))
-        rows, position_of = (
-            pa.concat_batches(found),
-            dict(zip(wanted.plain, range(len(wanted.plain)), strict=True)),
-        )
-        located = {
-            position_of.get(value): at for at, value in enumerate(values_in(self.target, rows, key.positions))
-        }
-        positions = sorted(position for position in located if position is not None)
-        return positions, take(rows, [located[position] for position in positions])
+        key = wanted.key or self.target.keys[0]
+        found = self._by_other_key(key, wanted, columns) if key.name else self._by_identity(wanted, columns)
+        if not found.pending and not found.stored:
+            return [], empty_batch(self.target.schema_at(columns))
+        rows = self._joined([*found.pending, *found.stored], columns)
+        identities = values_in(self.target, rows, self.target.identity)
+        values = values_in(self.target, rows, key.positions) if key.name else identities
+        start = sum(map(len, found.pending))
+        is_current = chain(repeat(True, start), map(found.unknown.__contains__, identities[start:]))
+        located = dict(compress(zip(map(wanted.position_of.get, values, repeat(-1)), count()), is_current))
+        positions = sorted(located.keys() - {-1})
+        return positions, take(rows, list(map(located.__getitem__, positions)))
 
     def possible_rows(self, wanted: KeyValues) -> list[int]:
         """Return the positions of the identifying keys that may have a row, without any query."""
         may_exist = np.ones(len(wanted.rows), np.bool_)
-        for number, positions in wanted.by_shard.items():
+        for number, values in wanted.positions.items():
             if number not in self._transaction.writers:
-                values = dict(zip(map(wanted.plain.__getitem__, positions), positions, strict=True))
-                unknown = list(self._pending(number, PendingRows(values, wants_rows=False)).unknown.values())
+                pending = self._pending(number, PendingRows(dict(values), wants_rows=False))
+                unknown = list(pending.unknown.values())
                 runs = self._maps(number).current(self.target.keys[0].mapped).runs
                 may_exist[unknown] = runs.may_have(wanted.hashes.unique[0][unknown])
         return list(np.flatnonzero(may_exist).tolist())
 
-    def _by_identity(
-        self, number: int, key: LocalKey, values: dict[Key, int], wanted: KeyValues, columns: Sequence[int]
-    ) -> Iterator[pa.RecordBatch]:
-        """Yield a shard's rows for some identifying keys, each given with its position in `wanted`."""
-        pending = self._pending(number, PendingRows(values))
-        yield from self._selected(pending, columns)
-        if pending.unknown:
-            hashes = wanted.hashes.unique[0][list(pending.unknown.values())]
-            yield from self._only(self._stored(number, key, hashes, columns), pending.unknown)
+    def _by_identity(self, wanted: KeyValues, columns: Sequence[int]) -> _Found:
+        """Return the candidates for some identifying keys."""
+        found, written = _Found(), []
+        for number, values in wanted.positions.items():
+            written.append(pending := self._pending(number, PendingRows(dict(values))))
+            if pending.unknown:
+                hashes = wanted.hashes.unique[0][list(pending.unknown.values())]
+                found.stored += self._stored(number, self.target.keys[0], hashes, columns)
+                found.unknown.update(pending.unknown)
+        found.pending = self._selected(written, columns)
+        return found
 
-    def _by_other_key(
-        self, number: int, key: LocalKey, values: dict[Key, int], wanted: KeyValues, columns: Sequence[int]
-    ) -> Iterator[pa.RecordBatch]:
-        """Yield the latest versions of a shard's rows that have or had these values of another key."""
-        table, own = self.target.table.key, self._transaction.write_sets.get(number)
-        memtable, batch = self._stores[number].memtable, own and own.batch_of(table)
-        owners = memtable.owners(table, key.positions, values) | (
-            batch.owners(key.positions, values) if batch else set()
-        )
-        pending = self._pending(number, PendingRows(dict.fromkeys(owners, 0)))
-        yield from self._selected(pending, columns)
-        stored = self._stored(number, key, wanted.hashes.unique[0][list(values.values())], columns)
-        # The owners that a flush has just moved are among the stored rows.
-        known = owners - pending.unknown.keys()
-        identities = {
-            value: 0 for rows in stored for value in values_in(self.target, rows, self.target.identity)
-        }
-        newer = self._pending(number, PendingRows({value: 0 for value in identities if value not in known}))
-        yield from self._selected(newer, columns)
-        yield from self._only(stored, newer.unknown)
+    def _by_other_key(self, key: LocalKey, wanted: KeyValues, columns: Sequence[int]) -> _Found:
+        """Return the candidates for the rows that have or had some values of another key."""
+        table, found, written = self.target.table.key, _Found(), []
+        for number, values in wanted.positions.items():
+            own = self._transaction.write_sets.get(number)
+            memtable, batch = self._stores[number].memtable, own and own.batch_of(table)
+            owners = memtable.owners(table, key.positions, values) | (
+                batch.owners(key.positions, values) if batch else set()
+            )
+            written.append(pending := self._pending(number, PendingRows(dict.fromkeys(owners, 0))))
+            if stored := self._stored(number, key, wanted.hashes.unique[0][list(values.values())], columns):
+                rows = self._joined(stored, columns)
+                # The owners that a flush has just moved are among the stored rows.
+                known = owners - pending.unknown.keys()
+                others = set(values_in(self.target, rows, self.target.identity)) - known
+                written.append(newer := self._pending(number, PendingRows(dict.fromkeys(others, 0))))
+                found.stored.append(rows)
+                found.unknown.update(newer.unknown)
+        found.pending = self._selected(written, columns)
+        return found
 
     def _pending(self, number: int, found: PendingRows) -> PendingRows:
         """Look keys up in the transaction's write set, and then in the memtable unless a writer's snapshot has that."""
@@ -175,36 +201,29 @@ class RowLookup:
             self._stores[number].memtable.find(self.target.table.key, found)
         return found
 
-    def _selected(self, pending: PendingRows, columns: Sequence[int]) -> Iterator[pa.RecordBatch]:
-        """Yield some columns of the rows that write sets have."""
-        if pending.arrow:
-            yield pa.concat_batches(pending.arrow).select(columns)
-        if pending.layout is not None:
-            fields = pending.layout.fields
-            if not dict(fields).keys() >= set(map(quote_identifier, self.target.names(columns))):
-                raise UnsupportedError("a point statement has written only some columns of a row")
-            yield tuples_as_arrow(fields, pending.tuples, pa.schema(map(self.target.schema.field, columns)))
+    def _selected(self, written: Sequence[PendingRows], columns: Sequence[int]) -> list[pa.RecordBatch]:
+        """Return some columns of the rows that write sets have."""
+        pieces = [*chain.from_iterable(pending.arrow for pending in written)]
+        found = [concatenated(pieces).select(columns)] if pieces else []
+        for pending in written:
+            if pending.layout is not None:
+                fields = pending.layout.fields
+                if not dict(fields).keys() >= set(self.target.selection_at(columns).columns):
+                    raise UnsupportedError("a point statement has written only some columns of a row")
+                found.append(tuples_as_arrow(fields, pending.tuples, self.target.schema_at(columns)))
+        return found
 
     def _stored(
         self, number: int, key: LocalKey, hashes: Words, columns: Sequence[int]
     ) -> list[pa.RecordBatch]:
         """Return some columns of the rows in DuckDB that may have these hashes of a key."""
-        target, writer = self.target, self._transaction.writers.get(number)
-        selection = Selection(
-            tuple(map(quote_identifier, target.names(columns))), are_plain(target.at(columns))
-        )
+        writer, selection = self._transaction.writers.get(number), self.target.selection_at(columns)
         connection = None if writer is None else writer.connection
-        found = self._stores[number].rows.read(self._maps(number), key.mapped, hashes, selection, connection)
-        alike = groupby(filter(len, found), key=lambda rows: rows.schema)
-        return [target.conformed(pa.concat_batches([*parts]).columns, columns) for _, parts in alike]
+        return self._stores[number].rows.read(self._maps(number), key.mapped, hashes, selection, connection)
 
-    def _only(self, found: Sequence[pa.RecordBatch], keys: dict[Key, int]) -> Iterator[pa.RecordBatch]:
-        """Yield the rows that have one of these identifying keys."""
-        for rows in found:
-            kept = [
-                at for at, key in enumerate(values_in(self.target, rows, self.target.identity)) if key in keys
-            ]
-            yield rows if len(kept) == len(rows) else take(rows, kept)
+    def _joined(self, batches: Sequence[pa.RecordBatch], columns: Sequence[int]) -> pa.RecordBatch:
+        """Return one or more batches with some of the table's columns as one, in the table's types."""
+        return self.target.conformed(concatenated(batches).columns, columns)
 
     def _maps(self, number: int) -> TableMaps:
         """Return the table's key maps on a shard."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import field
 from functools import cached_property
 
 import pyarrow as pa
@@ -21,11 +22,13 @@ from ...lazy import dataclass
 from ...parser.determinism import clock_calls, is_replayable_expression, mentions_time_zone
 from ...parser.mentions import identifiers
 from ...parser.sort_keys import order_by, sort_terms
-from ...storage.change_batches import delete_sql, insert_sql, take
+from ...storage.change_batches import delete_sql, insert_sql
 from ...storage.failures import UnsupportedError
 from ...storage.key_values import has_plain_form
 from ...storage.mapped_keys import MappedKey, hides_rowid, mapped_key
+from ...storage.row_selection import take
 from ...storage.row_writes import Field, type_name
+from ...storage.shared_reads import Selection
 from ...types import Column, fold, quote_identifier
 from ...wal.rows import empty_batch, round_trips_in_arrow, without_views
 
@@ -64,6 +67,8 @@ class BatchTable:
     keys: tuple[LocalKey, ...]
     enforced: TableKeys
     capture: Capture | None
+    _schemas: dict[tuple[int, ...], pa.Schema] = field(default_factory=dict, init=False)
+    _selections: dict[tuple[int, ...], Selection] = field(default_factory=dict, init=False)
 
     @cached_property
     def constraints_digest(self) -> str:
@@ -109,14 +114,27 @@ class BatchTable:
         """Return the names of the columns at these positions."""
         return [self.columns[at].name for at in positions]
 
+    def schema_at(self, positions: Iterable[int]) -> pa.Schema:
+        """Return the schema of the columns at these positions."""
+        if (schema := self._schemas.get(listed := tuple(positions))) is None:
+            schema = self._schemas[listed] = pa.schema(map(self.schema.field, listed))
+        return schema
+
+    def selection_at(self, positions: Iterable[int]) -> Selection:
+        """Return the columns at these positions as stored rows are asked for them."""
+        if (selection := self._selections.get(listed := tuple(positions))) is None:
+            names = tuple(map(quote_identifier, self.names(listed)))
+            selection = self._selections[listed] = Selection(names, are_plain(self.at(listed)))
+        return selection
+
     def conformed(self, columns: Sequence[pa.Array], positions: Iterable[int]) -> pa.RecordBatch:
         """Return arrays as the columns at these positions, in the types of `schema` in any time zone."""
-        fields = [self.schema.field(at) for at in positions]
+        schema = self.schema_at(positions)
         arrays = [
-            column if column.type == field.type else column.cast(field.type)
-            for column, field in zip(columns, fields, strict=True)
+            column if column.type == kind else column.cast(kind)
+            for column, kind in zip(columns, schema.types, strict=True)
         ]
-        return pa.RecordBatch.from_arrays(arrays, schema=pa.schema(fields))
+        return pa.RecordBatch.from_arrays(arrays, schema=schema)
 
 
 def describe(gateway: Gateway, table: Table) -> BatchTable:

@@ -115,8 +115,20 @@ def as_shards(numbers: pa.Array) -> Shards:
 
 def by_shard(shards: Shards) -> dict[int, NDArray[np.intp]]:
     """Return the positions of each shard's rows, in ascending order."""
-    order, ends = shards.argsort(kind="stable"), accumulate(np.bincount(shards).tolist(), initial=0)
-    return {shard: order[start:end] for shard, (start, end) in enumerate(pairwise(ends)) if start < end}
+    order = shards.argsort(kind="stable")
+    return {shard: order[span] for shard, span in spans_of(shards).items()}
+
+
+def sorted_by_shard(hashes: Words, shards: Shards) -> dict[int, Words]:
+    """Return the hashes of each shard's rows, in ascending order."""
+    ordered = hashes[np.lexsort((hashes, shards))]
+    return {shard: ordered[span] for shard, span in spans_of(shards).items()}
+
+
+def spans_of(shards: Shards) -> dict[int, slice]:
+    """Return where each shard's rows are once all rows are sorted by shard."""
+    ends = accumulate(np.bincount(shards).tolist(), initial=0)
+    return {shard: slice(start, end) for shard, (start, end) in enumerate(pairwise(ends)) if start < end}
 
 
 def _by_name(rows: pa.RecordBatch) -> dict[str, pa.Array]:

@@ -7,6 +7,7 @@ distinct other text is parsed once.
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Callable
 from contextlib import suppress
 
@@ -24,6 +25,7 @@ from .options import InputOptions
 _DIGITS = b"0123456789"
 _ONLY_ONES = bytes.maketrans(_DIGITS, b"1" * len(_DIGITS))
 _MANY_DIGITS = r"[.]\d{11}|\d{29}|[eE]"
+_TRAILING_COMMA = re.compile(rb",\s*[\]}]")
 _MAX_NUMBER_CHARS = 38
 _FEW_ROWS = 128
 """Python checks this many texts in the time that Arrow needs to compile a pattern."""
@@ -112,6 +114,8 @@ def _is_evidently_plain(texts: pa.Array, kind: str, reader: Input) -> bool:
             return bool(parse_uuids(present))
         return False
     data, lengths = joined(present)
+    if kind == "JSON":
+        return not _TRAILING_COMMA.search(data) and not any(word in data.lower() for word in (b"nan", b"inf"))
     width = int(lengths.max())
     if kind in INTEGER_TYPES:
         return not data.translate(None, b"-" + _DIGITS)

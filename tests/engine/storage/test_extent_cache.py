@@ -1,5 +1,7 @@
 """The extent cache saves queries, follows every kind of commit, and stays within its limit."""
 
+import threading
+from functools import partial
 from unittest.mock import patch
 
 import pytest
@@ -9,6 +11,7 @@ from duckraft.engine.database import Database
 from duckraft.engine.storage import extent_cache, extents, key_map
 from duckraft.engine.storage.compaction.steps import ShardSteps
 from duckraft.engine.storage.row_reader import RowReader
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.usefixtures("rows_stay_pending")
 
@@ -35,6 +38,12 @@ def session(database, monkeypatch):
     assert store_of(session).extents.size_bytes == 0
 
 
+def fill(cache):
+    """Do the flusher's work at once, so that a test need not wait for it."""
+    while cache.is_due:
+        cache.fill()
+
+
 def store_of(session):
     return session.context.gateway.transactions.stores[0]
 
@@ -42,7 +51,9 @@ def store_of(session):
 def create(session, value="0", kind="INT"):
     session.execute(f"CREATE TABLE t (id TEXT PRIMARY KEY, v INT, other {kind})")
     session.execute(f"INSERT INTO t SELECT 'k' || range, range, {value} FROM range({ROWS})")
-    store_of(session).memtable.flush()
+    store = store_of(session)
+    store.memtable.flush()
+    store.extents.on_due = partial(fill, store.extents)
 
 
 def queries_by_rowid(session, sql):
@@ -117,6 +128,27 @@ def test_a_flush_that_deletes_by_key_outdates_the_extents(session, monkeypatch):
     session.execute("DELETE FROM t WHERE id IN (SELECT unnest(['k1', 'k2']))")
     store_of(session).memtable.flush()
     check_old_rows(session)
+
+
+def test_no_statement_waits_for_a_copy(session, monkeypatch):
+    def read_extent(*arguments):
+        has_begun.set()
+        may_end.wait()
+        return real(*arguments)
+
+    create(session)
+    cache, real = store_of(session).extents, extents.read_extent
+    has_begun, may_end = threading.Event(), threading.Event()
+    monkeypatch.setattr(cache, "on_due", session.context.gateway.transactions.flusher.wake)
+    monkeypatch.setattr(extents, "read_extent", read_extent)
+    try:
+        assert queries_by_rowid(session, READ)
+        assert has_begun.wait(60)
+        assert queries_by_rowid(session, READ)
+    finally:
+        may_end.set()
+    until(lambda: cache.size_bytes, "an extent")
+    assert not queries_by_rowid(session, READ)
 
 
 def test_a_write_to_another_table_keeps_the_extents(session):

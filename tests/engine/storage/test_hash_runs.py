@@ -30,3 +30,13 @@ def test_a_value_with_too_many_rows_gives_no_rowids():
     runs = HashRuns().with_rows(hashes, np.arange(10, dtype=np.uint64), None)
     assert runs.rowids(hashes[:1], 10) == list(range(10))
     assert runs.rowids(hashes[:1], 9) is None
+
+
+@pytest.mark.parametrize("others", [0, 2000])
+def test_many_hashes_find_all_their_rows_also_at_the_ends_of_the_range(others):
+    wanted = np.array([2**64 - 1, 1, 2**63, 2**40], np.uint64)
+    hashes = np.array([*wanted[:3], *wanted[:3], 2**63 + 2**22, 2**22], np.uint64)
+    rowids = np.array([0, 1, 2, 2**22 - 1, 2**22, 2**23 - 1, 6, 7], np.uint64)
+    missing = np.random.default_rng(1).integers(0, 2**64, others, np.uint64)
+    found = HashRuns().with_rows(hashes, rowids, None).all_rowids(np.concatenate([wanted, missing]))
+    assert sorted(found.tolist()) == rowids[:6].tolist()

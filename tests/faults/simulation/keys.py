@@ -95,8 +95,9 @@ class Simulation:
                     self._move_under_writer,
                     self._write_after_copy,
                     self._flush,
+                    self._store.extents.fill,
                 )
-                for action in self._random.choices(actions, (24, 4, 2, 2, 1, 2, 2, 3), k=STEPS):
+                for action in self._random.choices(actions, (24, 4, 2, 2, 1, 2, 2, 3, 1), k=STEPS):
                     with suppress(steps.ShardBusyError):
                         action()
             self._commit_all()
@@ -147,6 +148,10 @@ class Simulation:
                 self._flush()
             return extent
 
+        def fill_sometimes():
+            if self._random.random() < 0.8:
+                store.extents.fill()
+
         def ignoring(**ignored):
             return [(extent_cache, "_after", lambda commit, *rest: after(replace(commit, **ignored), *rest))]
 
@@ -175,6 +180,7 @@ class Simulation:
                 (steps, "_begin_move", interleaved),
                 (extent_cache.ExtentCache, "read", read_after_move),
                 (extent_cache, "QUERY_COST", self._random.choice((10**6, 10**9, 10**9))),
+                (store.extents, "on_due", fill_sometimes),
                 (extents, "read_extent", copy_before_commits),
                 *((one, "wait", _cancel) for one in waits),
                 *planted.get(self._bug, ()),
