@@ -12,7 +12,7 @@ from functools import partial
 
 from .. import interruption
 from ..catalog.objects import Table
-from ..gateway.admission.policy import Quota, Scan
+from ..gateway.admission.policy import Quota, Scan, Writes
 from ..gateway.catalog_cache import ShapePart
 from ..gateway.gateway import Gateway
 from ..gateway.participants.markers import is_coordinator
@@ -25,6 +25,7 @@ from ..parser.fingerprint import fingerprint
 from ..parser.isolation import Isolation
 from ..parser.row_sources import outer_equalities, row_sources
 from ..parser.statement import Statement
+from ..transactions.transactions import Transactions
 from ..types import fold
 from ..wal.rows import INPUT_ROWS
 from .catalog_names import catalog_names
@@ -91,7 +92,7 @@ def wait_for_slot(context: Context, catalog_version: int, shape: int, multiplier
         return
     context.connections.transactions.check_usable()
     slots = max(gateway.threads, _MIN_SLOTS) * multiplier
-    scan = Scan(ticket.role, ticket.shape, slots, quota, gateway.transactions.flusher.is_active)
+    scan = Scan(ticket.role, ticket.shape, slots, quota, _writes_to(gateway.transactions))
     if context.connections.transactions.current is None:
         context.execution.arrival = gateway.transactions.gate.commits
     gateway.admission.admit(running, scan, partial(_may_block_others, context))
@@ -186,3 +187,11 @@ def _may_block_others(context: Context) -> bool:
     if transaction.defines or (groups is not None and (groups.changed or (groups.begun and is_serializable))):
         return True
     return gateway.transactions.locks.is_waited_for(transaction.session)
+
+
+def _writes_to(shared: Transactions) -> Writes:
+    """Return how a database has been written since about its last flush."""
+    if not shared.flusher.is_active:
+        return Writes.NONE
+    has_single_rows = any(store.memtable.has_point_writes for store in list(shared.stores.values()))
+    return Writes.SINGLE_ROWS if has_single_rows else Writes.BATCHES

@@ -120,6 +120,11 @@ class Memtable:
         with self._lock:
             return self._active.is_empty and self._frozen is None
 
+    @property
+    def has_point_writes(self) -> bool:
+        """Return whether a point statement has written since the last flush began."""
+        return self._active.size_bytes > 0
+
     def is_flush_blocked(self) -> bool:
         """Return whether a checkpoint or compaction blocks the flush of buffered writes, and record that if so."""
         is_blocked = not self._unpinned.is_set() and not self.is_empty

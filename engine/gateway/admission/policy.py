@@ -19,6 +19,7 @@ from bisect import bisect_right
 from collections import Counter, deque
 from collections.abc import Hashable
 from dataclasses import field
+from enum import Enum
 from typing import NamedTuple
 
 from ...cache import BoundedCache
@@ -39,6 +40,18 @@ _RESERVED_S = 0.1
 _GAP_SHARE = 0.25
 
 
+class Writes(Enum):
+    """Each kind of writes has the share of extra slots that cheap scans may use beside it.
+
+    Cheap scans spend half of their time waiting for the GIL or a hand-off. But a write is a chain of short steps, each
+    of which would wait for a processor behind the extra scans, and a client of single rows waits for every one.
+    """
+
+    NONE = 1.0
+    BATCHES = 0.5
+    SINGLE_ROWS = 0.0
+
+
 class Quota(NamedTuple):
     """A role gets turns in proportion to `weight`, and starts no scan while it runs `limit` of them."""
 
@@ -50,14 +63,14 @@ class Quota(NamedTuple):
 class Scan:
     """A scan is one statement's request to run. `slots`, at least 2, is how many like it keep all threads busy.
 
-    `is_beside_writes` says that its database is being written.
+    `writes` says how its database is being written.
     """
 
     role: str
     shape: Hashable
     slots: int
     quota: Quota
-    is_beside_writes: bool = False
+    writes: Writes = Writes.NONE
     lane: int = UNKNOWN
     lease_ends_at: float = math.inf
     is_held: bool = False
@@ -255,11 +268,9 @@ class Policy:
         return limit is None or in_lanes + sum(other.role == role for other in self.running) < limit
 
     def _slots(self, scan: Scan, now: float) -> int:
-        """Return how many scans like this may run at once: doubled if cheap, halved if slow while cheap ones arrive."""
+        """Return how many scans like this may run at once: more if cheap, halved if slow while cheap ones arrive."""
         if scan.lane == CHEAP:
-            # These spend half of their time waiting for the interpreter or a hand-off. But a write is a chain of short
-            # steps, each of which would wait for a processor behind the extra scans.
-            return scan.slots + (scan.slots // 2 if scan.is_beside_writes else scan.slots)
+            return scan.slots + int(scan.slots * scan.writes.value)
         return (scan.slots + 1) // 2 if scan.lane > UNKNOWN and now < self._reserved_until else scan.slots
 
     def _has_slot(self, scan: Scan, now: float) -> bool:

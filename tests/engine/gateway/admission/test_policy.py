@@ -10,7 +10,7 @@ from dataclasses import dataclass
 import pytest
 
 from duckraft.engine.gateway.admission import policy as module
-from duckraft.engine.gateway.admission.policy import CHEAP, GRACE_S, MAX_SHAPES, Policy, Quota, Scan
+from duckraft.engine.gateway.admission.policy import CHEAP, GRACE_S, MAX_SHAPES, Policy, Quota, Scan, Writes
 
 SLOTS, STEP_S = 2, 0.01
 NORMAL = Quota()
@@ -198,9 +198,11 @@ def test_the_oldest_estimate_is_forgotten():
     assert [scan.lane for scan in scans] == [module.UNKNOWN, CHEAP]
 
 
-@pytest.mark.parametrize(("is_beside_writes", "running"), [(False, 4), (True, 3)])
-def test_fewer_cheap_scans_run_beside_writes(is_beside_writes, running):
+@pytest.mark.parametrize(
+    ("writes", "running"), [(Writes.NONE, 4), (Writes.BATCHES, 3), (Writes.SINGLE_ROWS, 2)]
+)
+def test_fewer_cheap_scans_run_beside_writes(writes, running):
     policy = Policy()
     policy.finish(Scan("role", "shape", SLOTS, NORMAL), 0.001, 0)
-    started = [policy.try_start(Scan("role", "shape", SLOTS, NORMAL, is_beside_writes), 0) for _ in range(8)]
+    started = [policy.try_start(Scan("role", "shape", SLOTS, NORMAL, writes), 0) for _ in range(8)]
     assert sum(started) == running
