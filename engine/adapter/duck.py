@@ -62,8 +62,8 @@ STORAGE_VERSION = "v2.0.0"
 In earlier versions, a checkpoint that frees a row group renumbers all later rows.
 """
 
-ROW_GROUP_ROWS = 122_880
-"""A full row group has this many rows."""
+DEFAULT_ROW_GROUP_ROWS = 122_880
+"""DuckDB's own row groups have this many rows, as do those of shards that earlier releases have written."""
 
 FIRST_NEW_ROW = 36028797018960000
 """DuckDB's temporary rowids for uncommitted inserts start here.

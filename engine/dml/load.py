@@ -45,7 +45,7 @@ if TYPE_CHECKING:
     from .scatter import ShardNumbers
 
 BATCH_ROWS = 122_880
-"""This is DuckDB's row group size. Smaller batches cost more per row, and larger ones only cost memory."""
+"""This fills whole row groups. Smaller batches cost more per row, and larger ones only cost memory."""
 
 BATCH_BYTES = 32 << 20
 """Batches of wide rows are coalesced only up to this size."""

@@ -99,9 +99,9 @@ def hashed_rows(
     """
     query = f"SELECT {key.row_hash}, rowid FROM {table} WHERE rowid >= {start}"
     batches: list[pa.RecordBatch] = []
-    for batch in duck.arrow_stream(connection, query, None, duck.ROW_GROUP_ROWS, is_plain=True):
+    for batch in duck.arrow_stream(connection, query, None, duck.DEFAULT_ROW_GROUP_ROWS, is_plain=True):
         batches += [batch] if batch.num_rows else []
-        if len(batches) * duck.ROW_GROUP_ROWS >= _CHUNK_ROWS:
+        if len(batches) * duck.DEFAULT_ROW_GROUP_ROWS >= _CHUNK_ROWS:
             yield _chunk(batches)
             batches = []
     if batches:

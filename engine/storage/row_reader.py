@@ -143,7 +143,7 @@ class RowReader:
                     f"SELECT {selection.sql} FROM {table} WHERE rowid IN (FROM {_ROWIDS})",
                     _ROWIDS,
                     pa.RecordBatch.from_arrays([column], ["id"]),
-                    duck.ROW_GROUP_ROWS,
+                    duck.DEFAULT_ROW_GROUP_ROWS,
                     is_plain=selection.is_plain,
                 )
             )
@@ -152,6 +152,11 @@ class RowReader:
         """Run a query, and return its rows."""
         return list(
             duck.arrow_stream(
-                connection, query, None, duck.ROW_GROUP_ROWS, plain_texts=True, is_plain=selection.is_plain
+                connection,
+                query,
+                None,
+                duck.DEFAULT_ROW_GROUP_ROWS,
+                plain_texts=True,
+                is_plain=selection.is_plain,
             )
         )

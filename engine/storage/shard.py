@@ -27,6 +27,13 @@ REFERENCE_ALIAS = f"{PREFIX}ref"
 _CHECKPOINT_TIMEOUT_S = 5.0
 _CHECKPOINT_RETRY_S = 0.01
 
+ROW_GROUP_ROWS = duck.DEFAULT_ROW_GROUP_ROWS // 4
+"""A shard's new row groups have this many rows.
+
+DuckDB checks every vector of a row group for deleted rows before it applies a filter. In a table that keeps changing,
+a lookup therefore takes time in proportion to this number, for each sorted run.
+"""
+
 
 def alias(number: int) -> str:
     """Return the database name under which a shard is attached. The reference shard is −1."""
@@ -80,10 +87,9 @@ def _checkpoint(connection: duck.Connection, number: int) -> None:
 
 
 def _options(path: Path | None) -> str:
-    """Return the ATTACH options, which disable DuckDB's WAL and upgrade an older storage format."""
-    if path is None:
-        return ""
-    return f" (RECOVERY_MODE 'no_wal_writes', STORAGE_VERSION '{duck.STORAGE_VERSION}')"
+    """Return the ATTACH options, which also disable a file's own WAL and upgrade an older storage format."""
+    options = f"ROW_GROUP_SIZE {ROW_GROUP_ROWS}, STORAGE_VERSION '{duck.STORAGE_VERSION}'"
+    return f" ({options})" if path is None else f" ({options}, RECOVERY_MODE 'no_wal_writes')"
 
 
 def last_applied(connection: duck.Connection, number: int) -> int:

@@ -44,7 +44,7 @@ _COMPRESSED_FROM_BYTES = 4096
 _END_OF_STREAM = b"\xff\xff\xff\xff\0\0\0\0"
 _BATCH_ROWS = 16_384
 _ROW_GROUP_ROWS, _NARROW_COLUMNS = 122_880, 8
-"""Narrow rows come in batches of a whole row group, which DuckDB inserts a third faster."""
+"""Narrow rows come in batches of whole row groups, which DuckDB inserts a third faster."""
 _FIXED_WIDTH = regex(r"\w*INT|U?INTEGER|DECIMAL\(\d+,\d+\)|DOUBLE|FLOAT|BOOLEAN|UUID|DATE|TIME[A-Z_ ]*")
 _NEW_FILE = ("BLOCK_SIZE 16384", hidden_databases.STORAGE_VERSION)
 _UNFINISHED_FILE = regex("not a valid DuckDB database file|Could not read enough bytes|Corrupt database file")

@@ -17,7 +17,7 @@ from ...types import fold, quote_identifier
 
 _REPORTED_ROWS = 10_000
 _WASTEFUL_SHARE = 0.1
-_WASTEFUL_ROWS = 2 * duck.ROW_GROUP_ROWS
+_WASTEFUL_ROWS = 2 * duck.DEFAULT_ROW_GROUP_ROWS
 """However a table is sorted, the rows of one key can span two row groups of each shard."""
 
 

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     import pyarrow as pa
 
 BATCH_ROWS = 122_880
-"""This is the size of a DuckDB row group."""
+"""This many rows fill whole row groups."""
 
 _ARRIVING = "__duckraft_arriving"
 

@@ -83,7 +83,10 @@ class UploadedRows:
         """Return the uploaded rows, which will then not be registered as a table in DuckDB."""
         self._is_pending = False
         if (rows := self.in_memory) is not None:
-            return (rows.slice(at, duck.ROW_GROUP_ROWS) for at in range(0, len(rows), duck.ROW_GROUP_ROWS))
+            return (
+                rows.slice(at, duck.DEFAULT_ROW_GROUP_ROWS)
+                for at in range(0, len(rows), duck.DEFAULT_ROW_GROUP_ROWS)
+            )
         return _unread(self._peeked, self._rows)
 
     def rewind(self) -> None:
@@ -121,7 +124,7 @@ class UploadedRows:
         if self._is_pending and not self.is_optional:
             try:
                 rows, batches = self.in_memory, self.take()
-                is_small = rows is not None and len(rows) <= duck.ROW_GROUP_ROWS
+                is_small = rows is not None and len(rows) <= duck.DEFAULT_ROW_GROUP_ROWS
                 self._registration.enter_context(
                     registered_stream(connection, INPUT_ROWS, self.schema, rows if is_small else batches)
                 )

@@ -68,7 +68,7 @@ class LocalBatch:
         """Record the keys of the rows in a staging table, whose column `shard` has the shard number."""
         query = f"SELECT {shard}, {hashes_sql(self._table, self._unique)} FROM {stage}"
         for numbers, *columns in (
-            batch.columns for batch in duck.arrow_stream(connection, query, None, duck.ROW_GROUP_ROWS)
+            batch.columns for batch in duck.arrow_stream(connection, query, None, duck.DEFAULT_ROW_GROUP_ROWS)
         ):
             self._record_hashes(numbers, selected_hashes(self._table, columns))
 

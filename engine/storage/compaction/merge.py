@@ -1,9 +1,9 @@
 """Row groups of a sorted table are merged into one run, in steps of bounded size.
 
 The row groups are divided into *blocks*, which are opened in the order of their lowest keys. Each step moves the lowest
-rows of the open blocks, exactly as many as fill a row group. DuckDB gives these a row group of their own, so rows that
-are inserted between two steps do not widen its zone map. Only wide rows take smaller steps. Any rows can be moved
-safely, so concurrent writes can only make the order less perfect. All functions raise errors.Error.
+rows of the open blocks, exactly as many as fill some row groups. DuckDB gives these row groups of their own, so rows
+that are inserted between two steps do not widen their zone maps. Only wide rows take smaller steps. Any rows can be
+moved safely, so concurrent writes can only make the order less perfect. All functions raise errors.Error.
 """
 
 from __future__ import annotations
@@ -22,8 +22,8 @@ BLOCK_ROWS = 2048
 _STEP_BYTES, _MEMORY_SHARE = 64 << 20, 16
 _SAMPLE_ROWS = 256
 _SORTED_RUNS = 4
-_OPEN_GROUPS = 3
-"""A step chooses among at most this many row groups' worth of rows. More unsorted rows take another pass."""
+_OPEN_STEPS = 3
+"""A step chooses among at most this many steps' worth of rows. More unsorted rows take another pass."""
 
 
 def blocks_by_group(
@@ -97,7 +97,7 @@ def step_rows(connection: duck.Connection, table: ShardTable, step: Step, limit_
         connection, f"SELECT system.main.avg(system.main.strlen(CAST(COLUMNS(*) AS VARCHAR))) FROM {sample}"
     )
     max_bytes = _STEP_BYTES if limit_bytes is None else min(_STEP_BYTES, limit_bytes // _MEMORY_SHARE)
-    return min(policy.FULL_ROWS, 1 + int(max_bytes / sum(width or 1 for width in widths)))
+    return min(policy.STEP_ROWS, 1 + int(max_bytes / sum(width or 1 for width in widths)))
 
 
 class Merge:
@@ -111,10 +111,10 @@ class Merge:
         self._open: list[Zone] = []
 
     def next_step(self, connection: duck.Connection) -> Step:
-        """Return the rowid ranges that hold the next row group's worth of lowest sort keys, or [] when done."""
+        """Return the rowid ranges that hold the next step's worth of lowest sort keys, or [] when done."""
         self._recount(connection)
-        while self._closed and self._settled_rows() < policy.FULL_ROWS:
-            if rows_in(self._open) >= _OPEN_GROUPS * policy.FULL_ROWS:
+        while self._closed and self._settled_rows() < policy.STEP_ROWS:
+            if rows_in(self._open) >= _OPEN_STEPS * policy.STEP_ROWS:
                 self.is_exact = False
                 break
             self._open.append(self._closed.pop())

@@ -1,7 +1,7 @@
 """The compaction policy decides which rows of a table are moved, and in which steps.
 
-Amounts are measured by *weight*: 1 is a full row group or, if rows are wide, `_FULL_BYTES` of them. A step moves about
-that much. A table that fits into one step keeps the order of its rows.
+Amounts are measured by *weight*: 1 is what a step moves, which is `STEP_ROWS` or, if rows are wide, `_STEP_BYTES` of
+them. A table that fits into one step keeps the order of its rows.
 """
 
 from __future__ import annotations
@@ -11,10 +11,12 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from ...lazy import dataclass
+from ..shard import ROW_GROUP_ROWS
 
-FULL_ROWS = 122_880
-_FULL_BYTES = 16 << 20
-_SMALL_WEIGHT = 0.25
+_STEP_GROUPS = 4
+STEP_ROWS = _STEP_GROUPS * ROW_GROUP_ROWS
+_STEP_BYTES = 16 << 20
+_SMALL_WEIGHT = 0.25 / _STEP_GROUPS
 _STEP_RANGES = 16
 
 Step = list[range]
@@ -35,8 +37,8 @@ class RowGroup:
 
     @property
     def weight(self) -> float:
-        """Return the amount of live data as a fraction of a full row group, by rows or bytes if that is more."""
-        return max(self.rows / FULL_ROWS, self.size_bytes / _FULL_BYTES) * self.live / self.rows
+        """Return the amount of live data as a fraction of a step, by rows or bytes if that is more."""
+        return max(self.rows / STEP_ROWS, self.size_bytes / _STEP_BYTES) * self.live / self.rows
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,7 +75,7 @@ class Policy:
         ]
         if chosen and sum(group.weight for group in groups) <= 1:
             # All later rows move too, also those that are appended before the step.
-            return [[range(chosen[0].start, groups[-1].start + groups[-1].rows + FULL_ROWS)]]
+            return [[range(chosen[0].start, groups[-1].start + groups[-1].rows + STEP_ROWS)]]
         return list(_pack_steps(chosen))
 
     def _is_sparse(self, groups: Sequence[RowGroup]) -> bool:
@@ -95,7 +97,7 @@ COMPLETE = replace(EAGER, sorts_all=True)
 
 
 def _pack_steps(groups: Sequence[RowGroup]) -> Iterator[Step]:
-    """Pack row groups into steps of rowid ranges that each move at most one full row group's weight."""
+    """Pack row groups into steps of rowid ranges that each move a weight of at most 1."""
     step: Step = []
     total = 0.0
     for group in groups:

@@ -16,13 +16,13 @@ from ...parser.sort_keys import order_by, sort_terms
 from ..store import ShardStore
 from . import policy
 from .merge import Merge, blocks_by_group, step_rows, unsorted_rows
-from .policy import FULL_ROWS, Policy, RowGroup, Step
+from .policy import STEP_ROWS, Policy, RowGroup, Step
 from .row_groups import ShardTable, count_live, last_rowid_of, locate_row_groups, row_groups, tables_on
 from .sorted_runs import Zone, partition_merges, to_merge
 from .steps import ShardSteps, TopN, Wait, hides_rowid
 
 _STEPS_PER_CHECKPOINT = 16
-_UNBOUNDED_ROWS = 8 * FULL_ROWS
+_UNBOUNDED_ROWS = 8 * STEP_ROWS
 """Larger tables are not moved if a step's cost grows with the table: by a DuckDB index, or a column named rowid."""
 _MERGE_RATIO = 4
 """A sorted run is rewritten when smaller ones that overlap it have a quarter of its rows."""
@@ -30,8 +30,8 @@ _FAN_IN = 32
 """A merge reads at most this many runs. Each adds a rowid range to its scans, whose time grows quadratically."""
 _PASSES = 4
 """Unsorted rows take two passes, or three beyond about 10 million on a shard."""
-_LARGE_GROUPS, _UNFREED_GROUPS, _TAILS_PER_GROUP = 8, 4, 4
-"""In full row groups, these are the size of a large table, its dead rows that may wait, and its unsorted tail."""
+_LARGE_STEPS, _UNFREED_STEPS, _TAILS_PER_STEP = 8, 4, 4
+"""In the rows of a step, these are the size of a large table, its dead rows that may wait, and its unsorted tail."""
 
 _Terms = Sequence[tuple[str, str]]
 
@@ -87,7 +87,7 @@ class Round:
         unfreed: list[int] = []
         for table in tables:
             # A checkpoint ends a row group, and the small steps of a merge must not leave small ones to merge again.
-            min_rows = policy.FULL_ROWS // 2 if self._sort_terms(table) else 0
+            min_rows = policy.STEP_ROWS // 2 if self._sort_terms(table) else 0
             for moved in self._move(table, wait):
                 self._history.unfreed_rows += moved
                 yield moved
@@ -107,7 +107,7 @@ class Round:
 
     def _has_much_to_free(self) -> bool:
         """Return whether earlier steps have left as many dead rows as may wait."""
-        return self._history.unfreed_rows >= _UNFREED_GROUPS * policy.FULL_ROWS
+        return self._history.unfreed_rows >= _UNFREED_STEPS * policy.STEP_ROWS
 
     def _move(self, table: ShardTable, wait: Wait) -> Iterator[int]:
         """Sort or compact one table, yielding each step's row count. Stop if DDL or a constraint interferes."""
@@ -187,7 +187,7 @@ class Round:
         with self._store.key_maps.connect() as connection:
             blocks = blocks_by_group(connection, table, groups, terms)
         chosen = set(
-            blocks if self._policy.sorts_all else to_merge(blocks, _MERGE_RATIO, policy.FULL_ROWS // 2)
+            blocks if self._policy.sorts_all else to_merge(blocks, _MERGE_RATIO, policy.STEP_ROWS // 2)
         )
         for step in self._policy.steps(groups):
             chosen.update(group for group in blocks if any(group.rowids.start in rowids for rowids in step))
@@ -217,7 +217,7 @@ class Round:
 
     def _is_large(self, table: ShardTable) -> bool:
         """Return whether a table is compacted in the background, and so large that a few row groups hardly count."""
-        return self._policy is policy.AUTOMATIC and table.stored_rows >= _LARGE_GROUPS * policy.FULL_ROWS
+        return self._policy is policy.AUTOMATIC and table.stored_rows >= _LARGE_STEPS * policy.STEP_ROWS
 
     def _has_unsorted_tail(self, table: ShardTable) -> bool:
         """Return whether enough rows have been appended out of order to a large sorted table. This scans only them."""
@@ -225,11 +225,11 @@ class Round:
             return False
         end = self._last_rowid(table) + 1
         start = self._history.tails[table.name] = min(self._history.tails.get(table.name, end), end)
-        if end - start < policy.FULL_ROWS // _TAILS_PER_GROUP:
+        if end - start < policy.STEP_ROWS // _TAILS_PER_STEP:
             return False
         with self._store.key_maps.connect() as connection:
             tail = unsorted_rows(connection, table, start, terms)
-        if tail is None or tail.rows > policy.FULL_ROWS:  # A merge sees to that many.
+        if tail is None or tail.rows > policy.STEP_ROWS:  # A merge sees to that many.
             self._history.tails[table.name] = end
             return False
         self._tails[table.name] = tail
@@ -238,7 +238,7 @@ class Round:
     def _is_unsorted(self, table: ShardTable) -> bool:
         """Return whether a sorted table's row groups overlap enough to need sorting again.
 
-        This scans its sort key, so it returns False until there is half a row group of new rows. OPTIMIZE TABLE always
+        This scans its sort key, so it returns False until there is half a step of new rows. OPTIMIZE TABLE always
         sorts.
         """
         if not (terms := self._sort_terms(table)) or self._policy.sorts_all:
@@ -247,7 +247,7 @@ class Round:
             self._last_rowid(table),
             self._history.ordered.get(table.name, (terms, 0)),
         )
-        if known == terms and abs(last_rowid - before) < policy.FULL_ROWS // 2:
+        if known == terms and abs(last_rowid - before) < policy.STEP_ROWS // 2:
             return False
         if self._blocks_to_merge(table, terms):
             return True

@@ -22,7 +22,7 @@ def on_disk(tmp_path):
 
 @pytest.fixture
 def small_steps(monkeypatch):
-    monkeypatch.setattr(policy, "FULL_ROWS", 50)
+    monkeypatch.setattr(policy, "STEP_ROWS", 50)
     monkeypatch.setattr(merge, "BLOCK_ROWS", 10)
 
 

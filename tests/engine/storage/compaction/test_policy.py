@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from duckraft.engine.storage.compaction.policy import AUTOMATIC, FULL_ROWS, RowGroup
+from duckraft.engine.storage.compaction.policy import AUTOMATIC, STEP_ROWS, RowGroup
 
-FULL = (FULL_ROWS, FULL_ROWS)
+FULL = (STEP_ROWS, STEP_ROWS)
 
 
 def table(*sizes, size_bytes=0):
@@ -25,8 +25,8 @@ def test_a_few_deleted_rows_matter_only_if_they_are_wide():
 
 
 def test_only_sparse_row_groups_of_a_large_table_move():
-    steps = AUTOMATIC.steps(table((FULL_ROWS, 10), FULL, (FULL_ROWS, 0), (FULL_ROWS, 10), FULL))
-    assert steps == [[range(FULL_ROWS), range(3 * FULL_ROWS, 4 * FULL_ROWS)]]
+    steps = AUTOMATIC.steps(table((STEP_ROWS, 10), FULL, (STEP_ROWS, 0), (STEP_ROWS, 10), FULL))
+    assert steps == [[range(STEP_ROWS), range(3 * STEP_ROWS, 4 * STEP_ROWS)]]
 
 
 def test_a_small_table_moves_up_to_its_end_in_one_step():
