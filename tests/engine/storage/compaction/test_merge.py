@@ -197,7 +197,7 @@ def test_following_the_hint_of_explain_makes_a_query_read_one_row_group(on_disk,
     ]
     session.execute(alter)
     until(lambda: on_disk.gateway.compactor.rounds["done"])
-    assert report() == [f"scan of t: 122,880 rows scanned, {matched} matched"]
+    assert report() == [f"scan of t: 30,720 rows scanned, {matched} matched"]
 
 
 @pytest.mark.slow

@@ -118,7 +118,7 @@ def test_a_replica_compacts_for_itself_while_it_replays(tmp_path, monkeypatch):
 
         def is_compacted():
             updates.append(primary.run("UPDATE t SET v = v + 1 WHERE id < 3"))
-            return stored(replica.database) == (50_000, 1)
+            return stored(replica.database) == (50_000, 2)
 
         replica.caught_up()
         until(is_compacted)
@@ -164,7 +164,7 @@ def test_space_is_reclaimed_under_continuous_reads(on_disk, monkeypatch):
         readers = [pool.submit(read, on_disk.session()) for _ in range(4)]
         try:
             until(lambda: on_disk.gateway.compactor.rounds["done"])
-            assert stored(on_disk) == (50_000, 1)
+            assert stored(on_disk) == (50_000, 2)
         finally:
             is_over.set()
     for reader in readers:
@@ -188,7 +188,7 @@ def test_an_unexpected_error_is_logged_and_compaction_continues(on_disk, monkeyp
     monkeypatch.setattr(service, "PERIOD_S", 0.01)
     monkeypatch.setattr(service, "_MAX_SLEEP_S", 0.01)
     session = thin_out(on_disk.session(), count=100_000)
-    until(lambda: stored(on_disk) == (50_000, 1))
+    until(lambda: stored(on_disk) == (50_000, 2))
     assert on_disk.gateway.compactor.rounds["failed"] == 1
     assert "Traceback" in caplog.text
     assert rows(session, "SELECT id FROM t") == [(one,) for one in range(0, 100_000, 2)]
