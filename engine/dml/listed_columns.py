@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 from array import array
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from datetime import date, datetime
 from decimal import Decimal
 from functools import partial
@@ -107,7 +107,10 @@ def _column(
     target: Column | None,
 ) -> ListedColumn:
     """Convert one column of a list, given its strings and the values of its parameters."""
-    kind, distinct = "" if target is None else target.type, set(cells)
+    kind = "" if target is None else target.type
+    if kind and strings is None and values is None and _are_all(_unquoted_pattern(kind), cells):
+        return ListedColumn(cells, kind, target)
+    distinct = set(cells)
     if len(distinct) == 1 and fold(cells[0]) == NOW:
         return ListedColumn(None, kind, target)
     if "::" in "".join(distinct):
@@ -237,7 +240,7 @@ def _own_type(bare: set[str], *, is_decimal: bool = False) -> str:
     return f"DECIMAL({width},{scale})"
 
 
-def _are_all(pattern: str, cells: set[str]) -> bool:
+def _are_all(pattern: str, cells: Collection[str]) -> bool:
     """Return whether all of one or more cells match a pattern."""
     return re.fullmatch(rf"(?>(?:{pattern}),)++", ",".join(cells) + ",", re.IGNORECASE) is not None
 
@@ -251,11 +254,13 @@ def as_array(texts: Sequence[str | None]) -> pa.Array:
     import pyarrow as pa
 
     present, validity = cast("Sequence[str]", texts), None
-    if None in texts:
-        validity = pa.py_buffer(np.packbits([text is not None for text in texts], bitorder="little"))
-        present = [text or "" for text in texts]
     try:
-        data = (joined := "".join(present)).encode()
+        joined = "".join(present)
+    except TypeError:  # This finds a NULL in a fraction of the time that a search takes.
+        validity = pa.py_buffer(np.packbits([text is not None for text in texts], bitorder="little"))
+        joined = "".join(present := [text or "" for text in texts])
+    try:
+        data = joined.encode()
         lengths = map(len, present if len(data) == len(joined) else map(str.encode, present))
         offsets = array("i", accumulate(lengths, initial=0))
     except (UnicodeError, OverflowError):  # A text has a lone surrogate, or all take more than 2 GB.

@@ -11,6 +11,7 @@ to ten decimals as long as they keep six digits. `value_checks.py` finds which v
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 from dataclasses import replace
 from decimal import Decimal, InvalidOperation
 from typing import Any
@@ -71,6 +72,12 @@ class Bound:
         if not number.is_finite() or decimals > DEFAULT_SCALE or whole > MAX_PRECISION - DEFAULT_SCALE:
             raise self.limit_error(str(value))
         return True
+
+    def fits_all(self, texts: Sequence[str | None]) -> bool:
+        """Return whether each of a column's texts `fits`. Raises DataError as that does."""
+        if self.length and max(map(len, filter(None, texts)), default=0) <= self.length:
+            return True
+        return all(self.fits(text) for text in set(texts) if text is not None)
 
     def guarded(self, expression: str) -> str:
         """Return an SQL expression wrapped in a guard that fails if its value exceeds the column's length or scale.

@@ -194,7 +194,7 @@ class ListedWrite(Statement, Generic[_P]):
             and not all(map(_FITS_NUMERIC, filter(None, texts)))
         ):
             raise DoubtfulError  # A literal with this cast keeps all its digits.
-        if bound is not None and not all(bound.fits(text) for text in set(texts) if text is not None):
+        if bound is not None and not bound.fits_all(texts):
             raise DoubtfulError
         if not column.has_strings:
             return as_array(texts)

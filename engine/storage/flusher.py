@@ -43,7 +43,7 @@ class Flusher:
 
     @property
     def is_active(self) -> bool:
-        """Return whether rows were written within about the last period."""
+        """Return whether rows were written within about the last period, or extents are being copied."""
         return self._thread is not None
 
     def note_write(self, memtable: Memtable) -> None:
@@ -92,10 +92,11 @@ class Flusher:
 
     def _fill_extent(self) -> bool:
         """Copy one range of rows that is due, so that a flush waits for no more. Return whether there was one."""
-        due = [store for store in list(self._stores.values()) if store.extents.is_due]
+        stores = list(self._stores.values())
+        due = [store for store in stores if store.extents.is_due and not store.supervisor.is_down]
         if due:
-            with _logging_errors("fill the extent cache of", store := due[0]):
-                store.extents.fill()
+            with _logging_errors("fill the extent cache of", due[0]):
+                due[0].extents.fill()
         return bool(due)
 
     def _count_query_flushes(self) -> dict[int, int]:

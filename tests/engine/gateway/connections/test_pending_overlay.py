@@ -11,7 +11,7 @@ import pytest
 
 from duckraft.engine.errors import DataError
 from duckraft.engine.storage.memtable import Memtable
-from tests.support.pending_rows import flush_counts, has_pending_rows, memtables
+from tests.support.pending_rows import flush, flush_counts, has_pending_rows, memtables
 
 pytestmark = [pytest.mark.sql, pytest.mark.usefixtures("rows_stay_pending")]
 
@@ -152,3 +152,35 @@ def test_a_query_overlays_only_rows_that_it_may_read(database, session, oracle):
         assert (plan.get("pending_rows", 0), plan.get("replaced_keys", 0)) == overlaid, write
         assert has_pending_rows(database)
         assert flush_counts(database) == before, write
+
+
+NESTED = {
+    "BOOLEAN": "i % 2 = 0",
+    "ENUM('a', 'b', 'c')": "['a', 'b', 'c'][i % 3 + 1]",
+    "HUGEINT": "i::HUGEINT << 70",
+    "TEXT[]": "list_transform(range(i % 4), lambda x: nullif(x + i, 9)::TEXT)",
+    "INT[2]": "[nullif(i % 3, 0), i]",
+    "MAP(TEXT, INT[])": "MAP {i::TEXT: [i, NULL]}",
+    "STRUCT(a BOOL, b STRUCT(c TEXT[], d INT[2]))": "{a: i < 9, b: if(i % 4 > 0, {c: [i::TEXT], d: [i, 0]}, NULL)}",
+    "STRUCT(a INT)[]": "[{a: i}, NULL, {a: NULL}]",
+}
+
+
+def test_nested_values_survive_the_slices_of_a_batch(database, session):
+    columns = ", ".join(f"c{at} {kind}" for at, kind in enumerate(NESTED))
+    values = ", ".join(f"if(i % 5 > 0, {value}, NULL)" for value in NESTED.values())
+    queries = [
+        f"FROM nested WHERE {condition} ORDER BY id" for condition in ("true", "id = 71", "id IN (3, 62)")
+    ]
+    with duckdb.connect() as plain:
+        plain.execute(create := f"CREATE TABLE nested (id INT PRIMARY KEY, n INT, {columns})")
+        session.execute(f"{create} SHARD BY HASH (id)")
+        for bounds in ("300", "60, 75"):
+            source = f"SELECT i, 0, {values} FROM range({bounds}) AS r(i)"
+            for each in (plain, session):
+                each.execute(f"INSERT INTO nested {source} ON CONFLICT DO UPDATE SET n = n + 1")
+            assert has_pending_rows(database)
+            for sql in queries:
+                assert session.execute(sql).fetchall() == plain.execute(sql).fetchall()
+        flush(database)
+        assert session.execute(queries[0]).fetchall() == plain.execute(queries[0]).fetchall()
