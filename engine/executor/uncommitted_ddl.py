@@ -36,13 +36,14 @@ from ..gateway.results.result import Result
 from ..lazy import regex
 from ..parser.classify import ROW_WRITES, StatementKind
 from ..parser.statement import Statement
+from ..retry import until
 from ..transactions.transaction import State, Transaction
 from ..types import Parameters, fold
 from .context import Context, Handler
 from .layout_changes import MovedError
 from .used_tables import uses_of, with_external_definitions
 
-_STEP_S = 0.005
+_STEP_S, _VIEW_WAIT_S = 0.005, 5.0
 _READER_WAIT_S = 1.0
 """A read for another node then gives up its locks and is planned again, since no deadlock detector sees its wait."""
 _READ_NOTHING = frozenset(
@@ -70,12 +71,15 @@ def wait_for_ddl(proceed: Handler, context: Context, statement: Statement, param
     if own.current is not None and own.current.unseen:
         check_visible(context, own.current, statement)
     _check_not_redefined(context, statement)
+    column_changes = context.gateway.views.column_changes
     try:
         result = proceed(context, statement, parameters)
-    except ProgrammingError:
+    except ProgrammingError as error:
         # An object may be missing because it was being rolled back, or is newer than the snapshot.
         _check_not_redefined(context, statement)
-        if statement.kind is StatementKind.QUERY and _raced_with_ddl(context, statement, catalog):
+        if statement.kind is StatementKind.QUERY and (
+            _raced_with_ddl(context, statement, catalog) or _met_outdated_view(context, error, column_changes)
+        ):
             raise MovedError from None
         raise
     if catalogs.current is not catalog and statement.kind is StatementKind.QUERY:
@@ -261,6 +265,19 @@ def _raced_with_ddl(context: Context, statement: Statement, start_catalog: Catal
     gone = {table.name for table in start_catalog.ready_tables() if now.table(*table.key) is None}
     names = closed_names(now) | renewed | gone
     return _may_see_uncommitted(context, statement, now) and bool(used_names(context, statement, names))
+
+
+def _met_outdated_view(context: Context, error: Error, column_changes: int) -> bool:
+    """Return whether a query may have failed because a table's view had other columns than its shards.
+
+    An autocommit query takes no lock, and DDL replaces the view just after the shards have committed. This waits until
+    it has.
+    """
+    views = context.gateway.views
+    if error.sqlstate != "42703" or context.connections.transactions.current is not None:
+        return False
+    until(lambda: not views.has_outdated_columns, _VIEW_WAIT_S, _STEP_S)
+    return views.column_changes != column_changes
 
 
 def used_names(context: Context, statement: Statement, names: Iterable[str]) -> list[str]:

@@ -53,6 +53,17 @@ class GatewayViews:
         """These tables have no view yet, because a column calls a missing function."""
         self._stubs: dict[tuple[str, str], DistributedTable] = {}
         self._triggers: list[Trigger] = []
+        self._columns: dict[tuple[str, str], list[str]] = {}
+        """The view of each table lists these columns."""
+        self.column_changes = 0
+        """This counts how often a view has been replaced by one with other columns."""
+
+    @property
+    def has_outdated_columns(self) -> bool:
+        """Return whether DDL is changing the columns of a table, but not yet of its view. Any thread may call this."""
+        catalog = self._catalogs.saved_ahead or self._catalogs.current
+        shown = ((self._columns.get(key), table) for key, table in catalog.tables.items())
+        return any(names not in (None, _column_names(table)) for names, table in shown)
 
     def create_all(self, tables: Sequence[Table]) -> None:
         """Create the table views at startup. An unreadable table is deferred, and does not block the others."""
@@ -99,6 +110,9 @@ class GatewayViews:
             # The DDL has committed, and only this connection may exceed the memory limit.
             for sql in statements:
                 duck.execute(self._instance, sql)
+        names = _column_names(table)
+        self.column_changes += self._columns.get(table.key, names) != names
+        self._columns[table.key] = names
 
     def _keys_sql(self, table: Table, text: str | None = None) -> list[str]:
         """Return the COMMENT that stores a table's keys and indexes for introspection, or [] if it has none."""
@@ -147,6 +161,7 @@ class GatewayViews:
     def drop_views(self, table: Table) -> None:
         """Drop the views of a table."""
         self._unreadable = [other for other in self._unreadable if other.key != table.key]
+        self._columns.pop(table.key, None)
         for name in (table.name, row_view_name(table)):
             view = f"{HOME}.{quote_identifier(table.schema)}.{quote_identifier(name)}"
             duck.execute(self._instance, f"DROP VIEW IF EXISTS {view}")
@@ -194,3 +209,8 @@ class GatewayViews:
                 make_definition(self._instance, names, text, self._catalogs.current.comments)
                 return True
         return False
+
+
+def _column_names(table: Table) -> list[str]:
+    """Return the names of a table's columns."""
+    return [column.name for column in table.columns]

@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+import threading
+from concurrent.futures import ThreadPoolExecutor
+
 import pytest
 
 from duckraft.engine.database import Database
 from duckraft.engine.ddl import ddl
 from duckraft.engine.ddl.transactional import rollback
 from duckraft.engine.dispatch import execution
+from duckraft.engine.executor import uncommitted_ddl
 from duckraft.engine.session import Session
 from tests.engine.ddl.transactional.migration import run
 from tests.engine.executor.support import BackgroundSession
@@ -234,3 +238,27 @@ def test_a_query_without_a_ddl_race_keeps_its_rows(
     run(other, "CREATE TEMP VIEW mine AS FROM t", "ATTACH ':memory:' AS side")
     monkeypatch.setattr(execution, "_general_path", beside)
     assert rows(other, "SELECT sum(v) FROM mine") == [(6,)]
+
+
+@pytest.mark.parametrize("change", ["DROP COLUMN extra", "RENAME COLUMN extra TO other"])
+def test_a_query_outlasts_the_moment_in_which_a_view_has_a_dropped_column(change, monkeypatch):
+    def refresh_after_the_query_has_failed(version):
+        answers.append(pool.submit(lambda: reader.execute("SELECT sum(k) FROM query_table('t')").fetchall()))
+        until(lambda: is_waiting.is_set() or answers[0].done())
+        refresh(version)
+
+    def wait(condition, *_):
+        is_waiting.set()
+        until(condition)
+
+    answers, is_waiting = [], threading.Event()
+    with Database.open(shards=2) as database, ThreadPoolExecutor(1) as pool:
+        writer, reader, views = database.session(), database.session(), database.gateway.views
+        writer.execute("CREATE TABLE t AS SELECT range AS k, 0 AS extra FROM range(4)")
+        refresh = views.refresh_since
+        monkeypatch.setattr(views, "refresh_since", refresh_after_the_query_has_failed)
+        monkeypatch.setattr(uncommitted_ddl, "until", wait)
+        writer.execute(f"ALTER TABLE t {change}")
+        assert answers[0].result() == [(6,)]
+        assert is_waiting.is_set()
+        assert error_of(reader, "SELECT extra FROM t").sqlstate == "42703"
