@@ -29,11 +29,15 @@ PREFIX = "duckraft_session_"
 """The names of the parameters begin with this."""
 
 _CACHED_VALUES = 50_000
-_PURE_WORDS = frozenset({"CAST", "TRY_CAST", "AS", "NULL", "NULLIF", "COALESCE", "LOWER", "UPPER", "TRIM"})
+_PURE_WORDS = frozenset({"AS", "NULL", "CASE", "WHEN", "THEN", "ELSE", "END"})
+_TEXT_CHECKS = frozenset({"TRANSLATE", "REGEXP_FULL_MATCH", "REGEXP_MATCHES", "REGEXP_REPLACE"})
+"""The `postgresql` dialect passes a text through these functions before it casts it."""
+_PURE_FUNCTIONS = _TEXT_CHECKS | {"CAST", "TRY_CAST", "NULLIF", "COALESCE", "LOWER", "UPPER", "TRIM"}
 _PURE_SYMBOLS = frozenset({"(", ")", ",", "::", "||", "->", "->>"})
 _PLAIN_TYPES = frozenset({"SMALLINT", "INTEGER", "BIGINT", "VARCHAR", "UUID"})
 _TYPE_WORDS = _PLAIN_TYPES | {"INT", "INT2", "INT4", "INT8", "TEXT", "JSON"}
-_TEXT, _INTEGER = r"CAST\(\$\w+ AS VARCHAR\)", "(?:INT|INT4|INT8|INTEGER|BIGINT)"
+_VALUE, _INTEGER = r"CAST\(\$\w+ AS VARCHAR\)", "(?:INT|INT4|INT8|INTEGER|BIGINT)"
+_TEXT = rf"\s*(?:{_VALUE}|translate\({_VALUE}, '[a-z._]+', '\?+'\))\s*"
 _INTEGER_CAST = regex(rf"(?i){_TEXT}\s*::\s*{_INTEGER}|CAST\({_TEXT} AS {_INTEGER}\)")
 _SHORT_INTEGER = regex(r"-?[0-9]{1,9}")
 
@@ -164,8 +168,8 @@ class SessionParameters:
             is_type = lexeme.upper in _TYPE_WORDS and (
                 reader.word(at - 1) == "AS" or reader.symbol(at - 1) == "::"
             )
-            is_pure = lexeme.upper in _PURE_WORDS and (
-                lexeme.upper in ("AS", "NULL") or reader.symbol(at + 1) == "("
+            is_pure = lexeme.upper in _PURE_WORDS or (
+                lexeme.upper in _PURE_FUNCTIONS and reader.symbol(at + 1) == "("
             )
             is_value = lexeme.kind in (Kind.STRING, Kind.NUMBER, Kind.PARAMETER)
             if not (is_type or is_pure or is_value or lexeme.text in _PURE_SYMBOLS):

@@ -142,6 +142,27 @@ def test_a_policy_on_the_shard_key_routes_to_one_shard(session):
     assert "total: 2 rows" in str(run(session, "EXPLAIN ANALYZE FROM t"))
 
 
+@pytest.mark.parametrize("dialect", ["duckdb", "postgresql"])
+@pytest.mark.parametrize(
+    ("kind", "value"), [("INTEGER", "{}"), ("UUID", "00000000-0000-0000-0000-00000000000{}")]
+)
+def test_a_setting_that_is_cast_routes_in_both_dialects(session, dialect, kind, value):
+    run(
+        session,
+        f"CREATE TABLE t (tenant {kind}, id INTEGER) SHARD BY HASH (tenant)",
+        f"INSERT INTO t VALUES ('{value.format(1)}', 1), ('{value.format(2)}', 2)",
+        f"SET dialect = {dialect}",
+        "CREATE ROLE app",
+        "GRANT SELECT ON t TO app",
+        f"CREATE POLICY own ON t USING (tenant = current_setting('app.tenant')::{kind})",
+        "ALTER TABLE t ENABLE ROW LEVEL SECURITY",
+        "SET ROLE app",
+    )
+    for tenant in (1, 2):
+        assert run(session, f"SET app.tenant = '{value.format(tenant)}'", "SELECT id FROM t") == [(tenant,)]
+    assert len(run(session, "EXPLAIN ROUTE SELECT count(*) FROM t")) == 1
+
+
 @pytest.mark.internals
 @pytest.mark.parametrize(
     "sql", ["SELECT max(id) FROM t", "SELECT max(a.id) FROM t a JOIN t b ON a.id = b.id"]
