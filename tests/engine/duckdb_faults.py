@@ -135,16 +135,18 @@ def point_writes(batch):
     return ["BEGIN", *(f"INSERT INTO t VALUES ({batch * 1000 + i}, {batch})" for i in range(ROWS)), "COMMIT"]
 
 
+_READS = ["SELECT sum(batch) FROM t", "SELECT max(rowid) FROM t"]
+"""The first query overlays the pending rows, and the second has to flush them."""
 SCENARIOS = {  # Each maps a batch number to the setup statements and those to inject faults into.
     "commit": lambda batch: ([], [load(batch)]),
     "transaction": lambda batch: ([], ["BEGIN", load(batch), "SELECT count(*) FROM t", "COMMIT"]),
     "sequence": lambda batch: ([], [f"INSERT INTO t SELECT -nextval('s'), {batch} FROM range({ROWS})"]),
     "returning": lambda batch: ([], [f"{load(batch)} RETURNING id"]),
     "prepared": lambda batch: (["BEGIN", load(batch), "PREPARE TRANSACTION 'p'"], ["COMMIT PREPARED 'p'"]),
-    "flush": lambda batch: (point_writes(batch), ["SELECT sum(batch) FROM t"]),
+    "flush": lambda batch: (point_writes(batch), _READS),
     "change batch": lambda batch: (
         [load(batch)],
-        [f"{load(batch)} ON CONFLICT DO UPDATE SET batch = t.batch", "SELECT sum(batch) FROM t"],
+        [f"{load(batch)} ON CONFLICT DO UPDATE SET batch = t.batch", *_READS],
     ),
     "checkpoint": lambda batch: (point_writes(batch), ["CHECKPOINT"]),
     "ddl": lambda batch: ([load(batch)], [f"ALTER TABLE t ADD c{batch} INT", f"ALTER TABLE t DROP c{batch}"]),
