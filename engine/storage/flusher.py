@@ -128,10 +128,10 @@ def _flush(store: ShardStore) -> None:
 
 @contextmanager
 def _logging_errors(action: str, store: ShardStore) -> Iterator[None]:
-    """Log whatever the block raises, so that the thread goes on."""
+    """Log and suppress whatever the block raises."""
     try:
         yield
     except Error as error:
         log.debug("could not %s shard %d: %s", action, store.number, error.message)
-    except Exception:
+    except Exception:  # A bug must show in the log, rather than end all flushing.
         log.exception("could not %s shard %d", action, store.number)

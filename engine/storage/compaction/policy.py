@@ -1,7 +1,7 @@
 """The compaction policy decides which rows of a table are moved, and in which steps.
 
-Amounts are measured by *weight*: 1 is what a step moves, which is `STEP_ROWS` or, if rows are wide, `_STEP_BYTES` of
-them. A table that fits into one step keeps the order of its rows.
+Amounts are measured by *weight*: 1 is what a step moves, which is `STEP_ROWS` or, if rows are wide, `_STEP_FILE_BYTES`
+of them. A table that fits into one step keeps the order of its rows.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from ..shard import ROW_GROUP_ROWS
 
 _STEP_GROUPS = 4
 STEP_ROWS = _STEP_GROUPS * ROW_GROUP_ROWS
-_STEP_BYTES = 16 << 20
+_STEP_FILE_BYTES = 16 << 20
 _SMALL_WEIGHT = 0.25 / _STEP_GROUPS
 _STEP_RANGES = 16
 
@@ -38,7 +38,7 @@ class RowGroup:
     @property
     def weight(self) -> float:
         """Return the amount of live data as a fraction of a step, by rows or bytes if that is more."""
-        return max(self.rows / STEP_ROWS, self.size_bytes / _STEP_BYTES) * self.live / self.rows
+        return max(self.rows / STEP_ROWS, self.size_bytes / _STEP_FILE_BYTES) * self.live / self.rows
 
 
 @dataclass(frozen=True, slots=True)
