@@ -5,7 +5,7 @@ from __future__ import annotations
 import random
 import socket
 from collections.abc import Container
-from contextlib import ExitStack
+from contextlib import suppress
 
 from duckraft.engine.errors import OperationalError
 
@@ -15,6 +15,7 @@ LOWEST, HIGHEST = 20_000, 32_000
 On an ephemeral port, a client that keeps retrying a stopped server would eventually connect to itself, and the server
 could not restart.
 """
+_CONNECT_TIMEOUT_S = 0.1
 
 
 def resolve_host(host: str) -> tuple[socket.AddressFamily, str]:
@@ -26,24 +27,38 @@ def resolve_host(host: str) -> tuple[socket.AddressFamily, str]:
 
 
 def free_ports(count: int, host: str = "127.0.0.1", *, but: Container[int] = ()) -> list[int]:
-    """Return `count` distinct free ports that are not in `but`. Raises OperationalError or OSError."""
+    """Return `count` distinct free ports that are not in `but`. Raises OperationalError or OSError.
+
+    No call in any process returns them again for about a minute, which gives their servers time to start.
+    """
     found: list[int] = []
     family, address = resolve_host(host)
-    with ExitStack() as held:
-        # The order is random, so that concurrent callers rarely pick the same port.
-        for port in random.sample(range(LOWEST, HIGHEST), HIGHEST - LOWEST):
-            if len(found) == count:
-                return found
-            if port in but:
-                continue
-            probe = held.enter_context(socket.socket(family))
-            try:
-                probe.bind((address, port))
-            except OSError:
-                probe.close()
-            else:
-                found.append(port)
+    for port in random.sample(range(LOWEST, HIGHEST), HIGHEST - LOWEST):
+        if len(found) < count and port not in but and _reserve(family, address, port):
+            found.append(port)
+        if len(found) == count:
+            return found
     raise OperationalError(f"could not find {count} free ports on {host}", sqlstate="58030")
+
+
+def _reserve(family: socket.AddressFamily, address: str, port: int) -> bool:
+    """Leave an unused port in the state TIME_WAIT, and return whether it was unused.
+
+    Only a socket with SO_REUSEADDR can then bind it. Servers have that option, and this probe binds without it.
+    """
+    with socket.socket(family) as probe:
+        try:
+            probe.bind((address, port))
+        except OSError:
+            return False
+        with suppress(OSError), socket.socket(family) as client:  # A firewall may forbid this.
+            probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            probe.listen()
+            probe.settimeout(_CONNECT_TIMEOUT_S)
+            client.settimeout(_CONNECT_TIMEOUT_S)
+            client.connect(probe.getsockname())
+            probe.accept()[0].close()  # The side that closes first has to wait.
+    return True
 
 
 def is_free(port: int, host: str) -> bool:

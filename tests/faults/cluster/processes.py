@@ -283,7 +283,7 @@ class Cluster:
     def _add(self, count: int, fixed_ports: Sequence[int] = ()) -> list[Node]:
         """Add `count` nodes without starting them, and return them."""
         secret = self._folder / "secret"
-        ports = iter(fixed_ports or free_ports(3 * count))  # Separate calls could repeat a port.
+        ports = iter(fixed_ports or free_ports(3 * count))
         for number in range(len(self.nodes) + 1, len(self.nodes) + count + 1):
             name = f"n{number}"
             listen, postgres, lines = (f"127.0.0.1:{next(ports)}" for _ in range(3))

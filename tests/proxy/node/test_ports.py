@@ -28,3 +28,12 @@ def test_a_port_in_use_is_skipped(monkeypatch: pytest.MonkeyPatch) -> None:
         pytest.raises(OperationalError, match="could not find 1 free ports"),
     ):
         free_ports(1)
+
+
+def test_a_port_is_not_given_out_again_before_its_server_has_started(monkeypatch: pytest.MonkeyPatch) -> None:
+    first = free_ports(1)[0]
+    monkeypatch.setattr(ports, "LOWEST", first)
+    monkeypatch.setattr(ports, "HIGHEST", first + 1)
+    with pytest.raises(OperationalError, match="could not find 1 free ports"):
+        free_ports(1)
+    assert ports.is_free(first, "127.0.0.1")
