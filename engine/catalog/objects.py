@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import field
 from enum import StrEnum
+from functools import lru_cache
 from typing import TYPE_CHECKING
 
 from ..access.roles import Object
@@ -111,6 +112,12 @@ class UniqueKey:
         return not (self.expressions or self.condition or self.deferrable)
 
 
+@lru_cache(4096)
+def _folded_key(schema: str, name: str) -> tuple[str, str]:
+    """Return a table's key. A write asks for it dozens of times."""
+    return fold(schema), fold(name)
+
+
 @dataclass(frozen=True, slots=True)
 class Table:
     """A `Table` describes a table's columns, keys and sharding.
@@ -153,7 +160,7 @@ class Table:
     @property
     def key(self) -> tuple[str, str]:
         """Return the catalog key, which is the lowercase (schema, name)."""
-        return (fold(self.schema), fold(self.name))
+        return _folded_key(self.schema, self.name)
 
     @property
     def rows_version(self) -> int:

@@ -202,6 +202,8 @@ class ChangeBatch:
     def dead_positions(self, keys: Iterable[Key] = ()) -> set[int]:
         """Return the positions among all `inserted_rows` of those that were overwritten, or have one of these keys."""
         locations = {*self._overwritten, *(self.locations.get(key, DELETED) for key in keys)} - {DELETED}
+        if not locations:
+            return set()
         starts = dict(zip(self._inserts, accumulate(map(len, self.inserted_rows), initial=0), strict=False))
         return {starts[at >> _ROW_BITS] + (at & _ROW_MASK) for at in locations}
 

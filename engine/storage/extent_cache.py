@@ -12,17 +12,21 @@ thread-safe, holds no lock while DuckDB runs, and has no clock.
 
 from __future__ import annotations
 
+import math
 import threading
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import field
+from operator import attrgetter
 from typing import TYPE_CHECKING
 
 from ..errors import Error
 from ..lazy import dataclass
+from ..types import Row
 from .key_map import KeyMaps, TableMaps, tick
 from .outdated_rows import OutdatedRows
 from .shared_reads import FEW_ROWIDS, Selection
+from .write_set import UNKNOWN, RowLayout
 
 if TYPE_CHECKING:
     import pyarrow as pa
@@ -40,6 +44,8 @@ QUERY_COST = 300_000
 _FETCHED_ROW_COST = 12_000
 _COPY_COST = 2_000_000
 _COPIED_VALUE_COST = 5
+
+_END = attrgetter("rowids.stop")
 
 
 @dataclass(slots=True, eq=False)
@@ -82,11 +88,18 @@ class _Table:
             else:
                 self.ranges = [*self.ranges, _Range(range(start, min(end, start + self.extent_rows)))]
 
+    def widen(self, selection: Selection) -> None:
+        """Have further columns copied. A range that was worth copying before is copied again at its next miss."""
+        if not self.selection.has(selection):
+            self.selection = self.selection.joined(selection)
+            for part in self.ranges:
+                part.debt = part.debt if part.extent is None else math.inf
+
     def split(self, rowids: Sequence[int]) -> Iterator[tuple[_Range | None, Sequence[int]]]:
         """Yield each range that has some of these ascending rowids, with them. None stands for those beyond."""
         ranges, at = self.ranges, 0
         while at < len(rowids):
-            if (number := bisect_right(ranges, rowids[at], key=lambda part: part.rowids.stop)) == len(ranges):
+            if (number := bisect_right(ranges, rowids[at], key=_END)) == len(ranges):
                 yield None, rowids[at:]
                 return
             end = bisect_left(rowids, ranges[number].rowids.stop, at)
@@ -147,6 +160,17 @@ class ExtentCache:
             part.used_at = tick()
         return found, missed
 
+    def row(self, name: str, epoch: int, layout: RowLayout, rowid: int) -> Row | None:
+        """Return a row of a shard table as a tuple, None if it is gone, INEXACT, or UNKNOWN if it is not cached."""
+        if (table := self._tables.get(name)) is None or table.epoch != epoch:
+            return UNKNOWN
+        if (number := bisect_right(ranges := table.ranges, rowid, key=_END)) == len(ranges):
+            return UNKNOWN
+        if (extent := (part := ranges[number]).extent) is None or extent.may_have_dead:
+            return UNKNOWN
+        part.used_at = tick()
+        return extent.row(rowid, layout)
+
     def note_query(
         self, maps: TableMaps, rowids: Sequence[int], selection: Selection, end: int, epoch: int
     ) -> None:
@@ -158,7 +182,7 @@ class ExtentCache:
             if not self._maps.is_unchanged(epoch):
                 return
             table = self._tables[maps.name] = self._table(maps) or _Table(maps, epoch, selection, EXTENT_ROWS)
-            table.selection = table.selection.joined(selection)
+            table.widen(selection)
             if self._concurrent is None:
                 table.extend(end)
             self._due.update(dict.fromkeys(self._charge(table, rowids), table))

@@ -11,6 +11,7 @@ import re
 import tempfile
 from collections.abc import Collection, Generator
 from contextlib import closing
+from itertools import compress
 from pathlib import Path
 
 import numpy as np
@@ -18,10 +19,13 @@ import pyarrow as pa
 from numpy.typing import NDArray
 
 from ..adapter import duck
+from ..types import Row
 from ..wal.rows import without_views
 from .mapped_keys import as_uint64
+from .row_decoder import Decoder, decoder_of
 from .row_selection import pieces_at
 from .shared_reads import Selection
+from .write_set import UNKNOWN, RowLayout
 
 _DEAD, _CHANGED = -1, -2
 _MAPPED_BYTES = 8 << 20
@@ -51,6 +55,8 @@ class Extent:
         self.size_bytes = int(self._rows.nbytes) + self._slots.nbytes
         self._current_rows = len(self._rows)
         self._selected: dict[tuple[str, ...], pa.RecordBatch] = {}
+        self._decoder: tuple[RowLayout | None, Decoder | None] = None, None
+        self._slot_at = self._slots.data
 
     @property
     def is_mostly_dead(self) -> bool:
@@ -59,15 +65,24 @@ class Extent:
 
     def read(self, rowids: Collection[int], selection: Selection) -> tuple[list[pa.RecordBatch], list[int]]:
         """Return the current rows with these rowids, and the rowids that DuckDB must be asked for."""
-        slots, start = self._slots.data, self.rowids.start
-        found = [slots[rowid - start] for rowid in rowids]
-        changed = [rowid for rowid, slot in zip(rowids, found, strict=True) if slot == _CHANGED]
+        found = list(map(self._slot_at.__getitem__, map(self.rowids.start.__rsub__, rowids)))
+        changed = list(compress(rowids, map(_CHANGED.__eq__, found))) if _CHANGED in found else []
         if not (positions := [slot for slot in found if slot >= 0]):
             return [], changed
         if (rows := self._selected.get(selection.columns)) is None:
             rows = self._rows.select([*map(self.selection.columns.index, selection.columns)])
             self._selected[selection.columns] = rows
         return pieces_at(rows, positions), changed
+
+    def row(self, rowid: int, layout: RowLayout) -> Row | None:
+        """Return the row with a rowid as a tuple, None if it is gone, INEXACT, or UNKNOWN if DuckDB must tell."""
+        if (slot := self._slot_at[rowid - self.rowids.start]) < 0:
+            return None if slot == _DEAD else UNKNOWN
+        known, decode = self._decoder
+        if known is not layout:
+            has_all = all(name in self.selection.columns for name, _ in layout.fields)
+            self._decoder = layout, (decode := decoder_of(self._rows, layout.fields) if has_all else None)
+        return UNKNOWN if decode is None else decode(slot)
 
     def mark(self, deleted: Collection[int], changed: Collection[int]) -> None:
         """Record that some rows are gone, and that others may be gone or updated. Other extents' rowids are ignored."""

@@ -10,9 +10,11 @@ from __future__ import annotations
 import mmap
 import tempfile
 from bisect import bisect_left
-from collections.abc import Container, Mapping
+from collections.abc import Container, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import field
+from functools import cached_property
+from itertools import chain
 from pathlib import Path
 from typing import TypeAlias
 
@@ -36,7 +38,7 @@ _GROWTH = 4
 """A run is merged into its predecessor unless that is longer than `_MERGED_ROWS` and so many times its own length."""
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class HashRuns:
     """A `HashRuns` holds the sorted runs of each segment, longest first."""
 
@@ -60,43 +62,57 @@ class HashRuns:
         """Return a copy of the hash-to-rowid index restricted to these segments, which are ranges of rowids."""
         return HashRuns({number: runs for number, runs in self.segments.items() if number in numbers})
 
-    def rowids(self, hashes: Words, limit: int) -> list[int] | None:
-        """Return the rowids that may have one of the hashes, or None if there are more than `limit`."""
-        lowest, found = hashes & ~_OFFSET, set[int]()
-        if len(lowest) > _FEW_HASHES:
-            lowest.sort()
-        for number, runs in self.segments.items():
-            for run in runs:
-                # NumPy's search releases the interpreter lock, which costs a busy server more than a few lookups do.
-                hits, words = lowest if len(lowest) <= _FEW_HASHES else lowest[_has(run, lowest)], run.data
-                for low in hits.tolist():
-                    start = bisect_left(words, low)
-                    end = bisect_left(
-                        words, low + (1 << SEGMENT_BITS), start, min(len(words), start + limit + 1)
-                    )
-                    found.update(word - low + (number << SEGMENT_BITS) for word in words[start:end])
-                    if len(found) > limit:
-                        return None
+    @cached_property
+    def _views(self) -> list[tuple[int, memoryview]]:
+        """Return the first rowid of each run's segment and the run's words, the newest run first."""
+        return [
+            (number << SEGMENT_BITS, run.data)
+            for number, runs in sorted(self.segments.items(), reverse=True)
+            for run in reversed(runs)
+        ]
+
+    def rowids_of(self, value: int) -> Iterator[int]:
+        """Yield the rowids that may have one hash, those of newer runs first.
+
+        NumPy's search would release the GIL, which costs a busy server more than the lookup does.
+        """
+        low = value >> SEGMENT_BITS << SEGMENT_BITS
+        for first, words in self._views:
+            at = bisect_left(words, low)
+            while at < len(words) and (offset := words[at] - low) >> SEGMENT_BITS == 0:
+                yield first | offset
+                at += 1
+
+    def rowids(self, hashes: Sequence[int], limit: int) -> list[int] | None:
+        """Return the ascending rowids that may have one of the hashes, or None if there are more than `limit`."""
+        if len(hashes) > _FEW_HASHES:
+            many = np.array(sorted(hashes), np.uint64)
+            hashes = many[self.may_have(many)].tolist()
+        found = set[int]()
+        for rowid in chain.from_iterable(map(self.rowids_of, hashes)):
+            found.add(rowid)
+            if len(found) > limit:
+                return None
         return sorted(found)
 
-    def all_rowids(self, hashes: Words | list[int]) -> Words:
-        """Return the rowids that may have one of many hashes, in any order. Each run is searched once."""
-        lowest, found = np.asarray(hashes, np.uint64) & ~_OFFSET, [NONE]
+    def all_rowids(self, hashes: Words | list[int]) -> list[int]:
+        """Return the ascending rowids that may have one of many hashes."""
+        lowest, found = np.asarray(hashes, np.uint64) & ~_OFFSET, set[int]()
         if len(lowest) >= _SORTED_HASHES:
             lowest.sort()
-        bounds = np.empty((len(lowest), 2), np.uint64)
-        bounds[:, 0], bounds[:, 1] = lowest, lowest + (_OFFSET + np.uint64(1))
-        has_overflowed = bounds[:, 1] == 0
         for number, runs in self.segments.items():
             words = bytearray()
             for run in runs:
-                starts, ends = run.searchsorted(bounds).T
-                ends[has_overflowed] = len(run)
-                is_hit = starts < ends
-                spans = map(slice, starts[is_hit].tolist(), ends[is_hit].tolist())
-                words += b"".join(map(run.data.__getitem__, spans))
-            found.append(np.frombuffer(words, np.uint64) & _OFFSET | np.uint64(number << SEGMENT_BITS))
-        return np.concatenate(found)
+                starts = run.searchsorted(lowest)
+                (hits,) = ((run.take(starts, mode="clip") ^ lowest) <= _OFFSET).nonzero()
+                if len(hits):
+                    ends = run.searchsorted(lowest[hits] | _OFFSET, "right")
+                    words += b"".join(
+                        map(run.data.__getitem__, map(slice, starts[hits].tolist(), ends.tolist()))
+                    )
+            if words:
+                found.update((np.frombuffer(words, np.uint64) & _OFFSET | number << SEGMENT_BITS).tolist())
+        return sorted(found)
 
     def may_have(self, hashes: Words) -> NDArray[np.bool_]:
         """Return for each hash whether a row may have it. Sorted hashes take a fraction of the time."""

@@ -19,6 +19,7 @@ from __future__ import annotations
 import itertools
 import math
 import threading
+from bisect import bisect_left
 from collections import deque
 from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager, suppress
@@ -99,18 +100,14 @@ class KeyMap:
     def rowids(self, hashes: Words) -> list[int]:
         """Return the covered rowids that may have one of any number of hashes, in ascending order."""
         found = self.runs.all_rowids(hashes)
-        return sorted(set(found[found < self.covered].tolist()))
+        return found[: bisect_left(found, self.covered)]
 
-    def candidates(self, hashes: Words | Collection[int]) -> Candidates | None:
+    def candidates(self, hashes: Sequence[int]) -> Candidates | None:
         """Return the rows that may have these hashes, or None if a scan is faster than fetching them."""
-        import numpy as np
-
-        rowids = self.runs.rowids(
-            np.asarray(hashes, np.uint64), max(self.covered // SMALL_ROWS, _MAX_UNION_BRANCHES)
-        )
+        rowids = self.runs.rowids(hashes, max(self.covered // SMALL_ROWS, _MAX_UNION_BRANCHES))
         if rowids is None:
             return None
-        return Candidates(self.table, [rowid for rowid in rowids if rowid < self.covered], self.covered)
+        return Candidates(self.table, rowids[: bisect_left(rowids, self.covered)], self.covered)
 
 
 class TableMaps:
@@ -220,10 +217,10 @@ class TableMaps:
             invariant(not self.count_missing(key), f"the key map of {self.name} has every row that it covers")
         return known
 
-    def if_current(self, key: MappedKey) -> KeyMap | None:
-        """Return a key's map if it covers all rows committed in DuckDB, and otherwise None. This never waits."""
+    def latest(self, key: MappedKey) -> tuple[KeyMap | None, bool]:
+        """Return a key's map if it is built, and whether it covers all rows committed in DuckDB. This never waits."""
         included, known = self._maps.get(key) or (-1, None)
-        return known if included == self._owner.commits and self._owner.changed_at < math.inf else None
+        return known, included == self._owner.commits and self._owner.changed_at < math.inf
 
     def as_of(self, key: MappedKey, began_at: int) -> KeyMap:
         """Return a key's hash-to-rowid index, limited to what is valid for a snapshot taken after `began_at`.

@@ -14,6 +14,7 @@ from . import shard
 from .change_batches import DELETED, ChangeBatch
 from .key_values import Key
 from .operations import Operation
+from .row_decoder import decoder_of
 from .row_writes import Field, RowWrites
 
 if TYPE_CHECKING:
@@ -25,8 +26,6 @@ TableKey = tuple[str, str]
 UNKNOWN: Row = ("unknown",)
 """A lookup returns this if it has no information, and None if the key has no row. Compare it by identity."""
 
-INEXACT: Row = ("inexact",)
-"""A lookup returns this for a row that only DuckDB can provide. Compare it by identity."""
 ENTRY_BYTES = 200
 """This is a row's memory overhead: its tuple, its key, and a dictionary entry."""
 
@@ -37,9 +36,9 @@ class RowLayout:
 
     `name` is quoted and includes the schema. `fields` are the columns whose values Python can represent, starting with
     those of `key`. `is_inexact` is SQL that tests for a value that is unrepresentable after all, or too long.
-    `global_keys` has the positions in `fields` of each global key's columns. `from_arrow` converts one row of a change
-    batch, or returns INEXACT. `has_inexact` is `is_inexact` for a fetched row, since planning that SQL takes longer
-    than fetching one row. `is_whole` says that `fields` are all columns of the table.
+    `global_keys` has the positions in `fields` of each global key's columns. `has_inexact` is `is_inexact` for a
+    fetched row, since planning that SQL takes longer than fetching one row. `is_whole` says that `fields` are all
+    columns of the table.
     """
 
     table: TableKey
@@ -48,7 +47,6 @@ class RowLayout:
     key: tuple[Field, ...]
     is_inexact: str
     global_keys: tuple[tuple[int, ...], ...] = ()
-    from_arrow: Callable[[pa.RecordBatch], Row] = lambda _: INEXACT
     has_inexact: Callable[[Row], bool] = lambda _: False
     is_whole: bool = True
 
@@ -148,7 +146,7 @@ class WriteSet:
             return row
         if (location := batch.locations.get(table.writes.plain(key))) is None:
             return UNKNOWN
-        return None if location == DELETED else layout.from_arrow(batch.row_at(location))
+        return None if location == DELETED else decoder_of(batch.row_at(location), layout.fields)(0)
 
     def find(self, name: TableKey, found: PendingRows) -> None:
         """Add the latest rows of those keys in `found.unknown` that were written here, and remove the keys from it."""

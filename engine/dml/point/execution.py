@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import re
 import time
+from collections import defaultdict
 from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Any
 
@@ -29,8 +30,8 @@ from ...storage.failures import UnsupportedError
 from ...storage.flush_reason import FlushReason
 from ...storage.key_values import Key
 from ...storage.memtable import FLUSH_BYTES
-from ...storage.row_cache import page_of
-from ...storage.write_set import INEXACT, UNKNOWN
+from ...storage.row_decoder import INEXACT
+from ...storage.write_set import UNKNOWN
 from ...tasks import BLOCKING, Task
 from ...transactions.lock_resources import rows_of
 from ...transactions.locks import RowName
@@ -173,6 +174,15 @@ def point_obstacle(context: Context, sql: str) -> str:
     return ""
 
 
+def _missed_by_shard(places: Sequence[tuple[int, Key]], rows: Sequence[Row | None]) -> dict[int, list[int]]:
+    """Return the positions of the unknown ones among the rows for some (shard, key) pairs, by shard."""
+    missed = defaultdict[int, list[int]](list)
+    for at, row in enumerate(rows):
+        if row is UNKNOWN:
+            missed[places[at][0]].append(at)
+    return missed
+
+
 class _KeyLockedError(UnsupportedError):
     """Another transaction has a lock that is needed. The arguments are the shard, the key and the row."""
 
@@ -270,9 +280,11 @@ class _Execution:
         if self._context.settings.own.get(FAST_PATH) == "verify":
             for number, key in places:
                 self._lookup(transaction, number, key)
-        if missed := [place for place, row in zip(places, rows, strict=True) if row is UNKNOWN]:
+        if missed := _missed_by_shard(places, rows):
             self._check_may_block()
-            self._fill_cache(missed)
+            are_few = sum(map(len, missed.values())) <= _MISSES_PER_SHARD * len(missed)
+            for number, own in missed.items():
+                self._fill_cache(number, [places[at][1] for at in own], loads=are_few)
             rows = self._cached_rows(transaction, places)
         if any(row is UNKNOWN or row is INEXACT for row in rows):
             raise UnsupportedError
@@ -285,29 +297,36 @@ class _Execution:
         layout, shared = self._plan.table.layout, self._transactions.shared
         own, gate = transaction.write_sets if transaction else {}, shared.gate
 
-        def read(number: int, key: Key) -> Row | None:
+        def read_one(number: int, key: Key) -> Row | None:
             row = own[number].get(layout, key) if number in own else UNKNOWN
             return shared.stores[number].memtable.get(layout, key) if row is UNKNOWN else row
 
+        def read() -> list[Row | None]:
+            rows = [read_one(*place) for place in places]
+            for number, missed in _missed_by_shard(places, rows).items():
+                peeked = shared.stores[number].memtable.cache.peek(layout, [places[at][1] for at in missed])
+                for at, row in zip(missed, peeked, strict=True):
+                    rows[at] = row
+            return rows
+
         commits = gate.commits
         if gate.quiet:
-            rows = [read(*place) for place in places]
+            rows = read()
             if gate.commits == commits:
                 return rows
         self._check_may_block()
         with gate.snapshot(()):
-            return [read(*place) for place in places]
+            return read()
 
-    def _fill_cache(self, missed: Sequence[tuple[int, Key]]) -> None:
-        """Load the pages of these keys into the row cache. Raises UnsupportedError if futile or slower than DuckDB."""
-        pages = {(number, page_of(key)): (number, key) for number, key in missed}
-        caches = {number: self._transactions.shared.stores[number].memtable.cache for number, _ in pages}
-        are_settled = [cache.note_miss(self._plan.table.layout) for cache in caches.values()]
-        if not all(are_settled) or len(pages) > _MISSES_PER_SHARD * len(caches):
-            raise UnsupportedError
-        for number, key in pages.values():
-            self._limit_cache(number)
-            caches[number].load(self._plan.table.layout, key, expects_neighbors=len(missed) > len(pages))
+    def _fill_cache(self, number: int, keys: Sequence[Key], *, loads: bool) -> None:
+        """Report the misses of a shard to its row cache. With `loads`, it also reads their rows."""
+        cache, layout = self._transactions.shared.stores[number].memtable.cache, self._plan.table.layout
+        self._limit_cache(number)
+        if loads:
+            for key in keys:
+                cache.load(layout, key)
+        else:
+            cache.note_misses(layout, keys)
 
     def _limit_cache(self, number: int) -> None:
         """Set the size limit of a shard's row cache to its share of `memory_limit`."""
@@ -527,7 +546,7 @@ class _Execution:
         cache = self._transactions.write_sets.cache_of(writer) if writer else memtable.cache
         row = (cache if writer else memtable).get(layout, key)
         if row is UNKNOWN:
-            row = cache.peek(layout, key, expects_row=self._plan.verb != "INSERT")
+            (row,) = cache.peek(layout, [key])
         if row is UNKNOWN:
             if not self._reads:
                 raise _CacheMissError
@@ -535,7 +554,7 @@ class _Execution:
             if self._misses > _MISSES_PER_SHARD * len(self._context.execution.shards or (number,)):
                 raise UnsupportedError
             self._limit_cache(number)
-            row = cache.load(layout, key, expects_neighbors=self._is_list)
+            row = cache.load(layout, key)
         elif self._context.settings.own.get(FAST_PATH) == "verify":
             self._check_may_block()
             cache.verify(layout, key)

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from sqlglot import exp
 
@@ -25,17 +25,14 @@ from ...sharding.keys import types_of
 from ...storage.failures import UnsupportedError
 from ...storage.key_values import plain_value
 from ...storage.row_writes import type_name
-from ...storage.write_set import INEXACT, RowLayout
+from ...storage.write_set import RowLayout
 from ...transactions.locks import RowName
 from ...types import Column, Row, fold, quote_identifier
 from ..targets import related_tables
 from .capture import PointCapture
 from .expressions import Compiler, Evaluate
 from .syntax import FUNCTIONS, parsed
-from .values import Cast, cast_to, checked, has_inexact, is_inexact_sql
-
-if TYPE_CHECKING:
-    import pyarrow as pa
+from .values import cast_to, checked, has_inexact, is_inexact_sql
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -146,7 +143,6 @@ def describe(gateway: Gateway, table: Table) -> PointTable:
             fields[: len(key)],
             is_inexact,
             global_keys,
-            partial(_from_arrow, [(column.name, cast_to(type_name(column.type))) for column in columns]),
             partial(has_inexact, [kind for _, kind in fields]),
             is_whole=len(columns) == len(table.columns),
         ),
@@ -168,15 +164,6 @@ def describe(gateway: Gateway, table: Table) -> PointTable:
         None if capture is None else PointCapture(table, columns, capture),
         bool(shard_key) and len(key) != len(shard_key),
     )
-
-
-def _from_arrow(columns: Sequence[tuple[str, Cast | None]], rows: pa.RecordBatch) -> Row:
-    """Return these columns of the first row of a change batch, or INEXACT if Python cannot represent a value."""
-    try:
-        values = ((cast, rows.column(name)[0].as_py()) for name, cast in columns)
-        return tuple(None if value is None or cast is None else cast(value) for cast, value in values)
-    except (UnsupportedError, OverflowError, ValueError):
-        return INEXACT
 
 
 def scope_of(

@@ -18,7 +18,7 @@ from zoneinfo import ZoneInfo
 
 from ...adapter import duck
 from ...storage.failures import UnsupportedError
-from ...storage.row_cache import MAX_VALUE_BYTES, is_long_sql
+from ...storage.row_decoder import MAX_VALUE_BYTES
 
 Cast = Callable[[Any], Any]
 """A cast converts a value that is not None."""
@@ -68,7 +68,8 @@ def is_inexact_sql(name: str, kind: str) -> str:
         return f"NOT system.main.isfinite({name})"
     if kind in ("DATE", "TIMESTAMP", "TIMESTAMPTZ"):
         return f"{name} < '0002-01-01' OR {name} >= '9999-01-01'"
-    return is_long_sql(name, kind)
+    length = {"VARCHAR": "strlen", "JSON": "strlen", "BLOB": "octet_length"}.get(kind)
+    return f"system.main.{length}({name}) > {MAX_VALUE_BYTES}" if length else ""
 
 
 def has_inexact(kinds: Sequence[str], row: Sequence[Any]) -> bool:

@@ -66,7 +66,8 @@ def _hashes(unique: BoundUniqueKey, key: MappedKey, values: Collection[Value], c
     """Hash a unique key's values for its in-memory index, in Python if possible and otherwise in DuckDB."""
     import numpy as np
 
-    if is_computable(key, connect):
+    # The values are texts, of which `hash_value` reads no dates.
+    if not any(kind.startswith(("DATE", "TIME")) for kind in key.types) and is_computable(key, connect):
         return np.array([hash_value(key, value) for value in values], np.uint64)
     parts = [unique.key.read(at, f"v{at}") for at in range(len(key.parts))]
     given = ", ".join(f"unnest(?::VARCHAR[]) AS v{at}" for at in range(len(parts)))

@@ -54,7 +54,7 @@ def hash_keys(connect: Connect, table: Table, keys: Sequence[MappedKey], rows: p
     unique = [[named[name] for name in key.columns] for key in keys]
     if (
         all(kind.name in TYPES for kind in types)
-        and all(TYPES.issuperset(key.types) and is_computable(key, connect) for key in keys)
+        and all("VARCHAR" not in key.types and is_computable(key, connect) for key in keys)
         and not any(column.null_count for columns in unique for column in columns)
     ):
         shard_key = [named[fold(name)] for name in table.shard_key]

@@ -113,7 +113,7 @@ def rows_with_hashes(known: key_map.KeyMap, key: MappedKey, hashes: Words) -> It
     """Yield relations that together have the rows with these hashes."""
     for start in range(0, len(hashes), _SUSPECTS_PER_QUERY):
         some = hashes[start : start + _SUSPECTS_PER_QUERY]
-        rows = known.table if (found := known.candidates(some)) is None else f"({found.query})"
+        rows = known.table if (found := known.candidates(some.tolist())) is None else f"({found.query})"
         yield f"(FROM {rows} WHERE {key.row_hash} IN (SELECT unnest(CAST('{some.tolist()}' AS UBIGINT[]))))"
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from contextlib import closing
+from datetime import UTC, date, datetime
 from uuid import UUID
 
 import pytest
@@ -29,6 +30,16 @@ def test_the_hash_matches_the_installed_duckdb():
         assert duck.rows(connection, f"SELECT {key.hash_of('???')}", value) == [
             (duckdb_hash.hash_value(key, value),)
         ]
+
+
+@pytest.mark.parametrize("text", [[], ["VARCHAR"]])
+def test_dates_and_timestamps_are_hashed(text):
+    key = key_of("DATE", "TIMESTAMP", "TIMESTAMP WITH TIME ZONE", *text)
+    value = [date(1969, 1, 2), datetime(1960, 1, 1, 1), datetime(2026, 1, 1, tzinfo=UTC), *text]
+    assert duckdb_hash.is_computable(key, connect)
+    with connect() as connection:
+        ((expected,),) = duck.rows(connection, f"SELECT {key.hash_of('?' * len(value))}", value)
+    assert duckdb_hash.hash_value(key, value) == expected
 
 
 @pytest.mark.parametrize("text", ["", "\0", "12345678", "twelve bytes", "a\0🦆" * 300])

@@ -17,7 +17,7 @@ def test_every_row_is_found_by_its_hash(first, folder, tmp_path, monkeypatch):
     rowids, runs = np.arange(20_000, dtype=np.uint64) + np.uint64(first), HashRuns()
     for start in range(0, 20_000, 500):
         runs = runs.with_rows(hashes[start : start + 500], rowids[start : start + 500], tmp_path / folder)
-    assert runs.rowids(hashes[::997], 100) == rowids[::997].tolist()
+    assert runs.rowids(hashes[::997].tolist(), 100) == rowids[::997].tolist()
     assert runs.may_have(hashes).tolist() == [True] * 20_000 + [False] * 10_000
     assert runs.count_missing(hashes[:20_000], rowids) == 0
     assert runs.count_missing(hashes[:10], rowids[1:11]) == 10
@@ -28,8 +28,8 @@ def test_every_row_is_found_by_its_hash(first, folder, tmp_path, monkeypatch):
 def test_a_value_with_too_many_rows_gives_no_rowids():
     hashes = np.full(10, 2**64 - 1, np.uint64)
     runs = HashRuns().with_rows(hashes, np.arange(10, dtype=np.uint64), None)
-    assert runs.rowids(hashes[:1], 10) == list(range(10))
-    assert runs.rowids(hashes[:1], 9) is None
+    assert runs.rowids(hashes[:1].tolist(), 10) == list(range(10))
+    assert runs.rowids(hashes[:1].tolist(), 9) is None
 
 
 @pytest.mark.parametrize("others", [0, 2000])
@@ -39,4 +39,4 @@ def test_many_hashes_find_all_their_rows_also_at_the_ends_of_the_range(others):
     rowids = np.array([0, 1, 2, 2**22 - 1, 2**22, 2**23 - 1, 6, 7], np.uint64)
     missing = np.random.default_rng(1).integers(0, 2**64, others, np.uint64)
     found = HashRuns().with_rows(hashes, rowids, None).all_rowids(np.concatenate([wanted, missing]))
-    assert sorted(found.tolist()) == rowids[:6].tolist()
+    assert found == rowids[:6].tolist()

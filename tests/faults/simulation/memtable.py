@@ -17,7 +17,6 @@ Breaking one of these invariants raises Violation:
 
 from __future__ import annotations
 
-import itertools
 import random
 from collections import Counter
 from contextlib import ExitStack, nullcontext
@@ -99,8 +98,7 @@ class Simulation:
             self._memtable = database.gateway.transactions.stores[0].memtable
             self._first = database.gateway.transactions.stores[0].applied
             self._cache = self._memtable.cache
-            self._cache._clock = itertools.count().__next__
-            self._cache.limit_bytes = self._rng.choice([1500, 1 << 20])
+            self._cache.limit_bytes = self._rng.choice([700, 1 << 20])
             shard.use(self._shard, 0)
             with ExitStack() as stack:
                 stack.enter_context(patch.object(duck, "execute", self._interleaved(duck.execute)))
@@ -212,7 +210,7 @@ class Simulation:
     def _lookup(self):
         key, began = self._rng.choice(KEYS), len(self._states) - 1
         if (row := self._memtable.get(self._layout, (key,))) is UNKNOWN:
-            row = self._cache.load(self._layout, (key,), expects_neighbors=self._rng.random() < 0.5)
+            row = self._cache.load(self._layout, (key,))
         self._expect(any(row == rows.get(key) for rows in self._states[began:]), f"key {key} gave {row}")
 
     def _commit(self):

@@ -8,7 +8,7 @@ from unittest.mock import patch
 import pytest
 
 from duckraft.engine.adapter import duck
-from duckraft.engine.storage import row_cache
+from duckraft.engine.storage import extent_cache, row_cache
 from duckraft.engine.storage.memtable import Memtable
 
 ANSWERS = {
@@ -24,9 +24,13 @@ TOTAL = "SELECT sum(n) FROM t WHERE id BETWEEN ? AND ?"
 
 @pytest.fixture
 def filled(session, monkeypatch):
-    monkeypatch.setattr(row_cache, "_WARMUP_MISSES", 0)
+    monkeypatch.setattr(row_cache, "_MAPPED_MISSES", 0)
+    monkeypatch.setattr(extent_cache, "QUERY_COST", 10**12)
     session.execute("CREATE TABLE t (id INT PRIMARY KEY, n INT, name VARCHAR, price DECIMAL(6, 2))")
     session.execute("INSERT INTO t SELECT range, 10, 'n' || range % 3, nullif(range, 2) / 2 FROM range(20)")
+    session.context.gateway.transactions.flush_memtables()
+    for store in session.context.gateway.transactions.stores.values():
+        monkeypatch.setattr(store.extents, "on_due", store.extents.fill)
     return session
 
 
