@@ -70,7 +70,9 @@ def _value_getter(stored: pa.DataType, kind: str, buffers: Sequence[memoryview])
     if kind.startswith("DECIMAL"):
         return partial(_decimal, data, stored.byte_width, -stored.scale)
     number = _numbers(data, _CODES[name]).__getitem__
-    return number if (convert := _conversions().get(kind)) is None else lambda at: convert(number(at))
+    if (convert := _conversions().get(kind)) is None:
+        return number
+    return lambda at: convert(number(at))
 
 
 def _numbers(data: memoryview, code: Any) -> memoryview:

@@ -15,5 +15,6 @@ flushed. That flush must never fail. For every error in the data, a step therefo
 effect, and leaves the statement to DuckDB, which words the error. `tables.py` and `syntax.py` list what else is left
 to it.
 
-`local_write.py` has steps 2 to 6. For a distributed table, `distribution.py` leaves them to the replication groups.
+`local_write.py` has steps 2 to 6, which waiting statements take together (`shared_writes.py`). For a distributed table,
+`distribution.py` leaves them to the replication groups.
 """

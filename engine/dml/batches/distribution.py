@@ -33,6 +33,7 @@ from ...parser.dml import Action, DmlParts
 from ...parser.insert import InsertParts
 from ...storage.failures import UnsupportedError
 from ...storage.row_selection import take
+from ...transactions.shared_commits import MAX_BATCH_ROWS
 from ...types import Column, fold, quote_identifier
 from ...wal.rows import CHUNK_BYTES, ROWS_NAME
 from ..returning import wants_exact
@@ -47,7 +48,6 @@ from .syntax import copies
 
 _Sql = Callable[[int, str], str]
 _Parents = list[tuple[BoundForeignKey, Mapping[int, set[Value]]]]
-_MAX_SHARING_ROWS = 4096
 
 
 def distribute(evaluation: Evaluation) -> Result:
@@ -169,7 +169,7 @@ def _write_at_once(
         sent[shard] = BatchPart(take(rows, positions), [*filter(None, references)])
     is_insert, keys = plan.verb == "INSERT", None
     writes_all = all(clause.action is Action.UPDATE and not clause.condition for clause in merge.matched)
-    if is_insert and writes_all and len(rows) <= _MAX_SHARING_ROWS:
+    if is_insert and writes_all and len(rows) <= MAX_BATCH_ROWS:
         keys = set(values_in(plan.target, rows, merge.key.positions) if merge.matched and merge.key else ())
     if plan.draws:
         context.gateway.sequences.settle()  # Make the values durable before they are visible.

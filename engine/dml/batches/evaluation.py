@@ -16,7 +16,6 @@ from ...adapter.returning import run_returning
 from ...errors import DataError, IntegrityError, NotSupportedError, ProgrammingError
 from ...executor import last_value
 from ...executor.context import Context
-from ...gateway.connections.transport import are_plain
 from ...gateway.results.result import Result
 from ...gateway.results.row_references import exact_result
 from ...node_requests import Execute
@@ -179,7 +178,7 @@ class Evaluation:
         """Run a query that may read `rows` as the table `name`, and return its rows, or None if it has none."""
         plan, connections = self.plan, self.context.connections
         # The types of a source are known only after it has been read once.
-        is_plain = are_plain(plan.target.columns) and (plan.is_bound or not plan.merge.source_alias)
+        is_plain = plan.target.is_plain and (plan.is_bound or not plan.merge.source_alias)
         parameters = parameters_in(query, self.parameters)
         if rows is None:
             stream = duck.arrow_stream(

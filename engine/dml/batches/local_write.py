@@ -6,6 +6,7 @@ If it leaves the statement to DuckDB, it has changed nothing and released the lo
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 
 import numpy as np
 import pyarrow as pa
@@ -32,6 +33,7 @@ from .plan_cache import batch_plans
 from .plans import NO_MATCH, PROPOSED, SOURCE
 from .row_locks import lock_rows
 from .row_lookup import KeyValues, RowLookup, distinct_prefix, values_in, without_nulls
+from .shared_writes import write_shared
 
 
 class LocalWrite:
@@ -51,21 +53,19 @@ class LocalWrite:
         self._row_counts = None if uploaded is None else uploaded.row_counts
 
     def run(self) -> Result:
-        """Buffer the statement's changes in the open transaction, and return its result."""
+        """Buffer the statement's changes in the open transaction, or commit them with others, and return its result."""
         plan, source, transaction = self.plan, self._evaluation.valid_source(), self._transactions.open()
         if transaction.writers and plan.verb == "INSERT" and not plan.matched and len(source) > MAX_KEYS:
             raise UnsupportedError("a bulk load need not repeat the transaction's writes on a newer snapshot")
-        release = self._transactions.mark_locks()
-        try:
-            with declining():
-                values, skipped = self._distinct(source)
-                self._lock(values)
-                changes = [change for change in self._changes(values) if change.positions]
-                added = self._check(changes)
-                result = self._result(changes)
-        except UnsupportedError:
-            release()
-            raise
+        with declining():
+            values, skipped = self._distinct(source)
+        count = write_shared(self._evaluation, values, self._write) if values.rows is source else None
+        if count is not None:
+            self._evaluation.note_last_value()
+            return Result((), plan.tag(count), rowcount=count)
+        with self._attempt():
+            changes, added = self._evaluate(values)
+            result = self._result(changes)
         plan.is_bound = True
         if skipped and plan.merge.key is not None:
             names = self._target.names(plan.merge.key.positions)
@@ -76,6 +76,30 @@ class LocalWrite:
             changed = {at for change in changes for at in change.positions}
             self._row_counts += [int(at in changed) for at in range(len(values.rows))]
         return result
+
+    def _write(self, values: KeyValues) -> list[Changes]:
+        """Buffer and return the changes for the source rows of one or more statements with this plan."""
+        with self._attempt():
+            changes, added = self._evaluate(values)
+        self._buffer(changes, values, added)
+        return changes
+
+    @contextmanager
+    def _attempt(self) -> Iterator[None]:
+        """Release the locks that the block has taken if it leaves the statement to DuckDB."""
+        release = self._transactions.mark_locks()
+        try:
+            with declining():
+                yield
+        except UnsupportedError:
+            release()
+            raise
+
+    def _evaluate(self, values: KeyValues) -> tuple[list[Changes], list[tuple[int, Value]]]:
+        """Lock the rows of a source, and return their checked changes and what `_check` does."""
+        self._lock(values)
+        changes = [change for change in self._changes(values) if change.positions]
+        return changes, self._check(changes)
 
     def _distinct(self, source: pa.RecordBatch) -> tuple[KeyValues, int]:
         """Return the keys of the source without NULLs and repetitions, and how many rows an upsert thereby skips."""

@@ -80,6 +80,13 @@ class KeyValues:
             number: dict(zip(self.plain_at(own), own, strict=True)) for number, own in self.by_shard.items()
         }
 
+    def followed_by(self, others: Sequence[KeyValues]) -> KeyValues:
+        """Return these values and those of further rows, which have the same key and schema."""
+        parts = [self, *others]
+        joined = KeyValues(self._connect, self._target, self.key, concatenated([part.rows for part in parts]))
+        joined.plain = [*chain.from_iterable(part.plain for part in parts)]
+        return joined
+
     def plain_at(self, positions: Iterable[int]) -> list[Key]:
         """Return the plain values of some rows."""
         return list(map(self.plain.__getitem__, positions))

@@ -76,6 +76,11 @@ class BatchTable:
         return digest((self.columns, self.required, self.checks, self.generated))
 
     @cached_property
+    def is_plain(self) -> bool:
+        """Return whether the columns need no checks on their way from DuckDB to Arrow."""
+        return are_plain(self.columns)
+
+    @cached_property
     def positions(self) -> Mapping[str, int]:
         """Return the position of each column by its folded name."""
         return {fold(column.name): at for at, column in enumerate(self.columns)}

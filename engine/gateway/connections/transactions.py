@@ -489,7 +489,8 @@ class SessionTransactions:
             return
         with self.implicit(statement, waits=waits) as transaction:
             yield transaction
-            complete(self.commit_implicit(transaction))
+            if not transaction.committed:
+                complete(self.commit_implicit(transaction))
 
     def commit_implicit(self, transaction: Transaction) -> Task[None]:
         """Commit a statement's autocommit transaction, with its buffered writes, as a task. Raises errors.Error."""

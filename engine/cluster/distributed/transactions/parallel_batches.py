@@ -27,10 +27,10 @@ from ....node_requests import Begin, StageBatch
 from ....tasks import Task, complete
 from ....transactions.distributed.steps import Stage, StepRequest
 from ....transactions.distributed.two_phase_commit import DECISION_RETENTION_S, commit_batch, stage_batch
+from ....transactions.shared_commits import SharedCommits
 from ..connections import loads
 from ..connections.step_requests import drive, perform_step
 from .commit_driver import warn_of_unreachable
-from .shared_commits import SharedCommits
 
 if TYPE_CHECKING:
     from ....catalog.objects import Table

@@ -6,9 +6,10 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from duckraft.engine.cluster.distributed.transactions import parallel_batches, shared_commits
+from duckraft.engine.cluster.distributed.transactions import parallel_batches
 from duckraft.engine.errors import Error, OperationalError
 from duckraft.engine.node_requests import End, StageBatch
+from duckraft.engine.transactions import shared_commits
 from tests.engine.cluster.distributed import in_process
 from tests.engine.gateway.support import error_of, rows
 from tests.support.waiting import until

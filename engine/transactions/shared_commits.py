@@ -1,4 +1,4 @@
-"""Autocommit batches that wait at one coordinator can share a commit.
+"""Autocommit batches that wait for a table, on its node or at a coordinator, can share a commit.
 
 A batch waits briefly for the previous commit of its kind. Those that arrive meanwhile join it if their keys are
 disjoint, and its thread commits them all. A batch that finds no commit in progress does not wait.
@@ -15,6 +15,8 @@ _Outcome = TypeVar("_Outcome")
 
 MAX_ROWS = 16_384
 """A shared commit has at most so many rows, beyond which its fixed cost no longer matters."""
+MAX_BATCH_ROWS = 4096
+"""A larger batch does not try to share."""
 _MAX_WAIT_S = 0.25
 
 
