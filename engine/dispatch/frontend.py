@@ -10,16 +10,20 @@ from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING, Protocol
 
+from ..cache import BoundedCache
 from ..commands import prepared_statements
 from ..dml import on_commit
+from ..dml.listed_rows import listed_parameters
 from ..dml.uploaded_rows import with_received_rows
 from ..executor import last_value
 from ..executor.context import Context
+from ..executor.handles import Stamp
 from ..executor.queries import fragments
 from ..gateway.results.result import Result
 from ..parser.dialect import Dialect
 from ..parser.show import UNRESERVED_LISTS
 from ..parser.statement import Statement
+from ..parser.value_lists import find_value_list
 from ..types import Parameters
 from . import invalidation, pipeline
 
@@ -27,6 +31,7 @@ if TYPE_CHECKING:
     import pyarrow as pa
 
     from ..postgres.dialect.translation import Translation
+    from ..postgres.listed_writes import Template
     from .name_resolution.resolver import Resolver
 
 _SESSION_FUNCTIONS = re.compile(r"(?i)current_s(?:chemas|etting)")
@@ -38,6 +43,7 @@ _NAMES_BY_STRING = re.compile(
 """This matches statements that may name a table by a string literal, or by the keyword of a SHOW list."""
 _SCAN_LIMIT_CHARS = 20_000
 """Text beyond this many characters is assumed to contain only values."""
+_MAX_TEMPLATES = 64
 
 
 class Owner(Protocol):
@@ -73,6 +79,7 @@ class SqlFrontend:
         self._session = session
         self._resolver: Resolver | None = None
         self._protocol: Callable[[str], str] | None = None
+        self._templates: tuple[object, dict[str, Template]] = None, {}
 
     @property
     def translates(self) -> bool:
@@ -110,6 +117,27 @@ class SqlFrontend:
 
         self._session.resume()
         return translation(self._session.context, sql, parameters)
+
+    def run_listed(self, context: Context, sql: str, parameters: Parameters, stamp: Stamp) -> Result | None:
+        """Run a write in PostgreSQL's dialect without translating its long list, or return None without an effect."""
+        if self._protocol is not None or (listed := find_value_list(sql)) is None:
+            return None
+        if (given := listed_parameters(sql, listed, parameters)) is None or (parameters and not given):
+            return None
+        from ..postgres.listed_writes import ListedValues, SessionTemplates  # Imported lazily: rarely needed.
+
+        def resolve(text: str) -> str:
+            return text if (resolved := self.resolution(text, only_names=True)) is None else resolved.text
+
+        if self._templates[0] != (state := (stamp, context.client.role)):
+            self._templates = state, BoundedCache(_MAX_TEMPLATES)
+        templates = SessionTemplates(
+            context,
+            self._templates[1],
+            resolve,
+            lambda text: self.resolve_and_run(context, text, None, None)[1],
+        )
+        return ListedValues(context, sql, listed).run(templates, given, rounds=False)
 
     def resolution(self, sql: str, *, only_names: bool = False) -> Translation | None:
         """Rewrite SQL to need no session search path or settings. None means unchanged."""

@@ -258,6 +258,12 @@ class Lifecycle:
         """Translate a statement and run it, and return its final text and parameters, and its result."""
         sql, stamp, role = handle.sql, self.plans.stamp(), context.client.role
         is_final = handle.written is not None or not self._frontend.translates
+        may_be_listed = not is_final and rows is None and not self.reconnection.has_lost_temporaries
+        if (
+            may_be_listed
+            and (listed := self._frontend.run_listed(context, sql, parameters, stamp)) is not None
+        ):
+            return sql, parameters, listed
         translation = None if is_final else self._frontend.translation(sql, parameters)
         if translation is not None:
             sql, parameters = translation.text, translation.parameters or parameters

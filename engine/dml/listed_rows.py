@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from ..executor.context import Context
 from ..gateway.connections.uploaded_rows import NO_BATCH
@@ -15,8 +15,7 @@ from ..parser.insert import parse_insert
 from ..parser.parameters import parameter_names
 from ..parser.reader import Reader
 from ..parser.statement import Statement
-from ..parser.value_lists import ValueList, find_value_list
-from ..parser.value_rows import LONG_INSERT_LENGTH
+from ..parser.value_lists import LONG_INSERT_LENGTH, ValueList, find_value_list
 from ..types import Column, Parameters, fold, quote_identifier
 from ..wal.rows import INPUT_ROWS
 from .insert_batches import target_of
@@ -31,21 +30,33 @@ Run = Callable[[Statement, Parameters], Result]
 
 def run_listed(context: Context, sql: str, parameters: Parameters, run: Run) -> Result | None:
     """Run a write with a long list by calling `run` with its short form, or return None. Raises errors.Error."""
-    if isinstance(parameters, Mapping) or (listed := find_value_list(sql)) is None:
+    if (listed := find_value_list(sql)) is None or (
+        given := listed_parameters(sql, listed, parameters)
+    ) is None:
         return None
-    head, tail, given = sql[: listed.start], sql[listed.end :], parameters or ()
-    has_parameters = bool(given) and listed.has_parameters
-    if has_parameters and parameter_names(number_parameters(f"{head}\n{tail}")):
-        return None
+    head, tail = sql[: listed.start], sql[listed.end :]
     try:
         targets = list_targets(context, listed, head, tail)
-        columns = listed_columns(listed, targets, given if has_parameters else ())
+        columns = listed_columns(listed, targets, given)
         arrays = [None if column.texts is None else as_array(column.texts) for column in columns]
     except DoubtfulError:
         return None
-    rest = None if has_parameters else parameters or None
+    rest = None if given else parameters or None
     return run_short_form(
         context, listed, (head, tail), columns, arrays, lambda short: run(Statement(short), rest)
+    )
+
+
+def listed_parameters(sql: str, listed: ValueList, parameters: Parameters) -> Sequence[Any] | None:
+    """Return the parameters if they all belong to a statement's list, () if none does, and otherwise None."""
+    if isinstance(parameters, Mapping):
+        return None
+    if not (parameters and listed.has_parameters):
+        return ()
+    return (
+        None
+        if parameter_names(number_parameters(f"{sql[: listed.start]}\n{sql[listed.end :]}"))
+        else parameters
     )
 
 

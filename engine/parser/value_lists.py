@@ -17,6 +17,8 @@ from .lexer import Kind, significant
 
 MIN_LIST_CHARS = 1024
 """A shorter statement is parsed as fast as its list is split."""
+LONG_INSERT_LENGTH = 8_192
+"""Below this many characters, DuckDB's parser is as fast as a load of the rows."""
 STRING = "'"
 """This stands for each string literal among the cells of a list."""
 NOW = "current_timestamp"
@@ -31,7 +33,7 @@ _DIGITS = regex("[0-9]++")
 _MODIFIERS = regex(r"(::\w++)\(([0-9]++),( ?[0-9]++)\)")
 _CAST = r"(?>::[a-z]\w*+(?> [a-z]++)*+(?><[0-9]++; ?[0-9]++>)?+)?+"
 _NUMBER = r"-?[0-9]++(?>\.[0-9]++)?+(?>e[-+]?[0-9]++)?+"
-_CELL = rf"{_BLANK}(?:{_NUMBER}|e?'|\$[0-9]++|\?|null|true|false|{NOW}|now\(\)){_CAST}{_BLANK}"
+_CELL = rf"{_BLANK}(?:{_NUMBER}|e?'|\$[0-9]++|\?|null|true|false|default|{NOW}|now\(\)){_CAST}{_BLANK}"
 _FIRST_ROW = regex(rf"\({_CELL}(?>,{_CELL})*+\)", re.IGNORECASE)
 _PARENTHESES, _PARENTHESES_AND_BLANKS = str.maketrans("", "", "()"), str.maketrans("", "", "() \t\r\n")
 
@@ -54,6 +56,8 @@ class ValueList:
     is_relation: bool
     """This is true for `(VALUES …)`, whose columns have their own types."""
     has_parameters: bool
+    has_defaults: bool
+    has_casts: bool
 
     def strings_by_column(self) -> list[Sequence[str | None] | None]:
         """Return for each column its strings, with None for every other cell, or None if it has no string."""
@@ -68,11 +72,35 @@ class ValueList:
         return [found[at::width] if count else None for at, count in enumerate(counts)]
 
 
-def find_value_list(sql: str) -> ValueList | None:
-    """Return the first list of an INSERT, UPDATE, DELETE or MERGE that takes up most of its text, or else None."""
+def find_value_list(sql: str, *, with_defaults: bool = False) -> ValueList | None:
+    """Return the first list of an INSERT, UPDATE, DELETE or MERGE that takes up most of its text, or else None.
+
+    Only `with_defaults` may it have DEFAULT among its cells.
+    """
     if len(sql) < MIN_LIST_CHARS or not _WRITE.match(sql) or "\0" in sql:
         return None
-    return (_cached_list if len(sql) <= _MAX_CACHED_CHARS else _first_list)(sql)
+    listed = (_cached_list if len(sql) <= _MAX_CACHED_CHARS else _first_list)(sql)
+    return listed if with_defaults or listed is None or not listed.has_defaults else None
+
+
+def without_rows(sql: str) -> str:
+    """Replace a write's long VALUES list with `(NULL)`. Other SQL is unchanged."""
+    listed = find_value_list(sql, with_defaults=True)
+    return (
+        sql
+        if listed is None or listed.keyword != "VALUES"
+        else f"{sql[: listed.start]}(NULL) {sql[listed.end :]}"
+    )
+
+
+def before_constants(sql: str) -> str:
+    """Return a write up to its long VALUES list if that has no cast and ends it, and any other text whole."""
+    listed = find_value_list(sql, with_defaults=True)
+    return (
+        sql
+        if listed is None or listed.has_casts or sql[listed.end :].strip(" \t\r\n;")
+        else sql[: listed.start]
+    )
 
 
 def _first_list(sql: str) -> ValueList | None:
@@ -141,4 +169,15 @@ def _list_at(sql: str, start: int, keyword: Literal["VALUES", "IN"]) -> ValueLis
     text = text.translate(_PARENTHESES if "::" in text else _PARENTHESES_AND_BLANKS)
     cells = list(map(str.strip, text.split(","))) if "::" in text else text.split(",")
     columns = [cells[at::width] for at in range(width)]
-    return ValueList(keyword, start, *sample, end, columns, unescaped, False, "$" in text or "?" in text)
+    return ValueList(
+        keyword,
+        start,
+        *sample,
+        end,
+        columns,
+        unescaped,
+        is_relation=False,
+        has_parameters="$" in text or "?" in text,
+        has_defaults="default" in text.lower(),
+        has_casts="::" in text,
+    )

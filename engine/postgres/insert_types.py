@@ -75,8 +75,6 @@ def destination_of(session: ClientSession, rows: Rows, in_duckdb: Callable[[str]
     if target is None or target.table.is_distributed or len(target.columns) != len(rows.values):
         return None
     columns = target.columns
-    if not all(columns[at].type.startswith("TIMESTAMP") for at in rows.clocks):
-        return None
     takes: list[AcceptedValues] = []
     for column, casts in zip(columns, rows.casts, strict=True):
         found = _ACCEPTED_VALUES.get(column.type.partition("(")[0]) if column.type[-1] != "]" else None

@@ -2,12 +2,14 @@
 
 The statement is translated once with NULLs in place of its values, as a *template*. The values are normalized as Arrow,
 like those of COPY, and checked against the limits of their columns. In any doubt the whole statement is translated.
+
+PostgreSQL's protocol prepares such a statement as a `ListedWrite`. Every other way in has `SessionTemplates`.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import cached_property, partial
 from itertools import chain, repeat
 from typing import TYPE_CHECKING, Any, Generic, Protocol, TypeVar
@@ -25,7 +27,9 @@ from ..parser.value_lists import ValueList
 from ..types import Column, Parameters
 from .client import PostgresClient
 from .column_bounds import bound_of
+from .dialect.additions import translated, uses_pg_catalog
 from .dialect.additions.literals import is_binary_or_nested, may_need_normalization
+from .dialect.translation import in_duckdb
 from .pg_catalog.types import duckdb_type, pg_type
 from .statement import Statement
 from .values.options import options_of
@@ -62,14 +66,131 @@ class Template:
     targets: Sequence[Column | None]
 
 
-class Translator(Protocol[_P]):
-    """A `Translator` prepares and runs the statements of one client. Its methods raise errors.Error."""
+class Templates(Protocol):
+    """`Templates` translates and runs the templates of one session. Its methods raise errors.Error."""
 
     def template(self, sql: str, listed: ValueList) -> Template:
         """Return the translation of a statement whose list has only NULLs. Raises DoubtfulError."""
 
     def run_template(self, sql: str, text: str, written: str) -> Result:
         """Run DuckDB SQL that was made of the template for `sql`, on behalf of the statement `written`."""
+
+
+class ListedValues:
+    """`ListedValues` are those in the list of the statement `sql`, in the session's current dialect."""
+
+    def __init__(self, context: Context, sql: str, listed: ValueList) -> None:
+        self.dialect = context.settings.dialect
+        self.aliases = _ALIASES if self.dialect is Dialect.POSTGRESQL else {}
+        self._context = context
+        self._sql = sql
+        self._listed = listed
+
+    def run(self, templates: Templates, parameters: Sequence[Any], *, rounds: bool) -> Result | None:
+        """Run the template on the values, or return None without an effect. Raises errors.Error.
+
+        The session must have no open result. `rounds` is as in `bound_of`.
+        """
+        from .values.columns import cast_sql  # Imported lazily: it needs Arrow.
+
+        listed = self._listed
+        convert = partial(listed_columns, listed, parameters=parameters, aliases=self.aliases)
+        try:
+            columns = convert([None] * len(listed.cells)) if listed.is_relation else []
+            template = templates.template(short := self.with_nulls(columns), listed)
+            columns = columns or convert(template.targets)
+            arrays = list(map(partial(self._normalized, rounds=rounds), columns, listed.cells))
+        except (DoubtfulError, Error):
+            return None
+        run = partial(templates.run_template, short, written=self._sql)
+        return run_short_form(self._context, listed, template.around, columns, arrays, run, cast_sql)
+
+    def with_nulls(self, columns: Sequence[ListedColumn] = ()) -> str:
+        """Return the statement with two rows of NULLs. The first has the types of `columns`, if there are any."""
+        listed, sql = self._listed, self._sql
+        typed = ", ".join(map(_typed_null, columns, listed.cells))
+        first = f"({typed})" if columns else _null_row(listed)
+        return f"{sql[: listed.start]}{first}, {_null_row(listed)} {sql[listed.end :]}"
+
+    def _normalized(self, column: ListedColumn, cells: Sequence[str], *, rounds: bool) -> pa.Array | None:
+        """Return the texts that DuckDB reads as PostgreSQL reads a column. Raises DoubtfulError or DataError."""
+        from .values.columns import normalized_column  # Imported lazily: it needs Arrow.
+
+        context, kind, texts = self._context, column.type, column.texts
+        bound = None if column.target is None else bound_of(column.target, rounds=rounds)
+        if texts is None:
+            if bound is not None:
+                raise DoubtfulError
+            return None
+        if (
+            column.target is None
+            and kind == _ALIASES["numeric"]
+            and not all(map(_FITS_NUMERIC, filter(None, texts)))
+        ):
+            raise DoubtfulError  # A literal with this cast keeps all its digits.
+        if bound is not None and not bound.fits_all(texts):
+            raise DoubtfulError
+        if not column.has_strings:
+            return as_array(texts)
+        if kind == "VARCHAR":
+            # Without a target or a cast, the statement may use a string as a value of any type.
+            is_untyped = column.target is None and "::" not in cells[0]
+            if is_untyped and may_need_normalization(
+                context, [text for text in set(texts) if text is not None]
+            ):
+                raise DoubtfulError
+            return as_array(texts)
+        is_postgresql = self.dialect is Dialect.POSTGRESQL
+        if is_binary_or_nested(kind) and not (is_postgresql and (kind == "BLOB" or _are_arrays(kind, texts))):
+            raise DoubtfulError
+        result = normalized_column(array := as_array(texts), kind, options_of(context))
+        if not is_postgresql and not result.equals(array):
+            raise DoubtfulError
+        return result
+
+
+class SessionTemplates:
+    """These are the `Templates` for one statement of a session that translates PostgreSQL's dialect itself.
+
+    `known` caches them for as long as the session's stamp and role last. `resolve` qualifies names by the search path,
+    and `run` executes DuckDB's SQL as a part of the statement.
+    """
+
+    def __init__(
+        self,
+        context: Context,
+        known: dict[str, Template],
+        resolve: Callable[[str], str],
+        run: Callable[[str], Result],
+    ) -> None:
+        self._context = context
+        self._known = known
+        self._resolve = resolve
+        self._run = run
+
+    def template(self, sql: str, listed: ValueList) -> Template:
+        """Return the translation of a statement whose list has only NULLs. Raises DoubtfulError or errors.Error."""
+        if (template := self._known.get(sql)) is None:
+            text = translated(self._context, sql)
+            if uses_pg_catalog(text):
+                raise DoubtfulError  # Each translation has to refresh the catalog.
+            made = in_duckdb(text, Dialect.POSTGRESQL)
+            text = self._resolve(text if made is None else made.text)
+            template = self._known[sql] = template_of(self._context, text, listed)
+        return template
+
+    def run_template(self, sql: str, text: str, written: str) -> Result:
+        """Run DuckDB SQL that was made of a template. Raises errors.Error."""
+        del sql, written  # The monitor has the client's text already.
+        try:
+            return self._run(text)
+        except Error as error:
+            error.position = None
+            raise
+
+
+class Translator(Templates, Protocol[_P]):
+    """A `Translator` prepares and runs the statements of one client of PostgreSQL's protocol."""
 
     def prepare(self, sql: str, declared: Sequence[int], *, is_whole: bool) -> _P:
         """Translate a statement, and infer the types of its parameters."""
@@ -90,8 +211,7 @@ class ListedWrite(Statement, Generic[_P]):
         self._translator = translator
         self._sql = sql
         self._listed = listed
-        self._dialect = state.session.context.settings.dialect
-        self._aliases = _ALIASES if self._dialect is Dialect.POSTGRESQL else {}
+        self._values = ListedValues(state.session.context, sql, listed)
 
     def accepts(self, declared: Sequence[int]) -> bool:
         """Infer the types of the parameters, and return whether each is one value of an INSERT's list."""
@@ -103,10 +223,10 @@ class ListedWrite(Statement, Generic[_P]):
         if listed.is_relation or listed.keyword != "VALUES":
             return False
         try:
-            targets = self._translator.template(self._with_nulls(()), listed).targets
+            targets = self._translator.template(self._values.with_nulls(), listed).targets
             for target, cells in zip(filter(None, targets), listed.cells, strict=True):
                 if "::" in "".join(cells):
-                    cast_type(set(cells), target.type, self._aliases)
+                    cast_type(set(cells), target.type, self._values.aliases)
         except (DoubtfulError, Error):
             return False
         placed = {
@@ -130,7 +250,7 @@ class ListedWrite(Statement, Generic[_P]):
         """Return a translated statement with the same RETURNING clause, or None if there is none."""
         if "returning" not in self._sql[self._listed.end :].lower():
             return None
-        return self._whole if self._listed.is_relation else self._prepared(self._with_nulls(()), ())
+        return self._whole if self._listed.is_relation else self._prepared(self._values.with_nulls(), ())
 
     @property
     def source(self) -> str:
@@ -140,26 +260,11 @@ class ListedWrite(Statement, Generic[_P]):
     def run(self, parameters: Parameters = None) -> Result:
         """Write the values as Arrow if they mean the same there, and otherwise run the whole statement."""
         values = [] if parameters is None or isinstance(parameters, Mapping) else list(parameters)
-        return self._run_on_arrow(values) or self._translator.run(self._whole, values or None)
-
-    def _run_on_arrow(self, values: Sequence[Any]) -> Result | None:
-        """Run the template on the values, or return None without an effect."""
-        from .values.columns import cast_sql  # Imported lazily: it needs Arrow.
-
-        context, listed, translator = self._state.session.context, self._listed, self._translator
-        if context.settings.dialect is not self._dialect:
-            return None
-        convert = partial(listed_columns, listed, parameters=values, aliases=self._aliases)
-        try:
-            columns = convert([None] * len(listed.cells)) if listed.is_relation else []
-            template = translator.template(short := self._with_nulls(columns), listed)
-            columns = columns or convert(template.targets)
-            arrays = list(map(self._normalized, columns, listed.cells))
-        except (DoubtfulError, Error):
-            return None
-        self._state.session.set_aside()
-        run = partial(translator.run_template, short, written=self._sql)
-        return run_short_form(context, listed, template.around, columns, arrays, run, cast_sql)
+        session, result = self._state.session, None
+        if session.context.settings.dialect is self._values.dialect:
+            session.set_aside()
+            result = self._values.run(self._translator, values, rounds=self._state.rounds_numeric)
+        return result or self._translator.run(self._whole, values or None)
 
     @cached_property
     def _whole(self) -> _P:
@@ -168,51 +273,8 @@ class ListedWrite(Statement, Generic[_P]):
 
     def _prepared(self, sql: str, types: Sequence[int]) -> _P:
         """Translate SQL in the dialect of the statement."""
-        with self._state.session.context.settings.in_dialect(self._dialect):
+        with self._state.session.context.settings.in_dialect(self._values.dialect):
             return self._translator.prepare(sql, types, is_whole=True)
-
-    def _with_nulls(self, columns: Sequence[ListedColumn]) -> str:
-        """Return the statement with two rows of NULLs. The first has the types of `columns`, if there are any."""
-        listed, sql = self._listed, self._sql
-        typed = ", ".join(map(_typed_null, columns, listed.cells))
-        first = f"({typed})" if columns else _null_row(listed)
-        return f"{sql[: listed.start]}{first}, {_null_row(listed)} {sql[listed.end :]}"
-
-    def _normalized(self, column: ListedColumn, cells: Sequence[str]) -> pa.Array | None:
-        """Return the texts that DuckDB reads as PostgreSQL reads a column. Raises DoubtfulError or DataError."""
-        from .values.columns import normalized_column  # Imported lazily: it needs Arrow.
-
-        context, kind, texts = self._state.session.context, column.type, column.texts
-        bound = None if column.target is None else bound_of(column.target, rounds=self._state.rounds_numeric)
-        if texts is None:
-            if bound is not None:
-                raise DoubtfulError
-            return None
-        if (
-            column.target is None
-            and kind == _ALIASES["numeric"]
-            and not all(map(_FITS_NUMERIC, filter(None, texts)))
-        ):
-            raise DoubtfulError  # A literal with this cast keeps all its digits.
-        if bound is not None and not bound.fits_all(texts):
-            raise DoubtfulError
-        if not column.has_strings:
-            return as_array(texts)
-        if kind == "VARCHAR":
-            # Without a target or a cast, the statement may use a string as a value of any type.
-            is_untyped = column.target is None and "::" not in cells[0]
-            if is_untyped and may_need_normalization(
-                context, [text for text in set(texts) if text is not None]
-            ):
-                raise DoubtfulError
-            return as_array(texts)
-        is_postgresql = self._dialect is Dialect.POSTGRESQL
-        if is_binary_or_nested(kind) and not (is_postgresql and (kind == "BLOB" or _are_arrays(kind, texts))):
-            raise DoubtfulError
-        result = normalized_column(array := as_array(texts), kind, options_of(context))
-        if not is_postgresql and not result.equals(array):
-            raise DoubtfulError
-        return result
 
 
 def template_of(context: Context, text: str, listed: ValueList) -> Template:

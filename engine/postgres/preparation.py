@@ -32,8 +32,7 @@ from ..parser.dialect import Dialect
 from ..parser.explain import parse_explain
 from ..parser.literals import selects_literals
 from ..parser.target import name_of_target
-from ..parser.value_lists import ValueList, find_value_list
-from ..parser.value_rows import LONG_INSERT_LENGTH
+from ..parser.value_lists import LONG_INSERT_LENGTH, ValueList, find_value_list
 from ..types import Column
 from .client import PostgresClient
 from .column_bounds import translate_guard_error

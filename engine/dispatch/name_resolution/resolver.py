@@ -28,7 +28,7 @@ from ...parser.search_path import MAIN, SearchPath
 from ...parser.show import UNRESERVED_LISTS
 from ...parser.statement import Statement
 from ...parser.target import start_of_target
-from ...parser.value_rows import before_constants
+from ...parser.value_lists import before_constants
 from ...postgres.dialect.translation import Translation, translation_of
 from ...types import fold, quote_identifier, quote_string
 from . import arguments, schema_statements, setting_functions

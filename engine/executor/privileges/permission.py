@@ -29,7 +29,7 @@ from ...parser.configuration import Configuration
 from ...parser.lexer import Kind, Lexeme, scan
 from ...parser.statement import Statement
 from ...parser.table_lists import split_by_table
-from ...parser.value_rows import without_rows
+from ...parser.value_lists import without_rows
 from ...settings import SESSION_SETTINGS
 from ..settings.security_settings import is_security_setting
 from .passed_checks import passed_checks

@@ -1,29 +1,44 @@
-"""The parser recognizes long VALUES lists of plain literals."""
+"""The parser recognizes VALUES lists of plain literals, long and short."""
 
 from __future__ import annotations
 
 import pytest
 
-from duckraft.engine.parser.value_rows import insert_head, parse_value_rows, without_rows
+from duckraft.engine.parser.value_lists import before_constants, without_rows
+from duckraft.engine.parser.value_rows import insert_head, inserts_constants, parse_value_rows
 
-_MORE = ", (2, 'b''), (', NULL, -2.5, true)" * 1_000
+_MORE = ", (2, 'b''), (')" * 100
 
 
 @pytest.mark.parametrize(
     ("text", "expected"),
     [
-        (
-            "INSERT INTO t VALUES (1, 'a''b'), (default, $1) RETURNING a",
-            "INSERT INTO t VALUES (NULL) RETURNING a",
-        ),
-        ('insert into s."T" (a, b)\nvalues (-2.5e3, ?)', 'insert into s."T" (a, b)\nvalues (NULL)'),
-        ("INSERT INTO t VALUES (1), (f(2))", "INSERT INTO t VALUES (NULL), (f(2))"),
-        ("INSERT INTO t VALUES (f(1))", "INSERT INTO t VALUES (f(1))"),
-        ("INSERT INTO t VALUES ('\\x41')", "INSERT INTO t VALUES ('\\x41')"),
+        ("INSERT INTO t VALUES (default, $1){} RETURNING a", "INSERT INTO t VALUES (NULL) RETURNING a"),
+        ('insert into s."T" (a, b)\nvalues (-2.5e3, ?){}', 'insert into s."T" (a, b)\nvalues (NULL) '),
+        ("INSERT INTO t VALUES (1, 2){}, (f(2), 3)", None),
+        ("INSERT INTO t VALUES (1, E'\\'), (f(2), '){}", None),
+        ("INSERT INTO t SELECT f(1) -- VALUES (1, 2){}", None),
     ],
 )
-def test_constant_rows_collapse_to_one_placeholder_row(text: str, expected: str) -> None:
-    assert without_rows(text) == expected
+def test_constant_rows_collapse_to_one_placeholder_row(text: str, expected: str | None) -> None:
+    assert without_rows(text := text.format(_MORE)) == (expected or text)
+
+
+@pytest.mark.parametrize("more", ["", _MORE])
+@pytest.mark.parametrize(
+    ("rest", "expected"),
+    [
+        ("(DEFAULT, '1/2/26'){};", True),
+        ("(-1.5, $1){}", True),
+        ("(1, 'a'::text){}", False),
+        ("(1, lower('a')){}", False),
+        ("(1, 'a'){} ON CONFLICT DO UPDATE SET b = a", False),
+    ],
+)
+def test_an_insert_of_constants_is_recognized_at_any_length(more: str, rest: str, expected: bool) -> None:
+    text = f"INSERT OR REPLACE INTO t VALUES {rest.format(more)}"
+    assert inserts_constants(text) == expected
+    assert before_constants(text) == ("INSERT OR REPLACE INTO t VALUES " if more and expected else text)
 
 
 @pytest.mark.parametrize(

@@ -17,7 +17,7 @@ from ....gateway.services.databases import MAIN
 from ....parser.declared_types import qualify_postgresql_types
 from ....parser.dialect import Dialect
 from ....parser.lexer import first_word, leading
-from ....parser.value_rows import LONG_INSERT_LENGTH
+from ....parser.value_lists import LONG_INSERT_LENGTH
 from ....types import fold
 from ...pg_catalog.layout import INFORMATION, SCHEMA
 from ...values.options import time_zone_of

@@ -23,7 +23,7 @@ from ....parser.lexer import Lexeme, first_word, significant
 from ....parser.reader import Reader
 from ....parser.target import name_of_target
 from ....parser.triggers import parse_trigger
-from ....parser.value_rows import before_constants
+from ....parser.value_rows import inserts_constants
 from ....types import Column, fold
 from ...assigned_values import WRITES, assigned_values, nested_writes, query_start
 from ...values.casts import is_repeatable, normalized_sql
@@ -75,7 +75,7 @@ def with_assignment_casts(
         return sql
     edits: list[Edit] = []
     known: dict[tuple[object, ...], dict[int, str]] = {}
-    for source in _sources(context, sql) if before_constants(sql) is sql else ():
+    for source in () if inserts_constants(sql) else _sources(context, sql):
         key = (*source.kinds, *map(blanked, significant(source.text)))
         if key not in known:
             asked = probe(

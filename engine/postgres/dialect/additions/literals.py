@@ -12,8 +12,7 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Callable, Collection, Iterator, Mapping
-from functools import lru_cache
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from typing import Any
 from weakref import WeakKeyDictionary
 
@@ -25,11 +24,12 @@ from ....parser.dialect import Dialect
 from ....parser.edits import Edit, edited, text_at
 from ....parser.fingerprint import fingerprint
 from ....parser.lexer import Kind, Lexeme, significant
+from ....parser.value_lists import find_value_list
 from ....types import fold, quote_string
 from ...values.arrays import array_literal, list_literal
 from ...values.casts import names_of
 from ...values.datetimes import MONTH, RELATIVE_DAYS, WEEKDAY
-from ...values.inputs import PLAIN_TIMESTAMP, PLAIN_UUID, input_of, is_plain, normalized, shortened
+from ...values.inputs import PLAIN_TIMESTAMP, PLAIN_UUID, is_plain, normalized, shortened
 from ...values.options import DEFAULT_OPTIONS, InputOptions, options_of
 from ...values.scalars import FALSE, TRUE
 from ..operators.operand_types import shape_of
@@ -101,8 +101,11 @@ def may_need_normalization(context: Context, texts: Collection[str]) -> bool:
 def without_plain_rows(context: Context, sql: str) -> str | None:
     """Reduce an INSERT … VALUES to its first row if no row needs normalization, or else return None."""
     offset, kinds = inserted_types(context, sql)
-    found = _plain_rows(tuple(kinds)).match(sql, offset) if kinds else None
-    return None if found is None else sql[: found.end(1)] + sql[found.end() :]
+    listed = find_value_list(sql, with_defaults=True)
+    if listed is None or listed.start != offset or len(listed.cells) != len(kinds):
+        return None
+    is_each_plain = all(map(_is_plain_column, kinds, listed.cells, listed.strings_by_column()))
+    return f"{sql[: listed.sample_start]} {sql[listed.end :]}" if is_each_plain else None
 
 
 def normalized_for_all(value: Any, kinds: frozenset[str], options: InputOptions) -> Any:
@@ -188,16 +191,15 @@ def _is_known_to_be_plain(sql: str, targets: Mapping[int | str, frozenset[str]])
     return True
 
 
-@lru_cache(maxsize=64)
-def _plain_rows(kinds: tuple[str, ...]) -> re.Pattern[str]:
-    """Return a pattern for VALUES rows whose strings are plain for columns of these types."""
-    cells = []
-    for kind in kinds:
-        reader, casts = input_of(kind), "|".join(map(re.escape, names_of(kind)))
-        text = "(?!)" if is_binary_or_nested(kind) else reader.plain if reader else "[^']*+(?>''[^']*+)*+"
-        cells.append(rf"\s*+(?:'(?:{text})'|[-$]?[\d.]++|[A-Za-z_?]++)(?:::(?i:{casts})|)\s*+")
-    row = rf"\({','.join(cells)}\)"
-    return re.compile(rf"({row})(?>\s*+,\s*+{row})*+(?=\s*+(?:[\w;]|\Z))", re.ASCII)
+def _is_plain_column(kind: str, cells: Sequence[str], strings: Sequence[str | None] | None) -> bool:
+    """Return whether no cell in a column of a list needs normalization, given the type of the column."""
+    distinct = set(cells)
+    casts = {fold(cell.partition("::")[2]) for cell in distinct if "::" in cell}
+    if not casts.issubset(map(fold, names_of(kind))) or _LARGE_EXPONENT.search(",".join(distinct)):
+        return False
+    return strings is None or (
+        not is_binary_or_nested(kind) and all(text is None or is_plain(text, kind) for text in set(strings))
+    )
 
 
 def _check_numbers(lexemes: list[Lexeme]) -> None:
