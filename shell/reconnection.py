@@ -12,7 +12,7 @@ from collections.abc import Callable, Sequence
 from typing import TypeVar
 
 from duckraft.engine.errors import OperationalError
-from duckraft.engine.parser.api import Lexeme, significant
+from duckraft.engine.parser.api import Lexeme, begins_as_write, significant
 
 AnySession = TypeVar("AnySession")
 
@@ -36,6 +36,8 @@ class SessionObjects:
 
     def note(self, sql: str) -> None:
         """Record the setting, temporary table or prepared statement that a successful statement made or dropped."""
+        if begins_as_write(sql):
+            return
         lexemes = [lexeme for lexeme in significant(sql[:_HEAD_CHARS]) if lexeme.upper not in _NOISE_WORDS]
         words = [lexeme.upper for lexeme in lexemes[:4]]
         match words:

@@ -14,15 +14,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
 from duckraft.engine.lazy import dataclass
-from duckraft.engine.parser.api import Kind, Lexeme, read_lexemes
-
-_PLAIN = re.compile(
-    r"""(?>[ \t\n\r0-9(),=*+<>%:!?|&~^@\#\[\]{}.]+|-(?!-)|/(?!\*)|[A-Za-z_][A-Za-z0-9_]*+(?![^\0-\#%&(-\x7f]))++"""
-)
-"""This matches text that neither ends a statement nor begins a quote, comment or command.
-
-It excludes a word before a quote, which may be a string prefix.
-"""
+from duckraft.engine.parser.api import Kind, Lexeme, read_lexemes, skip_plain
 
 _COMMAND_LINE = re.compile(r"""(?>'[^'\n]*'|"[^"\n]*"|[^\r\n])*+""")
 """This matches a command up to the end of its line. Quoted text may contain a carriage return."""
@@ -117,9 +109,8 @@ class Reader:
         """Scan the unread part of `text`, and yield each statement and command that is complete."""
         position = self._read_to
         while True:
-            if self._statement is not None and (plain := _PLAIN.match(text, position)) is not None:
-                # This skips most of a script, several times faster than the lexer would.
-                position = self._statement_end = plain.end()
+            if self._statement is not None and (end := skip_plain(text, position)) > position:
+                position = self._statement_end = end
             lexeme = next(read_lexemes(text, position), None)
             if lexeme is None:
                 break

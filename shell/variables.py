@@ -11,7 +11,7 @@ import re
 from collections.abc import Mapping
 
 from duckraft.engine.lazy import dataclass
-from duckraft.engine.parser.api import Kind, Lexeme, scan
+from duckraft.engine.parser.api import Kind, Lexeme, read_lexemes, scan, skip_plain
 from duckraft.engine.types import quote_identifier, quote_string
 
 from .settings import Settings
@@ -84,7 +84,7 @@ def value_of(use: re.Match[str], variables: Mapping[str, str]) -> str | None:
 
 def expand(text: str, variables: Mapping[str, str]) -> Expanded:
     """Substitute shell variables such as `:x` in SQL. Return the text, the replaced spans and the unset names."""
-    if ":" not in text:
+    if ":" not in text or not _has_single_colon(text):
         return Expanded(text)
     pieces: list[str] = []
     replaced: list[tuple[int, int, int]] = []
@@ -102,6 +102,16 @@ def expand(text: str, variables: Mapping[str, str]) -> Expanded:
         replaced.append((start, length, len(value) - len(use[0])))
         taken_to = use.end()
     return Expanded("".join([*pieces, text[taken_to:]]), tuple(replaced), tuple(missing))
+
+
+def _has_single_colon(text: str) -> bool:
+    """Return whether a statement may have a variable reference, without tokenizing its values."""
+    position = 0
+    while (lexeme := next(read_lexemes(text, skip_plain(text, position)), None)) is not None:
+        if lexeme.kind is Kind.SYMBOL and ":" in lexeme.text:
+            return True
+        position = lexeme.end
+    return False
 
 
 def _references(text: str) -> list[re.Match[str]]:

@@ -24,6 +24,7 @@ if TYPE_CHECKING:
         read_lexemes,
         scan,
         significant,
+        skip_plain,
     )
     from .literals import selects_literals
     from .names import name_at, object_name
@@ -33,7 +34,6 @@ if TYPE_CHECKING:
     from .text_cache import cached_by_text
     from .transaction import Release, RollbackTo, Savepoint, parse_transaction
     from .type_names import Type, parse_type
-    from .value_lists import find_value_list
     from .value_rows import parse_value_rows
     from .words import Words
 else:

@@ -14,7 +14,7 @@ from enum import StrEnum
 from ..lazy import dataclass
 from ..types import fold
 from .advisory import may_be_advisory
-from .lexer import Kind, Lexeme, matching_parenthesis, significant
+from .lexer import Kind, Lexeme, matching_parenthesis, read_lexemes, significant
 from .locks import may_lock_rows
 from .names import name_at, skip_if_exists
 from .text_cache import cached_by_text
@@ -245,6 +245,8 @@ def begins_as_write(text: str) -> bool:
 @cached_by_text
 def classify(text: str) -> Classified:
     """Classify a statement by its keywords: return its kind (query, INSERT, DROP, …), object kind and modifiers."""
+    if (verb := next(read_lexemes(text), None)) is not None and _SIMPLE.get(verb.upper) in ROW_WRITES:
+        return Classified(_SIMPLE[verb.upper])  # Its values may be thousands of lexemes.
     lexemes = significant(text)
     if not lexemes or all(lexeme.text == ";" for lexeme in lexemes):
         return Classified(StatementKind.EMPTY)

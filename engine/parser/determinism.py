@@ -19,6 +19,7 @@ from ..types import Parameters, fold
 from .edits import Edit, edited
 from .lexer import Kind, Lexeme, matching_parenthesis, significant
 from .names import name_at
+from .text_cache import cached_by_text
 
 
 def _words(text: str) -> frozenset[str]:
@@ -183,6 +184,7 @@ class ClockCall:
     sql: str
 
 
+@cached_by_text
 def clock_calls(text: str) -> list[ClockCall]:
     """Find the calls such as `now()`, before any RETURNING, that can be replaced by their values."""
     lexemes = significant(text)

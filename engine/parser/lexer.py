@@ -119,6 +119,15 @@ _CONTROLS = {"b": "\b", "f": "\f", "n": "\n", "r": "\r", "t": "\t"}
 _COMMENT_MARK = regex(r"/\*|\*/")
 _PLAIN_START = re.compile(r"[ \n]*([A-Za-z]+)(?:[ \n;]|\Z)")
 _BLANK = re.compile(rf"[{_BLANKS}]*")
+_PLAIN = regex(
+    r"""(?>[ \t\r\n]*+(?>
+        [(),=*+<>%!|&~^@\#\[\]{}.]++
+      | (?>[0-9][0-9A-Za-z_.]*+|[A-Za-z_][0-9A-Za-z_]*+)(?![$'\x80-\U0010ffff])
+      | '[^']*+' | "[^"]*+" | :: | -(?!-) | /(?!\*) | [$?][0-9]++ | \?
+    ))*+""",
+    re.VERBOSE,
+)
+"""This excludes a word or number before a quote or a dollar sign, since it may end with the prefix of a string."""
 
 
 _CACHED_TEXTS = 32
@@ -163,6 +172,15 @@ def read_lexemes(text: str, position: int = 0) -> Iterator[Lexeme]:
             end, kind = found.end(), _GROUP_KINDS.get(group, Kind.STRING)
         yield Lexeme(kind, text[position:end], position)
         position = end
+
+
+def skip_plain(text: str, position: int) -> int:
+    """Return the end of some lexemes after `position` that are no semicolon, backslash, single colon or comment.
+
+    Both positions are between lexemes. This skips a long list of values many times faster than the lexer reads it.
+    """
+    found = _PLAIN.match(text, position)
+    return position if found is None else found.end()
 
 
 def first_word(text: str) -> str:

@@ -6,6 +6,7 @@ from ..errors import ProgrammingError
 from .brackets import find_word
 from .lexer import Kind, leading, significant
 from .target import find_target
+from .text_cache import cached_by_text
 
 _AFTER_TARGET = frozenset(
     {
@@ -25,6 +26,7 @@ _AFTER_TARGET = frozenset(
 )
 
 
+@cached_by_text
 def split_returning(sql: str) -> tuple[str, str | None]:
     """Split a write, or its tail, into the text before RETURNING and the list after it (None if absent).
 

@@ -6,15 +6,10 @@ omitted.
 
 from __future__ import annotations
 
-import re
-
 from ..errors import ProgrammingError
 from ..lazy import dataclass
-from .lexer import Kind, scan
+from .lexer import Kind, read_lexemes, skip_plain
 from .text_cache import cached_by_text
-
-_SINGLE_STATEMENT = re.compile(r"""(?>[^;'"`$/-]++|'[^'\\]*+'|"[^"]*+"|\$[0-9]|-(?!-)|/(?!\*))*+[;\s]*+""")
-"""This recognizes most single statements without lexing, which is expensive for a long INSERT."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,7 +46,7 @@ def split_script(text: str) -> Script:
     """Split `text` at its top-level semicolons."""
     statements: list[StatementText] = []
     first: int | None = None
-    end = 0
+    position = end = 0
     unfinished = False
     line, counted_to = 1, 0
 
@@ -61,7 +56,8 @@ def split_script(text: str) -> Script:
         counted_to = offset
         return line
 
-    for lexeme in scan(text):
+    while (lexeme := next(read_lexemes(text, position), None)) is not None:
+        position = lexeme.end
         if lexeme.kind is Kind.SYMBOL and lexeme.text == ";":
             if first is not None:
                 statements.append(StatementText(text[first : lexeme.start].rstrip(), first, line_of(first)))
@@ -69,7 +65,7 @@ def split_script(text: str) -> Script:
         elif lexeme.kind is not Kind.COMMENT:
             if first is None:
                 first = lexeme.start
-            end = lexeme.end
+            position = end = skip_plain(text, position)
             unfinished = lexeme.kind is Kind.UNFINISHED
     if first is None:
         return Script(tuple(statements), "", len(text), line_of(len(text)), unfinished=False)
@@ -78,9 +74,7 @@ def split_script(text: str) -> Script:
 
 def several_statements(text: str) -> tuple[StatementText, ...]:
     """Return a text's statements if there are several, otherwise an empty tuple."""
-    statements = (
-        () if ";" not in text or _SINGLE_STATEMENT.fullmatch(text) else split_script(text).all_statements()
-    )
+    statements = split_script(text).all_statements() if ";" in text else ()
     return statements if len(statements) > 1 else ()
 
 

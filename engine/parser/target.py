@@ -5,6 +5,7 @@ from __future__ import annotations
 from .brackets import find_word
 from .lexer import Lexeme, significant
 from .names import name_at, skip_if_exists
+from .text_cache import cached_by_text
 
 _DDL_VERBS = ("CREATE", "DROP", "ALTER", "COMMENT", "REFRESH")
 _BEFORE_KIND = frozenset(
@@ -50,6 +51,7 @@ def name_of_target(sql: str) -> tuple[str, ...] | None:
     return None if found is None else found[0]
 
 
+@cached_by_text
 def find_target(sql: str) -> tuple[tuple[str, ...], int, int] | None:
     """Return the name parts of a DML or DDL statement's target, with their start and end offsets, or None."""
     lexemes = significant(sql)

@@ -18,7 +18,7 @@ from typing import Any
 
 from duckraft.engine.api import Result, State
 from duckraft.engine.errors import Error, NotSupportedError, OperationalError, ProgrammingError, as_error
-from duckraft.engine.parser.api import StatementKind, find_value_list, selects_literals, split_script
+from duckraft.engine.parser.api import StatementKind, selects_literals, split_script
 from duckraft.engine.postgres.api import (
     DDL_KINDS,
     NON_TRANSACTIONAL_KINDS,
@@ -564,8 +564,4 @@ _HANDLERS: dict[type, Callable[[Backend, Any], None]] = {
 
 def _statements(sql: str) -> list[str]:
     """Split a Query into the texts of its statements."""
-    if (listed := find_value_list(sql)) is not None:
-        head, tail = sql[: listed.start], sql[listed.end :].rstrip(" \t\r\n;")
-        if ";" not in head + tail and _statements(short := f"{head}(0){tail}") == [short.strip()]:
-            return [sql.strip(" \t\r\n;")]
     return [statement.text for statement in split_script(sql).all_statements()]

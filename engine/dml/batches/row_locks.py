@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from ...gateway.connections.locked_rows import MAX_KEYS, LockedRows, PinnedRow, lock_order, row_order
+from ...gateway.connections.locked_rows import LockedRows, PinnedRow, lock_order, row_order
 from ...gateway.connections.transactions import SessionTransactions
 from ...gateway.participants import batches
 from ...gateway.participants.key_hashes import shard_key_types, sorted_by_shard
@@ -16,6 +16,8 @@ from ...transactions.locks import NEW_ROW
 from .row_lookup import KeyValues
 from .tables import BatchTable
 
+_MAX_SINGLE_LOCKS = 8
+"""A lock for each of more rows costs more than the arrays."""
 _MAX_NAMED_ROWS = 1 << 20
 """Beyond this many rows, a batch blocks single writes to all rows of its shard key values, which saves memory."""
 
@@ -25,7 +27,7 @@ def lock_rows(transactions: SessionTransactions, target: BatchTable, values: Key
 
     Without a key, only the shard key values are protected. Raises UnsupportedError or errors.Error.
     """
-    table, rows = target.table, _named_rows(target, values) if len(values.rows) <= MAX_KEYS else None
+    table, rows = target.table, _named_rows(target, values) if len(values.rows) <= _MAX_SINGLE_LOCKS else None
     if rows is None:
         _lock_hashes(transactions, target, values)
         return

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import random
+
 import pytest
 
 from duckraft.engine.errors import ProgrammingError
+from duckraft.engine.parser import split
 from duckraft.engine.parser.split import single_statement, split_script
 
 
@@ -57,3 +60,13 @@ def test_a_second_statement_is_rejected_with_its_position() -> None:
     with pytest.raises(ProgrammingError) as caught:
         single_statement("select ';'; drop table t")
     assert (caught.value.sqlstate, caught.value.position) == ("42601", 13)
+
+
+def test_skipping_plain_text_finds_what_the_lexer_finds(monkeypatch: pytest.MonkeyPatch) -> None:
+    pieces = [*"'\"`;;\\$$-/*:?.&_eEuxé15 \n(,", "--", "/*", "*/", "''", "$a$", "::", "1e5", "ab"]
+    dice = random.Random(0)
+    texts = ["".join(dice.choices(pieces, k=dice.randrange(14))) for _ in range(20_000)]
+    found = [split_script.__wrapped__(text) for text in texts]
+    monkeypatch.setattr(split, "skip_plain", lambda _, position: position)
+    for text, script in zip(texts, found, strict=True):
+        assert script == split_script.__wrapped__(text), text
