@@ -72,6 +72,7 @@ BEYOND_ONE_MODULE = {
     "tests/proxy/postgres/test_long_inserts.py",
     "tests/proxy/postgres/values/test_against_postgresql.py",
     "tests/proxy/postgres/values/test_properties.py",
+    "tests/proxy/test_write_budget.py",
     "tests/shell/prompt/test_in_a_terminal.py",
     "tests/shell/test_script_round_trip.py",
     "tests/shell/test_server.py",

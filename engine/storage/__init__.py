@@ -11,8 +11,8 @@
   DuckDB fails to follow the WAL, `supervisor.py` keeps all sessions away until the instance has been restarted.
 - Writes by key bypass DuckDB. They go from a transaction's `write_set.py` to the shard's `memtable.py`, which is
   flushed in bulk (`flusher.py`). Queries add its rows to their snapshot (`versions.py`). Point statements read through
-  `row_cache.py`, and change batches through `row_reader.py`. Both take rows that are often fetched from
-  `extent_cache.py`.
+  `row_cache.py`, and change batches through `row_reader.py`. Both find a rowid in the key map, and take rows that are
+  often fetched from `extent_cache.py`.
 - Shards have no DuckDB indexes. `key_map.py` finds rows by a key, and `keyed_writes.py` keeps writes from defeating it.
 - `compaction/` frees deleted rows and sorts tables. `rowid_pins.py` keeps it away from open writers.
 - A DuckDB snapshot covers one file, so `gate.py` pauses commits while a reader takes snapshots of several shards. That

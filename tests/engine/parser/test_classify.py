@@ -30,6 +30,7 @@ from duckraft.engine.parser.classify import StatementKind, classify
         ("/* hi */ update t set a = 1", StatementKind.UPDATE),
         ("delete from t", StatementKind.DELETE),
         ("merge into t using u on true when matched then delete", StatementKind.MERGE),
+        ("merge shards 0, 1 of t", StatementKind.ADMIN),
         ("truncate t", StatementKind.TRUNCATE),
         ("copy t from 'x'", StatementKind.COPY_FROM),
         ("copy t (a, b) from 'x'", StatementKind.COPY_FROM),
