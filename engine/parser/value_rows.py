@@ -79,8 +79,8 @@ def parse_value_rows(sql: str) -> Rows | None:
 
 def inserts_constants(sql: str) -> bool:
     """Return whether an INSERT ends with VALUES that has only DEFAULT, literals and parameters, and no cast."""
-    if before_constants(sql) is not sql:
-        return True
+    if (head := before_constants(sql)) is not sql:
+        return len(_final_rows(f"{head}(NULL)")) == 1
     found = [_CONSTANT.fullmatch(cell or "null") for row in _final_rows(sql) for cell in row]
     return bool(found) and all(cell is not None and not cell[2] for cell in found)
 

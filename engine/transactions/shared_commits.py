@@ -23,13 +23,13 @@ _MAX_WAIT_S = 0.25
 class _Commit(Generic[_Batch, _Outcome]):
     """A `_Commit` collects batches. `outcome` is final once `has_ended` is set."""
 
-    def __init__(self, outcome: _Outcome) -> None:
+    def __init__(self) -> None:
         self.batches: list[_Batch] = []
         self.keys: set[Hashable] = set()
         self.rows = 0
         self.is_open = True
         self.has_ended = threading.Event()
-        self.outcome = outcome
+        self.outcome: _Outcome | None = None
 
 
 class SharedCommits(Generic[_Batch, _Outcome]):
@@ -47,23 +47,25 @@ class SharedCommits(Generic[_Batch, _Outcome]):
         rows: int,
         keys: Set[Hashable],
         run: Callable[[Sequence[_Batch]], _Outcome],
-    ) -> _Outcome:
-        """Return the outcome of one call of `run`, by any thread, for this batch and perhaps others of its kind."""
+    ) -> _Outcome | None:
+        """Return the outcome of one call of `run`, by any thread, for this batch and perhaps others of its kind.
+
+        It is None if that thread was interrupted before the call.
+        """
         with self._lock:
             own = earlier = self._latest.get(kind)
             if own is None or not (own.is_open and own.rows + rows <= MAX_ROWS and own.keys.isdisjoint(keys)):
-                own = self._latest[kind] = _Commit(self._unknown)
+                own = self._latest[kind] = _Commit()
             own.batches.append(batch)
             own.keys |= keys
             own.rows += rows
         if own is earlier:
-            own.has_ended.wait()
-            return own.outcome
+            return self._follow(own, batch)
         try:
             if earlier is not None:
                 earlier.has_ended.wait(_MAX_WAIT_S)
             with self._lock:
-                own.is_open = False
+                own.is_open, own.outcome = False, self._unknown
             own.outcome = run(own.batches)
             return own.outcome
         finally:
@@ -71,3 +73,16 @@ class SharedCommits(Generic[_Batch, _Outcome]):
                 if self._latest.get(kind) is own:
                     del self._latest[kind]
             own.has_ended.set()
+
+    def _follow(self, commit: _Commit[_Batch, _Outcome], batch: _Batch) -> _Outcome | None:
+        """Wait for another thread's commit. A batch is never written after an interrupt has ended its statement."""
+        try:
+            commit.has_ended.wait()
+        except KeyboardInterrupt:
+            with self._lock:
+                if is_withdrawn := commit.is_open:
+                    commit.batches = [other for other in commit.batches if other is not batch]
+            if not is_withdrawn:
+                commit.has_ended.wait()
+            raise
+        return commit.outcome

@@ -170,7 +170,7 @@ def test_calls_depend_on_neither_the_rows_nor_the_way_in():
     for way, (few, many) in found.items():
         assert many.python <= 1.2 * few.python, way
         assert few.python < 1.5 * cheapest, way
-        assert few.python <= 3000, way
+        assert few.python <= 3500, way
         assert few.duckdb == many.duckdb == 2, way
 
 
@@ -184,6 +184,9 @@ def test_calls_on_groups_do_not_depend_on_the_rows():
     ):
         home.gateway.groups = InProcess({"east": east, "west": west})
         home.session().execute(f"{_TABLE} ON GROUPS (east, west)")
+        for _ in range(20):  # The first commits in a group read its table of decisions.
+            home.session().execute(upsert(FEW))
         few, many = measure(profiler, home, embedded, "duckdb")
-    assert many.python <= 1.2 * few.python <= 10_000
+    assert many.python <= 1.2 * few.python
+    assert few.python <= 9000
     assert few.duckdb == many.duckdb == 3

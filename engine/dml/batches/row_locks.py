@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from ...gateway.connections.locked_rows import LockedRows, PinnedRow, lock_order, row_order
+from ...gateway.connections.locked_rows import MAX_KEYS, LockedRows, PinnedRow, lock_order, row_order
 from ...gateway.connections.transactions import SessionTransactions
 from ...gateway.participants import batches
 from ...gateway.participants.key_hashes import shard_key_types, sorted_by_shard
@@ -80,6 +80,8 @@ def _lock_hashes(transactions: SessionTransactions, target: BatchTable, values: 
         )
     if not lock_batch(transactions, table, wanted):
         raise UnsupportedError("other transactions keep locking its rows")
-    # Without the shard key values, resharding would compare the whole table, even while it blocks writes.
-    named = _named_rows(target, values) if table.shard_key and shared.watches.covers(table.key) else None
+    # Without the shard key values, any later write to these shards at REPEATABLE READ would conflict, and resharding
+    # would compare the whole table, even while it blocks writes.
+    is_few = len(values.rows) <= MAX_KEYS * values.statements
+    named = _named_rows(target, values) if is_few or shared.watches.covers(table.key) else None
     note_writes(transactions, table, values.by_shard, named or ())

@@ -40,6 +40,7 @@ class KeyValues:
     ) -> None:
         self.key = key
         self.rows = rows
+        self.statements = 1
         self._connect = connect
         self._target = target
 
@@ -85,6 +86,7 @@ class KeyValues:
         parts = [self, *others]
         joined = KeyValues(self._connect, self._target, self.key, concatenated([part.rows for part in parts]))
         joined.plain = [*chain.from_iterable(part.plain for part in parts)]
+        joined.statements = len(parts)
         return joined
 
     def plain_at(self, positions: Iterable[int]) -> list[Key]:

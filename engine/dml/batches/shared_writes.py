@@ -9,7 +9,7 @@ lock, each runs alone, so that no statement gets another's error or waits for an
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Callable, Hashable, Mapping, Sequence
+from collections.abc import Callable, Collection, Hashable, Mapping, Sequence
 from copy import copy
 from itertools import accumulate, chain, pairwise
 from typing import NamedTuple
@@ -30,12 +30,15 @@ Write = Callable[[KeyValues], Sequence[Changes]]
 """This buffers the changes for some source rows in the open transaction, or raises without having buffered any."""
 
 _LOCK_WAIT_S = 0.02
+_MIN_TIMEOUT_S = 5.0
+"""A statement with a shorter timeout runs alone, or the time that others take could use it up."""
 
 
 class _Committed(NamedTuple):
-    """A `_Committed` has the WAL sequence number of a shared commit, and the row count of each of its statements."""
+    """A `_Committed` has a shared commit's WAL sequence number and shards, and the row count of each statement."""
 
     sequence: int
+    shards: Collection[int]
     counts: Mapping[KeyValues, int]
 
 
@@ -74,6 +77,7 @@ def write_shared(evaluation: Evaluation, values: KeyValues, write: Write) -> int
     transaction = context.connections.transactions.open()
     transaction.sequence = outcome.sequence
     transaction.modes.add(evaluation.plan.target.table.replication)
+    context.execution.shards = outcome.shards
     return outcome.counts[values]
 
 
@@ -85,6 +89,7 @@ def _kind(evaluation: Evaluation, values: KeyValues) -> Hashable | None:
         connections.transactions.explicit is not None
         or not (plan.is_bound and plan.is_reusable)
         or len(values.rows) > MAX_BATCH_ROWS
+        or (context.timeout_s or _MIN_TIMEOUT_S) < _MIN_TIMEOUT_S
         or plan.returning
         or connections.row_guards
         or (uploaded is not None and uploaded.row_counts is not None)
@@ -102,14 +107,14 @@ class _Leader:
     def __init__(self, evaluation: Evaluation, write: Write) -> None:
         self.error: Error | None = None
         self._transactions = evaluation.context.connections.transactions
+        self._execution = evaluation.context.execution
         self._write = write
 
     def run(self, sources: Sequence[KeyValues]) -> _Outcome:
         """Write and commit the sources of some statements."""
         transaction = self._transactions.open()
         try:
-            changes = self._write_all(sources) if sources[1:] else self._write(sources[0])
-            if changes is None:
+            if (changes := self._write_all(sources)) is None:
                 return None
             complete(self._transactions.commit_implicit(transaction))
         except Error as error:
@@ -120,14 +125,22 @@ class _Leader:
             bisect_left(changed, end) for end in accumulate((len(one.rows) for one in sources), initial=0)
         ]
         counts = (end - start for start, end in pairwise(ends))
-        return _Committed(transaction.sequence, dict(zip(sources, counts, strict=True)))
+        return _Committed(
+            transaction.sequence, self._execution.shards, dict(zip(sources, counts, strict=True))
+        )
 
     def _write_all(self, sources: Sequence[KeyValues]) -> Sequence[Changes] | None:
-        """Buffer the changes for several sources, or return None without an effect. Raises errors.Error."""
-        release = self._transactions.mark_locks()
+        """Buffer the changes for the sources, or return None without an effect if each has to run alone.
+
+        Raises errors.Error, or for a single source UnsupportedError.
+        """
+        first, *others = sources
+        release, own_s = self._transactions.mark_locks(), self._transactions.lock_timeout_s
         try:
-            with self._transactions.waiting_at_most(_LOCK_WAIT_S):
-                return self._write(sources[0].followed_by(sources[1:]))
-        except (UnsupportedError, LockTimeoutError):
+            with self._transactions.waiting_at_most(min(own_s or _LOCK_WAIT_S, _LOCK_WAIT_S)):
+                return self._write(first.followed_by(others))
+        except (UnsupportedError, LockTimeoutError) as error:
+            if isinstance(error, UnsupportedError) and not others:
+                raise
             release()
             return None

@@ -61,3 +61,8 @@ def test_a_list_that_is_only_a_part_of_the_statement_is_not_batched(text: str) -
 )
 def test_a_row_of_parameters_has_them_in_order(row: str, expected: bool) -> None:
     assert parse_value_rows(f"/* load */ INSERT INTO t VALUES ({row});").are_parameters == expected
+
+
+@pytest.mark.parametrize("more", ["", _MORE])
+def test_a_list_after_a_query_is_not_the_whole_source(more: str) -> None:
+    assert not inserts_constants(f"INSERT INTO t SELECT a, b FROM u UNION ALL VALUES (1, 'a'){more}")

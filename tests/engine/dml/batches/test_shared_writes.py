@@ -148,3 +148,35 @@ def test_a_canceled_leader_leaves_the_others_to_run_alone(database, together, mo
     with block([batch(1), batch(2)], sessions=sessions) as futures:
         outcomes = [future.result(60) for future in futures]
     assert (outcomes, totals(database)) in ((["57014", 100], {2: 100}), ([100, 100], {1: 100, 2: 100}))
+
+
+def test_a_batch_that_waits_for_a_lock_holds_up_no_other(database, monkeypatch):
+    monkeypatch.setattr(shared_commits, "_MAX_WAIT_S", 600)
+    with ThreadPoolExecutor(2) as pool, database.session() as holder:
+        holder.execute("BEGIN")
+        holder.execute("INSERT INTO t VALUES (0, 1, 7)")
+        blocked = pool.submit(outcome, database.session(), batch(1, _ADD))
+        until(lambda: database.session().execute("SHOW LOCKS WHERE NOT granted").fetchall())
+        assert pool.submit(outcome, database.session(), batch(2, _ADD)).result(60) == 100
+        holder.execute("COMMIT")
+        assert blocked.result(60) == 100
+
+
+def test_a_statement_with_a_short_timeout_runs_alone(database, together):
+    block, sizes = together
+    with database.session() as session:
+        session.execute("SET statement_timeout = '4s'")
+        with block([]):
+            assert outcome(session, batch(1)) == 100
+    assert sizes == [1]
+
+
+@pytest.mark.parametrize("rows", [8, 9, 64])
+def test_a_small_batch_conflicts_only_with_repeatable_reads_of_its_tenants(database, rows):
+    with database.session() as reader:
+        for tenant, expected in ((99, 1), (0, "40001")):
+            reader.execute("BEGIN ISOLATION LEVEL REPEATABLE READ")
+            reader.execute("SELECT count(*) FROM t").fetchall()
+            database.session().execute(batch(-1, _ADD.partition(" WHERE")[0], tenants=range(rows)))
+            assert outcome(reader, f"UPDATE t SET n = 0 WHERE tenant = {tenant} AND id = -1") == expected
+            reader.execute("ROLLBACK")
