@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from array import array
 from collections.abc import Mapping, Sequence
 from functools import lru_cache
 
@@ -13,7 +14,7 @@ from ...parser.lexer import Kind, significant
 from ...parser.text_cache import cached_by_text
 from ...types import Parameters, fold, quote_identifier
 from ...wal.rows import INPUT_ROWS
-from ..listed_columns import DoubtfulError, parameter_texts
+from ..listed_columns import DoubtfulError, as_array, parameter_texts
 
 _TEXTS = pa.list_(pa.string())
 
@@ -27,8 +28,8 @@ def unnested_arrays(query: str, parameters: Parameters) -> tuple[str, pa.RecordB
         return None
     try:
         texts, kinds = zip(*(_elements(parameters[int(number) - 1]) for number in numbers), strict=True)
-        columns = [pa.array([array], _TEXTS) for array in texts]
-    except (DoubtfulError, pa.ArrowException, UnicodeError):
+        columns = [*map(_as_list, texts)]
+    except DoubtfulError:
         return None
     return _with_columns(query, kinds), pa.RecordBatch.from_arrays(
         columns, [f"p{number}" for number in numbers]
@@ -60,6 +61,12 @@ def _elements(value: object) -> tuple[Sequence[str | None], str]:
     if kind and not set(map(type, value)) <= {str, type(None)}:
         raise DoubtfulError
     return parameter_texts(value, kind.removesuffix("[]"))
+
+
+def _as_list(texts: Sequence[str | None]) -> pa.Array:
+    """Return one list of texts. Raises DoubtfulError. `pa.array` would import pandas, which takes half a second."""
+    offsets = pa.py_buffer(array("i", (0, len(texts))))
+    return pa.Array.from_buffers(_TEXTS, 1, [None, offsets], children=[as_array(texts)])
 
 
 @lru_cache(256)

@@ -274,7 +274,8 @@ class LocalWrite:
         rows = take(pa.concat_batches(parts), order) if parts else empty_batch(self._target.schema)
         if XMAX_COLUMN in self.plan.returning:
             existed = [change.old is not None for change in changes for _ in change.positions]
-            rows = rows.append_column(XMAX_COLUMN, pa.array([existed[at] for at in order], pa.bool_()))
+            bits = pa.py_buffer(np.packbits(np.array(existed, bool)[order], bitorder="little"))
+            rows = rows.append_column(XMAX_COLUMN, pa.Array.from_buffers(pa.bool_(), len(rows), [None, bits]))
         return self._evaluation.returned(rows)
 
     def _buffer(

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import subprocess
+import sys
 from contextlib import closing
 from datetime import UTC, date, datetime
 from decimal import Decimal
@@ -11,6 +13,7 @@ import duckdb
 import pytest
 
 from duckraft.engine.dml.batches.array_parameters import unnested_arrays
+from tests.shell.support import environment
 
 _QUERY = "SELECT unnest($1) AS id, CAST(unnest($2) AS VARCHAR) AS text, unnest($2) IS NULL AS is_null"
 
@@ -48,3 +51,15 @@ def test_other_values_stay_parameters(values):
 
 def test_a_parameter_that_is_not_unnested_keeps_all_as_parameters():
     assert unnested_arrays("SELECT unnest($1), $2", [[1], [2]]) is None
+
+
+@pytest.mark.slow
+def test_a_batch_of_arrays_does_not_import_pandas():
+    program = """
+import sys, duckraft
+connection = duckraft.connect()
+connection.execute("CREATE TABLE t (id INT PRIMARY KEY, note TEXT)")
+connection.execute("INSERT INTO t SELECT unnest($1), unnest($2)", [[1, 2], ["a", None]])
+assert "pandas" not in sys.modules
+"""
+    subprocess.run([sys.executable, "-c", program], env=environment(), check=True, timeout=120)
