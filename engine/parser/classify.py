@@ -14,7 +14,7 @@ from enum import StrEnum
 from ..lazy import dataclass
 from ..types import fold
 from .advisory import may_be_advisory
-from .lexer import Kind, Lexeme, first_word, leading, matching_parenthesis, significant
+from .lexer import SHORT_TEXT_LENGTH, Kind, Lexeme, first_word, leading, matching_parenthesis, significant
 from .locks import may_lock_rows
 from .names import name_at, skip_if_exists
 from .text_cache import cached_by_text
@@ -245,8 +245,8 @@ def begins_as_write(text: str) -> bool:
 @cached_by_text
 def classify(text: str) -> Classified:
     """Classify a statement by its keywords: return its kind (query, INSERT, DROP, …), object kind and modifiers."""
-    is_write = _SIMPLE.get(first_word(text)) in ROW_WRITES  # Its values may be thousands of lexemes.
-    lexemes = leading(text, 4) if is_write else significant(text)
+    is_long_write = len(text) >= SHORT_TEXT_LENGTH and _SIMPLE.get(first_word(text)) in ROW_WRITES
+    lexemes = leading(text, 4) if is_long_write else significant(text)
     if not lexemes or all(lexeme.text == ";" for lexeme in lexemes):
         return Classified(StatementKind.EMPTY)
     first = lexemes[0].upper

@@ -128,6 +128,8 @@ _PLAIN_LEXEMES = r"""
 _PLAIN = regex(rf"(?>[ \t\r\n]*+(?>{_PLAIN_LEXEMES}))*+", re.VERBOSE)
 
 
+SHORT_TEXT_LENGTH = 1024
+"""A shorter statement is best tokenized whole, since all its readers share the lexemes."""
 _CACHED_TEXTS = 32
 _CACHED_LONG_TEXTS = 2
 _LONG_TEXT_LENGTH = 16_384

@@ -6,9 +6,11 @@ omitted.
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+
 from ..errors import ProgrammingError
 from ..lazy import dataclass
-from .lexer import Kind, read_lexemes, skip_plain
+from .lexer import SHORT_TEXT_LENGTH, Kind, Lexeme, read_lexemes, scan, skip_plain
 from .text_cache import cached_by_text
 
 
@@ -46,7 +48,7 @@ def split_script(text: str) -> Script:
     """Split `text` at its top-level semicolons."""
     statements: list[StatementText] = []
     first: int | None = None
-    position = end = 0
+    end = 0
     unfinished = False
     line, counted_to = 1, 0
 
@@ -56,8 +58,7 @@ def split_script(text: str) -> Script:
         counted_to = offset
         return line
 
-    while (lexeme := next(read_lexemes(text, position), None)) is not None:
-        position = lexeme.end
+    for lexeme in scan(text) if len(text) < SHORT_TEXT_LENGTH else _skimmed(text):
         if lexeme.kind is Kind.SYMBOL and lexeme.text == ";":
             if first is not None:
                 statements.append(StatementText(text[first : lexeme.start].rstrip(), first, line_of(first)))
@@ -65,11 +66,20 @@ def split_script(text: str) -> Script:
         elif lexeme.kind is not Kind.COMMENT:
             if first is None:
                 first = lexeme.start
-            position = end = skip_plain(text, position)
+            end = lexeme.end
             unfinished = lexeme.kind is Kind.UNFINISHED
     if first is None:
         return Script(tuple(statements), "", len(text), line_of(len(text)), unfinished=False)
     return Script(tuple(statements), text[first:end], first, line_of(first), unfinished)
+
+
+def _skimmed(text: str) -> Iterator[Lexeme]:
+    """Yield the semicolons and comments of a text, and its other lexemes joined with the plain ones after them."""
+    position = 0
+    while (lexeme := next(read_lexemes(text, position), None)) is not None:
+        is_alone = lexeme.kind is Kind.COMMENT or lexeme.text == ";"
+        position = lexeme.end if is_alone else skip_plain(text, lexeme.end)
+        yield Lexeme(lexeme.kind, text[lexeme.start : position], lexeme.start)
 
 
 def several_statements(text: str) -> tuple[StatementText, ...]:

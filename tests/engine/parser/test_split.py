@@ -67,6 +67,6 @@ def test_skipping_plain_text_finds_what_the_lexer_finds(monkeypatch: pytest.Monk
     dice = random.Random(0)
     texts = ["".join(dice.choices(pieces, k=dice.randrange(14))) for _ in range(20_000)]
     found = [split_script.__wrapped__(text) for text in texts]
-    monkeypatch.setattr(split, "skip_plain", lambda _, position: position)
+    monkeypatch.setattr(split, "SHORT_TEXT_LENGTH", 0)
     for text, script in zip(texts, found, strict=True):
         assert script == split_script.__wrapped__(text), text
