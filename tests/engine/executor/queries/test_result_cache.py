@@ -85,7 +85,7 @@ def test_an_invalid_size_is_rejected(session: Session, value: str) -> None:
     assert raised.value.sqlstate == "22023"
 
 
-@pytest.mark.parametrize("condition", ["id = 3", "id < 4 AND id > 2", "id IN (3, 11) AND v * id < 11"])
+@pytest.mark.parametrize("condition", ["id = 3", "id < 4 AND id > 2", "id IN (3, 11) AND abs(v * id) < 11"])
 def test_a_cached_result_survives_writes_to_unrelated_shards(filled: Session, condition: str) -> None:
     sql = f"{TOTAL} WHERE {condition}"
     for value in (2, 3):  # The second time its shape is known.
