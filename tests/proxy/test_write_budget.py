@@ -48,19 +48,23 @@ class Calls(NamedTuple):
 
 
 class Profiler:
-    """A `Profiler` counts the calls of this thread, and of those that start in its block."""
+    """A `Profiler` counts the calls of this thread, and of a server's threads that start in its block."""
 
     def __init__(self):
         self._counts = Counter()
 
     def __enter__(self):
-        threading.setprofile(self._note)
+        threading.setprofile(self._start)
         sys.setprofile(self._note)
         return self
 
     def __exit__(self, *_):
         sys.setprofile(None)
         threading.setprofile(None)
+
+    def _start(self, *_):
+        serves = threading.current_thread().name.startswith(("server", "duckraft-worker"))
+        sys.setprofile(self._note if serves else None)
 
     def _note(self, frame, event, _):
         if event in ("call", "c_call") and frame.f_code.co_filename.startswith(duckraft.__path__[0]):
@@ -73,14 +77,14 @@ class Profiler:
                 self._counts["duckdb"] += 1
 
     def warm_calls(self, run, count):
-        """Return the fewest calls of an upsert, since the first ones plan and a background job may run at any time."""
+        """Return the fewest calls of an upsert, since the first ones plan, and one after a flush reads its rows again."""
         found = []
         for _ in range(_RUNS):
             sql = upsert(count)
             self._counts.clear()
             run(sql)
             found.append(Calls(self._counts["python"], self._counts["duckdb"]))
-        return min(found)
+        return Calls(*map(min, zip(*found, strict=True)))
 
 
 @cache
