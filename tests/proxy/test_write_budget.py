@@ -48,7 +48,7 @@ class Calls(NamedTuple):
 
 
 class Profiler:
-    """A `Profiler` counts the calls of this thread, and of a server's threads that start in its block."""
+    """A `Profiler` counts the calls of this thread, and of those that start in its block to run statements."""
 
     def __init__(self):
         self._counts = Counter()
@@ -63,7 +63,9 @@ class Profiler:
         threading.setprofile(None)
 
     def _start(self, *_):
-        serves = threading.current_thread().name.startswith(("server", "duckraft-worker"))
+        serves = threading.current_thread().name.startswith(
+            ("server", "duckraft-worker", "duckraft-statement")
+        )
         sys.setprofile(self._note if serves else None)
 
     def _note(self, frame, event, _):
@@ -77,7 +79,7 @@ class Profiler:
                 self._counts["duckdb"] += 1
 
     def warm_calls(self, run, count):
-        """Return the fewest calls of an upsert, since the first ones plan, and one after a flush reads its rows again."""
+        """Return the fewest calls of an upsert: the first ones plan, and one after a flush reads its rows again."""
         found = []
         for _ in range(_RUNS):
             sql = upsert(count)
