@@ -1,7 +1,7 @@
 """Short DuckDB queries run over an Arrow batch, and the plans of those that recur are cached.
 
 Registering a view and planning a query take four fifths of the time for 200 rows. The batch is therefore put into a
-*slot*, which DuckDB knows without a view, and a query that has run before is a prepared statement over its own slot.
+slot (`arrow_slot.py`), and a query that has run before is a prepared statement over its own slot.
 """
 
 from __future__ import annotations
@@ -16,31 +16,25 @@ from . import duck
 if TYPE_CHECKING:
     import pyarrow as pa
 
+    from .arrow_slot import Slot
+
 _CAPACITY = 16
 """A connection keeps at most this many prepared statements."""
 
 
-class _Slot:
-    """A `_Slot` is a source of rows with a fixed schema, which each scan reads from the start."""
+def _new_slot(connection: duck.Connection, schema: pa.Schema) -> Slot:
+    """Register a slot with a connection."""
+    from .arrow_slot import Slot  # Imported lazily: it loads all of DuckDB's client.
 
-    def __init__(self, schema: pa.Schema) -> None:
-        self.rows: pa.RecordBatch
-        self._schema = schema
-
-    def __arrow_c_schema__(self) -> object:
-        return self._schema.__arrow_c_schema__()
-
-    def __arrow_c_stream__(self, requested_schema: object = None) -> object:
-        return self.rows.__arrow_c_stream__(requested_schema)
+    return Slot(connection, schema)
 
 
 class _Query:
     """A `_Query` reads one slot. `number` distinguishes it among the prepared statements of its connection."""
 
     def __init__(self, connection: duck.Connection, sql: str, name: str, schema: pa.Schema) -> None:
-        self.slot = _Slot(schema)
-        self.source = duck.register_source(connection, self.slot)
-        relation = f"{quote_identifier(name)} AS NOT MATERIALIZED (FROM {self.source.name})"
+        self.slot = _new_slot(connection, schema)
+        relation = f"{quote_identifier(name)} AS NOT MATERIALIZED (FROM {self.slot.name})"
         self.sql = f"WITH {relation} FROM ({sql}\n)"
         self.number = 0
         self.is_prepared = False
@@ -81,7 +75,7 @@ def query_batch(
             connection, text, parameters, batch_rows, plain_texts=True, is_plain=is_plain
         )
     finally:
-        del query.slot.rows
+        query.slot.rows = None
     if is_reusable:
         if len(known) >= _CAPACITY:
             del known[next(iter(known))]
@@ -90,8 +84,7 @@ def query_batch(
         known[key] = query
 
 
-_Source = tuple[_Slot, "duck.Source"]
-_sources: weakref.WeakKeyDictionary[duck.Connection, dict[Hashable, _Source]] = weakref.WeakKeyDictionary()
+_slots: weakref.WeakKeyDictionary[duck.Connection, dict[Hashable, Slot]] = weakref.WeakKeyDictionary()
 
 
 class BoundBatches:
@@ -102,23 +95,23 @@ class BoundBatches:
 
     def __init__(self, connection: duck.Connection) -> None:
         self._connection = connection
-        self._used: list[tuple[_Source, pa.RecordBatch]] = []
+        self._used: list[tuple[Slot, pa.RecordBatch]] = []
 
     def name_of(self, rows: pa.RecordBatch) -> str:
         """Return the name under which the query can read these rows. Raises errors.Error."""
-        known, key = _sources.setdefault(self._connection, {}), (len(self._used), rows.schema)
-        if (source := known.pop(key, None)) is None:
+        known, key = _slots.setdefault(self._connection, {}), (len(self._used), rows.schema)
+        if (slot := known.pop(key, None)) is None:
             duck.discard_result(self._connection)
-            source = (slot := _Slot(rows.schema)), duck.register_source(self._connection, slot)
+            slot = _new_slot(self._connection, rows.schema)
             if len(known) >= _CAPACITY:
                 del known[next(iter(known))]
-        known[key], source[0].rows = source, rows
-        self._used.append((source, rows))
-        return source[1].name
+        known[key], slot.rows = slot, rows
+        self._used.append((slot, rows))
+        return slot.name
 
     def release(self) -> None:
         """Take the rows away, unless a later query has already put in its own."""
         while self._used:
-            (slot, _), rows = self._used.pop()
-            if getattr(slot, "rows", None) is rows:
-                del slot.rows
+            slot, rows = self._used.pop()
+            if slot.rows is rows:
+                slot.rows = None
