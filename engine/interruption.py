@@ -13,6 +13,7 @@ left to unwind, unless it keeps working. Irreversible steps such as commits are 
 
 from __future__ import annotations
 
+import math
 import os
 import threading
 import time
@@ -35,14 +36,33 @@ _UNWIND_CPU_S, _UNWIND_POLL_S = 0.5, 0.1
 _LINGER_S = 1.0
 """The idle watchdog thread stays alive this long, since the next statement probably has a deadline too."""
 
+_CPU_READING_S = 0.1
+"""A statement's CPU time may include this much of the thread's earlier work."""
+
 _current: ContextVar[Running | None] = ContextVar("duckraft_running", default=None)
 
 
-def _cpu_clock() -> int:
-    """Return the id of this thread's CPU clock, or of the monotonic clock if the platform has none."""
-    if hasattr(time, "pthread_getcpuclockid"):
-        return time.pthread_getcpuclockid(threading.get_ident())
-    return time.CLOCK_MONOTONIC
+class _ThreadClock(threading.local):
+    """A `_ThreadClock` has the id of its thread's CPU clock, or of the monotonic clock if the platform has none.
+
+    Reading it is a system call, after which the kernel often switches threads, while this one holds the GIL. A reading
+    is therefore kept for a while.
+    """
+
+    def __init__(self) -> None:
+        has_clock = hasattr(time, "pthread_getcpuclockid")
+        self._id = time.pthread_getcpuclockid(threading.get_ident()) if has_clock else time.CLOCK_MONOTONIC
+        self._reading, self._read_at = (self._id, 0.0), -math.inf
+
+    def reading(self, now: float) -> tuple[int, float]:
+        """Return the clock's id, and what it showed at most `_CPU_READING_S` before `now` (`time.monotonic`)."""
+        if now - self._read_at > _CPU_READING_S:
+            self._reading, self._read_at = (self._id, time.clock_gettime(self._id)), now
+        return self._reading
+
+
+_thread_clock = _ThreadClock()
+os.register_at_fork(after_in_child=_thread_clock.__init__)  # type: ignore[misc]
 
 
 class _State(Enum):
@@ -116,7 +136,7 @@ class Running:
         self._error: QueryCanceledError | None = None
         self._busy = False
         self._cpu: tuple[int, float] | None = None
-        """This is the executing thread's CPU clock, and its reading when the current call began."""
+        """This is the executing thread's CPU clock, and its reading shortly before the current call began."""
         self._state = _State.STOPPABLE
         self._holds = 0
         self._noticed_cpu_s: float | None = None
@@ -158,12 +178,12 @@ class Running:
 
     @property
     def cpu_s(self) -> float:
-        """Return the CPU time of the session's thread in the current call. This is thread-safe."""
+        """Return about the CPU time of the session's thread in the current call. This is thread-safe."""
         if self._cpu is None:
             return 0.0
         clock, began_s = self._cpu
         try:
-            return time.clock_gettime(clock) - began_s
+            return min(time.clock_gettime(clock) - began_s, time.monotonic() - self._entered_at)
         except OSError:  # The thread has ended.
             return 0.0
 
@@ -189,7 +209,7 @@ class Running:
 
     def move_to_this_thread(self) -> None:
         """Measure the statement's CPU time in the calling thread from now on."""
-        self._cpu = (clock := _cpu_clock()), time.clock_gettime(clock)
+        self._cpu = _thread_clock.reading(time.monotonic())
 
     def leave(self) -> None:
         """Mark the end of a session call. Rows may remain to be fetched."""

@@ -223,3 +223,15 @@ def test_a_statement_that_ignores_its_cancel_and_keeps_working_is_stopped_again(
     finally:
         running.leave()
         running.end()
+
+
+def test_a_statement_is_not_charged_for_the_earlier_work_of_its_thread() -> None:
+    for _ in range(3):
+        began_s, running = time.monotonic(), Running(lambda: None)
+        running.enter()
+        assert running.cpu_s <= time.monotonic() - began_s
+        end_s = time.thread_time() + 0.02
+        while time.thread_time() < end_s:
+            pass
+        assert running.cpu_s >= 0.019
+        running.leave()
