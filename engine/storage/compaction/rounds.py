@@ -55,6 +55,11 @@ class ShardHistory:
     unfreed_rows: int = 0
     patience: float = 1
 
+    def learn_order(self, other: ShardHistory) -> None:
+        """Take over what another round has sorted, which would otherwise cost a scan of the whole sort key."""
+        self.ordered.update(other.ordered)
+        self.tails.update(other.tails)
+
 
 class Round:
     """A `Round` compacts one shard, on one thread. Its methods raise ShardBusyError or errors.Error."""

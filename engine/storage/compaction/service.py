@@ -132,6 +132,7 @@ class Compactor:
             with self._vacuum_lock(number).requested():
                 store.memtable.flush(FlushReason.COMPACTION)
                 is_done = self._compact(store, history, request.part(index, len(homes)))
+                self._histories.setdefault(number, ShardHistory()).learn_order(history)
             if not is_done:
                 return [*reasons, "An open transaction or result, a backup or resharding is using a shard."]
             reasons += [_skip_reason(name, error) for name, error in history.refused.items()]

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import threading
 from concurrent.futures import ThreadPoolExecutor
+from unittest.mock import patch
 
 import pytest
 
 from duckraft.engine.database import Database
-from duckraft.engine.storage.compaction import service, steps
+from duckraft.engine.storage.compaction import policy, rounds, service, steps
 from tests.engine.cluster.replication.in_process import Members, others
 from tests.engine.gateway.support import error_of, rows
 from tests.engine.legacy_tables import legacy_tables
@@ -204,6 +205,20 @@ def test_the_row_groups_of_many_checkpoints_are_merged_in_order(on_disk, monkeyp
         session.execute("CHECKPOINT")
     until(lambda: stored(on_disk) == (16, 1))
     assert rows(session, "FROM t") == [(-number,) for number in range(16)]
+
+
+def test_the_background_does_not_scan_a_table_that_optimize_has_just_sorted(on_disk, monkeypatch):
+    monkeypatch.setattr(service, "PERIOD_S", 3600)
+    session, compactor = on_disk.session(), on_disk.gateway.compactor
+    session.execute("CREATE TABLE t (id INT) SORTED BY (id)")
+    session.execute(f"INSERT INTO t SELECT hash(range) % 1000 FROM range({policy.STEP_ROWS})")
+    session.execute("OPTIMIZE TABLE t")
+    with patch.object(rounds, "blocks_by_group", wraps=rounds.blocks_by_group) as survey:
+        assert compactor._visit(0)
+        assert not survey.called
+        session.execute(f"INSERT INTO t SELECT 1000 + range FROM range({policy.STEP_ROWS})")
+        assert compactor._visit(0)
+        assert survey.called
 
 
 def test_a_database_that_is_only_opened_briefly_collects_no_row_groups(tmp_path):
