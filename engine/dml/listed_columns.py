@@ -7,7 +7,7 @@ is therefore converted by the type that it is written to or compared with, and n
 from __future__ import annotations
 
 import re
-from array import array
+import struct
 from collections.abc import Collection, Mapping, Sequence
 from datetime import date, datetime
 from decimal import Decimal
@@ -262,8 +262,8 @@ def as_array(texts: Sequence[str | None]) -> pa.Array:
     try:
         data = joined.encode()
         lengths = map(len, present if len(data) == len(joined) else map(str.encode, present))
-        offsets = array("i", accumulate(lengths, initial=0))
-    except (UnicodeError, OverflowError):  # A text has a lone surrogate, or all take more than 2 GB.
+        offsets = struct.pack(f"{len(texts) + 1}i", *accumulate(lengths, initial=0))
+    except (UnicodeError, struct.error):  # A text has a lone surrogate, or all take more than 2 GB.
         raise DoubtfulError from None
     return pa.Array.from_buffers(
         pa.string(), len(texts), [validity, pa.py_buffer(offsets), pa.py_buffer(data)]

@@ -101,17 +101,8 @@ class HashRuns:
         if len(lowest) >= _SORTED_HASHES:
             lowest.sort()
         for number, runs in self.segments.items():
-            words = bytearray()
             for run in runs:
-                starts = run.searchsorted(lowest)
-                (hits,) = ((run.take(starts, mode="clip") ^ lowest) <= _OFFSET).nonzero()
-                if len(hits):
-                    ends = run.searchsorted(lowest[hits] | _OFFSET, "right")
-                    words += b"".join(
-                        map(run.data.__getitem__, map(slice, starts[hits].tolist(), ends.tolist()))
-                    )
-            if words:
-                found.update((np.frombuffer(words, np.uint64) & _OFFSET | number << SEGMENT_BITS).tolist())
+                found.update((_entries(run, lowest) & _OFFSET | number << SEGMENT_BITS).tolist())
         return sorted(found)
 
     def may_have(self, hashes: Words) -> NDArray[np.bool_]:
@@ -149,7 +140,26 @@ def duplicates(ascending: Words) -> Words:
 
 def _has(run: Words, lowest: Words) -> NDArray[np.bool_]:
     """Return for each hash whether a sorted run has an entry with the same upper 42 bits."""
-    return (run.take(run.searchsorted(lowest), mode="clip") ^ lowest) <= _OFFSET
+    return (run[run[:-1].searchsorted(lowest)] ^ lowest) <= _OFFSET
+
+
+def _entries(run: Words, lowest: Words) -> Words:
+    """Return the entries of a sorted run that have the upper 42 bits of one of some hashes.
+
+    A search misses the CPU's cache at most of its steps, so only a hash with several entries gets a second one.
+    """
+    last = len(run) - 1
+    starts = run[:last].searchsorted(lowest)
+    is_hit = (run[starts] ^ lowest) <= _OFFSET
+    if not len(starts := starts[is_hit]):
+        return NONE
+    entries = run[starts]
+    has_more = ((run[np.minimum(starts + 1, last)] ^ entries) <= _OFFSET) & (starts < last)
+    if not len(starts := starts[has_more]):
+        return entries
+    ends = run.searchsorted(entries[has_more] | _OFFSET, "right")
+    more = map(run.data.__getitem__, map(slice, (starts + 1).tolist(), ends.tolist()))
+    return np.frombuffer(b"".join((entries.data, *more)), np.uint64)
 
 
 def _spill_if_large(run: Words, scratch: Path | None) -> Words:

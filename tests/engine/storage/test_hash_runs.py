@@ -40,3 +40,13 @@ def test_many_hashes_find_all_their_rows_also_at_the_ends_of_the_range(others):
     missing = np.random.default_rng(1).integers(0, 2**64, others, np.uint64)
     found = HashRuns().with_rows(hashes, rowids, None).all_rowids(np.concatenate([wanted, missing]))
     assert found == rowids[:6].tolist()
+
+
+@pytest.mark.parametrize("count", [1, 2, 3, 40])
+def test_hashes_with_any_number_of_rows_find_exactly_these(count):
+    chance = np.random.default_rng(count)
+    for _ in range(50):
+        hashes, wanted = (chance.integers(0, 8, size, np.uint64) << np.uint64(61) for size in (count, 4))
+        runs = HashRuns().with_rows(hashes, np.arange(count, dtype=np.uint64), None)
+        assert runs.all_rowids(wanted) == np.flatnonzero(np.isin(hashes, wanted)).tolist()
+        assert runs.may_have(wanted).tolist() == np.isin(wanted, hashes).tolist()
