@@ -6,6 +6,7 @@ from .lazy import interface
 
 if TYPE_CHECKING:
     from .adapter import duck
+    from .adapter.allocator import retain_freed_pages
     from .adapter.duck import Value, typed_value
     from .adapter.error_monitor import OUT_OF_MEMORY
     from .adapter.local_files import write_file

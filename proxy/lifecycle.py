@@ -77,9 +77,12 @@ class ClientOptions:
 
 def prepare_process(options: ClientOptions) -> None:
     """Tune the process's memory use and raise its open file limit. Call this before opening a database."""
+    from duckraft.engine.data_api import retain_freed_pages
+
     from .memory import collect_less_often, freeze_modules, limit_malloc_retention
 
     limit_malloc_retention()
+    retain_freed_pages()
     collect_less_often()
     freeze_modules()
     # Arrow's own allocator retains about 5 MB for each thread that has converted a batch. The system's does not.

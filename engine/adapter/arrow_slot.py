@@ -1,8 +1,8 @@
 """A slot is a source of Arrow rows that DuckDB knows without a view, and whose rows can be exchanged between queries.
 
 DuckDB's threads need the GIL for every call of a source, and wait for it behind all other Python work. A slot is
-therefore asked for its schema only once, and exports an array, which takes one call of Arrow where a stream takes seven.
-Importing this module loads the whole package `duckdb`.
+therefore asked for its schema only once, and exports an array, which takes one call of Arrow where a stream takes
+seven. Importing this module loads the whole package `duckdb`.
 """
 
 from __future__ import annotations
