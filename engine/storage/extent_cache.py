@@ -40,7 +40,7 @@ _MIN_EXTENT_ROWS = 1 << 14
 """Ranges of wide rows are divided, down to this length."""
 
 # The unit of these costs is the time in which DuckDB scans one rowid, about 4 ns.
-QUERY_COST = 300_000
+QUERY_COST = 600_000
 _FETCHED_ROW_COST = 12_000
 _COPY_COST = 2_000_000
 _COPIED_VALUE_COST = 5
