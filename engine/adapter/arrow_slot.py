@@ -51,6 +51,6 @@ class _Source(ArrowScanSource):
         # DuckDB recognizes an Arrow source by this method, but reads it by `stream`.
         return self.obj.__arrow_c_stream__(requested_schema)
 
-    def stream(self, *_: object) -> tuple[object, bool]:  # type: ignore[override]
+    def stream(self, *_: object) -> tuple[object, bool]:
         """Return all columns of the rows."""
         return self.obj.__arrow_c_array__(), False

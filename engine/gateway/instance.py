@@ -10,6 +10,7 @@ from collections.abc import Mapping
 from ..adapter import duck
 from ..errors import Error
 from ..lazy import logger
+from ..monitoring.host.memory import default_memory_limit
 from ..types import quote_identifier, quote_string
 from .introspection import user_catalog
 
@@ -21,7 +22,7 @@ _RESTRICTIONS = ("allow", "autoinstall_known", "autoload", "disabled_filesystems
 
 def open_instance(threads: int | None = None, memory_limit: str | None = None) -> duck.Connection:
     """Open a DuckDB instance with the gateway's schemas and macros, and no shards. Raises errors.Error."""
-    return initialize_instance(duck.open_instance(threads, memory_limit))
+    return initialize_instance(duck.open_instance(threads, memory_limit or default_memory_limit()))
 
 
 def restore_settings(instance: duck.Connection, settings: Mapping[str, str]) -> None:

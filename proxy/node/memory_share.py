@@ -16,38 +16,43 @@ from duckraft.engine.errors import OperationalError
 
 from .options import MemberOptions
 
-_DEFAULT_FRACTION = 0.8
-"""DuckDB takes this part of the machine's memory by default."""
-
 
 def with_machine_share(options: MemberOptions) -> MemberOptions:
     """Return a node's options with its share of the cores and memory in place of the limits that were not given."""
     if (nodes := options.nodes_per_machine) == 1:
         return options
-    from duckraft.engine.node_api import available_cores, total_memory_bytes
+    from duckraft.engine.node_api import available_cores, default_memory_limit
 
     return replace(
         options,
         threads=options.threads or max(1, ceil(available_cores() / nodes)),
-        memory_limit=options.memory_limit or f"{int(total_memory_bytes() * _DEFAULT_FRACTION / nodes)} bytes",
+        memory_limit=options.memory_limit or default_memory_limit(nodes),
     )
 
 
 class MemoryShare:
-    """This is the share of a process whose DuckDB opened with the whole limit.
+    """This is the share of a process whose DuckDB opened with the whole limit of one of a machine's `nodes`.
 
     `processes` returns the current count.
     """
 
-    def __init__(self, gateway: Gateway, processes: Callable[[], int]) -> None:
+    def __init__(self, gateway: Gateway, processes: Callable[[], int], nodes: int = 1) -> None:
+        from duckraft.engine.node_api import default_memory_limit
+
         self._gateway = gateway
         self._processes = processes
         self._divisor = 1
-        self._whole_bytes = gateway.transactions.memory.limit_bytes
+        memory = gateway.transactions.memory
+        self._whole_bytes = whole_bytes = memory.limit_bytes
+        # The default leaves each process room for what its limit does not cover.
+        is_default = memory.setting == default_memory_limit(nodes)
+        self._limit_of: Callable[[int], str] = lambda count: (
+            default_memory_limit(nodes * count) if is_default else f"{(whole_bytes or 0) // count} bytes"
+        )
         self.adjust()
 
     def adjust(self) -> None:
-        """Set DuckDB's memory limit to the node's limit divided by its current number of processes.
+        """Set DuckDB's memory limit to its share among the node's current processes.
 
         If statements are using more, leave that to a later call.
         """
@@ -56,7 +61,7 @@ class MemoryShare:
             return
         try:
             with gateway.settings.changes:
-                gateway.transactions.memory.set_limit(f"{self._whole_bytes // divisor} bytes")
+                gateway.transactions.memory.set_limit(self._limit_of(divisor))
                 gateway.settings.note_change()
         except OperationalError as error:
             if error.sqlstate != OUT_OF_MEMORY:

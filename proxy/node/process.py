@@ -173,7 +173,7 @@ def _run(options: NodeOptions, announce: Announce) -> bool:
             )
             running.callback(PeriodicTask("restored groups", placement.tick, _SPREAD_S).close)
         if processes is not None:
-            share = MemoryShare(member.data.replica.gateway, processes)
+            share = MemoryShare(member.data.replica.gateway, processes, options.member.nodes_per_machine)
             running.callback(PeriodicTask("memory share", share.adjust, _MEMORY_S).close)
         if options.member.cluster is None:
             running.callback(lambda: member.data.database.close_tasks())

@@ -168,7 +168,7 @@ GROUPS: dict[str, tuple[Setting, ...]] = {
             "memory_limit",
             TEXT,
             "DuckDB memory limit, such as 4GB. Shared with the node's replication group processes.",
-            unless_given="80% of the machine's memory",
+            unless_given="at most 75% of the machine's memory",
         ),
         Setting("nodes_per_machine", COUNT, "Divides the default threads and memory limit.", 1),
     ),

@@ -18,6 +18,7 @@ from ...errors import NotSupportedError, OperationalError, ProgrammingError
 from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
 from ...gateway.results.result import Result, columns_of
+from ...monitoring.host.memory import default_memory_limit
 from ...parser.configuration import Configuration
 from ...types import quote_identifier, quote_string
 from .setting_classes import NEUTRAL, REFUSED, SESSION_ONLY, canonical
@@ -70,7 +71,7 @@ def apply_setting(gateway: Gateway, connections: SessionConnections, parsed: Con
 def _record_global(gateway: Gateway, name: str, value: str | None) -> None:
     """Record a global setting so that it survives an instance restart. None means the default. Raises errors.Error."""
     if name == "max_memory":
-        gateway.transactions.memory.set_limit(value)
+        gateway.transactions.memory.set_limit(value or default_memory_limit())
         return
     gateway.settings.store_duckdb(name, value)
 

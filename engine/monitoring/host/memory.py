@@ -18,6 +18,7 @@ _FILES = {
     2: ("memory.max", "memory.current", ""),
 }
 """Each cgroup version has a limit file, a usage file, and a prefix for the cache counters in `memory.stat`."""
+_FIXED_BYTES = 350_000_000
 _CACHES = ("inactive_file", "active_file")
 
 
@@ -28,6 +29,15 @@ def total_memory_bytes() -> int:
         with suppress(OSError, ValueError):  # Without a limit, the file contains "max".
             limits.append(int((group / _FILES[version][0]).read_text()))
     return min(limits)
+
+
+def default_memory_limit(processes: int = 1) -> str:
+    """Return the `memory_limit` with which each of so many processes keeps within its share of the memory.
+
+    Beside DuckDB, a process needs a third as much again, and a fixed amount for Python and its libraries.
+    """
+    share_bytes = total_memory_bytes() // processes
+    return f"{max((share_bytes - _FIXED_BYTES) * 3 // 4, share_bytes // 4)} bytes"
 
 
 def free_fraction() -> float | None:

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 
 import click
 
-from duckraft.engine.node_api import available_cores, total_memory_bytes
+from duckraft.engine.node_api import available_cores, default_memory_limit
 from tests.bench.harness.bench import Bench
 from tests.bench.harness.contestants import LAYOUTS, POSTGRESQL, Contestant
 from tests.faults.cluster.deployments import Target
@@ -66,7 +66,7 @@ def _defaults(layout: Contestant) -> dict:
     shares = layout.nodes if layout.groups else 1
     return {
         "threads": math.ceil(available_cores() / shares),
-        "memory_limit": f"{0.8 * total_memory_bytes() / shares / 1e6:.0f}MB",
+        "memory_limit": default_memory_limit(shares),
         "shards": 4,
         "forms_groups": True,
         "detached": layout.nodes > 1,

@@ -62,3 +62,11 @@ def test_the_limit_of_the_container_counts(
 def test_missing_memory_information_is_tolerated(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(memory, "_PROC", tmp_path)
     assert free_fraction() is None
+
+
+@pytest.mark.parametrize(
+    ("total_mb", "processes", "limit_mb"), [(4350, 1, 3000), (8700, 2, 3000), (750, 1, 300), (400, 1, 100)]
+)
+def test_the_default_limit_leaves_room_for_the_rest(monkeypatch, total_mb, processes, limit_mb) -> None:
+    monkeypatch.setattr(memory, "total_memory_bytes", lambda: total_mb * 10**6)
+    assert memory.default_memory_limit(processes) == f"{limit_mb * 10**6} bytes"
