@@ -62,23 +62,32 @@ class Load:
         return self.verb != "INSERT INTO" or self.tail[:2].upper() == "ON"
 
     @property
+    def order_by(self) -> str:
+        """Return the clause that sorts the rows for a shard, or "" if it has no sort key or their order matters."""
+        is_reordered = not (self.keeps_first or self.returning or self.table.is_distributed)
+        terms = sort_terms(self.table.sort_key, self._typed_columns) if is_reordered else []
+        return order_by(terms) if terms else ""
+
+    @property
+    def _typed_columns(self) -> list[Column]:
+        """Return the loaded columns with their types."""
+        return [Column(name, column_of(self.table, name).type) for name in self.columns]
+
+    @property
     def write(self) -> Write:
         """Return the INSERT that each shard runs. It sorts the rows, unless their order matters."""
         conflict = split_returning(self.tail)[0]
         names = ", ".join(map(quote_identifier, self.columns))
-        columns = [Column(name, column_of(self.table, name).type) for name in self.columns]
-        is_reordered = not (self.keeps_first or self.returning or self.table.is_distributed)
-        terms = sort_terms(self.table.sort_key, columns) if is_reordered else []
+        ending = self.order_by or conflict
 
         def sql(shard: int, rows: str) -> str:
             target = shard_table(self.table, shard) + self.target_alias
-            ending = order_by(terms) if terms else conflict
             return f"{self.verb} {target} ({names}) SELECT * FROM {rows} {ending}".rstrip()
 
         returning = self.tail[len(conflict) :].rstrip() + (
             f", {hash_of(self.identified_by)}" if self.identified_by else ""
         )
-        return Write(self.table, sql, columns, self.parameters, returning, self.keeps_first)
+        return Write(self.table, sql, self._typed_columns, self.parameters, returning, self.keeps_first)
 
     def in_lock_order(self, shards: Iterable[int]) -> list[int]:
         """Sort shard numbers in locking order: by replication group name for a distributed table, else by number."""

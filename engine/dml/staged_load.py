@@ -1,7 +1,7 @@
 """Types that do not survive Arrow unchanged are bulk-loaded through a staging table at the gateway.
 
-Unions lose a NULL member, lists of enums cannot be empty, nested structs cannot be sliced, and JSON, BIT and BIGNUM
-have no gather kernel. Such rows are staged once with their shard numbers, and each shard reads its own. Loads with
+Unions lose a NULL member, lists of enums cannot be empty, nested structs cannot be sliced, and BIT and BIGNUM have no
+gather kernel. Such rows are staged once with their shard numbers, and each shard reads its own. Loads with
 RETURNING also take this path, because it knows the order of the rows.
 
 The guarantees are those of `load.py`, except that all rows are held in memory, or spilled by DuckDB.
@@ -38,7 +38,8 @@ _SAFE = re.compile(
 
 def must_be_staged(table: Table) -> bool:
     """Return whether a bulk load needs a staging table, since Arrow might alter or cannot split a column's type."""
-    return not are_arrow_safe(table.columns)
+    # A load reads its texts without views, and Arrow can split JSON in that form.
+    return not are_arrow_safe(column for column in table.columns if column.type != "JSON")
 
 
 def are_arrow_safe(columns: Iterable[Column]) -> bool:
@@ -73,8 +74,10 @@ def load_staged(
             shard for (shard,) in duck.rows(reader, f"SELECT DISTINCT {SHARD} FROM {stage}")
         )
         columns = participant.write(write, 0, None).columns if job.returning and not shards else ()
+        # A shard takes its rows in chunks, which would otherwise be a run each.
+        order = f" {job.order_by}" if job.order_by else _input_order(job)
         for shard in shards:
-            rows = f"SELECT * EXCLUDE ({SHARD}) FROM {stage} WHERE {SHARD} = {shard}{_input_order(job)}"
+            rows = f"SELECT * EXCLUDE ({SHARD}) FROM {stage} WHERE {SHARD} = {shard}{order}"
             with work(CHANGE, job.table.placements[shard]) as done:
                 result = participant.write(write, shard, rows)
                 done.rows = result.rowcount

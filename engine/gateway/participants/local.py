@@ -58,6 +58,8 @@ if TYPE_CHECKING:
     from ..connections.locked_rows import LockedRows
     from ..gateway import Gateway
 
+_SPILLING_SORT_BYTES = 256 << 20
+"""With this much memory for each shard, their sorts can all spill at once, so that a load ends as one run."""
 _SORT_SHARE = 16
 
 
@@ -249,8 +251,13 @@ class LocalParticipant:
         ShardCapture.finish(captures, self._transactions)
 
     def _runs(self, table: Table, rows: Iterator[pa.RecordBatch]) -> Iterable[Iterator[pa.RecordBatch]]:
-        """Split a load's batches into one stream per INSERT. Only a sorted table gets several, to bound memory."""
-        if not table.sort_key or (limit_bytes := self._transactions.shared.memory.limit_bytes) is None:
+        """Split a load's batches into one stream per INSERT. Only a sorted table gets several, if memory is short."""
+        limit_bytes = self._transactions.shared.memory.limit_bytes
+        if (
+            not table.sort_key
+            or limit_bytes is None
+            or limit_bytes >= _SPILLING_SORT_BYTES * len(table.placements)
+        ):
             return [rows]
         return split_stream(rows, limit_bytes // (_SORT_SHARE * len(table.placements)))
 

@@ -50,18 +50,30 @@ def unsorted_rows(
     return combine_zones(found[0]) if found and _is_unsorted(found[0]) else None
 
 
+def is_in_order(connection: duck.Connection, table: ShardTable, terms: Sequence[tuple[str, str]]) -> bool:
+    """Return whether all rows of a table are stored in the order of its sort key. This stops at any that is not."""
+    keys = f"SELECT {_key_sql(terms)} AS key FROM {table.source}"
+    pairs = f"SELECT key, system.main.lag(key) OVER () AS earlier FROM ({keys})"
+    return not duck.rows(connection, f"SELECT 1 FROM ({pairs}) WHERE key < earlier LIMIT 1")
+
+
+def _key_sql(terms: Sequence[tuple[str, str]]) -> str:
+    """Return SQL for bytes that compare as the sort keys of rows do."""
+    listed = ", ".join(f"{value}, '{direction}'" for value, direction in terms)
+    return f"system.main.create_sort_key({listed})"
+
+
 def _blocks(
     connection: duck.Connection, table: ShardTable, starts: Sequence[int], terms: Sequence[tuple[str, str]]
 ) -> list[list[Zone]]:
     """Return the blocks of each part of a table that has rows, given the first rowid of each part."""
     found = dict[int, list[Zone]]()
-    key = ", ".join(f"{value}, '{direction}'" for value, direction in terms)
     # Row groups begin at any rowid, so a block that has rows of several is divided.
     group = _row_group_index_sql(starts, 0, len(starts))
     listed = duck.rows(
         connection,
         "SELECT system.main.min(id), system.main.max(id), system.main.count(*), system.main.min(key),"
-        f" system.main.max(key) FROM (SELECT rowid AS id, {group} AS part, system.main.create_sort_key({key}) AS key"
+        f" system.main.max(key) FROM (SELECT rowid AS id, {group} AS part, {_key_sql(terms)} AS key"
         f" FROM {table.source} WHERE rowid >= {min(starts, default=0)}) GROUP BY part, id // {BLOCK_ROWS}",
     )
     end = 0

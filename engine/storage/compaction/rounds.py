@@ -15,7 +15,7 @@ from ...lazy import dataclass
 from ...parser.sort_keys import order_by, sort_terms
 from ..store import ShardStore
 from . import policy
-from .merge import Merge, blocks_by_group, step_rows, unsorted_rows
+from .merge import Merge, blocks_by_group, is_in_order, step_rows, unsorted_rows
 from .policy import STEP_ROWS, Policy, RowGroup, Step
 from .row_groups import ShardTable, count_live, last_rowid_of, locate_row_groups, row_groups, tables_on
 from .sorted_runs import Zone, partition_merges, to_merge
@@ -243,18 +243,23 @@ class Round:
     def _is_unsorted(self, table: ShardTable) -> bool:
         """Return whether a sorted table's row groups overlap enough to need sorting again.
 
-        This scans its sort key, so it returns False until there is half a step of new rows. OPTIMIZE TABLE always
-        sorts.
+        This scans its sort key, so it returns False until there is half a step of new rows. OPTIMIZE TABLE sorts unless
+        every row is in its place.
         """
-        if not (terms := self._sort_terms(table)) or self._policy.sorts_all:
-            return bool(terms)
+        if not (terms := self._sort_terms(table)):
+            return False
         last_rowid, (known, before) = (
             self._last_rowid(table),
             self._history.ordered.get(table.name, (terms, 0)),
         )
-        if known == terms and abs(last_rowid - before) < policy.STEP_ROWS // 2:
+        if self._policy.sorts_all:
+            with self._store.key_maps.connect() as connection:
+                if not is_in_order(connection, table, terms):
+                    return True
+            self._history.tails[table.name] = last_rowid + 1
+        elif known == terms and abs(last_rowid - before) < policy.STEP_ROWS // 2:
             return False
-        if self._blocks_to_merge(table, terms):
+        elif self._blocks_to_merge(table, terms):
             return True
         self._history.ordered[table.name] = terms, last_rowid
         return False

@@ -49,6 +49,16 @@ def test_a_load_and_a_merge_agree_on_the_order(on_disk, kind, order, expected):
         assert [k for (k,) in rows(session, "SELECT k FROM t ORDER BY rowid ASC")] == expected
 
 
+@pytest.mark.parametrize(("kind", "value"), [("JSON", "to_json({'n': i})"), ("BIT", "i::BIT")])
+def test_a_load_ends_sorted_and_leaves_nothing_to_optimize(on_disk, kind, value):
+    session = on_disk.session()
+    session.execute(f"CREATE TABLE t (k INT, v {kind}) SHARD BY HASH (k) SORTED BY (k)")
+    session.execute(f"INSERT INTO t SELECT hash(i) % 5000, {value} FROM range(130000) r(i)")
+    session.execute("OPTIMIZE TABLE t")
+    assert is_sorted(session)
+    assert rows(session, "SELECT max(rowid) FROM t") == [(129_999,)]
+
+
 @pytest.mark.slow
 @pytest.mark.usefixtures("small_steps")
 @pytest.mark.parametrize("fan_in", [2, 32])
@@ -89,7 +99,7 @@ def test_optimize_sorts_unsorted_row_groups_in_passes_and_shows_its_progress(on_
 )
 def test_a_change_between_two_steps_is_kept(on_disk, monkeypatch, between):
     session, other, move, pending = on_disk.session(), on_disk.session(), steps.ShardSteps.move, [between]
-    for sql in (f"{TABLE} SORTED BY (k)", LOAD.format(0, 80), LOAD.format(80, 160)):
+    for sql in (f"{TABLE} SORTED BY (k)", LOAD.format(0, 80), "CHECKPOINT", LOAD.format(80, 160)):
         session.execute(sql)
     for sql in (
         TABLE.replace(" t ", " expected "),

@@ -210,8 +210,9 @@ def test_the_row_groups_of_many_checkpoints_are_merged_in_order(on_disk, monkeyp
 def test_the_background_does_not_scan_a_table_that_optimize_has_just_sorted(on_disk, monkeypatch):
     monkeypatch.setattr(service, "PERIOD_S", 3600)
     session, compactor = on_disk.session(), on_disk.gateway.compactor
-    session.execute("CREATE TABLE t (id INT) SORTED BY (id)")
+    session.execute("CREATE TABLE t (id INT)")
     session.execute(f"INSERT INTO t SELECT hash(range) % 1000 FROM range({policy.STEP_ROWS})")
+    session.execute("ALTER TABLE t SET SORTED BY (id)")
     session.execute("OPTIMIZE TABLE t")
     with patch.object(rounds, "blocks_by_group", wraps=rounds.blocks_by_group) as survey:
         assert compactor._visit(0)
