@@ -35,6 +35,8 @@ NAMES: Mapping[str, str] = {
     "ddl-forwarded": "a group has applied it; others may not have",
     "ddl-concluding": "all groups have applied it; the catalog has the old definition",
     "checkpoint-begun": "a shard is about to write a checkpoint",
+    "key-runs-written": "a shard's file is written, and the runs of its key maps; the manifest is the old one",
+    "key-manifest-written": "the manifest is the new one; the runs that it no longer lists are still there",
     "checkpoint-written": "a shard's file has everything applied so far; its log is as long as before",
     "log-truncated": "segments that the checkpoint made superfluous are gone",
     "standby-saved": "a standby has saved a catalog of its source; it is not in force, nor is a pending change made",

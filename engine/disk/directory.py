@@ -3,6 +3,7 @@
     catalog.json            the catalog (`catalog/store.py`)
     shards/0000.duckdb      one DuckDB file per shard
     shards/reference.duckdb the reference tables
+    key_maps/0000/          a shard's large key maps, which can be rebuilt (`storage/saved_maps.py`)
     logs/wal/               the write-ahead log (`wal/log.py`)
     databases/NAME/         one more such directory for each CREATE DATABASE
     tmp/                    spill files (`scratch.py`)
@@ -33,6 +34,7 @@ from .file_systems import warn_if_network_mount
 CATALOG_NAME = "catalog.json"
 LOCK_NAME = "LOCK"
 SHARDS_NAME = "shards"
+KEY_MAPS_NAME = "key_maps"
 LOGS_NAME = "logs"
 WAL_NAME = "wal"
 DATABASES_NAME = "databases"
@@ -41,7 +43,7 @@ JOURNAL_NAME = "journal"
 """A cluster node has its Raft log in this directory, in place of `logs`."""
 
 _STANDARD_ENTRIES = frozenset(
-    {CATALOG_NAME, f"{CATALOG_NAME}.new", LOCK_NAME, SHARDS_NAME, LOGS_NAME, SCRATCH_NAME}
+    {CATALOG_NAME, f"{CATALOG_NAME}.new", LOCK_NAME, SHARDS_NAME, KEY_MAPS_NAME, LOGS_NAME, SCRATCH_NAME}
 )
 _JSON_LOG_STEMS = frozenset({"audit", "slow_queries"})
 """These are the stems of duckraft's JSON Lines files. A rotation number may follow."""
@@ -110,6 +112,10 @@ class DataDirectory:
     def shard_path(self, number: int) -> Path:
         """Return the path of a shard's file. Shards are numbered from 0."""
         return self.path / SHARDS_NAME / f"{number:04}.duckdb"
+
+    def key_maps_path(self, number: int) -> Path:
+        """Return the directory of a shard's saved key maps. The reference shard is −1."""
+        return self.path / KEY_MAPS_NAME / self.log_path(number).name
 
     @property
     def wal_path(self) -> Path:

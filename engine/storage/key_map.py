@@ -1,9 +1,9 @@
 """A key map finds the rows of a shard that may have a key value. It replaces DuckDB's in-memory index.
 
-A map is derived from the rows when a lookup first needs it, and is never logged, replicated or backed up. It *covers*
-the rowids below some number, and only ever narrows a scan: the caller reads the candidates and all uncovered rows, and
-compares the key itself. Entries of deleted rows therefore do no harm, but a missing entry would be a silent duplicate.
-Four rules prevent that:
+A map is derived from the rows, and is never logged, replicated or backed up. A large one is built ahead of its first
+lookup, and kept across restarts (`saved_maps.py`). A map *covers* the rowids below some number, and only ever narrows a
+scan: the caller reads the candidates and all uncovered rows, and compares the key itself. Entries of deleted rows
+therefore do no harm, but a missing entry would be a silent duplicate. Four rules prevent that, also for a saved map:
 
 1. DuckDB's vacuum is off, so a live row keeps its rowid, and commits append in the order of rowids.
 2. An update of a mapped column deletes the row and inserts it again (`keyed_writes.py`).
@@ -44,18 +44,23 @@ if TYPE_CHECKING:
 
 SMALL_ROWS = 8192
 """DuckDB scans the key of this many rows in about the time that it takes to fetch one row by rowid."""
+KEPT_ROWS = 1 << 18
+"""From this many rows on, a map takes long enough to build that it is built in the background, and saved."""
 VERIFY = False
 """In this test mode, every use of a map first compares it with a scan."""
 MAX_LISTED_ROWIDS = 64
 """DuckDB uses a list of up to this many rowids to skip vectors. For more, a semi-join is faster."""
 _MAX_UNION_BRANCHES = 3
 _RECOUNT_CALLS = 64
+_CHECKED_ROWS = 2048
 _HISTORY_LENGTH = 1024
 
 tick = itertools.count(1).__next__
 """A logical clock, which orders the beginnings of transactions and the changes of shards."""
 
 Connect = Callable[[], AbstractContextManager[duck.Connection]]
+Restorers = dict[MappedKey, Callable[[], "tuple[HashRuns, int] | None"]]
+"""Each function returns the runs of a saved map and the rowids that they cover, or None if it is damaged."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -113,7 +118,9 @@ class KeyMap:
 class TableMaps:
     """A `TableMaps` holds the key maps of one table on one shard. `name` is the qualified shard table."""
 
-    def __init__(self, owner: KeyMaps, number: int, table: Table, keys: tuple[MappedKey, ...]) -> None:
+    def __init__(
+        self, owner: KeyMaps, number: int, table: Table, keys: tuple[MappedKey, ...], saved: Restorers
+    ) -> None:
         self.name = shard.qualified(number, table.schema, table.name)
         self.bare_name = table.key[1]
         self._name_parts = shard.alias(number), table.schema, table.name
@@ -123,6 +130,7 @@ class TableMaps:
         self._locks = {key: threading.Lock() for key in keys}
         self._maps: dict[MappedKey, tuple[int, KeyMap]] = {}
         """Each value is (the number of shard commits that the map includes, the map)."""
+        self._saved = {key: saved[key] for key in keys if key in saved}
         self._history = {key: deque[tuple[float, int]](maxlen=_HISTORY_LENGTH) for key in keys}
         """Each entry is (the tick of the last commit that the map may have seen, the rowids covered by then)."""
         self._is_large = False
@@ -202,6 +210,7 @@ class TableMaps:
 
         with self._locks[key]:
             commits = self._owner.commits
+            self._restore(key)
             included, known = self._maps.get(key) or (-1, KeyMap(self.name, HashRuns(), 0))
             if included != commits:
                 runs, covered = known.runs, known.covered
@@ -209,6 +218,7 @@ class TableMaps:
                     for hashes, rowids, end in hashed_rows(connection, self.name, key, known.covered):
                         runs = runs.with_rows(hashes, rowids, self._owner.scratch())
                         covered = max(covered, end)
+                self._owner.kept_maps += known.covered < KEPT_ROWS <= covered
                 known = KeyMap(self.name, runs, covered)
                 self._maps[key] = commits, known
                 self._history[key].append((self._owner.changed_at, covered))
@@ -216,6 +226,20 @@ class TableMaps:
         if VERIFY:
             invariant(not self.count_missing(key), f"the key map of {self.name} has every row that it covers")
         return known
+
+    def _restore(self, key: MappedKey) -> None:
+        """Put a key's saved map in use, if it has one that agrees with its last rows. The caller holds its lock."""
+        if (restore := self._saved.pop(key, None)) is not None and (restored := restore()) is not None:
+            known = KeyMap(self.name, *restored)
+            if not self._count_missing(key, known, max(known.covered - _CHECKED_ROWS, 0)):
+                self._maps[key] = -1, known
+
+    def kept(self) -> dict[MappedKey, KeyMap]:
+        """Return the maps that are worth saving. Those of computed keys are not, since a macro may be replaced."""
+        large = {key: known for key, (_, known) in list(self._maps.items()) if known.covered >= KEPT_ROWS}
+        if large and self._may_compute_keys and self.has_generated_key:
+            return {}
+        return {key: known for key, known in large.items() if all(key.columns) and not key.condition}
 
     def latest(self, key: MappedKey) -> tuple[KeyMap | None, bool]:
         """Return a key's map if it is built, and whether it covers all rows committed in DuckDB. This never waits."""
@@ -234,14 +258,15 @@ class TableMaps:
 
     def count_missing(self, key: MappedKey) -> int:
         """Verify a key's hash index by a table scan, and return how many rows it wrongly lacks; 0 if unbuilt."""
-        epoch, missing = self._owner.epoch, 0
-        if (built := self._maps.get(key)) is None:
-            return 0
-        with self._owner.connect() as connection:
-            for hashes, rowids, _ in hashed_rows(connection, self.name, key, 0):
-                is_covered = rowids < built[1].covered
-                missing += built[1].runs.count_missing(hashes[is_covered], rowids[is_covered])
+        epoch = self._owner.epoch
+        missing = 0 if (built := self._maps.get(key)) is None else self._count_missing(key, built[1], 0)
         return missing if self._owner.is_unchanged(epoch) else 0
+
+    def _count_missing(self, key: MappedKey, known: KeyMap, start: int) -> int:
+        """Return how many of the rows that a map covers from rowid `start` on it lacks."""
+        with self._owner.connect() as connection:
+            chunks = hashed_rows(connection, self.name, key, start, known.covered)
+            return sum(known.runs.count_missing(hashes, rowids) for hashes, rowids, _ in chunks)
 
     def trim(self) -> bool:
         """Drop fully deleted rowid ranges from the table's hash indexes after a checkpoint.
@@ -253,6 +278,8 @@ class TableMaps:
         has_uncovered = False
         for key, lock in self._locks.items():
             with lock:
+                if self._owner.commits:  # Otherwise a saved map is as it was after its own checkpoint.
+                    self._restore(key)
                 if key not in self._maps:
                     continue
                 known = self._maps[key][1]
@@ -273,19 +300,20 @@ class TableMaps:
 
     @property
     def built_keys(self) -> list[MappedKey]:
-        """Return the keys whose maps have been built."""
-        return list(self._maps)
+        """Return the keys whose maps have been built, also before a restart."""
+        return [*self._saved, *self._maps]
 
     @property
     def is_in_use(self) -> bool:
         """Return whether any of the table's hash-to-rowid indexes is built or being built."""
-        return any(lock.locked() for lock in self._locks.values()) or bool(self._maps)
+        return any(lock.locked() for lock in self._locks.values()) or bool(self._maps or self._saved)
 
     def clear(self) -> None:
         """Drop the table's hash-to-rowid indexes, which the next lookups build again."""
         for key, lock in self._locks.items():
             with lock:
                 self._maps.pop(key, None)
+                self._saved.pop(key, None)
                 self._history[key].clear()
 
     def _has_row(self, condition: str) -> bool:
@@ -303,6 +331,7 @@ class KeyMaps:
 
     `commits` counts DuckDB's commits on the shard, and `loads` those that may have added many rows. `epoch` changes
     whenever rowids change their meaning, and is odd during the change. `changed_at` is the tick of the last commit.
+    `saved` has the saved maps of the tables that nobody has used yet, and `kept_maps` counts those built large enough.
     """
 
     def __init__(
@@ -315,7 +344,8 @@ class KeyMaps:
         self.connect = connect
         self.scratch = scratch
         self.catalog = catalog
-        self.commits = self.loads = self.epoch = 0
+        self.commits = self.loads = self.epoch = self.kept_maps = 0
+        self.saved: dict[TableKey, Restorers] = {}
         self.changed_at: float = 0
         self.on_commit: Callable[[OutdatedRows], None] = lambda _: None
         self._number = number
@@ -331,6 +361,7 @@ class KeyMaps:
             catalog = self.catalog()
             table = None if catalog is None else catalog.tables.get(name)
             known, definitions, maps = self._tables.pop(name, (None, (), None))
+            saved = self.saved.pop(name, {})
             if catalog is None or table is None or self._number not in table.placements:
                 return None
             if known is not table or definitions is not catalog.definitions:
@@ -341,7 +372,7 @@ class KeyMaps:
                 )
                 if maps is None or maps.keys != keys or is_redefined:
                     self.epoch += 2 * (maps is not None)
-                    maps = TableMaps(self, self._number, table, keys) if keys else None
+                    maps = TableMaps(self, self._number, table, keys, saved) if keys else None
             self._tables[name] = table, catalog.definitions, maps
             return maps
 
@@ -373,19 +404,54 @@ class KeyMaps:
                     self._tables = {
                         key: maps for key, maps in self._tables.items() if key[1] not in redefined
                     }
+                    self.saved = {key: maps for key, maps in self.saved.items() if key[1] not in redefined}
                     self.epoch += 1
                 self.commits += 1
                 self.loads += is_load
                 self.changed_at = tick()
+
+    def build_large(self, is_stopped: Callable[[], bool] = lambda: False) -> None:
+        """Build the maps of large tables, so that no writer has to, as after a load or a failover.
+
+        This never raises: a map that cannot be built now is left to its first lookup.
+        """
+        with suppress(Error):
+            with self.connect() as connection:
+                names = shard.tables_with_rows(connection, self._number, KEPT_ROWS)
+            for maps in map(self.of, names):
+                with suppress(ProgrammingError, DataError):  # DDL has changed the table.
+                    if maps is not None and not is_stopped() and maps.is_large():
+                        for key in maps.keys:
+                            maps.current(key)
+
+    def catch_up(self) -> None:
+        """Extend the maps that are in use over all committed rows, as far as that is possible. This never raises."""
+        for maps in self._in_use().values():
+            with suppress(Error):
+                for key in maps.built_keys:
+                    maps.current(key)
+
+    def kept(self) -> dict[tuple[TableKey, MappedKey], KeyMap]:
+        """Return the maps that are worth saving."""
+        return {
+            (name, key): known for name, maps in self._in_use().items() for key, known in maps.kept().items()
+        }
+
+    def _in_use(self) -> dict[TableKey, TableMaps]:
+        """Return the tables that have a map which is built, being built or saved."""
+        for name in list(self.saved):
+            self.of(name)
+        with self._lock:
+            return {
+                name: maps for name, (*_, maps) in self._tables.items() if maps is not None and maps.is_in_use
+            }
 
     def after_checkpoint(self) -> None:
         """Drop the rowids that a checkpoint has freed from the shard's hash indexes. This never raises.
 
         Call it before the shard takes its next write.
         """
-        with self._lock:
-            used = [maps for *_, maps in self._tables.values() if maps is not None and maps.is_in_use]
-        for maps in used:
+        for maps in self._in_use().values():
             try:
                 has_uncovered = maps.trim()
             except Error:

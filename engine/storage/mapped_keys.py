@@ -91,13 +91,14 @@ def mapped_keys(table: Table) -> tuple[MappedKey, ...]:
 
 
 def hashed_rows(
-    connection: duck.Connection, table: str, key: MappedKey, start: int
+    connection: duck.Connection, table: str, key: MappedKey, start: int, end: int | None = None
 ) -> Iterator[tuple[Words, Words, int]]:
-    """Scan a table from rowid `start`, and yield (key hashes, rowids, highest rowid + 1) in bounded chunks.
+    """Scan a table's rowids from `start` to `end`, and yield (key hashes, rowids, highest rowid + 1) in chunks.
 
     The chunks come in any order. Rows without a key value count only for the highest rowid. Raises errors.Error.
     """
     query = f"SELECT {key.row_hash}, rowid FROM {table} WHERE rowid >= {start}"
+    query += "" if end is None else f" AND rowid < {end}"
     batches: list[pa.RecordBatch] = []
     for batch in duck.arrow_stream(connection, query, None, duck.DEFAULT_ROW_GROUP_ROWS, is_plain=True):
         batches += [batch] if batch.num_rows else []

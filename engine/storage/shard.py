@@ -17,7 +17,7 @@ from pathlib import Path
 from ..adapter import duck
 from ..adapter.error_monitor import OUT_OF_MEMORY
 from ..errors import CatalogFileError, DirectoryInUseError, Error, MissingShardFileError, invariant
-from ..types import quote_identifier, quote_string
+from ..types import fold, quote_identifier, quote_string
 from .checkpoint_mark import is_checkpoint_mark
 
 PREFIX = "duckraft_"
@@ -108,6 +108,32 @@ def record_applied(connection: duck.Connection, number: int, sequence: int) -> N
 def prune_applied(connection: duck.Connection, number: int, last: int) -> None:
     """Delete the WAL positions before `last` from a shard's bookkeeping table `applied`. Raises errors.Error."""
     duck.execute(connection, f"DELETE FROM {alias(number)}.duckraft.applied WHERE sequence < {last}")
+
+
+def record_token(connection: duck.Connection, number: int, last: int, token: int) -> None:
+    """Store a checkpoint's positive token beside the shard's position `last`. Raises errors.Error.
+
+    It takes the form of a negative position, so that `prune_applied` removes it in every release.
+    """
+    duck.execute(connection, f"INSERT INTO {alias(number)}.duckraft.applied VALUES ({last}), ({-token})")
+
+
+def token_of(connection: duck.Connection, number: int) -> int | None:
+    """Return the token of a shard's last checkpoint, or None if it has none. Raises errors.Error."""
+    found = duck.rows(
+        connection, f"SELECT -sequence FROM {alias(number)}.duckraft.applied WHERE sequence < 0"
+    )
+    return int(found[0][0]) if len(found) == 1 else None
+
+
+def tables_with_rows(connection: duck.Connection, number: int, rows: int) -> list[tuple[str, str]]:
+    """Return the lowercase schemas and names of a shard's tables that store this many rows. Raises errors.Error."""
+    found = duck.rows(
+        connection,
+        "SELECT schema_name, table_name FROM system.main.duckdb_tables()"
+        f" WHERE database_name = {quote_string(alias(number))} AND estimated_size >= {rows}",
+    )
+    return [(fold(schema), fold(name)) for schema, name in found]
 
 
 def last_schema_change(connection: duck.Connection, number: int) -> int:

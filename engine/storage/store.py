@@ -37,6 +37,7 @@ from .keyed_writes import KeyedWrites
 from .memtable import Memtable
 from .pinned_parts import PinnedParts
 from .row_reader import RowReader
+from .saved_maps import SavedMaps, new_token
 from .shard_mutex import ShardMutex
 from .staged_writes import StagedWrites
 from .supervisor import Supervisor
@@ -45,6 +46,8 @@ from .write_set import TableKey, WriteSet
 CHECKPOINT_BYTES = 64 << 20
 CHECKPOINT_ENTRIES = 100_000
 """A checkpoint is due once this much has been logged since the last one, which takes a few seconds to replay."""
+LOAD_BYTES = 8 << 20
+"""A commit that logs this much on a shard is a bulk load. Its rows are compressed, and so are slow to replay."""
 
 _RETRY_DIVISOR = 16
 """A failed checkpoint is retried after the checkpoint interval divided by this."""
@@ -164,6 +167,22 @@ class ShardStore:
             has_log=self.log is not None,
         )
         self.pinned = PinnedParts(instance, self.mutex, self.memory)
+        self._saved_maps: SavedMaps | None = None
+        self._saved_at: tuple[int, ...] | None = None
+        """This is the `_state` for which the shard's file has a token, and its key maps are saved."""
+
+    def keep_key_maps(self, folder: Path) -> None:
+        """Save large key maps in a folder, and use those that it has. Call this after `use`. Raises errors.Error."""
+        self._saved_maps = SavedMaps(folder)
+        if self._saved_maps.exists:
+            self.key_maps.saved = self._saved_maps.read(shard.token_of(self._instance, self.number))
+        if self.key_maps.saved:
+            self._saved_at = 0, 0, shard.last_applied(self._instance, self.number)
+
+    @property
+    def _state(self) -> tuple[int, ...]:
+        """Return numbers that change whenever a checkpoint has to store a position, or to save key maps."""
+        return self.key_maps.commits, self.key_maps.kept_maps, self.applied
 
     def _extent_limit_bytes(self) -> int:
         """Return this shard's part of the space for extents. Raises errors.Error or OSError."""
@@ -183,7 +202,7 @@ class ShardStore:
 
     def reset_log_position(self) -> int:
         """Clear and return the applied position of a copied shard file that starts a new WAL. Raises errors.Error."""
-        position = shard.last_applied(self._instance, self.number)
+        position, self._saved_at = shard.last_applied(self._instance, self.number), None
         shard.prune_applied(self._instance, self.number, position + 1)
         return position
 
@@ -345,11 +364,7 @@ class ShardStore:
                     self.memtable.pinned(),
                     nullcontext() if is_exclusive else self.mutex.admitting_write_sets(),
                 ):
-                    before_writing()
-                    try:
-                        duck.execute(connection, f"CHECKPOINT {shard.alias(self.number)}")
-                    finally:
-                        self.key_maps.after_checkpoint()
+                    self._write_file(connection, before_writing)
         except Error as error:
             if error.sqlstate == "40001":
                 return False
@@ -368,8 +383,32 @@ class ShardStore:
             crashpoints.reach("log-truncated")
         return True
 
+    def _write_file(self, connection: duck.Connection, before_writing: Callable[[], None]) -> None:
+        """Have DuckDB write the shard's file, and save the key maps that fit it. Nothing may commit meanwhile."""
+        saved, token = self._saved_maps if self._saved_at is None else None, new_token()
+        if saved is not None:
+            if self.log is not None and self.log.size_bytes >= LOAD_BYTES:
+                self.key_maps.build_large()
+            self.key_maps.catch_up()
+        if has_token := saved is not None and bool(self.key_maps.kept()):
+            shard.record_token(connection, self.number, self.applied, token)
+        before_writing()
+        try:
+            duck.execute(connection, f"CHECKPOINT {shard.alias(self.number)}")
+        finally:
+            self.key_maps.after_checkpoint()
+        state = self._state
+        if saved is not None and saved.write(token, self.key_maps.kept() if has_token else {}):
+            self._saved_at = state
+
     def _store_applied(self, connection: duck.Connection) -> None:
-        """Store the last applied sequence number in the shard before its file is written. Raises errors.Error."""
+        """Store the last applied sequence number in the shard before its file is written. Raises errors.Error.
+
+        If anything has changed, this removes the token of the saved key maps.
+        """
+        if self._saved_at == self._state:
+            return
+        self._saved_at = None
         # Avoid dirtying a file that is otherwise unchanged.
         if shard.last_applied(connection, self.number) != self.applied:
             shard.record_applied(connection, self.number, self.applied)
@@ -385,6 +424,11 @@ class ShardStore:
         if log is None or (log.size_bytes < due_bytes and log.last_sequence < self._due_sequence):
             return False
         return not self._staged.defers_checkpoint()
+
+    def note_logged(self, size_bytes: int) -> None:
+        """Make a checkpoint due if a commit has logged as much as a bulk load."""
+        if size_bytes >= LOAD_BYTES:
+            self._due_bytes = 0
 
     def try_checkpoint(self) -> None:
         """Write an automatic checkpoint; one that fails is due again soon. The caller holds `mutex`."""

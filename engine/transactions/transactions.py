@@ -454,6 +454,7 @@ class Transactions:
         try:
             if self.local_wal is not None:  # A node has a thread for this (`cluster/replication/replica.py`).
                 for writer in writers:
+                    writer.store.note_logged(writer.logged_bytes)
                     if writer.store.is_checkpoint_due:
                         yield BLOCKING
                         self._checkpoint_automatically(self.local_wal, writer.store)

@@ -65,6 +65,8 @@ class ShardWriter:
         """This is the WAL sequence number of the commit."""
         self.committed: int | None = None
         """This is the commit gate's number for the commit, once it is visible."""
+        self.logged_bytes = 0
+        """This is the size of the WAL records that precede the commit."""
         self._rebuilds = rebuilds
         self._generation = store.supervisor.generation
         self._pending: list[Operation] = []
@@ -144,6 +146,7 @@ class ShardWriter:
             body = encode(self._pending)
             self._logged.append(self.store.append(EntryKind.OPERATIONS, self.transaction, body))
             self._logged_count += len(self._pending)
+            self.logged_bytes += len(body)
             for sql in map(
                 statement_prefix,
                 dict.fromkeys(operation.sql[: operation.head or None] for operation in self._pending),

@@ -66,7 +66,7 @@ class ShardFiles:
     def attach(self, number: int, path: Path) -> None:
         """Attach a shard's existing file to DuckDB, and register it with the transaction layer. Raises errors.Error."""
         shard.attach(self._instance, number, path, self._catalogs.current.database_id)
-        self._transactions.add_shard(number, self._instance)
+        self._admit([number])
 
     def abandon(self) -> None:
         """Close the stores and the WAL of a database that could not be opened."""
@@ -138,7 +138,9 @@ class ShardFiles:
     def _admit(self, numbers: Sequence[int]) -> None:
         """Register newly attached shards with the transaction layer, so that statements can use them."""
         for number in numbers:
-            self._transactions.add_shard(number, self._instance)
+            store = self._transactions.add_shard(number, self._instance)
+            if self._directory is not None:
+                store.keep_key_maps(self._directory.key_maps_path(number))
 
     def _file(self, number: int) -> str | None:
         """Return a shard's relative path as the catalog records it, or None for an in-memory shard."""

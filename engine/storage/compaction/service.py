@@ -172,7 +172,8 @@ class Compactor:
         history = self._histories.setdefault(number, ShardHistory())
         known = set(history.refused)
         try:
-            return self._compact(store, history, None)
+            is_done = self._compact(store, history, None)
+            store.key_maps.build_large(self._closing.is_set)
         except Exception as error:  # A bug must show in the log, rather than end all compaction.
             self.rounds["failed"] += 1
             failure = as_error(error)
@@ -180,6 +181,8 @@ class Compactor:
                 "could not compact shard %d: %s", number, failure.message, exc_info=failure is not error
             )
             return False
+        else:
+            return is_done
         finally:
             for name in history.refused.keys() - known:
                 log.warning("%s", _skip_reason(name, history.refused[name]))

@@ -31,10 +31,13 @@ NTH = {"decision-applied": 5, "checkpoint-begun": 6, "log-truncated": 6}
 IN_INGESTION = ("source-applied", "source-committed", "request-committed")
 """`cdc/kafka/test_loader.py` and `proxy/api/test_loads.py` inject failures at these."""
 
+IN_KEY_MAPS = ("key-runs-written", "key-manifest-written")
+"""Used by `storage/test_saved_maps.py`."""
+
 IN_TRANSACTIONS = [
     name
     for name in crashpoints.NAMES
-    if name not in IN_INGESTION
+    if name not in (*IN_INGESTION, *IN_KEY_MAPS)
     and not name.startswith(("recovery", "definitions", "standby", "migration", "ddl", "subscription"))
 ]
 
@@ -180,6 +183,7 @@ def test_every_crash_point_is_covered_by_a_test() -> None:
         *pair.CRASH_POINTS,
         *IN_MIGRATION,
         *IN_INGESTION,
+        *IN_KEY_MAPS,
         *DDL_STEPS,
         *CRASH_POINTS,
     } == set(crashpoints.NAMES)
