@@ -15,6 +15,7 @@ BENCHMARKS = {
     "keys": ("writes.keys", "the cost of unique and foreign keys"),
     "views": ("writes.views", "the cost of incremental views"),
     "large": ("writes.large", "a keyed table that outgrows the memory limit"),
+    "growth": ("writes.growth", "loads, restarts and other operations at two sizes"),
     "live": ("live.commands", "dashboards during upserts, beside ClickHouse"),
     "tenants": ("dashboards.tenants", "multi-tenant dashboards, beside PostgreSQL"),
     "rollups": ("dashboards.rollups", "a rollup during upserts, beside its table"),

@@ -14,6 +14,7 @@ import duckdb
 
 from tests.bench.harness.bench import THREADS, benchmark
 from tests.bench.harness.contestants import DUCKDB, EMBEDDED
+from tests.bench.harness.meters import peak_mb
 from tests.bench.harness.worker import WorkerError
 
 WORKLOADS = ("sort", "load")
@@ -45,11 +46,11 @@ def memory(bench, works, rows, shards, threads):
                     if work == "sort":
                         worker.execute(copy)
                     worker.close()
-                limit_mb, peak_mb = _search(
+                limit_mb, resident_mb = _search(
                     bench, one, folder, copy if work == "load" else None, rows, threads
                 )
             bench.record(f"{work}: lowest limit", one, limit_mb, "MB")
-            bench.record(f"{work}: peak resident memory", one, peak_mb, "MB")
+            bench.record(f"{work}: peak resident memory", one, resident_mb, "MB")
 
 
 def _search(bench, contestant, original, copy, rows, threads):
@@ -69,7 +70,7 @@ def _search(bench, contestant, original, copy, rows, threads):
                     else:
                         _, found = worker.time("SELECT * FROM events ORDER BY note", fetch="batches")
                     worker.close()
-                    peaks_mb[limit_mb] = worker.peak_mb()
+                    peaks_mb[limit_mb] = peak_mb(worker.process_id)
             except WorkerError as error:
                 if any(words in str(error) for words in _OUT_OF_MEMORY):
                     return False

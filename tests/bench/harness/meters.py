@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from dataclasses import dataclass, field
+from pathlib import Path
 
 from tests.faults.cluster.deployments import processes
 from tests.faults.cluster.processes import Cluster
@@ -70,6 +71,12 @@ def run_for(seconds: float, loops: Sequence[Loop]) -> None:
     """Run loops concurrently for some time."""
     with running(loops):
         time.sleep(seconds)
+
+
+def peak_mb(process: int) -> float:
+    """Return the peak resident memory of a process in MiB. `ru_maxrss` would include that of its parent."""
+    status = Path(f"/proc/{process}/status").read_text()
+    return int(status.partition("VmHWM:")[2].split()[0]) / 1024
 
 
 def process_cpu_s(process: int) -> float:

@@ -12,7 +12,6 @@ import sys
 import time
 from multiprocessing import Pipe
 from multiprocessing.connection import Connection
-from pathlib import Path
 
 _FETCH = {
     "rows": lambda connection, *statement: len(_rows(connection.execute(*statement))),
@@ -69,10 +68,9 @@ class Worker:
         """Run pairs of SQL and parameters back to back, and return the seconds of each."""
         return [seconds for seconds, _ in self._call("time", list(statements), "rows")]
 
-    def peak_mb(self):
-        """Return the peak resident memory in MiB. `ru_maxrss` would include that of the parent."""
-        status = Path(f"/proc/{self._process.pid}/status").read_text()
-        return int(status.partition("VmHWM:")[2].split()[0]) / 1024
+    @property
+    def process_id(self):
+        return self._process.pid
 
     def close(self):
         """Close the database cleanly. Leaving the block just kills the process."""

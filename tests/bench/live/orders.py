@@ -83,14 +83,17 @@ class Orders:
             rows = self.select("listed", "'paid'")
             return connection.execute(f"SELECT {columns} FROM ({rows})").fetchall()
 
-    def upserts(self, producer: int) -> Iterator[str]:
-        """Yield a producer's statements without end. No two producers share a key."""
+    def values(self, numbers: Sequence[int]) -> list[str]:
+        """Return the rows of `paid` as they stand in a VALUES list."""
         key = "'{}'" if self.has_uuid else "{}"
         row = quote_string("({}, " + key + ", '{}', '{}', {}, '{}', {}, '{}')")
+        return [text for (text,) in self.paid(numbers, f"format({row}, UNPACK(COLUMNS(*)::TEXT))")]
+
+    def upserts(self, producer: int) -> Iterator[str]:
+        """Yield a producer's statements without end. No two producers share a key."""
         numbers = self._upserted_numbers(producer)
         while True:
-            chunk = list(itertools.islice(numbers, _BATCHES_AT_ONCE * BATCH_ROWS))
-            texts = [text for (text,) in self.paid(chunk, f"format({row}, UNPACK(COLUMNS(*)::TEXT))")]
+            texts = self.values(list(itertools.islice(numbers, _BATCHES_AT_ONCE * BATCH_ROWS)))
             for first in range(0, len(texts), BATCH_ROWS):
                 yield INSERT + ", ".join(texts[first : first + BATCH_ROWS]) + ON_CONFLICT
 

@@ -13,12 +13,14 @@ from .servers import SCHEMA
 _ROLES = {ONE_TENANT: f"{SCHEMA}_tenant", OTHER_TENANTS: f"{SCHEMA}_analyst"}
 """Each filter has a role whose policy replaces it, so that a query reads the same rows as without policies."""
 
+ROLLUP = (
+    "CREATE INCREMENTAL MATERIALIZED VIEW daily AS SELECT tenant, date_trunc('day', created) d, status,"
+    " count(*) n, sum(amount) total FROM orders GROUP BY 1, 2, 3"
+)
+
 
 def _add_rollup(database, undo: ExitStack) -> None:
-    database.run(
-        "CREATE INCREMENTAL MATERIALIZED VIEW daily AS SELECT tenant, date_trunc('day', created) d, status,"
-        " count(*) n, sum(amount) total FROM orders GROUP BY 1, 2, 3"
-    )
+    database.run(ROLLUP)
     undo.callback(database.run, "DROP MATERIALIZED VIEW daily")
 
 
