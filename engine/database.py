@@ -261,9 +261,7 @@ class Database:
             if not self._closed:
                 self._close_sessions()
                 self._services.close_archiver()
-                # No key map is used any more, and a database that is only opened briefly is never compacted.
-                duck.enable_vacuum(self.gateway.instance_in_any_state)
-                self.gateway.close()
+                self.gateway.close(may_vacuum=True)
 
     def _stop_for_exit(self) -> None:
         """Get all other threads out of DuckDB. No checkpoint is needed, because every commit is in the WAL.

@@ -11,7 +11,7 @@ from __future__ import annotations
 import threading
 import time
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import closing, contextmanager, suppress
+from contextlib import closing, contextmanager, nullcontext, suppress
 from dataclasses import replace
 from functools import cached_property
 from typing import TYPE_CHECKING, Any
@@ -421,10 +421,10 @@ class Gateway:
         finally:
             connections.close()
 
-    def close(self) -> None:
+    def close(self, *, may_vacuum: bool = False) -> None:
         """Checkpoint all shards, close the WAL and DuckDB, and release the data directory.
 
-        Whatever cannot be written remains in the WAL.
+        Whatever cannot be written remains in the WAL. With `may_vacuum`, DuckDB compacts shards as it writes them.
         """
         supervisor = self.transactions.supervisor
         supervisor.close()
@@ -432,9 +432,8 @@ class Gateway:
         self.sequences.give_back()
         self.monitor.close()
         stores = list(self.transactions.stores.values())
-        for store in stores if self.directory is not None else ():
-            with suppress(Error):
-                store.checkpoint()
+        if self.directory is not None:
+            self._write_last_checkpoints(may_vacuum=may_vacuum)
         is_durable = True
         for close in (self.shard_files.close_wal, *(store.close for store in stores)):
             try:
@@ -448,6 +447,18 @@ class Gateway:
         self.scratch.close()
         if self.directory is not None:
             self.directory.close()
+
+    def _write_last_checkpoints(self, *, may_vacuum: bool) -> None:
+        """Checkpoint the shards, ignoring errors.
+
+        A database that is only opened briefly is never compacted, so DuckDB's vacuum steps in. That moves rows, and
+        costs a shard its saved key maps, so one that has such maps is vacuumed only if it wastes much space.
+        """
+        for store in list(self.transactions.stores.values()):
+            with suppress(Error):
+                is_on = may_vacuum and (not store.has_large_maps or self.compactor.has_neglected(store))
+                with duck.vacuuming(self.instance_in_any_state) if is_on else nullcontext():
+                    store.checkpoint()
 
     def close_instance(self) -> None:
         """Close DuckDB without a checkpoint, unless `close` has asked for one."""

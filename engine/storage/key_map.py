@@ -21,7 +21,7 @@ import math
 import threading
 from bisect import bisect_left
 from collections import deque
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager, suppress
 from functools import cached_property
 from pathlib import Path
@@ -234,6 +234,11 @@ class TableMaps:
             if not self._count_missing(key, known, max(known.covered - _CHECKED_ROWS, 0)):
                 self._maps[key] = -1, known
 
+    @property
+    def may_be_saved(self) -> bool:
+        """Return whether any map of the table is saved, or large enough for that."""
+        return bool(self._saved) or any(known.covered >= KEPT_ROWS for _, known in list(self._maps.values()))
+
     def kept(self) -> dict[MappedKey, KeyMap]:
         """Return the maps that are worth saving. Those of computed keys are not, since a macro may be replaced."""
         large = {key: known for key, (_, known) in list(self._maps.items()) if known.covered >= KEPT_ROWS}
@@ -410,26 +415,24 @@ class KeyMaps:
                 self.loads += is_load
                 self.changed_at = tick()
 
-    def build_large(self, is_stopped: Callable[[], bool] = lambda: False) -> None:
-        """Build the maps of large tables, so that no writer has to, as after a load or a failover.
+    def build_large(
+        self, *, only_extends: bool = False, is_stopped: Callable[[], bool] = lambda: False
+    ) -> None:
+        """Bring the maps of large tables up to date, so that no writer has to, as after a load or a failover.
 
         This never raises: a map that cannot be built now is left to its first lookup.
         """
-        with suppress(Error):
-            with self.connect() as connection:
-                names = shard.tables_with_rows(connection, self._number, KEPT_ROWS)
-            for maps in map(self.of, names):
-                with suppress(ProgrammingError, DataError):  # DDL has changed the table.
-                    if maps is not None and not is_stopped() and maps.is_large():
-                        for key in maps.keys:
-                            maps.current(key)
+        for name, rows in self.stored_rows().items():
+            with suppress(Error):  # DDL may have changed the table.
+                if rows >= KEPT_ROWS and not is_stopped() and (maps := self.of(name)) and maps.is_large():
+                    for key in maps.built_keys if only_extends else maps.keys:
+                        maps.current(key)
 
-    def catch_up(self) -> None:
-        """Extend the maps that are in use over all committed rows, as far as that is possible. This never raises."""
-        for maps in self._in_use().values():
-            with suppress(Error):
-                for key in maps.built_keys:
-                    maps.current(key)
+    def stored_rows(self) -> dict[TableKey, int]:
+        """Return the rows of each table, with the deleted ones that are not freed yet, or nothing after an error."""
+        with suppress(Error), self.connect() as connection:
+            return shard.stored_rows(connection, self._number)
+        return {}
 
     def kept(self) -> dict[tuple[TableKey, MappedKey], KeyMap]:
         """Return the maps that are worth saving."""
@@ -446,12 +449,21 @@ class KeyMaps:
                 name: maps for name, (*_, maps) in self._tables.items() if maps is not None and maps.is_in_use
             }
 
-    def after_checkpoint(self) -> None:
+    def after_checkpoint(self, before: Mapping[TableKey, int], *, has_moved_rows: bool) -> None:
         """Drop the rowids that a checkpoint has freed from the shard's hash indexes. This never raises.
 
-        Call it before the shard takes its next write.
+        Call it before the shard takes its next write. `before` has the `stored_rows` from before the checkpoint.
         """
-        for maps in self._in_use().values():
+        if has_moved_rows:
+            with self._lock:
+                self._tables, self.saved = {}, {}
+                self.epoch += 2
+        in_use = self._in_use()
+        after = self.stored_rows() if in_use else {}
+        for name, maps in in_use.items():
+            # A saved map must not cover a deleted tail at all, since a checkpoint that saves nothing may free it.
+            if name in before and before[name] == after.get(name) and not maps.may_be_saved:
+                continue
             try:
                 has_uncovered = maps.trim()
             except Error:

@@ -126,14 +126,14 @@ def token_of(connection: duck.Connection, number: int) -> int | None:
     return int(found[0][0]) if len(found) == 1 else None
 
 
-def tables_with_rows(connection: duck.Connection, number: int, rows: int) -> list[tuple[str, str]]:
-    """Return the lowercase schemas and names of a shard's tables that store this many rows. Raises errors.Error."""
+def stored_rows(connection: duck.Connection, number: int) -> dict[tuple[str, str], int]:
+    """Return the rows of each table of a shard, with the deleted ones that are not freed yet. Raises errors.Error."""
     found = duck.rows(
         connection,
-        "SELECT schema_name, table_name FROM system.main.duckdb_tables()"
-        f" WHERE database_name = {quote_string(alias(number))} AND estimated_size >= {rows}",
+        "SELECT schema_name, table_name, estimated_size FROM system.main.duckdb_tables()"
+        f" WHERE database_name = {quote_string(alias(number))}",
     )
-    return [(fold(schema), fold(name)) for schema, name in found]
+    return {(fold(schema), fold(name)): rows for schema, name, rows in found}
 
 
 def last_schema_change(connection: duck.Connection, number: int) -> int:

@@ -180,6 +180,11 @@ class ShardStore:
             self._saved_at = 0, 0, shard.last_applied(self._instance, self.number)
 
     @property
+    def has_large_maps(self) -> bool:
+        """Return whether the shard has key maps that are saved, or that its next checkpoint will save."""
+        return self._saved_at is not None or bool(self.key_maps.saved or self.key_maps.kept())
+
+    @property
     def _state(self) -> tuple[int, ...]:
         """Return numbers that change whenever a checkpoint has to store a position, or to save key maps."""
         return self.key_maps.commits, self.key_maps.kept_maps, self.applied
@@ -386,17 +391,17 @@ class ShardStore:
     def _write_file(self, connection: duck.Connection, before_writing: Callable[[], None]) -> None:
         """Have DuckDB write the shard's file, and save the key maps that fit it. Nothing may commit meanwhile."""
         saved, token = self._saved_maps if self._saved_at is None else None, new_token()
-        if saved is not None:
-            if self.log is not None and self.log.size_bytes >= LOAD_BYTES:
-                self.key_maps.build_large()
-            self.key_maps.catch_up()
-        if has_token := saved is not None and bool(self.key_maps.kept()):
-            shard.record_token(connection, self.number, self.applied, token)
+        moves_rows = duck.has_vacuum(connection)
+        if has_token := saved is not None and not moves_rows:
+            self.key_maps.build_large(only_extends=self.log is None or self.log.size_bytes < LOAD_BYTES)
+            if has_token := bool(self.key_maps.kept()):
+                shard.record_token(connection, self.number, self.applied, token)
         before_writing()
+        stored_rows = self.key_maps.stored_rows()
         try:
             duck.execute(connection, f"CHECKPOINT {shard.alias(self.number)}")
         finally:
-            self.key_maps.after_checkpoint()
+            self.key_maps.after_checkpoint(stored_rows, has_moved_rows=moves_rows)
         state = self._state
         if saved is not None and saved.write(token, self.key_maps.kept() if has_token else {}):
             self._saved_at = state
@@ -404,9 +409,9 @@ class ShardStore:
     def _store_applied(self, connection: duck.Connection) -> None:
         """Store the last applied sequence number in the shard before its file is written. Raises errors.Error.
 
-        If anything has changed, this removes the token of the saved key maps.
+        This removes the token of the saved key maps if anything has changed, or if DuckDB's vacuum may move rows.
         """
-        if self._saved_at == self._state:
+        if self._saved_at == self._state and not duck.has_vacuum(connection):
             return
         self._saved_at = None
         # Avoid dirtying a file that is otherwise unchanged.

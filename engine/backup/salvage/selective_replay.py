@@ -197,8 +197,8 @@ class SelectiveReplay:
             duck.execute(connection, f"CREATE TABLE {database}.{quote_identifier(table[1])} AS FROM {name}")
         duck.execute(connection, f"DELETE FROM {name}")
         # ALTER … TYPE also converts deleted rows, until a checkpoint has freed them.
-        duck.enable_vacuum(replayer.gateway.instance)
-        replayer.gateway.transactions.stores[number].checkpoint()
+        with duck.vacuuming(replayer.gateway.instance):
+            replayer.gateway.transactions.stores[number].checkpoint()
         self.losses.by_place[number, table] = Loss(lacks_rows=True)
         return str(file)
 

@@ -90,6 +90,8 @@ class Policy:
 
 
 AUTOMATIC = Policy(dead_share=0.1, dead_weight=0.25, small_share=0.25, small_groups=16)
+NEGLECTED = replace(AUTOMATIC, dead_share=0.3)
+"""DuckDB's own vacuum gains nothing with fewer deleted rows."""
 EAGER = Policy(dead_share=0.01, dead_weight=0, small_share=0, small_groups=2)
 """VACUUM uses this policy."""
 COMPLETE = replace(EAGER, sorts_all=True)

@@ -138,6 +138,21 @@ class Compactor:
             reasons += [_skip_reason(name, error) for name, error in history.refused.items()]
         return reasons
 
+    def has_neglected(self, store: ShardStore) -> bool:
+        """Return whether a shard was changed but never visited, and wastes much space. Raises errors.Error."""
+        if store.number in self._histories or not (store.commits or store.key_maps.commits):
+            return False
+        from .policy import NEGLECTED
+        from .row_groups import count_live, row_groups, tables_on
+
+        with store.key_maps.connect() as connection:
+            return any(
+                NEGLECTED.is_due(
+                    row_groups(connection, table.name), 1 - count_live(connection, table) / table.stored_rows
+                )
+                for table in tables_on(connection, store.number)
+            )
+
     def _vacuum_lock(self, number: int) -> _VacuumLock:
         """Return the per-shard lock with which VACUUM preempts background compaction, creating it if needed."""
         return self._vacuum_locks.setdefault(number, _VacuumLock(CancellableLock()))
@@ -173,7 +188,7 @@ class Compactor:
         known = set(history.refused)
         try:
             is_done = self._compact(store, history, None)
-            store.key_maps.build_large(self._closing.is_set)
+            store.key_maps.build_large(is_stopped=self._closing.is_set)
         except Exception as error:  # A bug must show in the log, rather than end all compaction.
             self.rounds["failed"] += 1
             failure = as_error(error)

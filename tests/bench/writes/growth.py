@@ -8,11 +8,11 @@ from __future__ import annotations
 import itertools
 import random
 import statistics
-import time
 from datetime import timedelta
 
 import click
 
+from duckraft.engine.retry import until
 from duckraft.engine.types import quote_string
 from tests.bench.harness.bench import benchmark
 from tests.bench.harness.contestants import DUCKDB, SERVER, Contestant
@@ -137,9 +137,9 @@ def _on_cluster(bench, contestant, orders, file):
             for sql in upserts[:_UPSERTS]:
                 connection.execute(sql)
         wait_for_replicas(deployment)
-        cluster.primary().kill()
-        began_s, successor = time.perf_counter(), cluster.primary()
-        yield "election", time.perf_counter() - began_s, "s"
+        (killed := cluster.primary()).kill()
+        yield "election", timed(until, lambda: cluster.primary() is not killed, TIMEOUT_S, _POLL_S), "s"
+        successor = cluster.primary()
         with deployment.at(successor.name).connect() as connection:
             yield "first upsert after a failover", timed(connection.execute, upserts[-1]), "s"
         _check(bench, contestant, successor, orders)

@@ -67,12 +67,11 @@ def run(database, *statements):
 
 
 def check_keys(database):
-    """Check that the maps find every stored key, by a batch that has them all and by a scan."""
+    """Check that a sample of the stored keys is refused, which puts the maps in use, and then verify those."""
     with database.session() as session:
         keys = [key for (key,) in rows(session, "SELECT id FROM t ORDER BY id")]
-        listed = ", ".join(f"({key}, 9)" for key in keys)
-        assert session.execute(f"INSERT INTO t VALUES {listed} ON CONFLICT DO NOTHING").rowcount == 0
-        assert error_of(session, f"INSERT INTO t VALUES ({keys[0]}, 9)").sqlstate == "23505"
+        for key in keys[:: len(keys) // 12]:
+            assert error_of(session, f"INSERT INTO t VALUES ({key}, 9)").sqlstate == "23505"
         assert {row[4] for row in rows(session, "CHECK TABLE t")} == {"ok"}
 
 
@@ -210,6 +209,29 @@ def test_a_bulk_load_ends_with_a_checkpoint_and_saved_maps(tmp_path, built, monk
         assert error_of(database.session(), "INSERT INTO t VALUES (7, 0)").sqlstate == "23505"
         assert {one.key_maps.commits for one in database.gateway.transactions.stores.values()} == {0}
     assert built == []
+
+
+@pytest.mark.parametrize(("deleted_below", "is_vacuumed"), [(70_000, False), (130_000, True)])
+def test_closing_moves_no_rows_under_a_saved_map(tmp_path, built, deleted_below, is_vacuumed):
+    with Database.open(tmp_path, shards=1) as database:
+        run(database, _TABLE, _LOAD.format(0, 160_000), "INSERT INTO t VALUES (5, 0) ON CONFLICT DO NOTHING")
+        run(database, f"DELETE FROM t WHERE id % 2 = 0 AND id < {deleted_below}")
+        before = rows(database.session(), "SELECT sum(rowid) FROM t")
+    built.clear()
+    with Database.open(tmp_path) as database, database.session() as session:
+        assert error_of(session, "INSERT INTO t VALUES (40001, 0)").sqlstate == "23505"
+        assert bool(built) == is_vacuumed
+        assert (rows(session, "SELECT sum(rowid) FROM t") != before) == is_vacuumed
+
+
+@pytest.mark.slow
+def test_a_database_with_saved_maps_that_is_only_opened_briefly_collects_few_row_groups(saved):
+    for key in range(20):
+        with Database.open(saved) as database:
+            run(database, _LOAD.format(-20 * (key + 1), -20 * key))
+    with duckdb.connect(saved / "shards/0000.duckdb", read_only=True) as shard:
+        assert shard.execute("SELECT max(row_group_id) FROM pragma_storage_info('t')").fetchone()[0] < 16
+    reopen_and_check(saved)
 
 
 def test_the_background_builds_a_missing_map(saved, built):

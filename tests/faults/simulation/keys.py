@@ -21,6 +21,7 @@ from enum import Enum, auto
 from types import SimpleNamespace
 from unittest.mock import patch
 
+from duckraft.engine.adapter import duck
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, QueryCanceledError
 from duckraft.engine.executor.queries import overlay_costs
@@ -167,7 +168,8 @@ class Simulation:
             Bug.EXTENT_MISSES_UPDATE: ignoring(updated_in=set()),
             Bug.EXTENT_MISSES_DELETE: ignoring(deleted_from=set(), deleted={}),
             Bug.COPY_MISSES_COMMIT: [(store.key_maps, "on_commit", note_commit_too_early)],
-            Bug.STALE_MAP: [(store.key_maps, "after_checkpoint", lambda: None)],
+            Bug.DUCKDB_VACUUMS: [(duck, "has_vacuum", lambda _: False)],
+            Bug.STALE_MAP: [(store.key_maps, "after_checkpoint", lambda *_, **__: None)],
             Bug.COMPACTS_UNDER_WRITER: [(shared.pins, "is_pinned", lambda _: False)],
             Bug.KEEPS_STAGED_WRITES: [(shared.staged, "discard", lambda *_: None)],
             Bug.FLUSHES_DURING_MOVE: [(store.memtable, "pinned", nullcontext)],
