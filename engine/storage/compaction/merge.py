@@ -22,8 +22,8 @@ BLOCK_ROWS = 2048
 _STEP_BYTES, _MEMORY_SHARE = 64 << 20, 16
 _SAMPLE_ROWS = 256
 _SORTED_RUNS = 4
-_OPEN_STEPS = 3
-"""A step chooses among at most this many steps' worth of rows. More unsorted rows take another pass."""
+_OPEN_STEPS = 8
+"""A step chooses among at most this many steps' worth of rows: all unsorted row groups that one merge reads."""
 
 
 def blocks_by_group(
@@ -40,6 +40,37 @@ def blocks_by_group(
     return {
         combine_zones(blocks): [combine_zones(blocks)] if _is_unsorted(blocks) else blocks for blocks in found
     }
+
+
+class KnownZones:
+    """`KnownZones` remembers the key bounds of a table's row groups, so that only new ones are scanned for them.
+
+    A row's sort key never changes in place, and deletes only make the bounds wider than they need be.
+    """
+
+    def __init__(self, terms: Sequence[tuple[str, str]]) -> None:
+        self.terms = terms
+        self._zones: dict[tuple[int, int, int], Zone] = {}
+
+    def of(self, connection: duck.Connection, table: ShardTable, groups: Sequence[RowGroup]) -> list[Zone]:
+        """Return a zone for each row group that has live rows."""
+        names = {(group.start, group.rows, group.digest): group for group in groups if group.live}
+        self._zones = {name: zone for name, zone in self._zones.items() if name in names}
+        if unknown := [group.start for name, group in names.items() if name not in self._zones]:
+            scanned = [group for group in groups if group.start >= unknown[0]]
+            for zone in blocks_by_group(connection, table, scanned, self.terms):
+                group = group_of(zone, scanned)
+                self._zones[group.start, group.rows, group.digest] = zone
+        return [
+            replace(self._zones[name], rows=group.live)
+            for name, group in names.items()
+            if name in self._zones
+        ]
+
+
+def group_of(zone: Zone, groups: Sequence[RowGroup]) -> RowGroup:
+    """Return the row group in which a zone begins."""
+    return groups[bisect_right(groups, zone.rowids.start, key=lambda group: group.start) - 1]
 
 
 def unsorted_rows(

@@ -27,13 +27,15 @@ Step = list[range]
 class RowGroup:
     """A `RowGroup` describes a DuckDB row group whose first rowid is `start`.
 
-    `rows` includes deleted rows. `size_bytes` is 0 until the row group is in a file.
+    `rows` includes deleted rows. `size_bytes` is 0 until the row group is in a file. `digest` is a hash of its
+    zone maps, which tells it from a later row group with the same rowids.
     """
 
     rows: int
     size_bytes: int
     live: int
     start: int = 0
+    digest: int = 0
 
     @property
     def weight(self) -> float:

@@ -15,7 +15,7 @@ from ...lazy import dataclass
 from ...parser.sort_keys import order_by, sort_terms
 from ..store import ShardStore
 from . import policy
-from .merge import Merge, blocks_by_group, is_in_order, step_rows, unsorted_rows
+from .merge import KnownZones, Merge, blocks_by_group, group_of, is_in_order, step_rows, unsorted_rows
 from .policy import STEP_ROWS, Policy, RowGroup, Step
 from .row_groups import ShardTable, count_live, last_rowid_of, locate_row_groups, row_groups, tables_on
 from .sorted_runs import Zone, partition_merges, to_merge
@@ -29,7 +29,7 @@ _MERGE_RATIO = 4
 _FAN_IN = 32
 """A merge reads at most this many runs. Each adds a rowid range to its scans, whose time grows quadratically."""
 _PASSES = 4
-"""Unsorted rows take two passes, or three beyond about 10 million on a shard."""
+"""Unsorted rows take two passes, or three beyond 30 million on a shard."""
 _LARGE_STEPS, _UNFREED_STEPS, _TAILS_PER_STEP = 8, 4, 4
 """In the rows of a step, these are the size of a large table, its dead rows that may wait, and its unsorted tail."""
 
@@ -44,6 +44,7 @@ class ShardHistory:
     - `refused` has the error with which DuckDB refused to move a table's rows.
     - `ordered` has a table's sort key and highest rowid when it last needed no merge.
     - `tails` has the rowid from which a large table's rows have not been checked for their order.
+    - `zones` has the key bounds of a sorted table's row groups.
     - `unfreed_rows` counts the rows that were moved since row groups were last freed.
     - `patience` multiplies the time for which the next round may make statements wait.
     """
@@ -52,6 +53,7 @@ class ShardHistory:
     refused: dict[str, Error] = field(default_factory=dict)
     ordered: dict[str, tuple[_Terms, int]] = field(default_factory=dict)
     tails: dict[str, int] = field(default_factory=dict)
+    zones: dict[str, KnownZones] = field(default_factory=dict)
     unfreed_rows: int = 0
     patience: float = 1
 
@@ -79,7 +81,7 @@ class Round:
         """Return the wanted tables that need compaction: those with dead rows, small row groups or bad order."""
         with self._store.key_maps.connect() as connection:
             tables = tables_on(connection, self._store.number)
-        for known in (self._history.tidy, self._history.ordered, self._history.tails):
+        for known in (self._history.tidy, self._history.ordered, self._history.tails, self._history.zones):
             for name in known.keys() - {table.name for table in tables}:
                 del known[name]
         return [table for table in tables if is_wanted(table) and self._needs_work(table)]
@@ -187,16 +189,27 @@ class Round:
         return () if is_unbounded else sort_terms(known.sort_key, known.columns)
 
     def _blocks_to_merge(self, table: ShardTable, terms: _Terms) -> dict[Zone, list[Zone]]:
-        """Return the row groups to re-sort, as overlapping, sparse or small, each with its rowid blocks."""
+        """Return the row groups to sort again, each with its rowid blocks."""
         groups = self._row_groups(table)
+        chosen = set(groups) if self._policy.sorts_all else self._groups_to_merge(table, groups, terms)
+        if not chosen:
+            return {}
+        first = min(group.start for group in chosen)
+        scanned = [group for group in groups if group.start >= first]
         with self._store.key_maps.connect() as connection:
-            blocks = blocks_by_group(connection, table, groups, terms)
-        chosen = set(
-            blocks if self._policy.sorts_all else to_merge(blocks, _MERGE_RATIO, policy.STEP_ROWS // 2)
-        )
+            blocks = blocks_by_group(connection, table, scanned, terms)
+        return {zone: own for zone, own in blocks.items() if group_of(zone, scanned) in chosen}
+
+    def _groups_to_merge(self, table: ShardTable, groups: Sequence[RowGroup], terms: _Terms) -> set[RowGroup]:
+        """Return the row groups that overlap too much, are sparse or are small."""
+        if (known := self._history.zones.get(table.name)) is None or known.terms != terms:
+            known = self._history.zones[table.name] = KnownZones(terms)
+        with self._store.key_maps.connect() as connection:
+            zones = known.of(connection, table, groups)
+        chosen = to_merge(zones, _MERGE_RATIO, policy.STEP_ROWS // 2)
         for step in self._policy.steps(groups):
-            chosen.update(group for group in blocks if any(group.rowids.start in rowids for rowids in step))
-        return {group: own for group, own in blocks.items() if group in chosen}
+            chosen += [zone for zone in zones if any(zone.rowids.start in rowids for rowids in step)]
+        return {group_of(zone, groups) for zone in chosen}
 
     def _row_groups(self, table: ShardTable) -> list[RowGroup]:
         """Return a table's row groups with their first rowids and live row counts."""
@@ -243,8 +256,8 @@ class Round:
     def _is_unsorted(self, table: ShardTable) -> bool:
         """Return whether a sorted table's row groups overlap enough to need sorting again.
 
-        This scans its sort key, so it returns False until there is half a step of new rows. OPTIMIZE TABLE sorts unless
-        every row is in its place.
+        This measures its row groups, so it returns False until there is half a step of new rows. OPTIMIZE TABLE sorts
+        unless every row is in its place.
         """
         if not (terms := self._sort_terms(table)):
             return False
@@ -259,7 +272,7 @@ class Round:
             self._history.tails[table.name] = last_rowid + 1
         elif known == terms and abs(last_rowid - before) < policy.STEP_ROWS // 2:
             return False
-        elif self._blocks_to_merge(table, terms):
+        elif self._groups_to_merge(table, self._row_groups(table), terms):
             return True
         self._history.ordered[table.name] = terms, last_rowid
         return False

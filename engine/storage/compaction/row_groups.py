@@ -73,11 +73,16 @@ def row_groups(connection: duck.Connection, table: str) -> list[RowGroup]:
         "SELECT system.main.sum(count) FILTER (column_path = '[0, 0]'),"
         # Small segments share a block with those of other row groups.
         " system.main.count(DISTINCT block_id) FILTER (block_id >= 0 AND block_offset = 0)"
-        " + coalesce(system.main.sum(system.main.len(additional_block_ids)), 0)"
+        " + coalesce(system.main.sum(system.main.len(additional_block_ids)), 0),"
+        " system.main.bit_xor(system.main.hash(column_path, segment_id, stats))"
         " FROM system.main.pragma_storage_info(?) GROUP BY row_group_id ORDER BY row_group_id ASC",
         [table],
     )
-    return [RowGroup(rows, max(blocks - 1, 0) * _BLOCK_BYTES, rows) for rows, blocks in listed if rows]
+    return [
+        RowGroup(rows, max(blocks - 1, 0) * _BLOCK_BYTES, rows, digest=digest)
+        for rows, blocks, digest in listed
+        if rows
+    ]
 
 
 def locate_row_groups(

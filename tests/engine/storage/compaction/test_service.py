@@ -9,7 +9,7 @@ from unittest.mock import patch
 import pytest
 
 from duckraft.engine.database import Database
-from duckraft.engine.storage.compaction import policy, rounds, service, steps
+from duckraft.engine.storage.compaction import merge, policy, service, steps
 from tests.engine.cluster.replication.in_process import Members, others
 from tests.engine.gateway.support import error_of, rows
 from tests.engine.legacy_tables import legacy_tables
@@ -214,12 +214,29 @@ def test_the_background_does_not_scan_a_table_that_optimize_has_just_sorted(on_d
     session.execute(f"INSERT INTO t SELECT hash(range) % 1000 FROM range({policy.STEP_ROWS})")
     session.execute("ALTER TABLE t SET SORTED BY (id)")
     session.execute("OPTIMIZE TABLE t")
-    with patch.object(rounds, "blocks_by_group", wraps=rounds.blocks_by_group) as survey:
+    with patch.object(merge, "blocks_by_group", wraps=merge.blocks_by_group) as survey:
         assert compactor._visit(0)
         assert not survey.called
         session.execute(f"INSERT INTO t SELECT 1000 + range FROM range({policy.STEP_ROWS})")
         assert compactor._visit(0)
         assert survey.called
+
+
+def test_the_background_scans_the_sort_key_of_new_row_groups_only(on_disk, monkeypatch):
+    def first_scanned(*statements):
+        for sql in (*statements, "CHECKPOINT"):
+            session.execute(sql)
+        with patch.object(merge, "blocks_by_group", wraps=merge.blocks_by_group) as survey:
+            assert on_disk.gateway.compactor._visit(0)
+        return [call.args[2][0].start for call in survey.call_args_list]
+
+    monkeypatch.setattr(service, "PERIOD_S", 3600)
+    session, count = on_disk.session(), policy.STEP_ROWS
+    load = f"INSERT INTO t SELECT {{}} + range FROM range({count})"
+    assert first_scanned("CREATE TABLE t (id INT) SORTED BY (id)", load.format(0)) == [0]
+    assert first_scanned(load.format(count)) == [count]
+    reloads = [load.format(start) for start in (-3 * count, -2 * count, -count)]
+    assert first_scanned("DELETE FROM t", "CHECKPOINT", *reloads) == [0]
 
 
 def test_a_database_that_is_only_opened_briefly_collects_no_row_groups(tmp_path):
