@@ -59,7 +59,7 @@ if TYPE_CHECKING:
     from .monitoring.alerts.watch import AlertWatch
     from .monitoring.alerts.webhook import Origin
     from .monitoring.host.cpu import available_cores
-    from .monitoring.host.memory import default_memory_limit, total_memory_bytes
+    from .monitoring.host.memory import default_memory_limit
     from .planner.load_balancer import Reader
     from .settings import ALL_NODES, CLUSTER_SETTINGS, UNNAMED, Balancer
     from .sharding.rebalancing.advice import Move

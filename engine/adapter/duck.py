@@ -17,8 +17,8 @@ import sys
 import time
 import warnings
 import weakref
-from collections.abc import Callable, Generator, Iterator, Sequence
-from contextlib import contextmanager, suppress
+from collections.abc import Callable, Generator, Sequence
+from contextlib import suppress
 from functools import lru_cache, partial
 from typing import TYPE_CHECKING, Any, TypeAlias, TypeVar
 
@@ -193,22 +193,6 @@ def close_when_idle(connection: Connection) -> None:
             return
         interrupt(connection)
     guarded(connection.close)
-
-
-@contextmanager
-def vacuuming(instance: Connection) -> Iterator[None]:
-    """Let checkpoints renumber rows during the block, which invalidates their key maps. Raises errors.Error."""
-    with cursor(instance) as connection:
-        execute(connection, "RESET GLOBAL max_vacuum_tasks")
-        try:
-            yield
-        finally:
-            execute(connection, "SET GLOBAL max_vacuum_tasks = 0")
-
-
-def has_vacuum(connection: Connection) -> bool:
-    """Return whether checkpoints may renumber rows. Raises errors.Error."""
-    return bool(rows(connection, "SELECT system.main.current_setting('max_vacuum_tasks')")[0][0])
 
 
 def checkpoint_on_close(instance: Connection) -> None:

@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING, Any
 from ..adapter import duck
 from ..adapter.error_monitor import error_monitor
 from ..adapter.memory_budget import MemoryBudget
+from ..adapter.vacuum import vacuuming
 from ..catalog.archive_settings import ArchiveSettings
 from ..catalog.catalogs import Catalogs
 from ..catalog.model import Catalog
@@ -457,7 +458,7 @@ class Gateway:
         for store in list(self.transactions.stores.values()):
             with suppress(Error):
                 is_on = may_vacuum and (not store.has_large_maps or self.compactor.has_neglected(store))
-                with duck.vacuuming(self.instance_in_any_state) if is_on else nullcontext():
+                with vacuuming(self.instance_in_any_state) if is_on else nullcontext():
                     store.checkpoint()
 
     def close_instance(self) -> None:

@@ -21,6 +21,7 @@ from .. import crashpoints, interruption
 from ..adapter import duck, settings
 from ..adapter.duck_errors import mentions_memory
 from ..adapter.memory_budget import MemoryBudget
+from ..adapter.vacuum import has_vacuum
 from ..cache import BoundedCache
 from ..catalog.model import Catalog
 from ..catalog.objects import REFERENCE_SHARD
@@ -391,7 +392,7 @@ class ShardStore:
     def _write_file(self, connection: duck.Connection, before_writing: Callable[[], None]) -> None:
         """Have DuckDB write the shard's file, and save the key maps that fit it. Nothing may commit meanwhile."""
         saved, token = self._saved_maps if self._saved_at is None else None, new_token()
-        moves_rows = duck.has_vacuum(connection)
+        moves_rows = has_vacuum(connection)
         if has_token := saved is not None and not moves_rows:
             self.key_maps.build_large(only_extends=self.log is None or self.log.size_bytes < LOAD_BYTES)
             if has_token := bool(self.key_maps.kept()):
@@ -411,7 +412,7 @@ class ShardStore:
 
         This removes the token of the saved key maps if anything has changed, or if DuckDB's vacuum may move rows.
         """
-        if self._saved_at == self._state and not duck.has_vacuum(connection):
+        if self._saved_at == self._state and not has_vacuum(connection):
             return
         self._saved_at = None
         # Avoid dirtying a file that is otherwise unchanged.

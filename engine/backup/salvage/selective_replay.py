@@ -17,6 +17,7 @@ from typing import NamedTuple
 
 from ...adapter import duck, hidden_databases
 from ...adapter.table_info import generated_columns
+from ...adapter.vacuum import vacuuming
 from ...archive.changes import Commit
 from ...catalog.capture import DECISIONS_TABLE, PREPARED_TABLE, Key
 from ...errors import Error, InternalError, LogDamagedError, ProgrammingError
@@ -197,7 +198,7 @@ class SelectiveReplay:
             duck.execute(connection, f"CREATE TABLE {database}.{quote_identifier(table[1])} AS FROM {name}")
         duck.execute(connection, f"DELETE FROM {name}")
         # ALTER … TYPE also converts deleted rows, until a checkpoint has freed them.
-        with duck.vacuuming(replayer.gateway.instance):
+        with vacuuming(replayer.gateway.instance):
             replayer.gateway.transactions.stores[number].checkpoint()
         self.losses.by_place[number, table] = Loss(lacks_rows=True)
         return str(file)
