@@ -7,7 +7,9 @@ call, so a write's latency depends on their number more than on its rows.
 from __future__ import annotations
 
 from collections.abc import Sequence, Set
-from itertools import filterfalse, repeat
+from contextlib import suppress
+from itertools import filterfalse, groupby, repeat
+from operator import attrgetter
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
@@ -44,13 +46,11 @@ def concatenated(batches: Sequence[pa.RecordBatch]) -> pa.RecordBatch:
         return batches[0]
     import pyarrow as pa
 
-    try:
+    with suppress(pa.ArrowInvalid):
         return pa.concat_batches(batches)
-    except (
-        pa.ArrowInvalid
-    ):  # Sessions differ in their time zones, and DuckDB's results in their kinds of strings.
-        schema = batches[0].schema
-        return pa.concat_batches([rows if rows.schema == schema else rows.cast(schema) for rows in batches])
+    # Sessions differ in their time zones, and DuckDB's results in their kinds of strings. Most batches are single rows.
+    first, *others = (pa.concat_batches([*run]) for _, run in groupby(batches, attrgetter("schema")))
+    return pa.concat_batches([first, *(rows.cast(first.schema) for rows in others)])
 
 
 def without(positions: Sequence[int], dropped: Set[int]) -> Sequence[int]:

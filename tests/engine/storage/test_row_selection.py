@@ -14,8 +14,8 @@ def test_pieces_have_the_rows_in_the_order_of_their_positions(count):
 
 
 def test_batches_get_the_types_of_the_first():
-    first, second = (
-        pa.record_batch({"at": pa.array([at], pa.timestamp("us", zone))})
-        for at, zone in enumerate(["UTC", "Asia/Tokyo"])
-    )
-    assert concatenated([first, second]).column(0).equals(pa.array([0, 1], first.schema.types[0]))
+    zones = ["UTC", "UTC", "Asia/Tokyo", "Asia/Tokyo", "UTC", "Etc/UTC"]
+    batches = [
+        pa.record_batch({"at": pa.array([at], pa.timestamp("us", zone))}) for at, zone in enumerate(zones)
+    ]
+    assert concatenated(batches).column(0).equals(pa.array(range(6), batches[0].schema.types[0]))
