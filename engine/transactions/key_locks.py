@@ -79,7 +79,14 @@ def acquire(
     intention = Mode.INTENTION_SHARED if is_shared else Mode.INTENTION_EXCLUSIVE
     # Other transactions record under these resources the writes that the snapshot must include.
     unseen = [whole, referring] if lock.purpose is Purpose.TAKEN else [whole]
-    for value in lock.parts:
+    recorded, parts = referring if is_shared else whole, lock.parts
+    # Usually no value is busy, and locking all at once takes a fraction of the time.
+    new = locks.missing(transaction.id, [((whole, value), mode) for value in parts if value is not None])
+    if new and locks.try_acquire_all(transaction.id, [(whole, intention), *new]):
+        transaction.locked += [(recorded, value) for (_, value), _ in new]
+        if transaction.snapshot is None:
+            return True
+    for value in parts:
         resource = whole if value is None else (whole, value)
         is_new = not locks.holds(transaction.id, resource, mode)
         if is_new and not ((value is None or take(whole, intention)) and take(resource, mode)):
@@ -92,7 +99,7 @@ def acquire(
                 hint="Retry the transaction.",
             )
         if is_new:
-            transaction.locked.append((referring if is_shared else whole, value))
+            transaction.locked.append((recorded, value))
     return True
 
 
