@@ -57,7 +57,7 @@ _CHECKS: dict[StatementKind, _Check] = {
 }
 """Kinds that are neither here nor in `_EXEMPT` need a superuser: ATTACH, EXPORT, IMPORT, COPY FROM DATABASE."""
 
-_CACHEABLE = frozenset(
+_PARSED_WHOLE = frozenset(
     {
         StatementKind.QUERY,
         StatementKind.INSERT,
@@ -66,6 +66,8 @@ _CACHEABLE = frozenset(
         StatementKind.TRANSACTION,
     }
 )
+"""DuckDB parses the whole text for the check of these kinds, so it is known to be one statement."""
+_CACHEABLE = _PARSED_WHOLE | {StatementKind.MERGE}
 """For these kinds, the outcome of the check depends only on the text and the catalog."""
 
 
@@ -86,7 +88,7 @@ def check_statement(
             hint="If the database has no users, start the server with --allow-files to allow this.",
         )
     with context.gateway.internal_connection(about_rows=False) as connection:
-        if statement.kind not in _CACHEABLE:
+        if statement.kind not in _PARSED_WHOLE:
             _check_single_statement(connection, statement.text)
         checker = Checker(context, connection, principal, check_statement, trace)
         check(checker, statement)
@@ -97,7 +99,7 @@ def check_statement(
 
 
 def _check_single_statement(connection: duck.Connection, sql: str) -> None:
-    """Reject a text that DuckDB parses as several statements. Kinds that it parses for their check do not need this."""
+    """Reject a text that DuckDB parses as several statements."""
     try:
         statement = duck.parse(connection, sql)
     except Error:
