@@ -50,10 +50,12 @@ class HashRuns:
         words = hashes & ~_OFFSET | rowids & _OFFSET
         while len(words):
             number, is_inside = int(numbers[0]), numbers == numbers[0]
+            # A lookup searches every run, and a segment gets hardly any more rows once the next has begun.
+            if number not in segments and len(complete := segments.get(number - 1, ())) > 1:
+                segments[number - 1] = (_spill_if_large(_merged(complete), scratch),)
             runs, run = list(segments.get(number, ())), np.sort(words[is_inside])
             while runs and len(runs[-1]) <= max(_GROWTH * len(run), _MERGED_ROWS):
-                run = np.concatenate([runs.pop(), run])
-                run.sort(kind="stable")  # This merges two sorted parts in linear time.
+                run = _merged([runs.pop(), run])
             segments[number] = (*runs, _spill_if_large(run, scratch))
             words, numbers = words[~is_inside], numbers[~is_inside]
         return HashRuns(segments)
@@ -136,6 +138,13 @@ def duplicates(ascending: Words) -> Words:
     """Return the values that a sorted array has more than once."""
     found: Words = ascending[1:][ascending[1:] == ascending[:-1]]
     return found
+
+
+def _merged(runs: Sequence[Words]) -> Words:
+    """Return the entries of several sorted runs as one."""
+    run = np.concatenate(runs)
+    run.sort(kind="stable")  # This merges a few sorted parts in linear time.
+    return run
 
 
 def _has(run: Words, lowest: Words) -> NDArray[np.bool_]:

@@ -25,6 +25,17 @@ def test_every_row_is_found_by_its_hash(first, folder, tmp_path, monkeypatch):
     assert not list(tmp_path.iterdir())
 
 
+def test_a_segment_becomes_one_run_when_the_next_begins():
+    hashes = np.random.default_rng(1).integers(0, 2**64, 30_010, np.uint64)
+    rowids, runs = np.arange(2**22 - 30_000, 2**22 + 10, dtype=np.uint64), HashRuns()
+    for part in (slice(25_000), slice(25_000, 30_000)):
+        runs = runs.with_rows(hashes[part], rowids[part], None)
+    assert len(runs.segments[0]) == 2
+    runs = runs.with_rows(hashes[30_000:], rowids[30_000:], None)
+    assert [len(one) for one in runs.segments.values()] == [1, 1]
+    assert runs.count_missing(hashes, rowids) == 0
+
+
 def test_a_value_with_too_many_rows_gives_no_rowids():
     hashes = np.full(10, 2**64 - 1, np.uint64)
     runs = HashRuns().with_rows(hashes, np.arange(10, dtype=np.uint64), None)

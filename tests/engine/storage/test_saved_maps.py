@@ -6,10 +6,12 @@ import os
 import shutil
 import signal
 import sys
+from datetime import UTC, datetime
 
 import duckdb
 import pytest
 
+import duckraft
 from duckraft.engine import crashpoints
 from duckraft.engine.adapter import duck
 from duckraft.engine.database import Database
@@ -196,6 +198,28 @@ def test_a_kill_while_maps_are_saved_lets_no_duplicate_in(saved, point, nth):
     with Database.open(saved) as database:
         check_keys(database)
         assert rows(database.session(), "SELECT count(*), count(DISTINCT id) FROM t") == [(2 * _ROWS,) * 2]
+
+
+@pytest.mark.slow
+def test_a_restore_lets_no_duplicate_in_even_beside_the_maps_of_its_source(saved, tmp_path):
+    archive, restored = tmp_path / "archive", tmp_path / "restored"
+    with Database.open(saved) as database:
+        run(database, f"SET GLOBAL archive = '{archive}'", "BACKUP")
+        run(
+            database, "UPDATE t SET id = -id - 1 WHERE id % 3 = 0", "VACUUM t", _LOAD.format(_ROWS, 2 * _ROWS)
+        )
+        before = datetime.now(UTC)
+        run(database, "DROP TABLE t", f"RESTORE TABLE t AS OF '{before}'")
+        check_keys(database)
+    duckraft.restore(archive, restored, to=before)
+    mixed = shutil.copytree(restored, tmp_path / "mixed", ignore=shutil.ignore_patterns("key_maps"))
+    shutil.copytree(saved / "key_maps", mixed / "key_maps")
+    for path in (saved, restored, mixed):
+        with Database.open(path) as database:
+            check_keys(database)
+            assert rows(database.session(), "SELECT count(*), count(DISTINCT id) FROM t") == [
+                (2 * _ROWS,) * 2
+            ]
 
 
 def test_a_bulk_load_ends_with_a_checkpoint_and_saved_maps(tmp_path, built, monkeypatch):
