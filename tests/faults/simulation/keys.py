@@ -21,12 +21,12 @@ from enum import Enum, auto
 from types import SimpleNamespace
 from unittest.mock import patch
 
-from duckraft.engine.adapter import duck
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, QueryCanceledError
 from duckraft.engine.executor.queries import overlay_costs
 from duckraft.engine.session import Session
 from duckraft.engine.storage import extent_cache, extents, key_map
+from duckraft.engine.storage import store as store_module
 from duckraft.engine.storage.compaction import steps
 from duckraft.engine.storage.compaction.policy import EAGER
 from duckraft.engine.storage.compaction.rounds import Round, ShardHistory
@@ -168,7 +168,7 @@ class Simulation:
             Bug.EXTENT_MISSES_UPDATE: ignoring(updated_in=set()),
             Bug.EXTENT_MISSES_DELETE: ignoring(deleted_from=set(), deleted={}),
             Bug.COPY_MISSES_COMMIT: [(store.key_maps, "on_commit", note_commit_too_early)],
-            Bug.DUCKDB_VACUUMS: [(duck, "has_vacuum", lambda _: False)],
+            Bug.DUCKDB_VACUUMS: [(store_module, "has_vacuum", lambda _: False)],
             Bug.STALE_MAP: [(store.key_maps, "after_checkpoint", lambda *_, **__: None)],
             Bug.COMPACTS_UNDER_WRITER: [(shared.pins, "is_pinned", lambda _: False)],
             Bug.KEEPS_STAGED_WRITES: [(shared.staged, "discard", lambda *_: None)],
