@@ -209,6 +209,13 @@ class MemoryBudget:
         limit = self._limit and self._limit[0]
         return bool(limit and self._samples[-1].index_bytes > limit)
 
+    def is_filled_by_queries(self) -> bool:
+        """Return whether queries leave so little memory that optional work could make one fail. Raises errors.Error."""
+        limit = self.limit_bytes
+        with self._lock:
+            usage = self._measure(_FRESH_S)
+        return limit is not None and usage.query_bytes > max(limit // 2, limit - SHORT_RESERVE_BYTES)
+
     def check_load(self, table: str, rows: Callable[[], int]) -> None:
         """Raise OperationalError (53200) if indexes already exceed `memory_limit` and this table's index is large.
 

@@ -187,6 +187,8 @@ class Compactor:
         history = self._histories.setdefault(number, ShardHistory())
         known = set(history.refused)
         try:
+            if store.memory.is_filled_by_queries():
+                return False
             is_done = self._compact(store, history, None)
             store.key_maps.build_large(is_stopped=self._closing.is_set)
         except Exception as error:  # A bug must show in the log, rather than end all compaction.

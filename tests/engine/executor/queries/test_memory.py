@@ -31,6 +31,7 @@ _SMALL = """
 def large(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Database]:
     """Create a table of 16 shards that fit in memory individually, but not together."""
     with Database.open(tmp_path_factory.mktemp("large"), threads=1) as database:
+        database.gateway.compactor.close()  # A pass that begins just before a sort competes with it for memory.
         with database.session() as session:
             session.execute(
                 "CREATE TABLE t SHARD BY HASH (k) SHARDS 16 AS"

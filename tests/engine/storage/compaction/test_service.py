@@ -8,6 +8,7 @@ from unittest.mock import patch
 
 import pytest
 
+from duckraft.engine.adapter import memory_budget
 from duckraft.engine.database import Database
 from duckraft.engine.storage.compaction import merge, policy, service, steps
 from tests.engine.cluster.replication.in_process import Members, others
@@ -220,6 +221,19 @@ def test_the_background_does_not_scan_a_table_that_optimize_has_just_sorted(on_d
         session.execute(f"INSERT INTO t SELECT 1000 + range FROM range({policy.STEP_ROWS})")
         assert compactor._visit(0)
         assert survey.called
+
+
+def test_the_background_waits_while_queries_fill_the_memory(on_disk, monkeypatch):
+    monkeypatch.setattr(service, "PERIOD_S", 3600)
+    monkeypatch.setattr(memory_budget, "_FRESH_S", 0)
+    session, compactor = thin_out(on_disk.session()), on_disk.gateway.compactor
+    session.execute("SET memory_limit = '64MB'")
+    sorting = session.execute("SELECT hash(range) FROM range(3000000) ORDER BY range % 1000, 1")
+    assert sorting.fetchmany(1)
+    assert not compactor._visit(0)
+    sorting.close()
+    assert compactor._visit(0)
+    assert compactor.rounds["failed"] == 0
 
 
 def test_the_background_scans_the_sort_key_of_new_row_groups_only(on_disk, monkeypatch):
