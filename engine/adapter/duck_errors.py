@@ -91,7 +91,13 @@ _BY_MESSAGE: tuple[tuple[str, str], ...] = (
 )
 _SQLSTATES = tuple((state, regex(pattern, re.IGNORECASE)) for state, pattern in _BY_MESSAGE)
 
+_RAISED = regex(r"""^Could not convert string ['"]ERROR (22\w{3}|0A000): (.*?)['"] to BOOL""")
 _LEADING_KIND = regex(r"^([A-Z][A-Za-z ]+) Error: ")
+
+
+def raised(sqlstate: str, message: str) -> str:
+    """Return a text whose failed cast to BOOLEAN is reported as this error. Its class must be 22 or 0A."""
+    return f"ERROR {sqlstate}: {message}"
 
 
 def translate(error: _duckdb.Error, sql: str = "") -> errors.Error:
@@ -120,6 +126,8 @@ def _classified(duck_class: type[_duckdb.Error], text: str, sql: str) -> errors.
     message, byte_offset = _message_and_offset(text)
     message = _OWN_NAME_SUGGESTED.sub("", message).replace(BARRIER, "")
     position = _position(duck_class, sql, byte_offset) if byte_offset is not None and sql else None
+    if own := _RAISED.match(message):
+        return (errors.NotSupportedError if own[1] == "0A000" else errors.DataError)(own[2], sqlstate=own[1])
     kind: type[errors.Error] = errors.DatabaseError
     sqlstate = "XX000"
     for known_class, our_class, state in _BY_CLASS:

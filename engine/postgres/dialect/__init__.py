@@ -2,6 +2,6 @@
 
 A statement is translated once, before anything else sees it (`translator.py`). Plans, views, defaults, prepared
 statements, the WAL and other nodes therefore deal with one dialect, and mean the same in every session. `differences/`
-covers syntax that both systems accept with different meanings, `additions/` what DuckDB lacks, and `operators/` what
-depends on operand types.
+covers syntax that both systems accept with different meanings, `additions/` what DuckDB lacks, `operators/` what
+depends on operand types, and `functions/` has the tables of functions.
 """

@@ -183,11 +183,6 @@ _SETTING = (
 
 _BITS = "CAST(CAST(a AS BIT) AS VARCHAR)"
 
-PURE_MACROS = frozenset(
-    {"array_lower", "array_ndims", "array_remove", "array_upper", "quote_literal", "quote_nullable"}
-)
-"""These macros depend only on their arguments."""
-
 MACROS: dict[str, Macro] = {
     "version": (("", f"'PostgreSQL 15.0 (' || (SELECT duckraft_version FROM {S}.look_versions) || ')'"),),
     "format_type": (("the_oid, the_modifier", _SHOWN_TYPE),),
@@ -295,15 +290,6 @@ MACROS: dict[str, Macro] = {
         ),
     ),
     "quote_ident": (("the_name", quoted("the_name")),),
-    "quote_literal": (
-        ("a", "chr(39) || replace(CAST(a AS VARCHAR), chr(39), chr(39) || chr(39)) || chr(39)"),
-    ),
-    "quote_nullable": (
-        (
-            "a",
-            "coalesce(chr(39) || replace(CAST(a AS VARCHAR), chr(39), chr(39) || chr(39)) || chr(39), 'NULL')",
-        ),
-    ),
     "parse_ident": (
         (
             "the_name",
@@ -402,10 +388,6 @@ MACROS: dict[str, Macro] = {
             " to_json(regexp_replace(typeof(a), ' U(INTEGER|BIGINT)([[,)])', ' VARCHAR\\2', 'g'))))",
         ),
     ),
-    "array_upper": (("a, b", "CASE WHEN b = 1 AND len(a) > 0 THEN len(a) END"),),
-    "array_lower": (("a, b", "CASE WHEN b = 1 AND len(a) > 0 THEN 1 END"),),
-    "array_remove": (("a, b", "list_filter(a, lambda x: x IS DISTINCT FROM b)"),),
-    "array_ndims": (("a", "CASE WHEN len(a) > 0 THEN 1 END"),),
     "vector_subscripts": (("a, b", "unnest(range(0, len(a)))"),),
     "txid_current": (("", "CAST(epoch_us(now()) AS BIGINT)"),),
     "pg_current_xact_id": (("", "CAST(epoch_us(now()) AS BIGINT)"),),

@@ -84,7 +84,16 @@ def is_plain(text: str, kind: str) -> bool:
     if kind == "JSON":
         return not scalars.may_extend_json(text)
     reader = input_of(kind)
-    return kind == "VARCHAR" if reader is None else bool(reader.is_plain(text))
+    return kind == "VARCHAR" if reader is None else bool(reader.is_plain(text)) and fits_digits(text, kind)
+
+
+def fits_digits(text: str, kind: str) -> bool:
+    """Return whether DuckDB's cast of a plain number to a type keeps its value. Only a DECIMAL(p,s) may not."""
+    if not kind.startswith("DECIMAL("):
+        return True
+    precision, scale = map(int, kind[len("DECIMAL(") : kind.index(")")].split(","))
+    whole, _, fraction = text.removeprefix("-").partition(".")
+    return len(fraction.rstrip("0")) <= scale and len(whole.lstrip("0")) <= precision - scale
 
 
 def normalized(value: Any, kind: str, options: InputOptions) -> Any:

@@ -59,10 +59,10 @@ def parse_numeric(text: str) -> Decimal:
 
 def parse_float(text: str, *, is_single: bool = False) -> float:
     """Parse a floating-point number that neither overflows nor vanishes in its type."""
-    value = stored = float(_matching(_NUMBER, text.strip(BLANKS)))
+    value = float(_matching(_NUMBER, text.strip(BLANKS)))
     if is_single:
-        (stored,) = struct.unpack("!f", struct.pack("!f", value))
-    if (not stored or math.isinf(stored)) and Decimal(text) != stored:
+        (value,) = struct.unpack("!f", struct.pack("!f", value))
+    if (not value or math.isinf(value)) and Decimal(text) != value:
         raise OverflowError
     return value
 

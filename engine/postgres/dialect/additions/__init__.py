@@ -20,13 +20,13 @@ from ....parser.lexer import first_word, leading
 from ....parser.value_lists import LONG_INSERT_LENGTH
 from ....types import fold
 from ...pg_catalog.layout import INFORMATION, SCHEMA
-from ...values.options import time_zone_of
 from ..operators.rewriter import with_operators
-from .assignments import with_assignment_casts, with_using
+from .assignments import with_assignment_casts, with_quotients_cast, with_using
 from .literals import with_normalized_literals, without_plain_rows
 from .missing_types import STORED_AS_TEXT
 from .postgraphile import FIRST_ALIAS, for_postgraphile
 from .reserved_words import WORDS
+from .set_operations import with_typed_branches
 from .short_rows import with_column_lists
 
 _NOTHING: Mapping[str, str] = MappingProxyType({})
@@ -35,9 +35,8 @@ _NEEDS_REWRITE = re.compile(
     r"|\bbytea\b|\bpublic\b"
     r"|\b(?:version|to_reg\w+|set_config|current_(?:schemas?|setting|database|catalog|user|role)|session_user|format_type"
     r"|quote_\w+|has_\w+_privilege|(?:sh)?obj_description|col_description|inet_\w+|txid_current|getdatabaseencoding"
-    r"|lastval|uuid_generate_v4|array_(?:upper|lower|ndims|remove)|(?:statement|clock)_timestamp|to_(?:char|date|timestamp|jsonb)|btrim|(?:en|de)code|aclexplode|oidvectortypes"
-    r"|jsonb?_(?:build_\w+|(?:object_)?agg|typeof|object_keys|array_(?:length|elements\w*)))\b"
-    r"|\bsubstring\s*\(.*'|\)\s*\.\s*\*|::\s*[\w\"]+\.\"?_"
+    r"|lastval|(?:statement|clock)_timestamp|acldefault|aclexplode|oidvectortypes)\b"
+    r"|\)\s*\.\s*\*|::\s*[\w\"]+\.\"?_"
     rf"|(?:::|\.|\bas)\s*(?:{'|'.join(sorted(STORED_AS_TEXT))})\b"
     rf"|\b(?:{'|'.join(WORDS)})\s*[.]"
     r"|(?:::|\bas)\s*(?:numeric|dec|decimal|float)\b|\bcollate\s+\"default"
@@ -79,19 +78,12 @@ _HINTS = (
     "inet_",
     "txid_",
     "getdatabaseencoding",
-    "array_",
     "_timestamp",
-    "to_char",
-    "to_date",
-    "json_",
-    "btrim",
     "lastval",
-    "uuid_generate",
     "'{",
     "unnest",
     "duckraft",
-    "substring",
-    "code(",
+    "acldefault",
     "aclexplode",
     "oidvectortypes",
     *(f"{fold(word)}." for word in WORDS),
@@ -129,9 +121,11 @@ def translated(
     sql = _rewrite_schema_dependent(context, sql)
     if context.settings.dialect is Dialect.POSTGRESQL:
         sql = with_column_lists(context, sql, partial(translated, context, types=types))
-        sql = with_using(context, sql) if verb == "ALTER" else sql
+        sql = with_using(context, sql) if verb == "ALTER" else with_quotients_cast(context, sql)
     translate = partial(_rewritten, context)
     text = with_operators(context, sql, translate, types, values)
+    if context.settings.dialect is Dialect.POSTGRESQL:
+        text = with_typed_branches(context, text, translate, types)
     if context.settings.dialect is not Dialect.POSTGRESQL or verb == "SELECT":
         return translate(with_normalized_literals(context, text, sql, translate, types))
 
@@ -160,6 +154,10 @@ def _rewrite_schema_dependent(context: Context, sql: str) -> str:
         from .upserts import with_upsert_idioms
 
         sql = with_upsert_idioms(context, sql)
+    if "_record" in folded and "json" in folded:
+        from .json_records import with_records_unpacked
+
+        sql = with_records_unpacked(context, sql)
     has_groups = "group" in folded and _GROUPS.search(sql) is not None
     has_serials = "pg_get_serial_sequence" in folded
     has_identities = _may_write_identity(context, folded)
@@ -214,7 +212,6 @@ def _rewritten(context: Context, sql: str) -> str:
             backend_pid(context.connections.transactions.session),
             gateway.has_schema,
             gateway.has_macro,
-            partial(time_zone_of, context),
             database,
             context.settings.search_path,
             lambda name: any(

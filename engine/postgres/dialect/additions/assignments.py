@@ -1,9 +1,10 @@
-"""Text expressions are normalized when they are assigned to date and timestamp columns without a cast.
+"""Expressions that are assigned to a column without a cast are converted as by an explicit cast.
 
-    INSERT INTO events SELECT * FROM staged_as_text
+    INSERT INTO events SELECT * FROM staged_as_text      text, for dates and timestamps
+    UPDATE invoices SET total = total / 2                a quotient or a float, for exact numbers
 
-PostgreSQL rejects such a statement, and DuckDB would apply its own cast. Here the text is read as by an explicit cast.
-Whether a statement has such an expression is asked of DuckDB's binder once per statement shape.
+DuckDB would apply its own cast, which misreads some dates and rounds 1.005 down. Whether a statement has such an
+expression is asked of DuckDB's binder once per statement shape.
 """
 
 from __future__ import annotations
@@ -28,14 +29,19 @@ from ....types import Column, fold
 from ...assigned_values import WRITES, assigned_values, nested_writes, query_start
 from ...values.casts import is_repeatable, normalized_sql
 from ..column_names import select_items
-from ..operators.calls import bind
+from ..operators.calls import INTEGERS, bind
+from ..operators.numerics import significant_digits
 from ..operators.operand_types import probe, run_type_probe, shape_of
-from ..operators.parser import blanked
+from ..operators.parser import Expressions, blanked
 from .tables import altered_type, column_types, writable_columns
 
 _MAY_WRITE = regex(r"(?i)\b(?:insert|update)\b")
+_MAY_DIVIDE = regex(r"(?i)/|\bavg\b")
+_COMPARES_ITEMS = regex(r"(?i)\b(?:distinct|order\s+by|having)\b|\bgroup\s+by\b.*/")
+"""In such a query, a cast of a select item could change which rows there are."""
+_EXACT_NUMBER = regex(rf"{INTEGERS}|DECIMAL\([\d,]+\)")
 _NEEDS_NO_PROBE = regex(
-    r"(?is)(?:'[^']*'|\$\w+|\?|null|now\(\)|current_(?:date|timestamp))(?:::(?:date|timestamp)[\w ]*)?"
+    r"(?is)-?[\d.]+|default|(?:'[^']*'|\$\w+|\?|null|now\(\)|current_(?:date|timestamp))(?:::(?:date|timestamp)[\w ]*)?"
     r"|(?:date|timestamp)[\w ]* '[^']*'|cast\([^()]* as (?:date|timestamp)[\w ]*\)"
 )
 
@@ -67,7 +73,7 @@ class _Source:
 def with_assignment_casts(
     context: Context, sql: str, translate: Callable[[str], str], types: Mapping[str, str]
 ) -> str:
-    """Return the SQL with the text normalized that it assigns to date and timestamp columns.
+    """Return the SQL with the text converted that it assigns to dates and timestamps, and the floats to `numeric`.
 
     `translate` applies the subsequent translation steps, and `types` has the known types of parameters.
     """
@@ -79,25 +85,57 @@ def with_assignment_casts(
         key = (*source.kinds, *map(blanked, significant(source.text)))
         if key not in known:
             asked = probe(
-                (at, value) for at, value in enumerate(source.values) if _is_temporal(source.kinds[at])
+                (at, value) for at, value in enumerate(source.values) if _is_converted(source.kinds[at])
             )
             text = with_parameters_replaced(
                 number_parameters(edited(sql, [source.replaced([asked])])),
                 lambda name: f"CAST(NULL AS {types[name]})" if name in types else "NULL",
             )
             known[key] = run_type_probe(context, text, translate)[0]
-        if "VARCHAR" in known[key].values():
-            values = [
-                _normalized(context, f"CAST({value} AS VARCHAR)", source.kinds[at])
-                if known[key].get(at) == "VARCHAR"
-                else value
-                for at, value in enumerate(source.values)
-            ]
+        values = [
+            _converted(context, value, known[key].get(at, ""), source.kinds[at])
+            for at, value in enumerate(source.values)
+        ]
+        if values != source.values:
             edits.append(source.replaced(values))
     if not edits and all(known.values()):
         shape.may_assign_text = False
         shape.remember(shape)
     return edited(sql, edits)
+
+
+def with_quotients_cast(context: Context, sql: str) -> str:
+    """Return the SQL with a cast on each division or average that it assigns to an exact number.
+
+    The cast is then translated with the operators, which know all digits of a quotient.
+    """
+    if not (_MAY_DIVIDE.search(sql) and _MAY_WRITE.search(sql)) or inserts_constants(sql):
+        return sql
+    return edited(
+        sql,
+        (
+            Edit(start, start + len(text), f"CAST({text} AS {kind})")
+            for start, text, kind in _assigned(context, sql)
+            if _EXACT_NUMBER.fullmatch(kind)
+            and any(one.text == "/" or one.upper == "AVG" for one in significant(text))
+        ),
+    )
+
+
+def _assigned(context: Context, sql: str) -> Iterator[tuple[int, str, str]]:
+    """Yield the offset, text and column type of each assigned value, and of the select items of a simple query."""
+    for offset, write, columns in _writes(context, sql, 0):
+        parts = parse_insert(write)
+        for names, values, start, _ in assigned_values(write, parts):
+            for kind, value in zip(column_types(columns, names), values, strict=False):
+                if value and value.offset is not None:
+                    yield offset + start + value.offset, value.text, kind
+        source = None if parts is None else _query(offset, parts, columns)
+        if source is not None and not _COMPARES_ITEMS.search(source.text):
+            for item, kind in zip(_items(source.text), source.kinds, strict=False):
+                text = source.text[item[0].start : item[-1].end]
+                if len(Expressions(text).roots) == 1:  # It has no alias without AS.
+                    yield source.start + item[0].start, text, kind
 
 
 def with_using(context: Context, sql: str) -> str:
@@ -113,6 +151,21 @@ def with_using(context: Context, sql: str) -> str:
     if kind is None or altered_type(context, reader.lexemes, column.identifier) != "VARCHAR":
         return sql
     return f"{sql[: reader.lexemes[reader.end - 1].end]} USING CAST({column.text} AS {kind.text})"
+
+
+def _converted(context: Context, value: str, kind: str, target: str) -> str:
+    """Return SQL that converts a value of the type `kind` for a column, or the value if DuckDB's cast is right."""
+    if kind == "VARCHAR" and _is_temporal(target):
+        return _normalized(context, f"CAST({value} AS VARCHAR)", target)
+    if kind in ("FLOAT", "DOUBLE") and target.startswith("DECIMAL"):
+        # The binder may report the type of what the INSERT selects, and not that of `excluded`.
+        return value if "excluded" in fold(value) else f"CAST({significant_digits(value, kind)} AS {target})"
+    return value
+
+
+def _is_converted(kind: str) -> bool:
+    """Return whether a column of a DuckDB type may need a conversion of its values."""
+    return _is_temporal(kind) or (kind.startswith("DECIMAL") and not kind.endswith("]"))
 
 
 def _normalized(context: Context, value: str, kind: str) -> str:
@@ -147,9 +200,9 @@ def _writes(context: Context, sql: str, offset: int) -> Iterator[tuple[int, str,
 
 
 def _sources(context: Context, sql: str) -> Iterator[_Source]:
-    """Yield what a statement assigns to dates and timestamps, unless it cannot be a text expression."""
+    """Yield what a statement assigns to dates, timestamps and `numeric`, unless it cannot need a conversion."""
     for offset, write, columns in _writes(context, sql, 0):
-        if not any(_is_temporal(column.type) for column in columns):
+        if not any(_is_converted(column.type) for column in columns):
             continue
         parts, types_of = parse_insert(write), cache(partial(column_types, columns))
         typed = {f"excluded.{fold(column.name)}" for column in columns if column.type != "VARCHAR"}
@@ -158,7 +211,7 @@ def _sources(context: Context, sql: str) -> Iterator[_Source]:
                 if (
                     value
                     and value.offset is not None
-                    and _is_temporal(kind)
+                    and _is_converted(kind)
                     and not _NEEDS_NO_PROBE.fullmatch(value.text)
                     and fold(value.text).replace('"', "") not in typed
                 ):
@@ -167,7 +220,7 @@ def _sources(context: Context, sql: str) -> Iterator[_Source]:
             items = enumerate(source.text[item[0].start : item[-1].end] for item in _items(source.text))
             constants = {at for at, item in items if _NEEDS_NO_PROBE.fullmatch(item)}
             kinds = ["" if at in constants else kind for at, kind in enumerate(source.kinds)]
-            if any(map(_is_temporal, kinds)):
+            if any(map(_is_converted, kinds)):
                 yield replace(source, kinds=kinds)
 
 

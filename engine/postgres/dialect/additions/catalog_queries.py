@@ -12,7 +12,7 @@ Only names, types and a few constructs that DuckDB's grammar lacks are changed.
     pg_temp.t                                     `temp`
     duckraft.public.t                             the same without the database name
 
-Constructs other than names are handled in `forms.py`, `arrays.py`, `renamed_functions.py` and `substrings.py`.
+Constructs other than names are handled in `forms.py` and `arrays.py`.
 `pg_catalog/population.py` fills the relations.
 """
 
@@ -36,7 +36,6 @@ from ...pg_catalog.contents import PUBLIC_SCHEMA
 from ...pg_catalog.functions import (
     INFORMATION_MACROS,
     MACROS,
-    PURE_MACROS,
     RELATION_CHECKS,
     SEARCH_PATH_MACROS,
     TABLE_MACROS,
@@ -48,16 +47,18 @@ from . import bytea
 from .arrays import arrays, as_list
 from .forms import catalog_syntax_edits, functions_in_from, has_vector_argument, select_list_edits
 from .missing_types import bit_casts, cast, is_cast
-from .renamed_functions import calls
 from .reserved_words import quote_reserved_names
 from .row_types import expanded_rows
-from .substrings import patterns
 
 _CATALOGS = frozenset({"pg_catalog", "information_schema"})
 _WITHOUT_PARENTHESES = {"current_catalog": "current_database", "current_schema": "current_schema"}
 _CLOCKS = frozenset({"statement_timestamp", "clock_timestamp"})
 """DuckDB lacks these functions. They become `now()`, which gives the statement's time here."""
 _PUBLIC_PREFIX = re.compile(rf"^'\"?{PUBLIC_SCHEMA}\"?[.]")
+_PG_DUMP_HINT = (
+    "pg_dump is not supported. Use .dump in the duckraft shell to print the database as SQL, or EXPORT "
+    "DATABASE to write it to files."
+)
 _USERS = frozenset({"session_user", "current_user", "current_role"})
 
 
@@ -75,7 +76,6 @@ class RewriteContext:
     process: int = 0
     has_schema: Callable[[str], bool] = lambda _: False
     has_macro: Callable[[str], bool] = lambda _: False
-    time_zone: Callable[[], str] = lambda: "UTC"
     database: str = MAIN
     path: SearchPath | None = None
     has_type: Callable[[str], bool] = lambda _: False
@@ -108,8 +108,6 @@ def rewritten(sql: str, context: RewriteContext) -> str:
         *_edits(lexemes, context),
         *arrays(lexemes),
         *bytea.casts(lexemes),
-        *calls(lexemes, context.has_macro, context.time_zone),
-        *patterns(lexemes),
         *quote_reserved_names(lexemes),
         *select_list_edits(lexemes),
         *expanded_rows(lexemes, context.table_named),
@@ -189,9 +187,16 @@ def _name(lexemes: list[Lexeme], index: int, context: RewriteContext) -> Generat
         if is_lastval and before.upper() not in ("MACRO", "FUNCTION") and not context.has_macro("lastval"):
             yield Edit(lexeme.start, lexemes[last + 2].end, PLACEHOLDER)
             return last + 3
-        if inlined := list(_inlined(lexemes, index, last, context)):
-            yield from inlined
-            return last + 1
+        called = folded_at(lexemes, last)
+        if called == "acldefault":
+            raise NotSupportedError(
+                "acldefault() with this catalog is not supported",
+                hint=_PG_DUMP_HINT,
+                position=lexeme.start + 1,
+            )
+        if called in _WITHOUT_PARENTHESES.values() and text_at(lexemes, last + 2) == ")" and _writes(lexemes):
+            yield Edit(lexeme.start, lexemes[last + 2].end, _constant(called, context))
+            return last + 3
     if name in ("pg_catalog", "information_schema") and follows == ".":
         if folded_at(lexemes, index + 2) == "current_setting":
             return (yield from _setting(lexemes, index, index + 2))
@@ -266,30 +271,6 @@ def _constant(function: str, context: RewriteContext) -> str:
     return (
         f"({context.schemas_sql})[1]" if is_schema else f"CAST({quote_string(context.database)} AS VARCHAR)"
     )
-
-
-def _inlined(lexemes: list[Lexeme], first: int, last: int, context: RewriteContext) -> Iterator[Edit]:
-    """Yield the edits that replace a call of a catalog macro by its body in DML or DDL, since shards lack the macro.
-
-    Only macros that read no table are inlined. The name spans `first` to `last`.
-    """
-    name, closing = folded_at(lexemes, last), matching_parenthesis(lexemes, last + 1)
-    if (
-        closing is None
-        or not (name in _WITHOUT_PARENTHESES.values() or name in PURE_MACROS)
-        or not _writes(lexemes)
-    ):
-        return
-    if name not in PURE_MACROS:
-        yield Edit(lexemes[first].start, lexemes[closing].end, _constant(name, context))
-        return
-    ((parameters, body),) = MACROS[name]
-    names = parameters.split(", ")
-    yield Edit(lexemes[first].start, lexemes[last + 1].end, f"list_transform([struct_pack({names[0]} := ")
-    for comma, parameter in zip(commas(lexemes, last + 1, closing), names[1:], strict=False):
-        yield Edit(comma.start, comma.end, f", {parameter} := ")
-    body = re.sub(rf"\b({'|'.join(names)})\b", r"__arguments.\1", body)
-    yield Edit(lexemes[closing].start, lexemes[closing].end, f")], lambda __arguments: {body})[1]")
 
 
 def _is_schema(lexemes: list[Lexeme], index: int) -> bool:

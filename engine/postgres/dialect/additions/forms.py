@@ -12,8 +12,7 @@ r"""Catalog queries are rewritten where they use PostgreSQL constructs that Duck
     (d).*                                 d.*, in any statement
     EXISTS (SELECT FROM …)                a placeholder column is added, in any statement
 
-Names and casts are handled in `catalog_queries.py` and `missing_types.py`, and general functions in
-`renamed_functions.py`.
+Names and casts are handled in `catalog_queries.py` and `missing_types.py`.
 """
 
 from __future__ import annotations

@@ -13,6 +13,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from decimal import Decimal
 from typing import Any
 from weakref import WeakKeyDictionary
 
@@ -20,6 +21,7 @@ from ....errors import DataError, ProgrammingError
 from ....executor.context import Context
 from ....gateway.gateway import Gateway
 from ....lazy import regex
+from ....parser.declared_types import MAX_PRECISION
 from ....parser.dialect import Dialect
 from ....parser.edits import Edit, edited, text_at
 from ....parser.fingerprint import fingerprint
@@ -29,7 +31,7 @@ from ....types import fold, quote_string
 from ...values.arrays import array_literal, list_literal
 from ...values.casts import names_of
 from ...values.datetimes import MONTH, RELATIVE_DAYS, WEEKDAY
-from ...values.inputs import PLAIN_TIMESTAMP, PLAIN_UUID, is_plain, normalized, shortened
+from ...values.inputs import PLAIN_TIMESTAMP, PLAIN_UUID, fits_digits, is_plain, normalized, shortened
 from ...values.options import DEFAULT_OPTIONS, InputOptions, options_of
 from ...values.scalars import FALSE, TRUE
 from ..operators.operand_types import shape_of
@@ -118,6 +120,24 @@ def normalized_for_all(value: Any, kinds: frozenset[str], options: InputOptions)
             hint="Use a separate parameter, or a literal with a cast, for each type.",
         )
     return first
+
+
+def exact_numbers(value: Any, kind: str) -> Decimal | list[Decimal | None] | None:
+    """Return a normalized text or list as numbers if DuckDB would round it to a DECIMAL's scale, or else None.
+
+    It must be rounded where it is stored, but not where it is compared. DuckDB does that for a number.
+    """
+    texts = value if isinstance(value, list) else [value]
+    if not kind.startswith("DECIMAL(") or not all(text is None or isinstance(text, str) for text in texts):
+        return None
+    if kind.endswith("]") != isinstance(value, list) or all(
+        text is None or fits_digits(text, kind) for text in texts
+    ):
+        return None
+    if any(len(text or "") > MAX_PRECISION for text in texts):
+        return None
+    numbers = [None if text is None else Decimal(text) for text in texts]
+    return numbers if isinstance(value, list) else numbers[0]
 
 
 def may_use_complex_types(context: Context, sql: str) -> bool:
@@ -218,7 +238,14 @@ def _edits(finder: TargetTypes, at: int, kinds: frozenset[str], options: InputOp
     except DataError as error:
         error.position = lexeme.start + 1
         raise
-    if isinstance(value, list):
+    if (numbers := exact_numbers(value, kind)) is not None:
+        listed = (
+            f"ARRAY[{', '.join('NULL' if one is None else f'{one:f}' for one in numbers)}]"
+            if isinstance(numbers, list)
+            else f"({numbers:f})"
+        )
+        yield Edit(lexeme.start, lexeme.end, listed)
+    elif isinstance(value, list):
         # `arrays.py` turns ANY of a string into IN, which can be routed.
         sql = quote_string(array_literal(value)) if finder.is_quantified(at) else list_literal(value)
         yield Edit(lexeme.start, lexeme.end, sql)

@@ -14,7 +14,7 @@ from ....lazy import regex
 from ....parser.fingerprint import number_parameters
 from ...values.options import InputOptions
 from ..operators.operand_types import shape_of
-from .literals import DOUBTFUL, is_binary_or_nested, may_use_complex_types, normalized_for_all
+from .literals import DOUBTFUL, exact_numbers, is_binary_or_nested, may_use_complex_types, normalized_for_all
 from .target_types import TargetTypes
 
 _CAST_TO_TEXT = regex(r"(?i)CAST\((\$\w+) AS VARCHAR\)|(\$\w+)::(?:varchar|text)\b(?!\s*[(\[])")
@@ -33,7 +33,8 @@ def normalized_parameters(
     names = [name for name, value in values.items() if _is_doubtful(value)]
     targets = find(names) if names else {}
     pairs = ((name, normalized_for_all(values[name], targets[name], options)) for name in names)
-    return {name: value for name, value in pairs if value != values[name]}
+    exact = ((name, exact_numbers(value, min(targets[name], default="")) or value) for name, value in pairs)
+    return {name: value for name, value in exact if value != values[name]}
 
 
 def parameter_targets(

@@ -15,7 +15,6 @@ from ....parser.lexer import matching_parenthesis
 from ....parser.reader import Reader
 from ....types import fold
 from ..additions.reserved_words import WORDS
-from .calls import CALLS
 from .casts import cast
 from .names import names, quoted, star
 from .operators import descending, divide, limit, quantified, series
@@ -36,7 +35,6 @@ def _strip_include(statement: Statement, index: int) -> Iterator[Edit]:
 
 
 _RULES: dict[str, Rule] = {
-    **CALLS,
     "*": star,
     "/": divide,
     "/-": divide,
@@ -58,7 +56,7 @@ _RULES: dict[str, Rule] = {
     "!~~": like,
     "!~~*": like,
 }
-_NAMES = (*CALLS, *sorted(WORDS - {"BY"}))
+_NAMES = sorted(WORDS - {"BY"})
 _MAY_DIFFER = re.compile(
     rf"/|::|~~|[.][*]|\b(?:all|any|desc|i?like|include|returning|similar|cast|{fold('|'.join(_NAMES))})\b|\bselect\b[^']*\(",
     re.IGNORECASE,
@@ -94,8 +92,7 @@ def edits(sql: str) -> Iterator[Edit]:
     statement = Statement(sql, kind, _RULES)
     if kind is not StatementKind.ADMIN:  # Yield aliases first, so that they follow other closing edits.
         yield from names(statement)
-        statement.quoted_names = list(quoted(statement))
-    yield from statement.quoted_names
+        yield from quoted(statement)
     yield from statement.edits()
 
 

@@ -5,20 +5,17 @@ A SIMILAR TO pattern is rewritten as a regular expression, so it must be a liter
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator
 
-from ....errors import DataError, NotSupportedError
+from ....errors import NotSupportedError
 from ....parser.edits import Edit, text_at
 from ....parser.lexer import Kind, Lexeme
 from ....types import quote_string
 from ..operands import end_of_operand
+from ..regexes import similar_regex
 from .statement import Statement
 
 _LIKE = {"~~": "LIKE", "!~~": "NOT LIKE", "~~*": "ILIKE", "!~~*": "NOT ILIKE"}
-_SPECIAL = frozenset(".^$")
-"""These characters are literal in SIMILAR TO, but special in a regular expression."""
-_GROUP = re.compile(r"\\.|\[\^?\]?[^\]]*\]|(\((?!\?))", re.DOTALL)
 
 
 def like(statement: Statement, index: int) -> Iterator[Edit]:
@@ -53,7 +50,7 @@ def similar(statement: Statement, index: int) -> Iterator[Edit]:
     if end < len(lexemes) and lexemes[end].upper == "ESCAPE":
         escape = text_of(lexemes[end + 1]) or ""
         end += 2
-    regex = quote_string(f"(?s){as_regex(pattern, escape)}")
+    regex = quote_string(f"(?s){similar_regex(pattern, escape)}")
     yield Edit(lexemes[index + 2].start, lexemes[end - 1].end, regex)
 
 
@@ -71,49 +68,3 @@ def text_of(lexeme: Lexeme) -> str | None:
     if lexeme.kind is not Kind.STRING or not lexeme.text.startswith("'"):
         return None
     return lexeme.text[1:-1].replace("''", "'")
-
-
-def as_regex(pattern: str, escape: str = "\\") -> str:
-    """Convert a SIMILAR TO pattern to a regular expression."""
-    found: list[str] = []
-    place, is_in_brackets = 0, False
-    while place < len(pattern):
-        character = pattern[place]
-        place += 1
-        if character == escape and place < len(pattern):
-            found.append(re.escape(pattern[place]))
-            place += 1
-        elif is_in_brackets:
-            is_in_brackets = character != "]"
-            found.append("\\\\" if character == "\\" else character)
-        elif character == "[":
-            is_in_brackets = True
-            found.append(character)
-        elif character == "(":
-            found.append("(?:")
-        elif character in _SPECIAL or character == "\\":
-            found.append(f"\\{character}")
-        else:
-            found.append({"%": ".*", "_": "."}.get(character, character))
-    return "".join(found)
-
-
-def substring_regex(pattern: str, escape: str, lexeme: Lexeme) -> str:
-    """Return a regular expression whose only group is the result of `substring(… SIMILAR … ESCAPE …)`."""
-    pieces = pattern.split(f'{escape}"') if escape else [pattern]
-    if len(pieces) == 1:
-        return f"(?s)^({as_regex(pattern, escape)})$"
-    if len(pieces) != 3:
-        raise DataError(
-            "SQL regular expression may not contain more than two escape-double-quote separators",
-            sqlstate="2200C",
-            position=lexeme.start + 1,
-        )
-    before, wanted, after = (as_regex(piece, escape) for piece in pieces)
-    # The prefix must match non-greedily.
-    return f"(?s)^(?:{before.replace('.*', '.*?')})({wanted})(?:{after})$"
-
-
-def count_capture_groups(regex: str) -> int:
-    """Return the number of capture groups in a regular expression."""
-    return sum(found[1] is not None for found in _GROUP.finditer(regex))

@@ -10,5 +10,5 @@ would need no probing, but views, the WAL and exports would depend on them, and 
 comparisons.
 
 The result uses only DuckDB's own functions. An operator gives either PostgreSQL's result or an error, which `python -m
-tests.comparisons.operators` checks.
+tests.comparisons.enumeration` checks.
 """

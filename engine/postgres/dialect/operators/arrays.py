@@ -41,6 +41,22 @@ def quantified(call: Call) -> str | None:
     return call.with_operands([value, as_array(array, f"{value.type}[]")])
 
 
+def may_miss_null(call: Call) -> bool:
+    """Return whether ANY or ALL takes a computed array or a parameter, and a NULL would not act like false."""
+    array = call.operands[-1]
+    is_constant = array.literal is not None or array.sql.upper().startswith(("ARRAY", "["))
+    matters = call.place.is_for_all or call.place.is_negated or call.clause in ("SELECT", "RETURNING")
+    return len(call.operands) == 2 and matters and not (is_constant or array.is_volatile or call.is_stored)
+
+
+def with_null(call: Call) -> str:
+    """Make ANY or ALL of a NULL array NULL. DuckDB treats that array as empty."""
+    comparison, array = call.with_operands(call.operands), call.operands[1].sql
+    if call.place.is_for_all:
+        return f"({comparison} AND (({array}) IS NOT NULL OR NULL))"
+    return f"({comparison} OR (({array}) IS NULL AND NULL))"
+
+
 def concatenate(call: Call) -> str:
     """Translate `||` of two arrays, or of an array and an element."""
     left, right = (

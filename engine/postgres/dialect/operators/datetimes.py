@@ -10,10 +10,32 @@ from ...values.inputs import TIMESTAMPTZ
 from ...values.intervals import parse_interval
 from ...values.temporal import DAY_US
 from ...values.zones import OFFSETS
-from .calls import UNTYPED, Call, Family, Operand, regexp_replace_sql
+from .calls import INTEGERS, UNTYPED, Call, Family, Operand, regexp_replace_sql
 
 _ONE_UNIT = re.compile(r"\s*[-+]?\d+\s*[a-zA-Z]*\s*")
-_WITHIN_HOUR = "('hour', 'minute', 'second', 'milliseconds', 'microseconds')"
+_SHORT_UNIT = re.compile(r"(?i)1 ?(?:day|hour|minute|min|second|sec|millisecond|microsecond)s?")
+"""DuckDB multiplies these units as PostgreSQL does, and rollups recognize the product."""
+WITHIN_HOUR = ("hour", "minute", "second", "milliseconds", "microseconds", "hours", "minutes", "seconds")
+_SPANS = ("century", "centuries", "millennium", "millennia")
+"""These spans begin with the year 1, and with the year 0 in DuckDB."""
+
+
+def months_of(interval: str) -> str:
+    """Return SQL for the months of an interval, including those of its years."""
+    return f"(12 * year({interval}) + month({interval}))"
+
+
+def micros_of(interval: str) -> str:
+    """Return SQL for the microseconds of an interval beyond its months and days."""
+    return f"epoch_us({interval} - date_trunc('day', {interval}))"
+
+
+def interval_of(months: str, days: str, micros: str) -> str:
+    """Return SQL for the interval that has these three parts."""
+    return (
+        f"(to_months(CAST({months} AS INTEGER)) + to_days(CAST({days} AS INTEGER))"
+        f" + to_microseconds(CAST({micros} AS BIGINT)))"
+    )
 
 
 def add(call: Call) -> str:
@@ -70,14 +92,29 @@ def _shifted(call: Call, timestamp: Operand, sign: str, interval: Operand) -> st
 
 
 def scale(call: Call) -> str | None:
-    """Translate `*` and `/` of an interval, so that division by zero fails. Return None if there is no interval."""
+    """Translate `*` and `/` of an interval. Return None if there is no interval."""
     left, right = (operand.cast("DOUBLE") if operand.is_untyped else operand for operand in call.operands)
     if "INTERVAL" not in (left.type, right.type):
         return None
-    if call.operator == "*":
+    interval, factor = (left, right) if left.type == "INTERVAL" else (right, left)
+    is_whole = re.fullmatch(rf"{INTEGERS}|DECIMAL\(\d+,0\)", factor.type or "") is not None
+    if call.operator == "*" and (is_whole or call.is_stored or _SHORT_UNIT.fullmatch(interval.literal or "")):
         return call.with_operands((left, right))
-    return call.let(
-        (left, right), """if({1} = 0 AND {0} IS NOT NULL, error('division by zero'), "/"({0}, {1}))""".format
+    if call.operator == "/" and left.type != "INTERVAL":
+        return None
+    sign = "*" if call.operator == "*" else "//"
+    return call.let((interval, factor.cast("DOUBLE")), lambda value, by: scaled(value, f"{sign} {by}"))
+
+
+def scaled(interval: str, operation: str) -> str:
+    """Return SQL for an interval after an operation such as `* 1.5`, whose fractions go to the next smaller part."""
+    months, days = (f"({part} {operation})" for part in (months_of(interval), f"day({interval})"))
+    more_days = f"round(({months} - trunc({months})) * 30, 6)"
+    more_s = f"round(({days} - trunc({days}) + {more_days} - trunc({more_days})) * 86400, 6)"
+    return interval_of(
+        f"trunc({months})",
+        f"trunc({days}) + trunc({more_days}) + trunc({more_s} // 86400)",
+        f"{micros_of(interval)} {operation} + {more_s} % 86400 * 1e6",
     )
 
 
@@ -85,8 +122,17 @@ def at_time_zone(call: Call) -> str:
     """Translate `AT TIME ZONE`, reading the zone as PostgreSQL does and an untyped value as a timestamptz."""
     timestamp, zone = call.operands
     return call.with_operands(
-        (timestamp.cast(TIMESTAMPTZ) if timestamp.type == UNTYPED else timestamp, _zone(call, zone))
+        (timestamp.cast(TIMESTAMPTZ) if timestamp.type == UNTYPED else timestamp, as_zone(call, zone))
     )
+
+
+def truncated(field: Operand, name: str, time: str) -> str:
+    """Return SQL for `date_trunc` of a time. `name` is the SQL of the `field`."""
+    plain = f"date_trunc({name}, {time})"
+    shifted = f"date_trunc({name}, {time} - INTERVAL '1 year') + INTERVAL '1 year'"
+    if field.literal is None:
+        return f"if(lower({name}) IN {_SPANS}, {shifted}, {plain})"
+    return f"({shifted})" if field.literal.lower() in _SPANS else plain
 
 
 def truncate(call: Call) -> str | None:
@@ -95,11 +141,13 @@ def truncate(call: Call) -> str | None:
         return None
     field, timestamp, zone = call.operands
     local = "timezone({2}, {1})"
-    truncated = f"date_trunc({{0}}, {local})"
+    start = truncated(field, "{0}", local)
     # Subtracting keeps the offset in the hour that occurs twice.
-    is_short = f"lower({{0}}) IN {_WITHIN_HOUR} AND isfinite({{1}})"
-    template = f"if({is_short}, {{1}} - ({local} - {truncated}), timezone({{2}}, {truncated}))"
-    return call.let((field.cast("VARCHAR"), timestamp.cast(TIMESTAMPTZ), _zone(call, zone)), template.format)
+    is_short = f"lower({{0}}) IN {WITHIN_HOUR} AND isfinite({{1}})"
+    template = f"if({is_short}, {{1}} - ({local} - date_trunc({{0}}, {local})), timezone({{2}}, {start}))"
+    return call.let(
+        (field.cast("VARCHAR"), timestamp.cast(TIMESTAMPTZ), as_zone(call, zone)), template.format
+    )
 
 
 def in_rows(call: Call) -> str:
@@ -113,14 +161,14 @@ def in_rows(call: Call) -> str:
     )
 
 
-def has_date(call: Call) -> bool:
-    """Return whether the second of two operands is a date."""
-    return [operand.type for operand in call.operands[1:]] == ["DATE"]
+def add_days(call: Call) -> str:
+    """Add a BIGINT to a date or subtract it. Many integers of PostgreSQL have that type here, as in a series."""
+    return call.with_operands([one.cast("INTEGER") if one.type == "BIGINT" else one for one in call.operands])
 
 
-def truncate_date(call: Call) -> str:
-    """Translate `date_trunc` of a date, which gives a timestamptz."""
-    return f"CAST({call.with_operands(call.operands)} AS {TIMESTAMPTZ})"
+def has_date_and_bigint(call: Call) -> bool:
+    """Return whether the operands are a date and a BIGINT."""
+    return {operand.type for operand in call.operands} == {"DATE", "BIGINT"}
 
 
 def date_bin(call: Call) -> str:
@@ -157,13 +205,13 @@ def _stride_us(text: str) -> int:
 
 def timezone(call: Call) -> str:
     """Translate `timezone(zone, time)`, reading the zone as PostgreSQL does."""
-    return call.with_operands([_zone(call, call.operands[0])])
+    return call.with_operands([as_zone(call, call.operands[0])])
 
 
-def _zone(call: Call, zone: Operand) -> Operand:
+def as_zone(call: Call, zone: Operand, *, is_posix: bool = True) -> Operand:
     """Return an SQL operand that converts a PostgreSQL time zone abbreviation or offset to DuckDB's name for it.
 
-    PostgreSQL counts the hours of `UTC+3` westward, as POSIX does.
+    PostgreSQL counts the hours of `UTC+3` westward, as POSIX does. Unless `is_posix`, a bare `+3` is eastward.
     """
     if zone.type == "INTERVAL" or "/" in (zone.literal or "") or (zone.literal or "").upper() == "UTC":
         return zone
@@ -172,6 +220,7 @@ def _zone(call: Call, zone: Operand) -> Operand:
 
     def write(name: str) -> str:
         offset = f"'GMT' || translate({regexp_replace_sql(name, '^[A-Za-z]*', '')}, '+-', '-+')"
+        offset = offset if is_posix else f"if({name}[1] IN ('+', '-'), 'GMT' || {name}, {offset})"
         known = abbreviation_sql(f"lower({name})")
         refusal = (
             f"""error('time zone "' || {name} || '" is not supported: use a name such as Europe/Berlin')"""

@@ -11,30 +11,29 @@ from ....types import quote_identifier
 from .calls import UNKNOWN, UNTYPED, Call, Operand, bind, regexp_replace_sql
 from .texts import as_text
 
-_WITH_KEYS = ("_build_object()", "_object_agg()")
+_BUILDERS = {"build_object": "json_object", "build_array": "json_array", "jsonb": "to_json"}
+"""This maps the second part of a function's name to DuckDB's function, if it has another name."""
 
 
-def convert_arguments(call: Call) -> str:
-    """Return a JSON-building call with its bytes, times, floats and rows converted to print as in PostgreSQL."""
-    has_keys = call.operator.endswith(_WITH_KEYS)
-    operands = [
-        operand.written(_argument(call, operand, is_key=has_keys and at % 2 == 0) or operand.sql)
+def build(call: Call) -> Operand:
+    """Translate a JSON-building call, with its bytes, times, floats and rows converted to print as in PostgreSQL."""
+    name = call.operator.removesuffix("()")
+    arguments = converted_arguments(call, has_keys=name.endswith("_object"))
+    sql = f"{_BUILDERS.get(name.partition('_')[2], name)}({', '.join(arguments)})"
+    return Operand(sql, "JSON", "jsonb" if "jsonb" in name else "json")
+
+
+def converted_arguments(call: Call, *, has_keys: bool) -> list[str]:
+    """Return SQL for each of a call's arguments as a JSON value, or alternately as a key and a value."""
+    return [
+        _argument(call, operand, is_key=has_keys and at % 2 == 0) or operand.sql
         for at, operand in enumerate(call.operands)
     ]
-    return call.with_operands(operands)
 
 
-def convert_aggregated(call: Call) -> str | None:
-    """Return SQL for `json_agg` with PostgreSQL's value formats, or None if the values need no conversion.
-
-    The conversion follows the aggregate, whose DISTINCT and ORDER BY need the original values.
-    """
-    if len(call.operands) != 1 or call.operands[0].type in (None, UNTYPED, UNKNOWN):
-        return None
-    text = call.with_operands(call.operands)
-    values = Operand(f"array_agg{text[text.index('(') :]}", f"{call.operands[0].type}[]")
-    converted = _argument(call, values, is_key=False)
-    return converted and f"to_json({converted})"
+def converted(call: Call, operand: Operand) -> str:
+    """Return SQL for an operand that prints in JSON as in PostgreSQL."""
+    return _argument(call, operand, is_key=False) or operand.sql
 
 
 def _argument(call: Call, operand: Operand, *, is_key: bool) -> str | None:

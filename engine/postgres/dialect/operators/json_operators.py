@@ -18,15 +18,20 @@ from ....types import quote_string
 from ...values.arrays import array_items
 from . import json_values
 from .arrays import as_array
-from .calls import UNKNOWN, UNTYPED, Call, Extraction, Family, Operand, bind, string
+from .calls import INTEGERS, UNKNOWN, UNTYPED, Call, Extraction, Family, Operand, bind, string
 from .json_text import as_json, as_jsonb, protect_numbers
 
 _PLAIN_KEY = re.compile(r"[^\W\d]\w*")
 _POINTER_STEP = re.compile(r"0|[1-9][0-9]*|[^-+\s0-9].*", re.DOTALL)
 """This matches a path step that means the same in a JSON pointer."""
 _LAST_STEP = re.compile(r"(\(.*) -> ((?:'[^']*'|-?\d+)\))", re.DOTALL)
-_INTEGER = re.compile(r"U?(?:TINY|SMALL|BIG|HUGE)INT|U?INTEGER")
-_KEY_TEST_FUNCTIONS = {"?": "list_contains", "?|": "list_has_any", "?&": "list_has_all"}
+_INTEGER = re.compile(INTEGERS)
+KEY_TESTS = {
+    **dict.fromkeys(("?", "jsonb_exists()"), "list_contains"),
+    **dict.fromkeys(("?|", "jsonb_exists_any()"), "list_has_any"),
+    **dict.fromkeys(("?&", "jsonb_exists_all()"), "list_has_all"),
+}
+"""This maps the operators that test for keys, and their functions, to DuckDB's."""
 _CONTAINERS = "('ARRAY', 'OBJECT')"
 
 
@@ -211,8 +216,8 @@ def has_key(call: Call) -> Operand | None:
     document, keys = call.operands
     if document.family is not Family.JSON:
         return None
-    keys = keys.cast("VARCHAR") if call.operator == "?" else as_array(keys, "VARCHAR[]")
-    function = _KEY_TEST_FUNCTIONS[call.operator]
+    function = KEY_TESTS[call.operator]
+    keys = keys.cast("VARCHAR") if function == "list_contains" else as_array(keys, "VARCHAR[]")
     return _strict_predicate(
         call,
         (_document(document), keys),
@@ -390,6 +395,29 @@ def set_path(call: Call) -> Operand | None:
     )
 
 
+def insert_at_path(call: Call) -> Operand | None:
+    """Translate `jsonb_insert(document, path, value [, insert_after])`."""
+    if len(call.operands) not in (3, 4):
+        return None
+    document, path, value, is_after = (*call.operands, Operand("false", "BOOLEAN"))[:4]
+
+    def write(old: str, new: str, steps: str, after: str) -> str:
+        above = "regexp_replace(__target, '/[^/]*$', '')"
+        elements = f"json_extract(json_extract(__root, {above}), '$[*]')"
+        count = f"greatest(regexp_extract(__target, '[^/]*$')::INT32 + {after}::INT32, 0)"
+        longer = f"{elements}[:{count}] || [{new}] || {elements}[{count} + 1:]"
+        change = (
+            f"CASE WHEN json_type(__root, {above}) = 'ARRAY' THEN json_replace(__root, {above}, to_json({longer}))"
+            f" WHEN json_exists(__root, __target) THEN error('cannot replace existing key')"
+            f" WHEN json_type(__root, {above}) = 'OBJECT' THEN json_set(__root, __target, {new}) ELSE __root END"
+        )
+        return _at_path(old, steps, "set", change)
+
+    return _modify_document(
+        call, [document, value], [as_array(path, "VARCHAR[]"), is_after.cast("BOOLEAN")], write
+    )
+
+
 def each(call: Call) -> str | None:
     """Translate `jsonb_each(document)` and its variants in FROM, with the columns `key` and `value`."""
     name = call.operator.removesuffix("()")
@@ -413,4 +441,4 @@ def each(call: Call) -> str | None:
     checked = f"if(json_type(__object) <> 'OBJECT', error({refusal}), {rows})"
     document = protect_numbers(call.operands[0].cast("JSON").sql)
     query = f"(SELECT unnest({bind(document, '__object', checked)}, max_depth := 2))"
-    return query if call.has_alias else f"{query} AS {name}"
+    return query if call.place.alias else f"{query} AS {name}"

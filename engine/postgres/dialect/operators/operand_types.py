@@ -50,6 +50,7 @@ _HINTS = {
     Family.JSON: re.compile(r"json|->|#>"),
     Family.ARRAY: re.compile(r"\[|'\{|array|list|regexp_|split"),
     Family.NUMERIC: re.compile(r"numeric|decimal"),
+    Family.FLOAT: re.compile(r"[(/^]|float|real|double|\de"),
     Family.ENUM: re.compile(r"enum"),
     Family.DATETIME: re.compile(
         r"date|time|interval|now|age|today|epoch|_(?:year|month|week|day|hour|minute|second)s"

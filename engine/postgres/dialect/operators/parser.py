@@ -22,7 +22,7 @@ _IS, _COMPARISON, _MEMBERSHIP, _OTHER, _SUM, _PRODUCT, _POWER, _ZONE, _SIGN = ra
 _PRECEDENCE = {
     **dict.fromkeys(COMPARISONS, _COMPARISON),
     **dict.fromkeys(("IS DISTINCT FROM", "IS NOT DISTINCT FROM"), _IS),
-    **dict.fromkeys(("BETWEEN", "IN", "LIKE", "ILIKE"), _MEMBERSHIP),
+    **dict.fromkeys(("BETWEEN", "BETWEEN SYMMETRIC", "IN", "LIKE", "ILIKE", "OVERLAPS"), _MEMBERSHIP),
     **dict.fromkeys(("+", "-"), _SUM),
     **dict.fromkeys(("*", "/", "//", "%"), _PRODUCT),
     "^": _POWER,
@@ -43,9 +43,34 @@ _FRAMES = frozenset({"ROWS", "RANGE", "GROUPS"})
 _BEFORE_PARAMETERS = _FRAMES | {"INTERVAL", "FIRST", "NEXT", "SAMPLE"}
 """After these words `?` is a parameter, although they could be column names."""
 _QUERIES = frozenset({"SELECT", "WITH", "VALUES", "INSERT", "UPDATE", "DELETE"})
-_CLAUSES = frozenset({"SELECT", "FROM", "JOIN", "ON", "WHERE", "SET", "HAVING", "RETURNING", "WHEN", "LIMIT"})
+_CLAUSES = frozenset(
+    {
+        "SELECT",
+        "FROM",
+        "JOIN",
+        "ON",
+        "WHERE",
+        "SET",
+        "HAVING",
+        "RETURNING",
+        "WHEN",
+        "LIMIT",
+        "OFFSET",
+        "QUALIFY",
+    }
+)
 _TESTS = frozenset({"NULL", "TRUE", "FALSE", "UNKNOWN"})
 _UNITS = frozenset({"YEAR", "MONTH", "DAY", "HOUR", "MINUTE", "SECOND"})
+_ARGUMENT_KEYWORDS = {
+    "extract": ("FROM",),
+    "overlay": ("PLACING", "FROM", "FOR"),
+    "position": ("IN",),
+    "substring": ("FROM", "FOR", "SIMILAR", "ESCAPE"),
+    "trim": ("BOTH", "LEADING", "TRAILING", "FROM"),
+}
+_DEFINING = frozenset({"MACRO", "FUNCTION", "EXISTS", "INTO", "TABLE", "VIEW", "REFERENCES"})
+"""After these words, a name with a list in parentheses is no call."""
+_TRIMS = {"leading": "ltrim", "trailing": "rtrim"}
 _CLOSING = {"(": ")", "[": "]", "{": "}", "CASE": "END"}
 
 
@@ -56,7 +81,7 @@ class Node:
     `operator` is a symbol, uppercase keywords, a function as `name()`, or empty. `children` are all direct
     subexpressions, including the `operands`. `detail` is the type of a cast, the comparison for ANY, ALL or rows, the
     width of the rows of an IN, or the brackets of a subscript. `clause` names the clause in which the node is a
-    top-level item, such as `ORDER`.
+    top-level item, such as `ORDER`. `names` has the name or keyword before each argument of a call, if any has one.
     """
 
     operator: str
@@ -66,6 +91,7 @@ class Node:
     children: list[Node] = field(default_factory=list)
     detail: str = ""
     clause: str = ""
+    names: tuple[str, ...] = ()
 
 
 class Expressions:
@@ -96,10 +122,15 @@ class Expressions:
         """Return the start and end offsets of a node's text."""
         return self.lexemes[node.first].start, self.lexemes[node.last - 1].end
 
-    def has_alias(self, node: Node) -> bool:
-        """Return whether a name follows a FROM item."""
-        is_name = node.last < len(self.words) and self.lexemes[node.last].kind in (Kind.WORD, Kind.QUOTED)
-        return is_name and self.words[node.last] not in _NO_ALIASES
+    def alias(self, index: int) -> str:
+        """Return the name that a FROM item gets from the words at `index`, or "" if there is none."""
+        index += self.word(index) == "AS"
+        is_name = index < len(self.words) and self.lexemes[index].kind in (Kind.WORD, Kind.QUOTED)
+        return self.lexemes[index].identifier if is_name and self.words[index] not in _NO_ALIASES else ""
+
+    def closing(self, opening: int) -> int:
+        """Return the index of the bracket that closes the one at `opening`."""
+        return self._groups[opening][0]
 
     def aliases(self) -> tuple[set[str], set[str]]:
         """Return supersets of the statement's column aliases and query aliases, in lower case."""
@@ -235,7 +266,7 @@ class Expressions:
         if word == "BETWEEN" and self.word(index - 1) in _FRAMES:
             return "", index
         index += word == "NOT"
-        for count in (1, 3, 4):
+        for count in (4, 3, 2, 1):
             if (words := " ".join(self.words[index : index + count])) in _PRECEDENCE:
                 return words, index + count
         return "", index
@@ -263,12 +294,14 @@ class Expressions:
         if right is None:
             return None
         operands = [left, right]
-        if operator == "BETWEEN" and self.word(right.last) == "AND":
+        if operator.startswith("BETWEEN") and self.word(right.last) == "AND":
             high = self._expression(right.last + 1, end, precedence)
             operands += [high] if high else []
         elif operator in COMPARISONS and left.operator == right.operator == "ROW":
             kind = "ROWS" if len(left.operands) == len(right.operands) else ""
             return self._node(kind, left.first, right.last, left.operands + right.operands, operator)
+        elif operator == "OVERLAPS":
+            return self._node("overlaps()", left.first, right.last, left.operands + right.operands)
         return self._node(operator, left.first, operands[-1].last, operands)
 
     # Operands.
@@ -398,14 +431,58 @@ class Expressions:
                 self._node("", opening, closing, [])
             ]
             return self._node("CAST", first, closing + 1, [value], " ".join(self.words[at[0] + 1 : closing]))
-        items, others = self._aggregate_arguments(opening) if name.endswith("_agg") else self._items(opening)
+        is_aggregate = name.endswith("_agg") or self.word(opening + 1) in ("DISTINCT", "ALL")
+        items, others = self._aggregate_arguments(opening) if is_aggregate else self._items(opening)
+        if keywords := self._separators(opening, _ARGUMENT_KEYWORDS.get(name, ())):
+            name, arguments = self._keyword_arguments(name, opening, keywords)
+        else:
+            arguments = [self._named(item) for item in items]
         last = closing + 1
         while self.word(last) in ("FILTER", "OVER", "WITHIN"):
             last += 2 if self.words[last] == "WITHIN" else 1
             end, more = self._groups.get(last, (last, []))
-            last, others = min(end + 1, len(self.words)), [*others, *more]
+            is_filter = self.word(last - 1) == "FILTER" and end > last + 2
+            more = self._parts(more, [last + 1, end]) if is_filter else more
+            if self.word(last - 1) == "GROUP":  # These are arguments, and no mere sort keys.
+                arguments += [("", node.operands[0] if node.operator == "ORDER" else node) for node in more]
+            last, others = (
+                min(end + 1, len(self.words)),
+                others if self.word(last - 1) == "GROUP" else [*others, *more],
+            )
         is_builtin = opening == first + 1 or (opening == first + 3 and self.words[first] == "PG_CATALOG")
-        return self._node(f"{name}()" if is_builtin else "", first, last, items, others=others)
+        is_builtin = is_builtin and not self._names_columns(first, last)
+        operands = [node for _, node in arguments]
+        call = self._node(f"{name}()" if is_builtin else "", first, last, operands, others=others)
+        call.children = sorted(call.children, key=lambda child: child.first)
+        call.names = tuple(name for name, _ in arguments) if any(name for name, _ in arguments) else ()
+        return call
+
+    def _names_columns(self, first: int, last: int) -> bool:
+        """Return whether what looks like a call is a table, alias or CTE with the names of its columns."""
+        is_cte = self.word(last) == "AS" and self.word(last + 1) in ("(", "NOT", "MATERIALIZED")
+        is_alias = self.word(first - 1) == "AS" and self.word(first - 2) in (")", "ORDINALITY")
+        is_body = self.word(0) == "CREATE" and not {"MACRO", "FUNCTION"}.isdisjoint(self.words[:5])
+        return is_cte or (is_alias and not is_body) or self.word(first - 1) in _DEFINING
+
+    def _named(self, item: Node) -> tuple[str, Node]:
+        """Split an argument such as `days => 3` into its name, which may be empty, and its value."""
+        if self.word(item.first + 1) in ("=>", ":=") and len(item.children) == 2:
+            return fold(self.lexemes[item.first].identifier), item.children[1]
+        return "", item
+
+    def _keyword_arguments(
+        self, name: str, opening: int, keywords: list[int]
+    ) -> tuple[str, list[tuple[str, Node]]]:
+        """Parse the arguments of a call such as `substring(s FROM 2)`, and name each after the keyword before it."""
+        closing, inner = self._groups[opening]
+        parts = self._parts(inner, [opening, *keywords, closing])
+        for node in inner:
+            node.clause = ""  # This FROM begins no clause.
+        if name == "trim":  # As in PostgreSQL, it is a call of a function that takes the characters last.
+            return _TRIMS.get(fold(self.words[opening + 1]), name), [("", part) for part in reversed(parts)]
+        if name == "extract" and parts and parts[0].operator == "NAME":
+            parts[0].operator = "FIELD"
+        return name, [(fold(self.words[part.first - 1]).strip("("), part) for part in parts]
 
 
 def blanked(lexeme: Lexeme) -> str:
@@ -416,8 +493,10 @@ def blanked(lexeme: Lexeme) -> str:
 
 
 def number_class(text: str) -> str:
-    """Return a placeholder for a number: one for each integer width, and one for all other numbers."""
-    return "0" * (1 + (len(text) > 9) + (len(text) > 18)) if text.isdecimal() else "0.0"
+    """Return a placeholder for a number: one for each integer width, one for fractions and one for exponents."""
+    if text.isdecimal():
+        return "0" * (1 + (len(text) > 9) + (len(text) > 18))
+    return "0e0" if "e" in fold(text) else "0.0"
 
 
 def _split_signs(lexeme: Lexeme) -> list[Lexeme]:

@@ -17,21 +17,27 @@ from .... import interruption
 from ....errors import ProgrammingError
 from ....executor.context import Context
 from ....parser.classify import ROW_WRITES, StatementKind, classify
+from ....parser.determinism import STABLE_FUNCTIONS
 from ....parser.dialect import Dialect
 from ....parser.lexer import Kind, significant
 from ....types import fold
 from ...values.casts import type_named
+from ...values.options import time_zone_of
 from ..column_names import implicit_aliases
-from .calls import UNKNOWN, UNTYPED, Call, Operand
+from ..functions.aggregates import guarded
+from . import numerics
+from .calls import QUOTIENT, UNKNOWN, UNTYPED, Call, Modifiers, Operand
 from .json_operators import unformatted
 from .operand_types import Names, Shape, probe, run_type_probe, shape_of
 from .parser import COMPARISONS, Expressions, Node
-from .rules import IN_INCREMENTAL_VIEWS, RULES, Rule
+from .places import Place
+from .rules import RULES, Rule
 
-_ADDITIONS = re.compile(
-    r"@>|<@|#[->]|\?|jsonb|json_(?:each|build|agg|object_agg)|to_char|date_trunc|date_bin", re.IGNORECASE
-)
+_FUNCTIONS = {name[:-2]: rules for name, rules in RULES.items() if name.endswith("()")}
+_SHARED_FUNCTIONS = [name for name, rules in _FUNCTIONS.items() if any(rule.is_addition for rule in rules)]
+_ADDITIONS = re.compile(rf"@>|<@|#[->]|\?|jsonb|{'|'.join(_SHARED_FUNCTIONS)}", re.IGNORECASE)
 """In DuckDB's dialect, a statement that does not match this pattern needs no rule."""
+_STABLE = (STABLE_FUNCTIONS | _FUNCTIONS.keys() | {"now", "try_cast", "date"}) - {"uuid_generate_v4"}
 KINDS_WITH_EXPRESSIONS = ROW_WRITES | {
     StatementKind.QUERY,
     StatementKind.ROW_LOCKS,
@@ -174,6 +180,8 @@ class _Statement:
         self.names = Names(context, expressions)
         self._is_postgresql = context.settings.dialect is Dialect.POSTGRESQL
         self._date_order = context.settings.date_order
+        self._time_zone = partial(time_zone_of, context)
+        self._is_index = "INDEX" in expressions.words[:3]
         self._has_macro = context.gateway.has_macro
         self._is_stored = expressions.defines_table
         self._is_incremental_view = ("INCREMENTAL", "MATERIALIZED") in pairwise(expressions.words[:5])
@@ -249,16 +257,41 @@ class _Statement:
         """Translate one node whose children are done, by a rule if one applies, and record whether it changed."""
         operands = tuple(self._done[operand] for operand in node.operands)
         plain = self._as_written(node, operands)
+        is_filtered = (
+            self._is_postgresql and node.operator.endswith("()") and "FILTER" in self._expressions.words
+        )
+        if is_filtered and operands:
+            operands = guarded(self._call(node, operands))
+            self.has_rules |= operands != tuple(self._done[operand] for operand in node.operands)
+            self._done.update(zip(node.operands, operands, strict=True))
         has_rules = node.operator in RULES and not self._is_macro(node.operator)
         result = self._apply_rules(node, operands) if has_rules else None
+        result = self._with_operands(node, ()) if result is None and is_filtered else result
         if isinstance(result, str):
             result = plain if result == plain.sql else Operand(result, plain.type, plain.declared)
         if result is not None and result.extraction is not None:
             result = self._as_grouped(node, result)
-        result = replace(result or plain, has_parameter=plain.has_parameter)
-        if result.sql != plain.sql or not self._changed.isdisjoint(node.children):
+        result = replace(result or plain, has_parameter=plain.has_parameter, is_volatile=plain.is_volatile)
+        is_item = node.clause in ("SELECT", "RETURNING")
+        if (
+            is_item
+            and numerics.is_quotient(result)
+            and not Place(self._expressions, node).may_be_grouping_key
+        ):
+            result = numerics.to_nearest_decimal(self._call(node, operands), result)
+        is_new = node.operator == "VALUE" and result.sql[-1] == ")" and not result.has_parameter
+        if result.sql != plain.sql or is_new or not self._changed.isdisjoint(node.children):
             self._changed.add(node)
         return result
+
+    def _is_volatile(self, node: Node) -> bool:
+        """Return whether an expression has a subquery, or calls a function that is not known to be stable."""
+        if node.operator.endswith("()") and node.operator != "()":
+            is_own = node.operator[:-2] not in _STABLE or self._is_macro(node.operator)
+        else:  # The parser has not understood it, or it is a subquery or a call of a qualified name.
+            words = self._expressions.words[node.first : node.last] if not node.operator else []
+            is_own = "(" in words and not {"SELECT", "FROM", "."}.isdisjoint(words)
+        return is_own or any(self._done[child].is_volatile for child in node.children)
 
     def _is_macro(self, operator: str) -> bool:
         """Return whether a user's macro defines the function, which takes precedence over the rules."""
@@ -287,6 +320,10 @@ class _Statement:
         if node.operator == "VALUE":
             return self._value(node)
         text = self._with_operands(node, ())
+        if node.operator == "FIELD":
+            return Operand(
+                text, UNTYPED, literal=self._expressions.lexemes[node.first].identifier, is_simple=True
+            )
         if node.operator == "NAME":
             *_, qualifier, name = (
                 "",
@@ -303,10 +340,19 @@ class _Statement:
             and all(operand.is_simple for operand in operands),
             has_parameter=any(self._done[child].has_parameter for child in node.children),
             may_be_text=_may_be_text(node, operands),
+            is_volatile=self._is_volatile(node),
         )
         match node.operator, operands:
             case "()", [inner]:
                 return replace(inner, sql=text)
+            case "coalesce()" | "CASE", [first, *_] if first.declared == "json":
+                return replace(whole, declared="json")
+            case operator, _ if operator in numerics.KEEPING and any(
+                one.declared == QUOTIENT for one in operands
+            ):
+                return replace(
+                    whole, declared=QUOTIENT
+                )  # This counts if it turns out to be a sum of `bigint`.
             case "SIGN", [Operand(type="INTEGER" | "DECIMAL", literal=str()) as number]:
                 return replace(whole, type=number.type, literal="".join(self._words(node)))
             case "CAST" | "LITERAL", [inner]:
@@ -320,7 +366,7 @@ class _Statement:
         lexeme = self._expressions.lexemes[node.first]
         if lexeme.kind is Kind.NUMBER:
             return Operand(
-                lexeme.text,
+                self._number(node),
                 "INTEGER" if lexeme.text.isdecimal() else "DECIMAL",
                 literal=lexeme.text,
                 is_simple=True,
@@ -339,29 +385,84 @@ class _Statement:
             has_parameter=True,
         )
 
+    def _number(self, node: Node) -> str:
+        """Return the SQL of a number. One with an exponent is a `numeric`, and would make its neighbours DOUBLE.
+
+        As a factor or an inserted value it stays a DOUBLE, which is how drivers mean it.
+        """
+        expressions, text = self._expressions, self._expressions.lexemes[node.first].text
+        neighbours = {expressions.word(node.first - 1), expressions.word(node.last), expressions.word(0)}
+        if (
+            not self._is_postgresql
+            or "e" not in fold(text)
+            or not neighbours.isdisjoint(("*", "/", "^", "INSERT"))
+        ):
+            return text
+        self.has_rules = True
+        return numerics.exact_literal(text) or text
+
+    def _call(self, node: Node, operands: tuple[Operand, ...]) -> Call:
+        """Describe an operator or function call for its rules."""
+        expressions = self._expressions
+        return Call(
+            node.operator,
+            operands,
+            node.detail,
+            node.clause,
+            node.names,
+            Place(expressions, node),
+            partial(self._with_operands, node),
+            partial(self._modifiers, node),
+            self._time_zone,
+            self._is_postgresql,
+            self._is_stored or expressions.is_in_conflict_target(node),
+            expressions.word(0) in ("INSERT", "UPDATE", "DELETE", "MERGE"),
+            self._date_order,
+            node.operator == "CAST" and operands[0].type != UNTYPED and self._is_cast_often(node.operands[0]),
+        )
+
+    def _modifiers(self, node: Node) -> Modifiers:
+        """Return the translated clauses of an aggregate call that has arguments."""
+        expressions, lexemes = self._expressions, self._expressions.lexemes
+        opening = expressions.words.index("(", node.first)
+        closing = expressions.closing(opening)
+        after_arguments = min(node.operands[-1].last, closing)
+
+        def between(first: int, last: int) -> str:
+            inside = [child for child in node.children if first <= child.first < last]
+            return self._spliced(lexemes[first - 1].end, lexemes[last - 1].end, inside, {})
+
+        conditions = [
+            self._done[child]
+            for child in node.children
+            if expressions.words[child.first - 3 : child.first] == ["FILTER", "(", "WHERE"]
+        ]
+        return Modifiers(
+            expressions.word(opening + 1) == "DISTINCT",
+            between(after_arguments, closing).strip(),
+            next(iter(conditions), None),
+            between(closing + 1, node.last),
+        )
+
     def _apply_rules(self, node: Node, operands: tuple[Operand, ...]) -> Operand | str | None:
         """Translate an operator or function call by the first matching rule, or return None to leave it unchanged.
 
         If operand types are still unknown, return a call that makes DuckDB's binder report them.
         """
-        expressions = self._expressions
-        call = Call(
-            node.operator,
-            operands,
-            node.detail,
-            node.clause,
-            expressions.span(node)[0] + 1,
-            partial(self._with_operands, node),
-            self._is_postgresql,
-            self._is_stored or self._expressions.is_in_conflict_target(node),
-            expressions.word(0) in ("INSERT", "UPDATE", "DELETE", "MERGE"),
-            expressions.has_alias(node),
-            self._date_order,
-            node.operator == "CAST" and operands[0].type != UNTYPED and self._is_cast_often(node.operands[0]),
-        )
+        call = self._call(node, operands)
         rules = [rule for rule in RULES[node.operator] if self._may_apply(rule, call)]
         if any(rule.families or rule.needs_types for rule in rules):
             call = replace(call, operands=tuple(map(self._typed, node.operands)))
+            if (
+                node.operator.endswith("()")
+                and call.is_stored
+                and (self._is_index or self._expressions.is_in_conflict_target(node))
+            ):
+                # An upsert names an index by its expression, whose types the binder does not tell there.
+                unknown = (
+                    one if one.literal is not None else replace(one, type=UNKNOWN) for one in call.operands
+                )
+                call = replace(call, operands=tuple(unknown))
             to_probe = {
                 key: operand.sql
                 for key, operand in zip(map(self._key, node.operands), call.operands, strict=True)
@@ -369,7 +470,8 @@ class _Statement:
             }
             if to_probe:
                 self.probed += to_probe
-                return probe(enumerate(to_probe.values(), start=len(self.probed) - len(to_probe)))
+                asked = probe(enumerate(to_probe.values(), start=len(self.probed) - len(to_probe)))
+                return f"unnest({asked})" if node.clause in ("FROM", "JOIN") else asked
         for rule in rules:
             if rule.matches(call):
                 self.has_rules = True
@@ -396,7 +498,7 @@ class _Statement:
         far."""
         if not (self._is_postgresql or rule.is_addition) or not rule.when(call):
             return False
-        if self._is_incremental_view and rule.rewrite not in IN_INCREMENTAL_VIEWS:
+        if self._is_incremental_view and not rule.is_incremental:
             return False
         is_seen = any(operand.family in rule.families for operand in call.operands)
         is_open = any(operand.type is None for operand in call.operands)
@@ -415,7 +517,9 @@ class _Statement:
             kind = UNKNOWN  # The binder sees neither this nor the index that it names.
         if kind == "JSON":
             return replace(operand, type=kind, declared="json" if operand.declared == "json" else "jsonb")
-        return replace(operand, type=kind, declared=operand.declared if kind == "VARCHAR" else "")
+        return replace(
+            operand, type=kind, declared=operand.declared if kind in ("VARCHAR", "HUGEINT") else ""
+        )
 
     def _words(self, node: Node) -> tuple[str, ...]:
         """Return the tokens of an expression, with bare words in uppercase."""

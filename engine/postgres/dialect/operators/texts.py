@@ -3,29 +3,15 @@
 from __future__ import annotations
 
 import re
+from dataclasses import replace
 
+from ...pg_catalog.types import is_unbounded
+from ..regexes import RE2_STEPS, for_re2
 from . import json_operators
-from .calls import UNKNOWN, Call, Family, Operand, bind, regexp_replace_sql, string
+from .arrays import as_array
+from .calls import ROUNDED, UNKNOWN, Call, Family, Operand, bind, regexp_replace_sql, string
 
 _TEXT = re.compile(r"(?:PG_CATALOG \. )?(?:TEXT|VARCHAR|CHARACTER VARYING)")
-_BRACKET = r"\[\^?\]?(?:\[:\w+:\]|\\.|[^\]])*\]"
-_REGEX_STEPS = (
-    (r"\\[\\B]", r"\\x5c"),  # From here on, every backslash begins an escape.
-    (r"\\b", r"\\x08"),
-    (r"\\Z", r"\\z"),
-    (rf"({_BRACKET})|(\\[wW])", "\\1\x01\\2\x02"),  # \w gets brackets unless it is inside some.
-    ("\x01\x02", ""),
-    ("\x01", "["),
-    ("\x02", "]"),
-    (r"\\w", "[:alnum:]_"),
-    (r"\\W", r"\\pM\\p{Nl}\\p{No}\\p{Pd}\\p{Ps}\\p{Pe}\\p{Pi}\\p{Pf}\\p{Po}\\pS\\pZ\\pC"),
-    (r"\[:alnum:\]", r"\\pL\\p{Nd}"),
-    (r"\[:alpha:\]", r"\\pL"),
-    (r"\[:upper:\]", r"\\p{Lu}"),
-    (r"\[:lower:\]", r"\\p{Ll}"),
-)
-"""These substitutions convert a PostgreSQL regular expression for RE2, whose classes are ASCII only."""
-_ANY_CHARACTER = re.compile(rf"(?>{_BRACKET}|\\.|[^.\\\[])*+[.]", re.DOTALL)
 _WORD = re.compile(r"[^-\d\[{].*", re.DOTALL)
 """This matches a string that cannot be a JSON number, array or object."""
 
@@ -40,6 +26,10 @@ def as_text(call: Call, operand: Operand) -> Operand:
             text = f"rtrim({operand.sql}, ' ')"
         case Family.BYTEA:
             text = f"({string(chr(92) + 'x')} || lower(hex({operand.sql})))"
+        case Family.NUMERIC if is_unbounded(operand.type or ""):
+            text = f"rtrim(rtrim({text}, '0'), '.')"
+        case Family.FLOAT if operand.declared == ROUNDED and operand.exact:
+            text = f"CAST({operand.exact} AS VARCHAR)"
         case Family.FLOAT:
             text = _float_text(text)
         case Family.ARRAY if not call.is_stored:
@@ -50,7 +40,14 @@ def as_text(call: Call, operand: Operand) -> Operand:
             text = f"if(typeof({operand.sql}) IN ('DOUBLE', 'FLOAT'), {_float_text(text)}, {text})"
         case _:
             return operand
-    return Operand(text, "VARCHAR")
+    return Operand(text, "VARCHAR", has_parameter=operand.has_parameter, is_volatile=operand.is_volatile)
+
+
+def as_output(call: Call, operand: Operand) -> Operand:
+    """Return an SQL operand for the text that a client would get for a value. Unlike in a cast, true is `t`."""
+    if operand.type == "BOOLEAN":
+        return replace(operand.written(f"left(CAST({operand.sql} AS VARCHAR), 1)", "VARCHAR"), literal=None)
+    return operand if operand.type == UNKNOWN else as_text(call, operand)
 
 
 def _float_text(text: str) -> str:
@@ -67,9 +64,7 @@ def _interval_text(text: str) -> str:
 def _array_text(call: Call, array: Operand) -> str:
     """Return SQL that prints a list in PostgreSQL's array format, such as `{a,"b c",NULL}`."""
     element = Operand("__element", re.sub(r"\[\d*\]$", "", array.type or ""), is_simple=True)
-    text = as_text(call, element).sql
-    if element.type == "BOOLEAN":
-        text = "left(CAST(__element AS VARCHAR), 1)"
+    text = as_output(call, element).sql
     if element.family is not Family.ARRAY:
         needs_quotes = string(r'(?i)^null$|^$|[{},"\\\s]')
         escaped = regexp_replace_sql("__text", r'["\\]', r"\\\0")
@@ -142,30 +137,33 @@ def match(call: Call) -> str:
     text, pattern = call.operands
     if text.family is Family.CHAR and _length(text):
         text = text.written(f"rpad({text.sql}, {_length(text)}, ' ')")
-    return call.with_operands((text, _regex(pattern) if call.operator.strip("!*") == "~" else pattern))
+    return call.with_operands((text, as_regex(pattern) if call.operator.strip("!*") == "~" else pattern))
 
 
-def _regex(pattern: Operand) -> Operand:
-    """Convert a regular expression for RE2. In PostgreSQL `.` also matches a line break."""
+def match_array(call: Call) -> str:
+    """Translate LIKE, `~` or one of their variants with ANY or ALL of an array of patterns."""
+    text, patterns = call.operands
+    pattern = Operand("__pattern", "VARCHAR", is_simple=True)
+    operand = as_regex(pattern).sql if call.detail.strip("!*") == "~" else pattern.sql
+    operator = f"NOT {call.detail}" if call.place.has_negated_operator else call.detail
+    deciding, other = ("false", "true") if call.place.is_for_all else ("true", "false")
+
+    def write(value: str, listed: str) -> str:
+        results = f"list_transform({listed}, lambda __pattern: {value} {operator} {operand})"
+        is_known = f"list_position({results}, NULL) IS NULL AND {listed} IS NOT NULL"
+        return (
+            f"CASE WHEN list_contains({results}, {deciding}) THEN {deciding} WHEN {is_known} THEN {other} END"
+        )
+
+    return call.let([text.cast("VARCHAR"), as_array(patterns, "VARCHAR[]")], write)
+
+
+def as_regex(pattern: Operand) -> Operand:
+    """Convert an operand that is a regular expression for RE2, including the `literal` of a constant."""
     if pattern.literal is None:
         text = pattern.cast("VARCHAR").sql if pattern.is_untyped else pattern.sql
-        for old, new in _REGEX_STEPS:
+        for old, new in RE2_STEPS:
             text = regexp_replace_sql(text, old, new)
-        return pattern.written(f"('(?s)' || {text})")
-    text = pattern.literal
-    for old, new in _REGEX_STEPS:
-        text = re.sub(old, new, text)
-    text = f"(?s){text}" if _ANY_CHARACTER.match(text) else text
-    return pattern if text == pattern.literal else pattern.written(string(text))
-
-
-def length(call: Call) -> str | None:
-    """Translate `length` to count the bytes of a `bytea`, or a `char(n)` without its trailing blanks."""
-    if len(call.operands) != 1:
-        return None
-    (value,) = call.operands
-    return (
-        f"octet_length({value.sql})"
-        if value.family is Family.BYTEA
-        else f"length({as_text(call, value).sql})"
-    )
+        return replace(pattern.written(f"('(?s)' || {text})"), is_simple=False)
+    text = for_re2(pattern.literal)
+    return pattern if text == pattern.literal else replace(pattern.written(string(text)), literal=text)

@@ -191,6 +191,90 @@ CASES = {
         SELECT length('\x00ff'::bytea), 'x' || f, 'x' || interval '-1 mon 1 day' FROM things WHERE id = 4
         SELECT E'a\nb' ~ '^a.b$', 'é' ~ '^\w$', 'a b' ~ '\bb'
     """,
+    "money": """
+        CREATE TABLE pay (id INTEGER PRIMARY KEY, total NUMERIC(18, 2), free NUMERIC, n INTEGER, big BIGINT, f FLOAT8)
+        INSERT INTO pay VALUES (1, 1.15, 2.675, 5, 3, 1.005), (2, 0.86, 1234567.89, 2, 4, 2.5)
+        SELECT round(avg(total), 2)::text, round(sum(total) / 2, 2)::text, avg(total)::numeric(9, 2) FROM pay
+        SELECT round(avg(total), 2) = 1.01, round(avg(n)), avg(n)::int, sum(big) / 2, sum(n) / 2 FROM pay
+        SELECT floor(total / 0.05), ceil(total / 0.01), trunc(total / 0.05), div(total, 0.05) FROM pay ORDER BY id
+        SELECT id FROM pay WHERE total / 0.05 = 23 AND total / 0.05 >= 23 AND total / 0.05 IN (23, 24)
+        SELECT floor(q), round(a, 2)::numeric FROM (SELECT max(total) / 0.05 AS q, avg(total) AS a FROM pay) AS s
+        SELECT round(100 * (total / 1.6 - 0.5), 2)::numeric, round(-total / 2, 2)::text FROM pay ORDER BY id
+        SELECT round(free / 5, 2)::text, f::numeric(9, 2), f::numeric, free::text FROM pay ORDER BY id
+        SELECT round(total / 2, 2)::numeric, count(*) FROM pay GROUP BY total / 2 ORDER BY 1
+        SELECT (avg(total) OVER (ORDER BY id))::numeric(9, 2) FROM pay ORDER BY id
+        SELECT round(avg(DISTINCT total), 2)::text, coalesce(sum(big), 0) * 3 / count(*) FROM pay
+        SELECT (avg(total) FILTER (WHERE id > 5))::numeric(9, 2), (avg(total) FILTER (WHERE id = 1))::numeric FROM pay
+        SELECT (1234567890123456.79 / 2)::numeric(20, 2), (-1234567890123456.78 / 7)::numeric(20, 2)
+        SELECT 219.99::real::numeric, 1234567.89::float8::numeric, to_char(2.01 / 2, 'FM0.00')
+        SELECT count(*) FROM pay WHERE total = '1.154' OR total >= '1.151'
+        SELECT count(*) FROM pay WHERE total = ANY ('{0.861}') OR total IN ('0.859')
+        SELECT count(*) FROM pay WHERE total < '100000000000000000' AND total BETWEEN '0.855' AND '1.149'
+        SELECT total + '0.005', total % '0.05', n + '1', coalesce(nullif(total, 0.86), '0.125') FROM pay ORDER BY id
+        INSERT INTO pay (id, total, n) SELECT 3, avg(total), avg(n) + 1 FROM pay RETURNING total, n
+        INSERT INTO pay (id, total) SELECT 4, f FROM pay WHERE id = 1 RETURNING total
+        INSERT INTO pay (id, total) VALUES (5, '0.005'), (6, 2469135780246913.57) RETURNING total
+        UPDATE pay SET total = total / 2, n = n / 2.0 WHERE id IN (1, 6) RETURNING total, n
+        SELECT n::bigint FROM (VALUES (9007199254740995), (1e3)) AS s(n) ORDER BY 1
+        SELECT 9007199254740995 + 1e0, 9007199254740993 = 9007199254740992e0, 7 / 2e0
+        DROP TABLE pay
+    """,
+    "functions": r"""
+        SELECT div(n + 11, 12), div(100, 2 + 3), div(100, 2 * 5), 2 * div(7, 2) FROM things WHERE id = 1
+        SELECT string_to_array('', ','), string_to_array('kite', ''), split_part('kite', '', 1)
+        SELECT string_to_array('a,,b', ',', '')
+        SELECT upper('straße'), reverse('ab'), trim(chr(160) || 'a ')
+        SELECT trim(LEADING FROM ' a '), trim(BOTH 'x' FROM 'xax')
+        SELECT concat(true, 3.0::float8, ARRAY[1]), concat_ws('-', interval '1 mon', NULL, 'a'), quote_literal('a\b')
+        SELECT id, regexp_matches(name, '(.)([_%])') FROM things ORDER BY id
+        SELECT (regexp_matches('#red #tall', '#([a-z]+)', 'g'))[1]
+        SELECT m[2] FROM regexp_matches('a1 B2', '([a-z])(\d)', 'gi') AS m ORDER BY 1
+        SELECT regexp_match('ac', '(a)|(c)'), regexp_replace('ab', 'a', '[\&]'), regexp_count('aXa', 'A', 1, 'i')
+        SELECT regexp_like('a', 'A', 'i'), regexp_substr('a1 b2', '[a-z](\d)', 1, 2, '', 1), regexp_instr('abc', 'c')
+        SELECT id FROM things WHERE name ILIKE ANY (ARRAY['b%', 'c\_%']) OR name NOT LIKE ALL ('{%a%,%d,B}') ORDER BY id
+        SELECT 5 = ANY (NULL::int[]), 5 <> ALL (NULL::int[]), 2 BETWEEN SYMMETRIC 3 AND 1
+        SELECT array_positions(ARRAY[1, 2, 1], 1), array_replace(ARRAY[1, 2], 2, 3)
+        SELECT array_to_string(ARRAY[1, NULL], ',', '*')
+        SELECT date '2026-05-01' + i, chr(65 + i), lpad('a', i, '.') FROM generate_series(0, 1) AS i ORDER BY 1
+        SELECT * FROM generate_series(0, 1, 0.5) AS s ORDER BY 1
+        SELECT width_bucket(d, 0, 10, 4), num_nulls(n, d), sqrt(f * f), 2 ^ id FROM things ORDER BY id
+        SELECT sqrt(f) FROM things
+        SELECT ln(n - 5) FROM things WHERE id = 3
+        SELECT make_interval(days => 12), make_interval(0, 0, 1, hours => n) FROM things WHERE id = 1
+        SELECT justify_hours(interval '50 hours')
+        SELECT justify_interval(interval '1 mon -1 hour')::text, (interval '1 mon 1 day' / 7)::text
+        SELECT date_trunc('century', timestamp '2000-12-31')
+        SELECT (day, day + 1) OVERLAPS (date '2020-01-01', interval '1 day') FROM things ORDER BY id
+        SELECT to_char(ts, 'YYYY-Q WW DD-MON Month DDth'), to_char(day, 'FMDay, TZH:TZM') FROM things ORDER BY id
+        SELECT to_char(interval '26 hours 3 minutes', 'HH24:MI'), to_date('1/2/69', 'DD/MM/YY')
+        SELECT to_number('1,234.5', '9,999.99')
+        SELECT n FROM things WHERE n > 0 UNION ALL SELECT '100' ORDER BY 1
+        SELECT '2020-01-10' AS d, 'x' UNION (SELECT day, name FROM things) UNION SELECT NULL, NULL ORDER BY 1, 2
+    """,
+    "aggregates": """
+        SELECT string_agg(DISTINCT name, ''), array_agg(DISTINCT n % 2), json_agg(DISTINCT b) FROM things
+        SELECT sum(70 / (n - 5)) FILTER (WHERE n <> 5), max(name::int) FILTER (WHERE false) FROM things
+        SELECT sum(ts - day), avg(ts - day), sum(DISTINCT interval '1 day' * id)::text FROM things
+        SELECT percentile_cont(0.25) WITHIN GROUP (ORDER BY d), regr_slope(f, 1), corr(f, 1) FROM things
+        SELECT percentile_cont(0.5) WITHIN GROUP (ORDER BY ts - day) FROM things
+        SELECT json_object_agg(name, n ORDER BY id) FILTER (WHERE id < 3) FROM things
+    """,
+    "records": """
+        SELECT jsonb_array_length('{"size": 3}')
+        SELECT jsonb_array_elements('{}')
+        SELECT jsonb_object_keys('[1]')
+        SELECT jsonb_array_elements_text('[1.10, "a", null, {"b":[1]}]')
+        SELECT e ->> 'a', e.value, value FROM jsonb_array_elements('[{"a": 1}]') AS e
+        SELECT k, n FROM things, jsonb_object_keys(data) WITH ORDINALITY AS o(k, n2) WHERE id = 4 ORDER BY n2
+        SELECT * FROM jsonb_to_recordset('[{"s": "k", "l": [1]}, {"j": {"a": 1}}]') AS r(s text, l int[], j jsonb)
+        SELECT r.* FROM things, jsonb_to_record(data) AS r(a text, n numeric(4, 1)) WHERE id IN (1, 3) ORDER BY 1
+        SELECT id, day FROM json_populate_recordset(NULL::things, '[{"id": 7, "day": "2020-02-03"}]')
+        SELECT * FROM jsonb_to_recordset('[1]') AS r(a int)
+        SELECT jsonb_strip_nulls('{"sku": "k", "n": null}')::text, jsonb '{"sku": "k"}' ->> 'sku'
+        SELECT jsonb_insert('{"a": [1]}', '{a,0}', '0')::text
+        SELECT jsonb_exists(data, 'o'), jsonb_pretty('[1.10]') FROM things WHERE id = 1
+        SELECT json_extract_path_text('{"a": {"b": 1}}', 'a', 'b')
+    """,
     "settings": """
         SELECT current_setting('app.unset') FROM things
         SET app.tenant = 'a'

@@ -88,7 +88,7 @@ def test_the_session_at_the_primary_gets_duckdbs_sql_and_translates_nothing() ->
         session.execute(POSTGRESQL)
         session.execute("INSERT INTO t SELECT 8/4/2*10, '1/1' FROM t LIMIT 1")
         assert [text for text in node.sent if text.startswith("INSERT")] == [
-            "INSERT INTO t SELECT 8//4//2*10, '1/1' FROM t LIMIT 1"
+            "INSERT INTO t SELECT CAST(8//4//2*10 AS BIGINT) AS \"int8\", '1/1' FROM t LIMIT 1"
         ]
         assert rows(session, "SELECT id FROM t WHERE id > 5") == [(10,)]
 

@@ -13,23 +13,16 @@ from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 from ....types import quote_string
 
 _MARK = "\x1f"
-ZONE = f"{_MARK}%Z%z{_MARK}"
-"""This `strftime` format writes the marked zone name and offset."""
-
+_FORMAT = f"{_MARK}%Z%z{_MARK}"
 _YEARS = range(1970, 2038)
 
 
-def abbreviation_wrapper(zone: str) -> tuple[str, str]:
-    """Return the SQL prefix and suffix that make a `strftime` call show `zone` abbreviated, such as CET.
-
-    The call's format must contain `ZONE`.
-    """
-    known = _abbreviations(zone)
-    put_in = "".join(
-        f", {quote_string(f'{_MARK}{zone}{offset}{_MARK}')}, {quote_string(name)})" for offset, name in known
-    )
-    others = f"{_MARK}([^{_MARK}]*)[+-][0-9:]+{_MARK}"
-    return f"regexp_replace({'replace(' * len(known)}", f"{put_in}, {quote_string(others)}, '\\1', 'g')"
+def abbreviated(time: str, zone: str) -> str:
+    """Return SQL for the abbreviation that `zone` has at a time, such as CET."""
+    sql = f"strftime({time}, '{_FORMAT}')"
+    for offset, name in _abbreviations(zone):
+        sql = f"replace({sql}, {quote_string(f'{_MARK}{zone}{offset}{_MARK}')}, {quote_string(name)})"
+    return f"regexp_replace({sql}, '{_MARK}([^{_MARK}]*)[+-][0-9:]+{_MARK}', '\\1')"
 
 
 @cache

@@ -1,4 +1,4 @@
-"""Functions of PostgreSQL's work in queries about the user's tables."""
+"""Clients of PostgreSQL's protocol have these functions in DuckDB's dialect too."""
 
 from __future__ import annotations
 
@@ -60,6 +60,23 @@ def test_json_is_built_and_extracted(ask: Asking, sql: str, expected: list[Any])
     assert [json.loads(value) for (value,) in ask(sql)] == expected
 
 
+@pytest.mark.parametrize(
+    ("template", "text"),
+    [
+        ("yyyymmddhh24miss.US", "20240203140506.789000"),
+        ('YYYY"-T-"HH24 100% {x}', "2024-T-14 100% {x}"),
+        ("Dy, DD Mon YYYY HH12:MI AM", "Sat, 03 Feb 2024 02:05 PM"),
+        ("Mon hh:mi pm", "Feb 02:05 pm"),
+        ("FMMonth FMDD|Month|", "February 3|February |"),
+        ("IYYY-IW-ID IDDD", "2024-05-6 034"),
+        ("DDth Q SSSS", "03rd 1 50706"),
+        ("YYYY-MM-DDTHH24", "2024-02-03RDH24"),
+    ],
+)
+def test_to_char_templates(ask: Asking, template: str, text: str) -> None:
+    assert ask(f"SELECT to_char({_AT}, '{template}')") == [(text,)]
+
+
 def test_a_template_can_be_a_parameter(ask: Asking) -> None:
     sql = f"SELECT to_char({_AT}, $1::VARCHAR)"
     assert ask(sql, "yyyymmddhh24miss") == [("20240203140506",)]
@@ -73,9 +90,9 @@ def test_a_template_can_be_a_parameter(ask: Asking) -> None:
     ("call", "hint"),
     [
         ("to_char(12.5, 'L999D99')", "to format a number"),
-        ("to_char(now(), 'Month')", "FMMonth"),
+        ("to_char(INTERVAL '1 day', 'Month')", "HH24"),
         ("to_char(now(), lower('YYYY'))", "Use a string literal"),
-        ("to_date('1/2/24', 'DD/MM/YY')", "strptime"),
+        ("to_date('1/2', 'DD/MM')", "strptime"),
         ("acldefault('n', nspowner) FROM pg_namespace", "EXPORT DATABASE"),
     ],
 )

@@ -1,14 +1,15 @@
-"""`to_char` of a number supports templates of `9`, `0`, `,`, `.`, `G`, `D`, `FM`, `S` and `MI`.
-
-`additions/renamed_functions.py` handles date templates, and rejects all others.
-"""
+"""`to_char` and `to_number` support templates of `9`, `0`, `,`, `.`, `G`, `D`, `FM`, `S` and `MI`."""
 
 from __future__ import annotations
 
 import re
 
+from ....errors import NotSupportedError
+from ....parser.declared_types import NUMERIC
 from ....types import quote_string
-from .calls import Call, bind, regexp_replace_sql
+from ..operators.calls import Call, Family, bind, checked, regexp_replace_sql
+from ..operators.numerics import significant_digits
+from .table import Arguments
 
 _TEMPLATE = re.compile(
     r"(?P<compact>FM)?(?P<before>[$ ]*)(?P<plus>S)?(?P<whole>[09]+(?:[,G][09]+)*)(?:[.D](?P<fraction>[09]+))?"
@@ -17,9 +18,9 @@ _TEMPLATE = re.compile(
 )
 
 
-def to_char(call: Call) -> str | None:
-    """Return SQL that formats a number by a `to_char` template such as '9,999.00', or None if it is unsupported."""
-    found = _TEMPLATE.fullmatch(call.operands[1].literal or "") if len(call.operands) == 2 else None
+def written(_: Call, given: Arguments) -> str | None:
+    """Return the template that formats a number as in '9,999.00', or None if that format is unsupported."""
+    found = _TEMPLATE.fullmatch(given["template"].literal or "")
     if found is None or (found["plus"] and found["minus"]):
         return None
     whole, fraction = found["whole"].upper().replace("G", ","), found["fraction"] or ""
@@ -35,7 +36,35 @@ def to_char(call: Call) -> str | None:
     if not found["compact"]:
         text = f"lpad({text}, {len(overflow) + 1}, ' ')"
     text = f"{quote_string(found['before'])} || {text} || {quote_string(found['after'])}"
-    return bind(f"CAST({call.operands[0].sql} AS DECIMAL(38, {len(fraction)}))", "__number", text)
+    number = significant_digits("{x}", given["x"].type or "") if given["x"].family is Family.FLOAT else "{x}"
+    return bind(f"CAST({number} AS DECIMAL(38, {len(fraction)}))", "__number", text)
+
+
+def read(call: Call, given: Arguments) -> str:
+    """Return the template of `to_number`, which refuses a text that has more digits than its format.
+
+    Raises NotSupportedError for an unsupported format.
+    """
+    found = _TEMPLATE.fullmatch(given["template"].literal or "")
+    if found is None:
+        raise NotSupportedError(
+            "to_number() supports only constant templates of 9, 0, G, D, S and MI",
+            hint="Remove other characters with replace(), and cast the text to numeric.",
+            position=call.position,
+        )
+    whole, decimals = found["whole"].upper(), len(found["fraction"] or "")
+    groups = re.split("[,G]", whole)
+    grouped = rf"|\d{{1,{len(groups[0])}}}" + "".join(rf",\d{{{len(group)}}}" for group in groups[1:])
+    fraction = rf"(?:[.]\d{{1,{decimals}}})?" if decimals else ""
+    pattern = rf"{re.escape(found['before'])}-?(?:\d{{1,{len(''.join(groups))}}}{grouped}){fraction}"
+    return checked(
+        f"CAST(regexp_replace({{s}}, '[$, ]', '', 'g') AS {NUMERIC})",
+        (
+            f"NOT regexp_full_match({{s}}, {quote_string(pattern)})",
+            "0A000",
+            "the text does not fit the template",
+        ),
+    )
 
 
 def _digits(digits: str, whole: str, fraction: str, *, is_compact: bool) -> str:
