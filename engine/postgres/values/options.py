@@ -6,7 +6,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
-from ...adapter import duck
+from ...adapter.settings import BASELINE
 from ...parser.dialect import Dialect
 
 if TYPE_CHECKING:
@@ -39,5 +39,5 @@ def options_of(context: Context) -> InputOptions:
 
 def time_zone_of(context: Context) -> str:
     """Return the session's time zone."""
-    with context.connections.reader(None) as connection:
-        return str(duck.rows(connection, "SELECT system.main.current_setting('TimeZone')")[0][0])
+    changed = context.connections.nondefault_settings(context.connections.settings_version())
+    return dict(changed).get("TimeZone", BASELINE["TimeZone"])

@@ -33,6 +33,9 @@ def _shared_options(function):
         click.option("--cluster", type=_AT_LEAST_ONE, help="Run on so many replicas of one group."),
         click.option("--replicas", default=1, type=_AT_LEAST_ONE, help="Nodes of each group of --nodes."),
         click.option("--nodes", type=_AT_LEAST_ONE, help="Distribute the tables over so many nodes."),
+        click.option(
+            "--dialect", default="duckdb", type=click.Choice(["duckdb", "postgresql"]), help="Of the queries."
+        ),
         click.option("--scale", default=1.0, help="The scale factor."),
     ):
         function = option(function)
@@ -72,13 +75,16 @@ def snowflake(bench, names, scale, **layout):
     _compare(bench, snowflake_data.workload(scale, names or snowflake_data.queries(), folder), **layout)
 
 
-def _compare(bench, workload, nodes, replicas, cluster, **resources):
+def _compare(bench, workload, nodes, replicas, cluster, dialect, **resources):
     if nodes and cluster:
         raise click.UsageError("--nodes and --cluster exclude each other")
     layout = in_groups(nodes, replicas) if nodes else EMBEDDED
     if cluster:
         layout = Contestant(f"{cluster} replicas", nodes=cluster)
     workers = {one: _loaded(bench, one, workload, resources) for one in bench.contestants(DUCKDB, layout)}
+    for one, worker in workers.items():
+        if not one.is_peer:
+            worker.execute(f"SET dialect = '{dialect}'")
     times_ms = {one: defaultdict(list) for one in workers}
     for name, query in workload.queries.items():
         if _warm_up(bench, workers, name, query):

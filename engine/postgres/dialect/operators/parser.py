@@ -52,11 +52,11 @@ _CLAUSES = frozenset(
         "WHERE",
         "SET",
         "HAVING",
+        "QUALIFY",
         "RETURNING",
         "WHEN",
         "LIMIT",
         "OFFSET",
-        "QUALIFY",
     }
 )
 _TESTS = frozenset({"NULL", "TRUE", "FALSE", "UNKNOWN"})
