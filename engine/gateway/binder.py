@@ -49,10 +49,14 @@ That includes functions of zoned times, because shards have the session's TimeZo
 """
 
 
+_SCALAR_MACROS = ("array_to_string", "list_append", "list_prepend", "list_reverse", "nullif", "split_part")
+"""These macros of DuckDB are as easy to plan as a scalar function. Others may hide an aggregate or a subquery."""
+
 # Function names are fully qualified, since a user's macro may shadow the bare names.
 _FUNCTIONS = f"""
     SELECT {fold_sql("function_name")},
-           CASE WHEN system.main.bool_or(function_type = 'macro') THEN 'macro' ELSE system.main.max(function_type) END,
+           CASE WHEN system.main.bool_and(internal AND function_name IN {_SCALAR_MACROS}) THEN 'scalar'
+                WHEN system.main.bool_or(function_type = 'macro') THEN 'macro' ELSE system.main.max(function_type) END,
            system.main.bool_and({CONSISTENT})
     FROM ({{asked}}) WHERE function_type IN ('scalar', 'aggregate', 'macro') GROUP BY 1
 """
@@ -250,11 +254,12 @@ def _canonicalized(value: Any, canonical_names: Mapping[str, str]) -> Any:
 
 
 def _respelled(node: dict[str, Any]) -> dict[str, Any]:
-    """Return a node as sqlglot spells it: type names in uppercase, and `x IS NOT NULL` as `NOT x IS NULL`."""
+    """Return a node as sqlglot spells it: types in uppercase, VARCHAR as TEXT, `x IS NOT NULL` as `NOT x IS NULL`."""
     if node.get("class") == "TYPE" and node["type_name"].isascii():  # DuckDB folds the case of ASCII only.
         name = node["type_name"]
         if node.get("qualified_name") == {"path": [name]}:
-            return {**node, "type_name": name.upper(), "qualified_name": {"path": [name.upper()]}}
+            name = "TEXT" if name.upper() == "VARCHAR" else name.upper()
+            return {**node, "type_name": name, "qualified_name": {"path": [name]}}
     if node.get("type") == "OPERATOR_IS_NOT_NULL":
         is_null = {**node, "type": "OPERATOR_IS_NULL", "alias": ""}
         return {**node, "type": "OPERATOR_NOT", "children": [is_null]}

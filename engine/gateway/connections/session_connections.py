@@ -66,6 +66,7 @@ class SessionConnections:
         self._reported_percent: float | None = None
         self._shards: dict[int, duck.Connection] = {}
         self._settings: dict[str, tuple[str, Parameters]] = {}
+        self._zone: tuple[int, str] | None = None
         self._deviating: tuple[int, settings.Settings] | None = None
         self._digest: tuple[int, str] | None = None
         self.on_interrupt: set[Callable[[], None]] = set()
@@ -239,6 +240,17 @@ class SessionConnections:
         if self._deviating is None or self._deviating[0] != version:
             self._deviating = version, settings.current_overrides(self.gateway)
         return self._deviating[1]
+
+    def time_zone(self) -> str:
+        """Return the session's time zone. This does not disturb an open result. Raises errors.Error."""
+        version = self.settings_version()
+        if self._zone is None or self._zone[0] != version:
+            with self.reader(None) as connection:
+                self._zone = (
+                    version,
+                    duck.rows(connection, "SELECT system.main.current_setting('TimeZone')")[0][0],
+                )
+        return self._zone[1]
 
     def settings_digest(self, changes: int) -> str:
         """Return a digest of the session's DuckDB settings. `changes` counts the setting changes of all sessions."""

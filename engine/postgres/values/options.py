@@ -3,10 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
-from ...adapter.settings import BASELINE
 from ...parser.dialect import Dialect
 
 if TYPE_CHECKING:
@@ -32,12 +30,6 @@ def options_of(context: Context) -> InputOptions:
     """Return options that follow a session's settings."""
     return InputOptions(
         lambda: context.settings.date_order,
-        partial(time_zone_of, context),
+        context.connections.time_zone,
         lambda: context.settings.dialect is Dialect.POSTGRESQL,
     )
-
-
-def time_zone_of(context: Context) -> str:
-    """Return the session's time zone."""
-    changed = context.connections.nondefault_settings(context.connections.settings_version())
-    return dict(changed).get("TimeZone", BASELINE["TimeZone"])

@@ -82,12 +82,13 @@ def _compare(bench, workload, nodes, replicas, cluster, dialect, **resources):
     if cluster:
         layout = Contestant(f"{cluster} replicas", nodes=cluster)
     workers = {one: _loaded(bench, one, workload, resources) for one in bench.contestants(DUCKDB, layout)}
-    for one, worker in workers.items():
-        if not one.is_peer:
-            worker.execute(f"SET dialect = '{dialect}'")
     times_ms = {one: defaultdict(list) for one in workers}
     for name, query in workload.queries.items():
+        # The other dialect has other column names and types than DuckDB, so the results are checked in DuckDB's.
+        _set_dialect(workers, "duckdb")
         if _warm_up(bench, workers, name, query):
+            for worker in _set_dialect(workers, dialect) if dialect != "duckdb" else ():
+                _answer(worker, query)
             for one in bench.turns(workers):
                 took_ms = 1000 * workers[one].time(query.sql, query.parameters)[0]
                 times_ms[one][name].append(took_ms)
@@ -96,6 +97,14 @@ def _compare(bench, workload, nodes, replicas, cluster, dialect, **resources):
         for run_ms in zip(*by_query.values(), strict=True):
             bench.record("sum", one, sum(run_ms), "ms")
             bench.record("geometric mean", one, statistics.geometric_mean(run_ms), "ms")
+
+
+def _set_dialect(workers, dialect):
+    """Set the dialect of duckraft's workers, and return them."""
+    own = [worker for one, worker in workers.items() if not one.is_peer]
+    for worker in own:
+        worker.execute(f"SET dialect = '{dialect}'")
+    return own
 
 
 def _loaded(bench, contestant, workload, resources):

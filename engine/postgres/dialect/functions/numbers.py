@@ -67,9 +67,7 @@ FUNCTIONS = (
         corrected(f"{name}(x float) -> DOUBLE", _logarithm(f"{name}({{x}})", "{x}"))
         for name in ("ln", "log", "log10")
     ),
-    corrected(
-        "log(base float, x float) -> DOUBLE", _logarithm("(log10({x}) // log10({base}))", "{base}", "{x}")
-    ),
+    corrected("log(base float, x float) -> DOUBLE", _logarithm("(log({x}) // log({base}))", "{base}", "{x}")),
     corrected("exp(x float) -> DOUBLE", _finite("exp")),
     *(
         corrected(

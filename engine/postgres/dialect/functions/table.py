@@ -15,9 +15,11 @@ import re
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 from enum import Enum, auto
-from functools import cached_property
+from functools import cached_property, lru_cache
 
 from ....lazy import dataclass
+from ....parser.brackets import closing
+from ....parser.edits import Edit, commas, edited
 from ....parser.lexer import matching_parenthesis, significant
 from ....types import quote_identifier
 from ...values.inputs import TIMESTAMPTZ, TIMETZ
@@ -34,7 +36,7 @@ _PARAMETER = re.compile(r"(\w+)(\.\.\.)? (=?)(\w+)(?: = (.+))?")
 _PLACEHOLDER = re.compile(r"('(?:[^']|'')*')(::)?|\{(\w+)\}")
 _NUMBERS = rf"{INTEGERS}|DECIMAL.*|FLOAT|DOUBLE"
 _TIMESTAMPS = r"TIMESTAMP(?:_\w+)?"
-_MAX_REPEATED_CHARS = 400
+_MAX_REPEATED_CHARS, _CACHED_TEMPLATES = 600, 512
 
 
 @dataclass(frozen=True, slots=True)
@@ -211,6 +213,7 @@ def shared(signature: str, template: Template) -> Function:
 
 def filled(call: Call, template: str, arguments: Arguments) -> str | None:
     """Return a template with its arguments, or None if it would need a lambda in a table's definition."""
+    template = _without_if(template)
     mentions = [found[3] for found in _PLACEHOLDER.finditer(template) if found[3]]
     names = list(dict.fromkeys(mentions))
 
@@ -234,6 +237,18 @@ def filled(call: Call, template: str, arguments: Arguments) -> str | None:
     return sql[1:-1] if is_call else sql
 
 
+@lru_cache(maxsize=_CACHED_TEMPLATES)
+def _without_if(template: str) -> str:
+    """Spell each `if(a, b, c)` as CASE. The planner does not split a query whose syntax tree sqlglot would change."""
+    lexemes, edits = significant(template), list[Edit]()
+    for at in (at for at, lexeme in enumerate(lexemes) if lexeme.text == "if"):
+        end = closing(lexemes, at + 1)
+        parts = zip((*commas(lexemes, at + 1, end), lexemes[end]), (" THEN", " ELSE", " END)"), strict=True)
+        edits += [Edit(lexemes[at].start, lexemes[at + 1].end, "(CASE WHEN ")]
+        edits += [Edit(lexeme.start, lexeme.end, word) for lexeme, word in parts]
+    return edited(template, edits)
+
+
 def _protected(found: re.Match[str]) -> str:
     """Return a string of a template in a form that no later step mistakes for bytes or an array."""
     return found[0] if found[2] else string(found[1][1:-1].replace("''", "'"))
@@ -244,7 +259,7 @@ def _may_inline(operand: Operand, mentions: int) -> bool:
 
     A volatile one is bound even for one mention, which DuckDB may repeat, as in a macro or `CASE x WHEN`.
     """
-    return not operand.is_volatile and (mentions == 1 or len(operand.sql) <= _MAX_REPEATED_CHARS)
+    return not operand.is_volatile and (mentions - 1) * len(operand.sql) <= _MAX_REPEATED_CHARS
 
 
 def _constant(sql: str) -> Operand:

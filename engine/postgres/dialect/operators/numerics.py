@@ -29,7 +29,7 @@ _EXACT_QUOTIENT = (
     f"(CAST({_WHOLE} AS {_WIDE}) + CAST(({{a}} - {_WHOLE} * {{b}}) // CAST({{b}} AS DOUBLE) AS {_WIDE}))"
 )
 """The remainder of an estimate is exact, and so small that a DOUBLE has all digits of its quotient."""
-_SHORT = "round({x}, CAST(13 - floor(log10(abs({x}) + 1e-30)) AS INTEGER))"
+_SHORT = "round({x}, CAST(13 - floor(log(abs({x}) + 1e-30)) AS INTEGER))"
 _NEAREST_DECIMAL = f"CASE WHEN abs({_SHORT} - {{x}}) <= abs({{x}}) * 5e-16 THEN {_SHORT} ELSE {{x}} END"
 _DIRECTIONS = {"round": "+ sign({x}) *", "trunc": "+ sign({x}) *", "floor": "+", "ceil": "-", "ceiling": "-"}
 KEEPING = frozenset(

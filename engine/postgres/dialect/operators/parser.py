@@ -14,6 +14,7 @@ from ....lazy import dataclass
 from ....parser.lexer import Kind, Lexeme, significant
 from ....parser.names import name_at
 from ....types import fold
+from ...values.intervals import UNITS
 from ..operands import end_of_type
 
 COMPARISONS = frozenset({"=", "<>", "!=", "<", "<=", ">", ">="})
@@ -342,6 +343,8 @@ class Expressions:
             return self._list("ROW", index, index + 1)
         if index in self._groups:
             return self._list({"(": "()", "[": "ARRAY"}.get(word, ""), index, index)
+        if word == "INTERVAL" and (counted := self._counted_interval(index)) is not None:
+            return counted
         if kind in (Kind.STRING, Kind.NUMBER, Kind.PARAMETER) or word == "NULL":
             return self._node("VALUE", index, index + 1, [])
         if kind not in (Kind.WORD, Kind.QUOTED) or word in _KEYWORDS:
@@ -352,6 +355,13 @@ class Expressions:
         if self.word(last) == "(" and last in self._groups:
             return self._call(index, last)
         return self._typed_literal(index) or self._node("NAME", index, last, [])
+
+    def _counted_interval(self, index: int) -> Node | None:
+        """Parse DuckDB's `INTERVAL 3 DAYS` or `INTERVAL (n) DAY`."""
+        closing, inner = self._groups.get(index + 1, (index + 1, []))
+        is_count = self.word(index + 1) == "(" or self.word(index + 1).isdecimal()
+        has_unit = fold(self.word(closing + 1)) in UNITS
+        return self._node("", index, closing + 2, [], others=inner) if is_count and has_unit else None
 
     def _typed_literal(self, index: int) -> Node | None:
         """Parse a literal such as `date '2026-01-01'` or `interval '1' day`."""

@@ -22,7 +22,6 @@ from ....parser.dialect import Dialect
 from ....parser.lexer import Kind, significant
 from ....types import fold
 from ...values.casts import type_named
-from ...values.options import time_zone_of
 from ..column_names import implicit_aliases
 from ..functions.aggregates import guarded
 from . import numerics
@@ -140,11 +139,16 @@ def _find_types(
 
     while pending := statement.pending():
         is_found, binder_error = learn(None)
+        if is_found:
+            continue
         # If one probe caused the error rather than the statement itself, the other operands must still be typed.
-        if not is_found and (
-            (binder_error and binder_error == learn("")[1]) or not any(learn(key)[0] for key in pending)
-        ):
+        own_error = learn("")[1]
+        if binder_error and binder_error == own_error:
             return False
+        if not any(learn(key)[0] for key in pending):
+            if own_error:
+                return False
+            shape.types.update(dict.fromkeys(pending, UNKNOWN))  # Asking again for each run would not help.
     return True
 
 
@@ -180,7 +184,7 @@ class _Statement:
         self.names = Names(context, expressions)
         self._is_postgresql = context.settings.dialect is Dialect.POSTGRESQL
         self._date_order = context.settings.date_order
-        self._time_zone = partial(time_zone_of, context)
+        self._time_zone = context.connections.time_zone
         self._is_index = "INDEX" in expressions.words[:3]
         self._has_macro = context.gateway.has_macro
         self._is_stored = expressions.defines_table

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 from typing import Any
+from unittest.mock import patch
 
 import psycopg
 import pytest
@@ -11,6 +12,7 @@ import pytest
 from duckraft.engine.database import Database
 from duckraft.engine.parser.dialect import Dialect
 from duckraft.engine.planner.tier import Tier
+from duckraft.engine.postgres.dialect.operators import rewriter
 from duckraft.engine.postgres.dialect.translation import in_duckdb
 from duckraft.engine.session import Session
 from duckraft.proxy.client import connect_remote
@@ -166,6 +168,16 @@ def test_settings_of_a_role_are_checked(session: Session) -> None:
         assert error_of(session, f"ALTER USER ada {wrong}").sqlstate == sqlstate
     session.execute("ALTER USER ada RESET ALL")
     assert rows(session, "SELECT settings FROM duckraft.users") == [([],)]
+
+
+@pytest.mark.internals
+def test_operand_types_are_asked_once_even_if_some_stay_unknown(session: Session) -> None:
+    session.execute(POSTGRESQL)
+    sql = "SELECT avg(x / 2.0), current_date + INTERVAL 1 DAY FROM (VALUES (1)) AS t(x) LIMIT 10.0 / 2"
+    session.execute(sql)
+    with patch.object(rewriter, "run_type_probe") as probe:
+        assert rows(session, sql)[0][0] == 0.5
+    assert not probe.called
 
 
 def test_sql_that_both_dialects_share_is_unchanged() -> None:

@@ -37,8 +37,9 @@ def totals(session):
 
 @pytest.mark.parametrize("has_rollup", [False, True])
 def test_averages_have_the_exact_cent(session, totals, has_rollup):
+    # A long operand is bound in a lambda, and a short one repeated.
     query = (
-        "SELECT round(avg(total), 2), round(sum(total) / count(*), 2), avg(total)::numeric(16, 2)"
+        f"SELECT round(avg(total), 2), round(sum(total) / (count(*){' + 0' * 100}), 2), avg(total)::numeric(16, 2)"
         " FROM pay GROUP BY shop ORDER BY shop"
     )
     expected = [cents(sum(group) / len(group)) for group in totals]
@@ -52,6 +53,27 @@ def test_averages_have_the_exact_cent(session, totals, has_rollup):
         by_name = rows(session, "SELECT round(mean, 2), rounded FROM shops ORDER BY shop")
         assert by_name == [(float(one), float(one)) for one in expected]
     assert rows(session, query) == [(float(one), float(one), one) for one in expected]
+
+
+@pytest.mark.internals
+@pytest.mark.parametrize(
+    "item",
+    [
+        *(
+            "avg(total)",
+            "round(avg(total), 2)",
+            "avg(total)::numeric(9, 2)",
+            "sum(total) / nullif(count(*), 0)",
+        ),
+        *("sum(sqrt(id))", "avg(to_days(id))", "max(substr(concat(total / 2), shop))"),
+    ],
+)
+def test_a_translated_aggregate_is_still_computed_on_the_shards(session, item):
+    session.execute("SET dialect = 'postgresql'")
+    session.execute(
+        "CREATE TABLE pay (id INT PRIMARY KEY, shop INT, total NUMERIC(16, 2)) SHARD BY HASH (id) SHARDS 2"
+    )
+    assert "partial aggregates" in str(rows(session, f"EXPLAIN SELECT shop, {item} FROM pay GROUP BY shop"))
 
 
 def test_an_assigned_quotient_has_the_exact_cent(session, totals):
