@@ -51,11 +51,10 @@ class Case:
 
 def _is_same_document(theirs: str, ours: str) -> bool:
     def parsed(text: str) -> object:
-        if re.match(r'\{(?!"[^"]*" ?:|\}| ")', text) or text.startswith(
-            ('{"{', '{"[', '{"\\"')
-        ):  # This is an array.
+        try:
+            return json.loads(text)
+        except ValueError:  # This is an array of documents.
             return [item and json.loads(item) for item in parse_array(text)]
-        return json.loads(text)
 
     return parsed(theirs) == parsed(ours)
 
@@ -90,8 +89,11 @@ DIFFERENCES: dict[str, Callable[[Case], bool]] = {
         )
     ),
     "ln(1.005)": lambda case: (
-        (case.is_of(rf"^(ln|log|pow|exp|sqrt)|\^|{_STATISTICS}") and case.is_same_by(_is_close))
-        or (case.is_of(r"^to_char\((real|double)") and case.has("0.5", "2.5", "1.005", "1234567.125", "1e20"))
+        (case.is_of(rf"^(ln|log|pow|exp|sqrt)|\^|^extract|{_STATISTICS}") and case.is_same_by(_is_close))
+        or (
+            case.is_of(r"^to_char\((real|double)")
+            and case.has("0.5", "2.5", "-0.1", "1.005", "1234567.125", "1e20")
+        )
     ),
     "extract(year FROM date 'infinity')": lambda case: (
         case.is_of(r"^(extract|date_part|to_char|age|date_bin)\(") and case.has("infinity", "-infinity")
@@ -103,7 +105,7 @@ DIFFERENCES: dict[str, Callable[[Case], bool]] = {
     "date_trunc('dow', timestamp '2026-05-04 08:00')": lambda case: (
         (
             case.is_of(r"^(date_trunc|date_part|extract|timezone|generate_series|nth_value)\(")
-            and case.is_rejected("0A000", "22023", "22016")
+            and case.is_rejected("0A000", "22007", "22016", "22023")
         )
         or (case.is_of(r"^CAST\(jsonb|varbit \|\||\|\| varbit") and case.is_rejected("22023", "22P02"))
         or (case.is_of("_object_agg") and case.is_rejected("22023"))

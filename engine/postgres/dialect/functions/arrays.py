@@ -68,25 +68,25 @@ FUNCTIONS = (
     shared(
         "array_ndims(a any) -> INTEGER", lambda _, given: f"CASE WHEN len({{a}}) > 0 THEN {_depth(given)} END"
     ),
-    added("array_dims(a array) -> VARCHAR", _dimensions),
+    added("array_dims(a =array) -> VARCHAR", _dimensions),
     added("cardinality(a =array) -> INTEGER", lambda _, given: f"CAST(len({_flat(given)}) AS INTEGER)"),
     added("cardinality(a any) -> INTEGER", "CAST(cardinality({a}) AS INTEGER)"),
-    corrected("array_cat(a array, b array)", "coalesce({a} || {b}, {a}, {b})"),
+    corrected("array_cat(a =array, b =array)", "coalesce({a} || {b}, {a}, {b})"),
     shared("array_remove(a any, x any)", "list_filter({a}, lambda __item: __item IS DISTINCT FROM {x})"),
     added(
-        "array_replace(a array, x any, y any)",
+        "array_replace(a =array, x any, y any)",
         "list_transform({a}, lambda __item: if(__item IS NOT DISTINCT FROM {x}, cast_to_type({y}, __item), __item))",
     ),
-    added("array_positions(a array, x any) -> INTEGER[]", _POSITIONS.replace("#", "")),
+    added("array_positions(a =array, x any) -> INTEGER[]", _POSITIONS.replace("#", "")),
     added(
-        "array_position(a array, x any, start int) -> INTEGER",
+        "array_position(a =array, x any, start int) -> INTEGER",
         checked(
             _POSITIONS.replace("#", " AND __n >= {start}") + "[1]",
             ("{start} IS NULL AND {a} IS NOT NULL", "22004", "initial position must not be null"),
         ),
     ),
     added(
-        "trim_array(a array, n int)",
+        "trim_array(a =array, n int)",
         checked(
             "{a}[:len({a}) - {n}]",
             (

@@ -35,7 +35,7 @@ _BUCKET = checked(
     "CAST(CASE WHEN {n} IS NULL OR {low} IS NULL OR {high} IS NULL THEN NULL"
     " WHEN if({low} < {high}, {x} < {low}, {x} > {low}) THEN 0"
     " WHEN if({low} < {high}, {x} >= {high}, {x} <= {high}) THEN {n} + 1"
-    " ELSE floor(#) + 1 END AS INTEGER)",
+    " ELSE least(floor(#) + 1, {n}) END AS INTEGER)",
     ("{n} <= 0", "2201G", "count must be greater than zero"),
     ("{low} = {high}", "2201G", "lower bound cannot equal upper bound"),
     (
@@ -82,7 +82,7 @@ FUNCTIONS = (
     ),
     added(
         "width_bucket(x numeric, low numeric, high numeric, n int) -> INTEGER",
-        _BUCKET.replace("#", "({x} - {low}) // CAST({high} - {low} AS DOUBLE) * {n} + 1e-12"),
+        _BUCKET.replace("#", "({x} - {low}) // CAST({high} - {low} AS DOUBLE) * {n} * (1 + 1e-15)"),
     ),
     added(
         "width_bucket(x float, low float, high float, n int) -> INTEGER",
