@@ -12,20 +12,18 @@ from ..operators.calls import QUOTIENT, UNKNOWN, UNTYPED, Call, Family, Modifier
 from ..operators.datetimes import interval_of, micros_of, months_of, scaled
 from ..operators.json_conversion import converted, converted_arguments
 
-_MAY_FAIL = re.compile(r"(?i)[/%]|::|\b(?:cast|div|mod)\s*\(")
+_MAY_FAIL = re.compile(r"(?i)[/%]|::|\b(?:cast|trunc|mod)\s*\(")
 
 
-def guarded(call: Call) -> tuple[Operand, ...]:
-    """Return an aggregate's arguments, with those that may fail evaluated only for the rows that pass its FILTER."""
-    modifiers = call.modifiers()
+def guarded(argument: Operand, modifiers: Modifiers) -> Operand | None:
+    """Return an aggregate's argument evaluated only for the rows that pass its FILTER, or None if it cannot fail."""
     condition = modifiers.condition
-    if condition is None or condition.is_volatile or (modifiers.is_distinct and modifiers.order):
-        return call.operands
-    return tuple(
-        replace(operand.written(f"CASE WHEN {condition.sql} THEN {operand.sql} END"), is_simple=False)
-        if operand.literal is None and _MAY_FAIL.search(operand.sql)
-        else operand
-        for operand in call.operands
+    if condition is None or condition.is_volatile or not _MAY_FAIL.search(argument.sql):
+        return None
+    if (modifiers.is_distinct and modifiers.order) or modifiers.tail.lstrip().upper().startswith("WITHIN"):
+        return None  # The argument must be the sort key, or a constant.
+    return replace(
+        argument.written(f"CASE WHEN {condition.sql} THEN {argument.sql} END"), is_simple=False, literal=None
     )
 
 

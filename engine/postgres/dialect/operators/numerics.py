@@ -24,7 +24,7 @@ from .calls import INTEGERS, QUOTIENT, ROUNDED, UNKNOWN, UNTYPED, Call, Family, 
 _EXACT_TYPE = re.compile(rf"{INTEGERS}|DECIMAL.*")
 _EXACT_DECIMALS, _BIGINT_DIGITS = 14, 19
 _WIDE = f"DECIMAL({MAX_PRECISION},{_EXACT_DECIMALS})"
-_WHOLE = f"TRY_CAST({{a}} // CAST({{b}} AS DOUBLE) AS DECIMAL({MAX_PRECISION},0))"
+_WHOLE = f"CAST({{a}} // CAST({{b}} AS DOUBLE) AS DECIMAL({MAX_PRECISION},0))"
 _EXACT_QUOTIENT = (
     f"(CAST({_WHOLE} AS {_WIDE}) + CAST(({{a}} - {_WHOLE} * {{b}}) // CAST({{b}} AS DOUBLE) AS {_WIDE}))"
 )
@@ -104,16 +104,21 @@ def keep(call: Call) -> Operand:
     return Operand(call.with_operands(call.operands), "DOUBLE", QUOTIENT)
 
 
-def to_nearest_decimal(call: Call, operand: Operand) -> Operand:
+def _to_nearest_decimal(call: Call, operand: Operand) -> Operand:
     """Return a quotient as the DOUBLE that is nearest to its value, if that has up to 14 digits."""
     if not is_quotient(operand) or operand.declared == ROUNDED:
         return operand
     return operand.written(filled(call, _NEAREST_DECIMAL, {"x": operand}) or operand.sql)
 
 
+def as_column(call: Call, quotient: Operand) -> Operand:
+    """Return a quotient for a select list, beyond which it is a plain DOUBLE."""
+    return quotient if call.place.may_be_grouping_key else _to_nearest_decimal(call, quotient)
+
+
 def compare(call: Call) -> str:
     """Compare quotients without their binary errors."""
-    return call.with_operands([to_nearest_decimal(call, operand) for operand in call.operands])
+    return call.with_operands([_to_nearest_decimal(call, operand) for operand in call.operands])
 
 
 def rounds_float(call: Call) -> bool:

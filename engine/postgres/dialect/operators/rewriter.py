@@ -186,6 +186,7 @@ class _Statement:
         self._date_order = context.settings.date_order
         self._time_zone = context.connections.time_zone
         self._is_index = "INDEX" in expressions.words[:3]
+        self._has_filter = self._is_postgresql and "FILTER" in expressions.words
         self._has_macro = context.gateway.has_macro
         self._is_stored = expressions.defines_table
         self._is_incremental_view = ("INCREMENTAL", "MATERIALIZED") in pairwise(expressions.words[:5])
@@ -259,34 +260,32 @@ class _Statement:
 
     def _translated(self, node: Node) -> Operand:
         """Translate one node whose children are done, by a rule if one applies, and record whether it changed."""
+        is_guarded = self._guard_argument(node)
         operands = tuple(self._done[operand] for operand in node.operands)
         plain = self._as_written(node, operands)
-        is_filtered = (
-            self._is_postgresql and node.operator.endswith("()") and "FILTER" in self._expressions.words
-        )
-        if is_filtered and operands:
-            operands = guarded(self._call(node, operands))
-            self.has_rules |= operands != tuple(self._done[operand] for operand in node.operands)
-            self._done.update(zip(node.operands, operands, strict=True))
         has_rules = node.operator in RULES and not self._is_macro(node.operator)
         result = self._apply_rules(node, operands) if has_rules else None
-        result = self._with_operands(node, ()) if result is None and is_filtered else result
         if isinstance(result, str):
             result = plain if result == plain.sql else Operand(result, plain.type, plain.declared)
         if result is not None and result.extraction is not None:
             result = self._as_grouped(node, result)
         result = replace(result or plain, has_parameter=plain.has_parameter, is_volatile=plain.is_volatile)
-        is_item = node.clause in ("SELECT", "RETURNING")
-        if (
-            is_item
-            and numerics.is_quotient(result)
-            and not Place(self._expressions, node).may_be_grouping_key
-        ):
-            result = numerics.to_nearest_decimal(self._call(node, operands), result)
-        is_new = node.operator == "VALUE" and result.sql[-1] == ")" and not result.has_parameter
-        if result.sql != plain.sql or is_new or not self._changed.isdisjoint(node.children):
+        if node.clause in ("SELECT", "RETURNING") and numerics.is_quotient(result):
+            result = numerics.as_column(self._call(node, operands), result)
+        if result.sql != plain.sql or is_guarded or not self._changed.isdisjoint(node.children):
             self._changed.add(node)
         return result
+
+    def _guard_argument(self, node: Node) -> bool:
+        """Keep the rows that an aggregate's FILTER excludes from its argument. Return whether that has changed it."""
+        if not (
+            self._has_filter and node.operands and node.operator.endswith("()") and node.operator != "()"
+        ):
+            return False
+        argument = guarded(self._done[node.operands[0]], self._modifiers(node))
+        if argument is not None:
+            self._done[node.operands[0]], self.has_rules = argument, True
+        return argument is not None
 
     def _is_volatile(self, node: Node) -> bool:
         """Return whether an expression has a subquery, or calls a function that is not known to be stable."""
@@ -351,12 +350,11 @@ class _Statement:
                 return replace(inner, sql=text)
             case "coalesce()" | "CASE", [first, *_] if first.declared == "json":
                 return replace(whole, declared="json")
-            case operator, _ if operator in numerics.KEEPING and any(
-                one.declared == QUOTIENT for one in operands
-            ):
-                return replace(
-                    whole, declared=QUOTIENT
-                )  # This counts if it turns out to be a sum of `bigint`.
+            case operator, _ if operator in numerics.KEEPING and QUOTIENT in {
+                one.declared for one in operands
+            }:
+                # This counts only if the type turns out to be that of a sum of `bigint`.
+                return replace(whole, declared=QUOTIENT)
             case "SIGN", [Operand(type="INTEGER" | "DECIMAL", literal=str()) as number]:
                 return replace(whole, type=number.type, literal="".join(self._words(node)))
             case "CAST" | "LITERAL", [inner]:
@@ -403,6 +401,7 @@ class _Statement:
         ):
             return text
         self.has_rules = True
+        self._changed.add(node)
         return numerics.exact_literal(text) or text
 
     def _call(self, node: Node, operands: tuple[Operand, ...]) -> Call:
@@ -456,17 +455,7 @@ class _Statement:
         call = self._call(node, operands)
         rules = [rule for rule in RULES[node.operator] if self._may_apply(rule, call)]
         if any(rule.families or rule.needs_types for rule in rules):
-            call = replace(call, operands=tuple(map(self._typed, node.operands)))
-            if (
-                node.operator.endswith("()")
-                and call.is_stored
-                and (self._is_index or self._expressions.is_in_conflict_target(node))
-            ):
-                # An upsert names an index by its expression, whose types the binder does not tell there.
-                unknown = (
-                    one if one.literal is not None else replace(one, type=UNKNOWN) for one in call.operands
-                )
-                call = replace(call, operands=tuple(unknown))
+            call = replace(call, operands=self._typed_operands(node))
             to_probe = {
                 key: operand.sql
                 for key, operand in zip(map(self._key, node.operands), call.operands, strict=True)
@@ -507,6 +496,16 @@ class _Statement:
         is_seen = any(operand.family in rule.families for operand in call.operands)
         is_open = any(operand.type is None for operand in call.operands)
         return not rule.families or is_seen or (is_open and not self.names.families.isdisjoint(rule.families))
+
+    def _typed_operands(self, node: Node) -> tuple[Operand, ...]:
+        """Return a node's operands with their types.
+
+        A function in an index gets none: an upsert must name the index alike, and the binder tells no types there.
+        """
+        operands = tuple(map(self._typed, node.operands))
+        if node.operator.endswith("()") and (self._is_index or self._expressions.is_in_conflict_target(node)):
+            return tuple(one if one.literal is not None else replace(one, type=UNKNOWN) for one in operands)
+        return operands
 
     def _typed(self, node: Node) -> Operand:
         """Return a translated operand with the type that DuckDB's binder reported.

@@ -37,9 +37,11 @@ def totals(session):
 
 @pytest.mark.parametrize("has_rollup", [False, True])
 def test_averages_have_the_exact_cent(session, totals, has_rollup):
-    # A long operand is bound in a lambda, and a short one repeated.
+    count = (
+        "count(*)" + " + 0 * count(*)" * 25
+    )  # A long operand is bound in a lambda, and a short one repeated.
     query = (
-        f"SELECT round(avg(total), 2), round(sum(total) / (count(*){' + 0 * count(*)' * 25}), 2), avg(total)::numeric(16, 2)"
+        f"SELECT round(avg(total), 2), round(sum(total) / ({count}), 2), avg(total)::numeric(16, 2)"
         " FROM pay GROUP BY shop ORDER BY shop"
     )
     expected = [cents(sum(group) / len(group)) for group in totals]
