@@ -444,6 +444,8 @@ class ObjectChecker:
         )
         schemas = {key[2] for key in self._gateway.catalog.objects() if key[0] == "SCHEMA"}
         if not is_ours and not _BUILTIN_QUALIFIERS.union(schemas).issuperset(qualifiers):
+            if last not in known and not self._gateway.has_macro(last):
+                self._check_extension(last, is_table=call.is_table)
             self.require(Privilege.READ_FILES)
             self.require(Privilege.LOAD_EXTENSIONS)
         # If a macro has the name of a DuckDB function, the call may resolve to either.
@@ -461,7 +463,7 @@ class ObjectChecker:
             if not call.constants or call.constants[0] is None or is_hidden_setting(call.constants[0]):
                 self.require(Privilege.MONITOR)
         elif last not in known and last not in SAFE_TABLE_FUNCTIONS:
-            self._check_extension(last)
+            self._check_extension(last, is_table=False)
 
     def check_word(self, name: str, constant: str | None) -> None:
         """Raise ProgrammingError if a token names a function that may not be called, in whatever position.
@@ -490,7 +492,7 @@ class ObjectChecker:
         ):
             return  # It is expanded for a coordinator, and unknown to DuckDB otherwise.
         if name not in self._native.tables and name not in FILE_READERS:
-            self._check_extension(name)
+            self._check_extension(name, is_table=True)
             return
         check_shows_no_values(self._gateway.catalog, self._principal, name)
         needed = privilege_to_call(name)
@@ -499,25 +501,26 @@ class ObjectChecker:
         if isinstance(needed, Privilege) and not self._principal.may(needed):
             raise denied(f"permission denied for function {name}: privilege {needed} is required", needed)
 
-    def _check_extension(self, name: str) -> None:
+    def _check_extension(self, name: str, *, is_table: bool) -> None:
         """Require LOAD_EXTENSIONS for calling a function that is neither built into DuckDB nor duckraft's own."""
         found = duck.rows(
             self._connection,
-            "SELECT database_name, internal FROM system.main.duckdb_functions()"
+            "SELECT database_name, internal, function_type FROM system.main.duckdb_functions()"
             f" WHERE {fold_sql('function_name')} = $1",
             [name],
         )
-        if any(database == "memory" and not internal for database, internal in found):
+        if any(database == "memory" and not internal for database, internal, _ in found):
             return  # duckraft created this macro. User macros were checked earlier.
-        if found:
+        if any(kind != "pragma" and kind.startswith("table") == is_table for *_, kind in found):
             self.require(Privilege.LOAD_EXTENSIONS)
         elif not self._principal.may(Privilege.LOAD_EXTENSIONS):
             # DuckDB would look for an extension that has it.
             raise ProgrammingError(
                 f"function {name} does not exist",
                 sqlstate="42883",
-                hint="If an extension provides it, loading the extension requires privilege "
-                f"{Privilege.LOAD_EXTENSIONS}.",
+                hint=f"It can only be called {'outside' if is_table else 'in'} FROM."
+                if name in self._native.scalars | self._native.tables
+                else "Check its name. The functions of an extension exist only once that is loaded.",
             )
 
     def _check_macro(self, name: str) -> bool:
