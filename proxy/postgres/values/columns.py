@@ -32,6 +32,8 @@ Texts: TypeAlias = Any
 
 _FIRST_DAY, _LAST_DAY = -719_162, 2_932_896
 """These are 0001-01-01 and 9999-12-31, in days since 1970."""
+_LAST_LISTED_TRANSITION_DAY = 24_837
+"""This is 2038-01-01. Arrow reads a zone's list of transitions, which ends before it, but not the rule that follows."""
 _PER_SECOND = {"s": 1, "ms": 1_000, "us": 1_000_000, "ns": 1_000_000_000}
 _POSTGRES_EPOCH_DAYS = 10_957
 _LARGEST_PLAIN, _SMALLEST_PLAIN = {64: 1e9, 32: 1e5}, 1e-4
@@ -133,6 +135,8 @@ def _fast_text(array: pa.Array, kind: str) -> pa.Array | None:
         day = 86_400 * _PER_SECOND[arrow_type.unit]
         # Narrow the range by a day on each side, because local time may fall in another year.
         bounds = max((_FIRST_DAY + 1) * day, -(1 << 63) + day), min(_LAST_DAY * day, (1 << 63) - day)
+        if arrow_type.tz not in (None, "UTC", "Etc/UTC"):
+            bounds = bounds[0], _LAST_LISTED_TRANSITION_DAY * day
         if _is_within(array.view(pa.int64()), *bounds):
             return _timestamp_texts(array)
     return None
