@@ -10,13 +10,15 @@ sqlglot and DuckDB check the grammar; modules such as `classify.py` and `clauses
 from __future__ import annotations
 
 import re
-import sys
 from collections.abc import Iterator
+from contextlib import suppress
 from enum import IntEnum
 from functools import lru_cache
 from itertools import islice
 
+from ..errors import Error
 from ..lazy import dataclass, regex
+from .escapes import escape_string_value
 
 
 class Kind(IntEnum):
@@ -65,7 +67,7 @@ class Lexeme:
 
     @property
     def string(self) -> str | None:
-        """Return a string literal's value, or None for other lexemes and for bit or Unicode-escape strings."""
+        """Return a string literal's value, or None for other lexemes, bit and `U&` strings, and invalid escapes."""
         if self.kind is not Kind.STRING:
             return None
         if self.text[0] == "'":
@@ -73,7 +75,8 @@ class Lexeme:
         if self.text[0] == "$":
             return self.text[self.text.index("$", 1) + 1 : self.text.rindex("$", 0, -1)]
         if self.text[0] in "eE":
-            return _ESCAPED.sub(_unescaped, self.text[2:-1])
+            with suppress(Error):
+                return escape_string_value(self.text[2:-1])
         return None
 
 
@@ -112,10 +115,6 @@ _GROUP_KINDS = {
     7: Kind.COMMENT,
     10: Kind.SYMBOL,
 }
-_ESCAPED = regex(
-    r"''|\\(?:x([0-9A-Fa-f]{1,2})|([0-7]{1,3})|u([0-9A-Fa-f]{4})|U([0-9A-Fa-f]{8})|(.))", re.DOTALL
-)
-_CONTROLS = {"b": "\b", "f": "\f", "n": "\n", "r": "\r", "t": "\t"}
 _COMMENT_MARK = regex(r"/\*|\*/")
 _PLAIN_START = re.compile(r"[ \n]*([A-Za-z]+)(?:[ \n;]|\Z)")
 _BLANK = re.compile(rf"[{_BLANKS}]*")
@@ -207,16 +206,6 @@ def leading(text: str, count: int) -> list[Lexeme]:
 def significant(text: str) -> list[Lexeme]:
     """Return the lexemes of `text` without comments."""
     return [lexeme for lexeme in scan(text) if lexeme.kind is not Kind.COMMENT]
-
-
-def _unescaped(found: re.Match[str]) -> str:
-    """Decode one escape sequence of an escape string."""
-    if found[0] == "''":
-        return "'"
-    if found[5] is not None:
-        return _CONTROLS.get(found[5], found[5])
-    number = int(found[2], 8) if found[2] is not None else int(found[1] or found[3] or found[4], 16)
-    return chr(number) if number <= sys.maxunicode else found[0]
 
 
 def _end_of_comment(text: str, start: int) -> tuple[int, Kind]:

@@ -38,6 +38,7 @@ from .client import PostgresClient
 from .column_bounds import translate_guard_error
 from .ddl.recognition import without_noise_words
 from .dialect.additions import depends_on_values, translated, uses_pg_catalog
+from .dialect.additions.escapes import without_escapes
 from .dialect.additions.parameters import complex_parameter_types
 from .listed_writes import ListedWrite, Template, template_of
 from .pg_catalog.population import refresh
@@ -225,6 +226,7 @@ class Preparer(Generic[_P]):
         parameters against column limits. `is_whole` has even a long list of values translated. Raises errors.Error if
         parameter types must be inferred and the statement is invalid.
         """
+        sql = without_escapes(sql)
         if self._is_console:
             return self._prepare_admin(sql)
         context = self._state.session.context

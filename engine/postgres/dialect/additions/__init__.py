@@ -22,6 +22,7 @@ from ....types import fold
 from ...pg_catalog.layout import INFORMATION, SCHEMA
 from ..operators.rewriter import with_operators
 from .assignments import with_assignment_casts, with_quotients_cast, with_using
+from .escapes import without_escapes
 from .literals import with_normalized_literals, without_plain_rows
 from .missing_types import STORED_AS_TEXT
 from .postgraphile import FIRST_ALIAS, for_postgraphile
@@ -103,7 +104,7 @@ def translated(
     number or name. `values` holds their values; a caller that passes them must translate again for each run if
     `depends_on_values` is true. Raises errors.Error.
     """
-    verb = first_word(sql)
+    sql, verb = without_escapes(sql), first_word(sql)
     if verb in ("CREATE", "ALTER") and leading(sql, 2)[-1].upper == "POLICY":
         return sql  # Each of its conditions is translated as a query.
     if verb in ("CREATE", "ALTER") and any(lexeme.upper == "TABLE" for lexeme in leading(sql, 6)):
