@@ -30,7 +30,7 @@ from ..parser.edits import with_parameters_replaced
 from ..parser.fingerprint import number_parameters
 from ..parser.lexer import Kind, scan, significant
 from ..parser.locks import LockResource, without_row_locks
-from ..parser.returning import returning_query
+from ..parser.returning import has_queried_returning, returning_query, split_returning
 from ..parser.statement import Statement
 from ..parser.uniform_rows import collapse_uniform_rows
 from ..parser.writable_ctes import as_queries, find_writable_ctes, prepend_ctes
@@ -117,6 +117,8 @@ def describe(context: Context, sql: str, declared: Sequence[str | None] = ()) ->
             tuple(type_name or "VARCHAR" for type_name in known),
             _utility_columns(context, statement),
         )
+    if kind in ROW_WRITES and statement.has_queried_returning:
+        return _describe_with_query(context, statement, known)
     _infer_from_dml_ctes(context, text, known)
     asked = _bindable(context, text, kind)
     with binding_connection(context, asked, kind) as connection:
@@ -129,6 +131,18 @@ def describe(context: Context, sql: str, declared: Sequence[str | None] = ()) ->
         types, cast = _resolve_types(connection, asked, known, inferred)
         columns = _columns(connection, asked, kind, types)
     return Described(_with_casts(text, cast | joined), kind, types, columns)
+
+
+def _describe_with_query(context: Context, statement: Statement, known: list[str | None]) -> Described:
+    """Describe a write and its RETURNING list apart, since DuckDB cannot bind them together."""
+    head, listed = statement.head_and_returning
+    write = describe(context, head, known)
+    for number in _parameter_numbers(head):
+        known[number - 1] = write.parameters[number - 1]
+    query = describe(context, returning_query(statement.text) or "", known)
+    casts = {number: query.parameters[number - 1] for number in _parameter_numbers(listed or "")}
+    sql = f"{write.sql} RETURNING {_with_casts(listed or '', casts)}"
+    return Described(sql, statement.kind, query.parameters, query.columns)
 
 
 def _infer_from_dml_ctes(context: Context, sql: str, known: list[str | None]) -> None:
@@ -188,11 +202,15 @@ def _bindable_parts(context: Context, sql: str) -> Iterator[tuple[str, Statement
     kind = Statement(sql).kind
     if kind in QUERIES | ROW_WRITES:
         yield _bindable(context, sql, kind), kind
+    if kind in ROW_WRITES and has_queried_returning(sql):
+        yield _bindable(context, returning_query(sql) or "", StatementKind.QUERY), StatementKind.QUERY
 
 
 def _bindable(context: Context, sql: str, kind: StatementKind) -> str:
-    """Return SQL with the same parameters and columns that DuckDB can bind."""
+    """Return SQL with the same parameters and columns that DuckDB can bind, except for a queried RETURNING list."""
     fill_system_tables(context.gateway, sql)
+    if kind in ROW_WRITES and has_queried_returning(sql):
+        sql = split_returning(sql)[0]
     asked = as_queries(without_row_locks(sql))
     if kind in QUERIES:
         asked = with_rowids(context, asked)
@@ -488,11 +506,6 @@ def _binds(connection: duck.Connection, sql: str, types: Sequence[str | None]) -
         duck.execute(connection, f"EXPLAIN {_with_nulls(sql, types)}")
         return True
     return False
-
-
-def with_nulls(sql: str) -> str:
-    """Replace each parameter with NULL."""
-    return _replaced(number_parameters(sql), lambda _: "NULL")
 
 
 def _with_nulls(sql: str, types: Sequence[str | None]) -> str:

@@ -24,10 +24,12 @@ from ..executor.session_state import Prepared
 from ..executor.translations import has_same_definitions
 from ..gateway.results.result import Result
 from ..parser.classify import StatementKind
+from ..parser.edits import with_null_parameters
 from ..parser.fingerprint import number_parameters
 from ..parser.lexer import Kind, Lexeme, first_word, scan, significant
 from ..parser.locks import without_row_locks
 from ..parser.prepared import PreparedCommand, parse_prepared
+from ..parser.returning import has_queried_returning, returning_query, split_returning
 from ..parser.statement import Statement
 from ..parser.target import name_of_target
 from ..parser.writable_ctes import as_queries
@@ -244,6 +246,11 @@ def deallocate(context: Context, command: PreparedCommand) -> Result:
 def _validate(context: Context, body: str, start: int, kind: StatementKind) -> tuple[str, ...] | None:
     """Validate a statement with DuckDB's PREPARE, on a shard if it writes a table, and return its result types."""
     connections = context.connections
+    if kind in _WRITES and has_queried_returning(body):
+        body = with_null_parameters(body)  # Either part alone may skip the numbers of the other's parameters.
+        with at_position(None):
+            _validate(context, split_returning(body)[0], 0, kind)
+            return _validate(context, returning_query(body) or "", 0, StatementKind.QUERY)
     body = bindable(context, with_rowids(context, as_queries(body)), kind)
     shard = shard_of_target(context, body) if kind in _WRITES else None
     connection = connections.gateway if shard is None else connections.shard(shard)

@@ -199,7 +199,7 @@ def _apply(context: Context, name: str, value: str) -> None:
         case "default_table_strategy":
             context.connections.prefers_reference = value == "reference"
         case "dialect":
-            context.connections.refuses_repeated_keys = Dialect(value) is Dialect.POSTGRESQL
+            context.connections.has_strict_upserts = Dialect(value) is Dialect.POSTGRESQL
         case "consistency":
             context.nodes.reads.consistency = Consistency(value)
         case "max_staleness":

@@ -227,7 +227,7 @@ def _may_read_rows(context: Context, statement: Statement) -> bool:
         return source_tables(context, statement) != set()
     if statement.kind is not StatementKind.QUERY and not _copies_from_views(context, statement):
         return not statement.reads_nothing
-    return changes.has_dml_ctes(context, statement)
+    return changes.has_dml_ctes(context, statement) or changes.has_queried_ctes(statement)
 
 
 def _copies_from_views(context: Context, statement: Statement) -> bool:
@@ -257,7 +257,7 @@ def _call_handler(
 
     DML in its WITH clause runs first. `is_hidden` means that a temporary table may shadow a table that it names.
     """
-    if changes.has_dml_ctes(context, statement):
+    if changes.has_dml_ctes(context, statement) or changes.has_queried_ctes(statement):
         rest = partial(_call_handler, is_hidden=is_hidden)
         return changes.run_dml_ctes(context, statement, parameters, partial(distribute, rest, context))
     reading = statement.with_text(rewrite_current_setting(statement.text))

@@ -8,7 +8,7 @@
 - For other DML and `MERGE`, `computed_rows.py` and `merge.py` compute the affected rows in one query, and
   `staged_change.py` applies them to the shards.
 - `triggers.py` runs DML that fires triggers or is inside `WITH` as steps of one transaction. Shards have no triggers,
-  so WAL replay never fires one.
+  so WAL replay never fires one. A `RETURNING` list that reads other rows is such a step too (`returning_queries.py`).
 
 Shards are reached through `engine/gateway/participants`, so the same code writes local and distributed tables. Only
 `point` and `batches` work below that interface, on local shards: a group runs them for the statements that it is sent.

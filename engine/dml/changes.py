@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 from ..adapter.returning import WantsExact
 from ..admin.system_tables.population import fill_system_tables
-from ..errors import NotSupportedError
+from ..errors import NotSupportedError, ProgrammingError
 from ..executor import derived_tables, last_value
 from ..executor.context import Context
 from ..executor.queries.own_writes import own_writes_overlay
@@ -19,12 +19,14 @@ from ..gateway.results.result import Result
 from ..gateway.schema.columns import insertable_columns
 from ..node_requests import Hint
 from ..parser.classify import StatementKind
+from ..parser.dialect import Dialect
 from ..parser.isolation import Isolation
 from ..parser.statement import Statement
 from ..types import Parameters
 from .temporary import record_native_write, targets_temporary
 
 if TYPE_CHECKING:
+    from .row_observers import RowObserver
     from .write_target import WriteTarget
 
 _RUN_NOTHING = frozenset(
@@ -43,6 +45,11 @@ def run_write(context: Context, statement: Statement, parameters: Parameters) ->
 
     sql = statement.text
     fill_system_tables(context.gateway, sql)
+    if context.temporaries.definitions:
+        from .temporary_writes import needs_staging, write_staged
+
+        if needs_staging(context, statement):
+            return write_staged(context, statement, parameters, run_step)
     transactions = context.connections.transactions
     is_outermost = transactions.current is transactions.explicit or transactions.is_remote
     with transactions.changing(sql) as transaction:
@@ -78,6 +85,12 @@ def has_dml_ctes(context: Context, statement: Statement) -> bool:
     return any(name and context.gateway.find_placed(name) is not None for name in names)
 
 
+def has_queried_ctes(statement: Statement) -> bool:
+    """Return whether a statement has DML in a WITH clause and a RETURNING list that DuckDB cannot evaluate."""
+    writes = () if statement.kind in _RUN_NOTHING else statement.nested_writes
+    return bool(writes) and any(write.has_queried_returning for write in (*writes, statement))
+
+
 def run_dml_ctes(
     context: Context,
     statement: Statement,
@@ -111,7 +124,7 @@ def run_step(
     statement: Statement,
     parameters: Parameters,
     wants: WantsExact | None = None,
-    old_rows: str = "",
+    observers: Sequence[RowObserver] = (),
 ) -> Result:
     """Run one write of a larger statement, such as a trigger's, with generated keys but firing no triggers.
 
@@ -121,7 +134,7 @@ def run_step(
 
     fill_system_tables(context.gateway, statement.text)
     with with_generated_keys(context, statement) as keyed:
-        return _run(context, keyed, parameters, wants, old_rows)
+        return _run(context, keyed, parameters, wants, observers)
 
 
 def _run(
@@ -129,7 +142,7 @@ def _run(
     statement: Statement,
     parameters: Parameters,
     wants: WantsExact | None = None,
-    old_rows: str = "",
+    observers: Sequence[RowObserver] = (),
     *,
     may_batch: bool = False,
 ) -> Result:
@@ -148,6 +161,8 @@ def _run(
     sql, gateway, connections = statement.text, context.gateway, context.connections
     with connections.transactions.changing(sql) as transaction, ExitStack() as stack:
         transaction.check_may_write(statement.kind.value.upper())
+        if statement.kind is StatementKind.MERGE:
+            _check_merge_clauses(context, statement)
         last_value.before_write(context, statement)
         from .targets import write_targets  # Imported lazily: it needs sqlglot.
 
@@ -198,10 +213,27 @@ def _run(
             reads_here = table is None or (targets[0].reads_tables and not table.is_distributed)
             with own_writes_overlay(context) if reads_here else nullcontext():
                 rewritten = statement.with_text(with_rowids(context, statement.text))
-                return dml.run(gateway, connections, rewritten, parameters, targets, old_rows)
+                return dml.run(gateway, connections, rewritten, parameters, targets, observers)
 
         result = enforce_constraints(context, targets, run, run_write)
         return result if exact is None or wants is not None else exact_result(result)
+
+
+def _check_merge_clauses(context: Context, statement: Statement) -> None:
+    """Raise ProgrammingError for a MERGE clause whose action does not fit its rows, such as an INSERT when matched.
+
+    DuckDB accepts that INSERT, so its dialect leaves the tables to it that it writes itself.
+    """
+    if (parts := statement.change) is None:
+        return
+    is_native = targets_temporary(context, statement) or context.gateway.is_elsewhere(parts.target)
+    for clause in () if is_native and context.settings.dialect is Dialect.DUCKDB else parts.clauses:
+        if not clause.is_valid:
+            raise ProgrammingError(
+                f"syntax error: {clause.action} is not allowed in a {clause.match} clause",
+                sqlstate="42601",
+                hint="Use INSERT in WHEN NOT MATCHED, and UPDATE or DELETE in the other clauses.",
+            )
 
 
 def _reject_sequence_calls_in_returning(context: Context, statement: Statement, *, is_listed: bool) -> None:

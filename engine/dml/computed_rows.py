@@ -23,6 +23,7 @@ from ..gateway.participants.interface import ROW, SHARD, Participant
 from ..gateway.participants.lookup import participant_of
 from ..gateway.results.result import Result
 from ..gateway.schema.columns import Insertable, TableColumns, column_of, described_columns, stand_in
+from ..gateway.schema.generated_columns import with_generated
 from ..lazy import dataclass
 from ..parser.dml import Action, DmlParts, may_use_all_columns, unqualified
 from ..parser.lexer import significant
@@ -34,6 +35,7 @@ from .identity import SEEN_ROWID, Identity, identity_of, old_name
 from .job import no_shard_error
 from .name_capture import with_whole_rows
 from .policy_checks import PolicyChecks, policy_checks
+from .row_observers import RowObserver
 from .staged_change import (
     DESTINATION,
     STEP,
@@ -178,12 +180,14 @@ def _validate(connections: SessionConnections, target: Target, parameters: Param
 
 
 def change_rows(
-    connections: SessionConnections, target: Target, parameters: Parameters, old_rows: str = ""
+    connections: SessionConnections,
+    target: Target,
+    parameters: Parameters,
+    observers: Sequence[RowObserver] = (),
 ) -> Result:
     """Run an UPDATE or DELETE by computing the affected rows in one cross-shard query, then writing each shard.
 
-    `old_rows` names a table on the gateway connection that receives the old versions of the affected rows. Raises
-    errors.Error, in which case no shard has changed.
+    Raises errors.Error, in which case no shard has changed.
     """
     (clause,) = target.parts.clauses
     values: tuple[Assignment, ...] = ()
@@ -192,13 +196,15 @@ def change_rows(
         values = tuple(target.assigned(*pair) for pair in zip(columns, clause.values, strict=True))
     computed = step_of(target, 0, clause.action, values)
     parts = target.parts
-    distinct = "DISTINCT " if clause.action is Action.DELETE and parts.source else ""
+    joined = "".join(observer.selected for observer in observers)
+    distinct = "DISTINCT " if clause.action is Action.DELETE and parts.source and not joined else ""
     numbered = target.rows_sql()
     rows: list[Piece] = [
         parts.prefix,
         Piece(f"SELECT {distinct}{row_columns(target, '0')}", None),
         *(piece for value in values for piece in value_column(target, 0, value)),
-        *old_values(target, [computed], is_whole=bool(old_rows)),
+        *old_values(target, [computed], is_whole=bool(observers)),
+        Piece(joined, None),
         Piece(f" FROM ({numbered}) AS {quote_identifier(target.alias)}", None),
     ]
     if parts.source is not None:
@@ -207,11 +213,24 @@ def change_rows(
         rows += [Piece(" WHERE (", None), *target.own(parts.condition), Piece("\n)", None)]
     with staging_table(connections.gateway) as stage:
         stage_rows(connections, target, [computed], rows, stage, parameters)
-        result = apply_staged(connections, target, [computed], stage, parameters)
-        if old_rows:
-            old = ", ".join(old_name(column.name) for column in target.table.columns)
-            duck.execute(connections.gateway, f"INSERT INTO {old_rows} SELECT {old} FROM {stage}")
-        return result
+        return apply_staged(connections, target, [computed], stage, parameters, observers)
+
+
+def _observed_rows(target: Target, step: Step, stage: str, observer: RowObserver) -> str:
+    """Return the query of the staged rows of an UPDATE or DELETE that an observer wants."""
+    assigned = () if observer.wants_old else step.columns
+    generated = target.described.generated if assigned else {}
+    stored = [
+        f"{value_name(step.number, column.name) if column.name in assigned else old_name(column.name)}"
+        f" AS {quote_identifier(column.name)}"
+        for column in target.table.columns
+        if column.name not in generated
+    ]
+    rows = with_generated(
+        target.table, generated, f"SELECT {', '.join([*stored, *observer.names])} FROM {stage}"
+    )
+    names = [quote_identifier(column.name) for column in target.table.columns]
+    return f"SELECT {', '.join([*names, *observer.names])} FROM ({rows})"
 
 
 def apply_staged(
@@ -220,12 +239,15 @@ def apply_staged(
     computed: Sequence[ComputedStep],
     stage: str,
     parameters: Parameters,
+    observers: Sequence[RowObserver] = (),
 ) -> Result:
     """Apply the row changes in a staging table to their shards, and return the statement's result.
 
     It first checks for rows that matched twice, violate row-level security or belong to no shard.
     """
     duplicates = _deduplicate_matches(connections.gateway, target, computed, stage)
+    if target.parts.verb == "DELETE":
+        duplicates = 0  # A row is deleted once, whichever of its matches supplies the joined columns.
     if duplicates:
         connections.notices.append(
             Notice(
@@ -243,6 +265,8 @@ def apply_staged(
         raise _no_shard_error(connections.gateway, target, computed, stage)
     if (on_staged := connections.transactions.keys.on_staged) is not None:
         on_staged([item.step for item in computed], stage)
+    for observer in observers:
+        observer.observe(_observed_rows(target, computed[0].step, stage, observer))
     returning = target.parts.returning
     change = StagedChange(
         target.parts.verb,

@@ -33,7 +33,7 @@ from ..gateway.shards.names import user_table
 from ..lazy import dataclass
 from ..parser.classify import StatementKind
 from ..parser.dml import DmlParts
-from ..parser.parameters import check_parameters
+from ..parser.parameters import check_parameters, parameters_in
 from ..parser.sequences import may_advance_sequence
 from ..parser.statement import Statement
 from ..parser.table_lists import single_table_statement
@@ -51,6 +51,7 @@ from .insert import run_insert, values_shard
 from .merge import merge
 from .pinned_keys import PinnedRows
 from .replayability import is_replayable_write, may_run_on_one_shard
+from .row_observers import RowObserver
 
 if TYPE_CHECKING:
     from .write_target import WriteTarget
@@ -62,15 +63,16 @@ def run(
     statement: Statement,
     parameters: Parameters,
     targets: Sequence[WriteTarget],
-    old_rows: str = "",
+    observers: Sequence[RowObserver] = (),
 ) -> Result:
     """Run a DML statement whose `targets` are already locked. Raises errors.Error.
 
-    `old_rows` names a table on the gateway connection that receives the old versions of updated rows.
+    `observers` see the rows of an UPDATE, a DELETE or a plain INSERT before it writes them.
     """
     match statement.kind:
         case StatementKind.INSERT:
-            return run_insert(gateway, connections, statement, parameters, targets[0] if targets else None)
+            locked = targets[0] if targets else None
+            return run_insert(gateway, connections, statement, parameters, locked, observers)
         case StatementKind.COPY_FROM:
             return run_copy(gateway, connections, statement, parameters, targets[0] if targets else None)
         case StatementKind.TRUNCATE:
@@ -79,10 +81,10 @@ def run(
                 return _truncate(gateway, connections, statement)
         case StatementKind.DELETE:
             with gateway.transactions.memory.reserve_for_delete():
-                return _run_modify(gateway, connections, statement, parameters, "DELETE", old_rows)
+                return _run_modify(gateway, connections, statement, parameters, "DELETE", observers)
         case _:
             return _run_modify(
-                gateway, connections, statement, parameters, statement.kind.value.upper(), old_rows
+                gateway, connections, statement, parameters, statement.kind.value.upper(), observers
             )
 
 
@@ -96,6 +98,11 @@ def routes_of_change(
 
     Raises errors.Error if the statement is invalid.
     """
+    if statement.has_queried_returning:
+        head = statement.numbered.head_and_returning[0]
+        routes = routes_of_change(gateway, connections, Statement(head), parameters_in(head, parameters))
+        reason = "computed at the gateway: RETURNING reads other rows"
+        return [*(replace(route, reason=f"{route.reason}; {reason}") for route in routes[:1]), *routes[1:]]
     match statement.kind:
         case StatementKind.INSERT | StatementKind.COPY_FROM:
             routes = _routes_of_insert(gateway, statement.numbered, parameters)
@@ -176,14 +183,14 @@ def _run_modify(
     statement: Statement,
     parameters: Parameters,
     verb: str,
-    old_rows: str,
+    observers: Sequence[RowObserver],
 ) -> Result:
     """Run an UPDATE, DELETE or MERGE as written on each shard if possible, else through one cross-shard query."""
     sql = statement.text
     planned = planned_change(gateway, statement, parameters)
     if planned is None:
         return _run_in_duckdb(gateway, connections, statement, parameters, verb)
-    is_staged = bool(old_rows) or connections.transactions.keys.on_staged is not None
+    is_staged = bool(observers) or connections.transactions.keys.on_staged is not None
     table, participant = planned.table, participant_of(gateway, connections, planned.table)
     if not is_staged and runs_on_shards(gateway, connections, planned):
         # If no shard can match, one still validates the statement and supplies the columns of RETURNING.
@@ -194,7 +201,7 @@ def _run_modify(
         target = _validated_target(gateway, connections, planned, parameters)
         if verb == "MERGE":
             return merge(connections, target, parameters)
-        return change_rows(connections, target, parameters, old_rows)
+        return change_rows(connections, target, parameters, observers)
 
 
 def runs_on_shards(gateway: Gateway, connections: SessionConnections, planned: PlannedChange) -> bool:

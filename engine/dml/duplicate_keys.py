@@ -31,13 +31,8 @@ def report_duplicates(
     """
     if not skipped:
         return
-    if connections.refuses_repeated_keys:
-        raise DataError(
-            "ON CONFLICT DO UPDATE command cannot affect row a second time",
-            sqlstate="21000",
-            hint="Ensure that no rows proposed for insertion within the same command have duplicate constrained"
-            " values.",
-        )
+    if connections.has_strict_upserts:
+        raise repeated_key_error()
     key = ", ".join(columns)
     rows = "1 row was" if skipped == 1 else f"{skipped:,} rows were"
     connections.notices.append(
@@ -49,4 +44,13 @@ def report_duplicates(
             "DESC.",
             severity="WARNING",
         )
+    )
+
+
+def repeated_key_error() -> DataError:
+    """Return PostgreSQL's error for an upsert whose input has the same key twice."""
+    return DataError(
+        "ON CONFLICT DO UPDATE command cannot affect row a second time",
+        sqlstate="21000",
+        hint="Ensure that no rows proposed for insertion within the same command have duplicate constrained values.",
     )

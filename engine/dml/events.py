@@ -128,7 +128,7 @@ _STATEMENT_TRIGGER_HINT = "Use a FOR EACH STATEMENT trigger with a REFERENCING c
 
 def needs_several_statements(context: Context, statement: Statement) -> bool:
     """Return whether a write needs several statements: it fires triggers, or shards cannot evaluate its RETURNING."""
-    if has_triggers(context.gateway, statement):
+    if has_triggers(context.gateway, statement) or statement.has_queried_returning:
         return True
     remote, sql = context.connections.remote, statement.text
     may_advance = context.temporaries.has_state or context.gateway.sequences.may_advance(sql)

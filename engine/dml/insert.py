@@ -60,7 +60,9 @@ from .keys.conflicts import arbiter_keys, delete_duplicates, without_conflicts
 from .load import load
 from .pinned_keys import PinnedRows, RoundRobinRows
 from .policy_checks import policy_checks
+from .proposed_rows import check_proposed_rows, checks_proposed_rows
 from .replayability import may_run_on_one_shard, volatile_defaults
+from .row_observers import RowObserver
 from .write_target import WriteTarget
 
 if TYPE_CHECKING:
@@ -73,13 +75,14 @@ def run_insert(
     statement: Statement,
     parameters: Parameters,
     locked: WriteTarget | None,
+    observers: Sequence[RowObserver] = (),
 ) -> Result:
     """Run an INSERT. Raises errors.Error, in which case no shard has changed.
 
     `locked` describes the rows locked for it. It is None for a table outside the catalog, such as a temporary one.
     """
     with numbered_from(statement.text):
-        return _insert(gateway, connections, statement.numbered, parameters, locked)
+        return _insert(gateway, connections, statement.numbered, parameters, locked, observers)
 
 
 def _insert(
@@ -88,6 +91,7 @@ def _insert(
     statement: Statement,
     parameters: Parameters,
     locked: WriteTarget | None,
+    observers: Sequence[RowObserver],
 ) -> Result:
     """Run an INSERT as written if one shard or DuckDB can do so alone, and otherwise distribute its rows."""
     sql = statement.text
@@ -105,7 +109,7 @@ def _insert(
     if shard is None and not (locked is not None and (locked.is_batch or locked.is_staged)):
         shard = values_shard(gateway, table, parts, sql, parameters)
     participant = participant_of(gateway, connections, table)
-    if shard is not None and runs_as_written(gateway, connections, table, parts, sql):
+    if shard is not None and not observers and runs_as_written(gateway, connections, table, parts, sql):
         shards = [table.placements.index(shard)]
         result = combined(
             "INSERT 0", participant.execute(table, shards, sql, parameters, returning=parts.returning)
@@ -114,7 +118,7 @@ def _insert(
             check_values_duplicates(gateway, connections, sql, parameters)
         return result
     check_parameters(sql, parameters)
-    return _load(gateway, connections, table, parts, parameters, locked)
+    return _load(gateway, connections, table, parts, parameters, locked, observers)
 
 
 def runs_as_written(
@@ -122,7 +126,8 @@ def runs_as_written(
 ) -> bool:
     """Return whether the session lets a shard that owns all rows of an INSERT run it unchanged."""
     return (
-        not (connections.refuses_repeated_keys and parts.is_multirow_upsert)
+        not (connections.has_strict_upserts and parts.is_multirow_upsert)
+        and not checks_proposed_rows(gateway, connections, table, parts)
         and connections.transactions.keys.on_staged is None
         and table.key not in connections.row_guards
         and participant_of(gateway, connections, table).can_evaluate(sql)
@@ -136,10 +141,11 @@ def _load(
     parts: InsertParts,
     parameters: Parameters,
     locked: WriteTarget | None,
+    observers: Sequence[RowObserver],
 ) -> Result:
     """Evaluate an INSERT's rows centrally, handle row-level security and conflicts, and load them into shards."""
     participant = participant_of(gateway, connections, table)
-    rejects_duplicates = connections.refuses_repeated_keys and parts.is_multirow_upsert
+    rejects_duplicates = connections.has_strict_upserts and parts.is_multirow_upsert
     is_staged = connections.transactions.keys.on_staged is not None
     is_batch = locked is not None and locked.is_batch
     connections.transactions.overlay_own_writes(f"{parts.prefix} {parts.body}")
@@ -161,15 +167,19 @@ def _load(
         conflict = computed_conflict(gateway, table, parts, is_needed=is_needed)
         invariant(not (is_batch and (enforced or conflict)), "the shards resolve the conflicts of a batch")
         rows = f"temp.{STAGING}"
-        is_staged = has_rows or (
-            parts.is_values or rejects_duplicates or conflict is not None or bool(enforced or policies)
-        )
+        is_checked = checks_proposed_rows(gateway, connections, table, parts)
+        needs_whole_rows = bool(enforced or rejects_duplicates or conflict or observers)
+        is_staged = has_rows or parts.is_values or needs_whole_rows or is_checked or bool(policies)
         if is_staged and target is not None:
             execute(connection, target, parameters)
         if policies is not None:
             policies.check_inserted(rows)
-        if enforced or rejects_duplicates or conflict is not None:
+        if is_checked:
+            check_proposed_rows(gateway, connection, table, rows)
+        if needs_whole_rows:
             _add_generated(gateway, connection, table)
+        for observer in observers:
+            observer.observe(f"SELECT {_quoted(table.columns)} FROM {rows}")
         if enforced and parts.ignores:
             parts = without_conflicts(connections, participant, enforced, parts, rows)
         elif enforced:
@@ -185,14 +195,18 @@ def _load(
         parts = rewrite_partial_replace(gateway, table, parts, volatile)
         given = given_columns(table, columns, parts, volatile)
         if is_staged:
-            names = ", ".join(quote_identifier(column.name) for column in given)
-            query = f"SELECT {names} FROM {rows}"
+            query = f"SELECT {_quoted(given)} FROM {rows}"
             return load_all(
                 gateway, connections, _job(gateway, table, parts, given, query, parameters), locked
             )
     with at_position(None):
         job = _job(gateway, table, parts, given, cast_query(given, columns, parts), None)
         return load_all(gateway, connections, replace(job, parameters=parameters), locked)
+
+
+def _quoted(columns: Sequence[Column]) -> str:
+    """Return the names of columns as a select list."""
+    return ", ".join(quote_identifier(column.name) for column in columns)
 
 
 def check_values_duplicates(

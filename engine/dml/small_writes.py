@@ -26,6 +26,7 @@ from ..transactions.transaction import State
 from ..types import Parameters
 from .insert import check_values_duplicates
 from .keys.known_inserts import InsertedKeys
+from .proposed_rows import checks_proposed_rows
 from .returning import wants_exact
 from .shapes import BoundWrite, bound_write
 from .write_target import WriteTarget
@@ -53,13 +54,15 @@ def _cached_write(context: Context, sql: str, parameters: Parameters) -> BoundWr
         Hint.ROWS_LOCKED in context.call.request.hints
     ):  # The coordinator may have locked less than this would.
         return None
-    if context.connections.refuses_repeated_keys and "conflict" in sql.lower():
-        parts = parse_insert(sql)
-        if parts is None or parts.is_multirow_upsert:
-            return None
     known = bound_write(context.gateway, sql, parameters)
     if known is None or not known.shape.is_replayable:
         return None
+    if context.connections.has_strict_upserts and "conflict" in sql.lower():
+        parts = parse_insert(sql)
+        if parts is None or parts.is_multirow_upsert:
+            return None
+        if checks_proposed_rows(context.gateway, context.connections, known.shape.table, parts):
+            return None
     # The general path locks single rows in more cases, except at REPEATABLE READ.
     current = transactions.current
     is_by_shard_key = current is not None and current.isolation is Isolation.REPEATABLE_READ

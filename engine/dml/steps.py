@@ -7,7 +7,7 @@ and are dropped when the statement ends. `triggers.py` decides which steps there
 from __future__ import annotations
 
 import itertools
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from typing import Protocol
 
@@ -28,6 +28,7 @@ from ..parser.isolation import Isolation
 from ..parser.statement import Statement
 from ..parser.xmax import XMAX, XMAX_COLUMN
 from ..types import Column, Parameters, quote_identifier
+from .row_observers import RowObserver
 
 _RETURNED_ROWS = "__duckraft_returned"
 _numbers = itertools.count(1)
@@ -36,8 +37,8 @@ _numbers = itertools.count(1)
 class Step(Protocol):
     """A `Step` runs one write of the statement without firing triggers.
 
-    `wants` overrides the client's format for the rows of RETURNING. `old_rows` names a table that receives the old
-    versions of updated rows.
+    `wants` overrides the client's format for the rows of RETURNING. `observers` see the rows before they are
+    written.
     """
 
     def __call__(
@@ -46,7 +47,7 @@ class Step(Protocol):
         statement: Statement,
         parameters: Parameters,
         wants: WantsExact | None = None,
-        old_rows: str = "",
+        observers: Sequence[RowObserver] = (),
     ) -> Result: ...
 
 
@@ -84,12 +85,24 @@ def create_temp_table(context: Context, stack: ExitStack, query: str, parameters
     return name
 
 
+def define_temp_table(context: Context, stack: ExitStack, columns_sql: str) -> str:
+    """Create an empty temporary table with a parenthesized list of columns and return its name. `stack` drops it."""
+    name = _new_name(context, stack)
+    duck.execute(context.connections.gateway, f"CREATE TEMP TABLE {name} {columns_sql}")
+    return name
+
+
 def empty_like(context: Context, stack: ExitStack, table: Table) -> str:
     """Create an empty temporary table with the columns of `table` and return its name. `stack` drops it."""
     name = _new_name(context, stack)
     columns = ", ".join(quote_identifier(column.name) for column in table.columns)
     create_table_like(context.connections.gateway, name, f"SELECT {columns} FROM {defining_table(table)}")
     return name
+
+
+def append_rows(context: Context, table: str, query: str) -> None:
+    """Add the rows of a query to a table that passes rows between steps."""
+    duck.execute(context.connections.gateway, f"INSERT INTO {table} {query}")
 
 
 def capture_into(

@@ -7,6 +7,8 @@ write only if its target is the temporary table.
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Iterator
+
 from .. import interruption
 from ..adapter import duck
 from ..adapter.composed_sql import ComposedSql
@@ -17,7 +19,7 @@ from ..executor.context import Context
 from ..executor.queries.queries import stream
 from ..gateway.results.result import Result
 from ..gateway.schema.fixed_names import KnownNames, parse_definitions
-from ..gateway.shards.definitions import all_table_ddl
+from ..gateway.shards.definitions import all_table_ddl, defaults_and_generated
 from ..parser.classify import ROW_WRITES, StatementKind
 from ..parser.lexer import Kind, significant
 from ..parser.mentions import identifiers
@@ -36,6 +38,7 @@ _NATIVE = ROW_WRITES | {
     StatementKind.CREATE_INDEX,
     StatementKind.COMMENT,
 }
+_ROW_SOURCES = (ROW_WRITES | {StatementKind.COPY_FROM}) - {StatementKind.DELETE}
 _ANALYSED = frozenset(
     {
         StatementKind.UPDATE,
@@ -52,13 +55,15 @@ def record_temporaries(context: Context) -> None:
     """Record the names of the session's temporary tables and views, after a statement that may have changed them."""
     # If the query fails, names resolve as if there were no temporary objects.
     context.temporaries.record(frozenset(), context.temporaries.recorded_in)
+    context.temporaries.definitions = {}
     with interruption.uninterruptible():
         found = duck.rows(
             context.connections.gateway,
-            "SELECT table_name FROM system.main.duckdb_tables() WHERE temporary"
-            " UNION ALL SELECT view_name FROM system.main.duckdb_views() WHERE temporary AND NOT internal",
+            "SELECT table_name, sql FROM system.main.duckdb_tables() WHERE temporary"
+            " UNION ALL SELECT view_name, NULL FROM system.main.duckdb_views() WHERE temporary AND NOT internal",
         )
-    names = frozenset(fold(name) for (name,) in found) - {INPUT_ROWS}
+    names = frozenset(fold(name) for name, _ in found) - {INPUT_ROWS}
+    context.temporaries.definitions = {fold(name): sql for name, sql in found if sql is not None}
     context.temporaries.record(names, context.connections.transactions.explicit)
 
 
@@ -146,6 +151,29 @@ def targets_temporary(context: Context, statement: Statement) -> bool:
     return target is not None and (
         (len(target) == 1 and fold(target[0]) in context.temporaries.names) or fold(target[0]) == "temp"
     )
+
+
+def used_defaults(context: Context, statement: Statement) -> Iterator[str]:
+    """Yield the column defaults that a statement may evaluate for temporary tables. Raises errors.Error."""
+    for write in (statement, *statement.nested_writes) if context.temporaries.definitions else ():
+        name = fold((write.target or ("",))[-1])
+        has_defaults = "DEFAULT" in context.temporaries.definitions.get(name, "")
+        if has_defaults and write.kind in _ROW_SOURCES and targets_temporary(context, write):
+            defaults, _ = defaults_and_generated(
+                context.connections.gateway, f"temp.{quote_identifier(name)}"
+            )
+            given = _given_columns(write, defaults)
+            yield from (sql for column, sql in defaults.items() if sql and fold(column) not in given)
+
+
+def _given_columns(write: Statement, columns: Iterable[str]) -> set[str]:
+    """Return the folded names among a table's `columns` for which a write is certain to use no default."""
+    parts = write.insert or (write.copy_from if write.kind is StatementKind.COPY_FROM else None)
+    if "DEFAULT" in write.keywords or (write.insert is not None and write.insert.by_name):
+        return set()
+    if parts is None:
+        return set(map(fold, columns)) if write.kind is StatementKind.UPDATE else set()
+    return set(map(fold, parts.columns or columns))
 
 
 def record_native_write(context: Context, statement: Statement) -> None:

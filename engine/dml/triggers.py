@@ -4,7 +4,8 @@ Each step is an ordinary write with its own locks, execution path and WAL entrie
 trigger fires once per statement, however many shards are written. Triggers of the same timing fire in name order.
 Whatever DuckDB rejects on a table with triggers is rejected too.
 
-`steps.py` manages the transaction and the rows between steps.
+`steps.py` manages the transaction and the rows between steps, and `returning_queries.py` has the SQL of the step that
+evaluates a RETURNING list with a subquery or a joined relation.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ from functools import partial
 
 from ..adapter import duck
 from ..adapter.composed_sql import ComposedSql, at_position, check
-from ..adapter.returning import WantsExact, run_returning
+from ..adapter.returning import WantsExact, as_arrow, run_returning
 from ..catalog.triggers import Trigger
 from ..errors import Error, InternalError, Notice, NotSupportedError, ProgrammingError
 from ..executor.context import Context
@@ -25,6 +26,7 @@ from ..executor.queries.own_writes import own_writes_overlay
 from ..executor.queries.row_numbers import with_rowids
 from ..executor.used_tables import uses_of
 from ..gateway.gateway import Gateway
+from ..gateway.results.query_start import exact_arrow
 from ..gateway.results.result import Result
 from ..gateway.results.row_references import exact_result
 from ..lazy import dataclass
@@ -42,8 +44,10 @@ from .input_rows import typed_rows
 from .keys.enforcement import constraint_scope
 from .policy_checks import without_row_security
 from .returning import wants_exact
-from .steps import Step, capture_into, create_temp_table, empty_like, one_transaction
-from .temporary import shadowed_table_error, shadows_table, targets_temporary
+from .returning_queries import ReturningQuery, check_reads_no_changes, result_names, stage_native_change
+from .row_observers import RowObserver
+from .steps import Step, append_rows, capture_into, create_temp_table, empty_like, one_transaction
+from .temporary import record_native_write, shadowed_table_error, shadows_table, targets_temporary
 
 _ROW = '"duckraft fired"'
 _BODY = '"duckraft body"'
@@ -101,6 +105,8 @@ class _Steps:
 
     def change(self, statement: Statement, parameters: Parameters) -> Result:
         """Run a write's BEFORE triggers, the write and its AFTER triggers, and return its result with any RETURNING."""
+        if statement.has_queried_returning:
+            return self._change_with_query(statement, parameters)
         events = self._fire_before_triggers(statement)
         if not any(event.passes_rows or defers_returning(self.context, event) for event in events):
             result = self.step(self.context, statement, parameters)
@@ -111,15 +117,89 @@ class _Steps:
             return self._truncate(statement, events)
         (event,) = events
         rows, count = self._write_and_fire(event, parameters)
-        tag = f"{event.tag} {count}"
         if event.returning is None:
-            return Result((), tag, rowcount=count)
-        query = event.returning_sql(rows)
+            return Result((), f"{event.tag} {count}", rowcount=count)
         wants = wants_exact(self.context.returning_as_arrow, statement.text, event.table)
+        return self._returned(event.returning_sql(rows), parameters, wants, event.tag)
+
+    def _returned(self, query: str, parameters: Parameters, wants: WantsExact | None, tag: str) -> Result:
+        """Return the result of a write, given a query of what it returns and its tag without the row count."""
         connection = self.context.connections.gateway
         with at_position(None):
             columns, found = run_returning(connection, query, parameters_in(query, parameters), wants)
-        return exact_result(Result(columns, tag, rows=found, rowcount=count))
+        return exact_result(Result(columns, f"{tag} {len(found)}", rows=found, rowcount=len(found)))
+
+    def _change_with_query(self, statement: Statement, parameters: Parameters) -> Result:
+        """Run a write whose RETURNING list is evaluated as a query, and return its result."""
+        rows, query = self._write_and_query(statement.numbered, parameters)
+        # A table cannot have the same name twice, which a result can.
+        names = enumerate(map(quote_identifier, result_names(self.context, query)), 1)
+        listed = ", ".join(f"#{number} AS {name}" for number, name in names)
+        tag = "INSERT 0" if statement.kind is StatementKind.INSERT else statement.kind.value.upper()
+        wants = self.context.returning_as_arrow
+        return self._returned(
+            f"SELECT {listed} FROM {rows}", None, as_arrow if wants == exact_arrow else wants, tag
+        )
+
+    def _write_and_query(self, statement: Statement, parameters: Parameters) -> tuple[str, str]:
+        """Run a write with a queried RETURNING list. Return a table of what it returns, and the query of that."""
+        context, parts = self.context, statement.insert
+        results: list[tuple[str, str]] = []
+
+        def evaluate(rows: str, columns: Sequence[str]) -> None:
+            # This may run in the middle of the write, whose state a step would replace.
+            wants, shards = context.connections.wants_exact, context.execution.shards
+            sql = query.sql(rows, columns)
+            results.append((self._materialize_query(sql, parameters), sql))
+            context.connections.wants_exact, context.execution.shards = wants, shards
+
+        with at_position(None):
+            query, head = ReturningQuery.of(context, statement), Statement(statement.head_and_returning[0])
+            events = [] if targets_temporary(context, statement) else self._fire_before_triggers(statement)
+            if parts is not None and (parts.handles_conflicts or not events):
+                check_reads_no_changes(context, statement)
+        if not events:
+            with at_position(None):
+                self._write_natively(head, query, parameters, evaluate)
+            return results[0]
+        event = replace(events[0], returning=XMAX if XMAX in query.listed else None)
+        columns = [column.name for column in event.table.columns]
+        if parts is not None and parts.handles_conflicts:
+            old, new, _ = self._write_and_capture(event, parameters)
+            evaluate(new, columns)
+            self._fire(event, "AFTER", old, new)
+            return results[0]
+        observer = RowObserver(
+            lambda rows: evaluate(create_temp_table(context, self.stack, rows), columns),
+            selected=query.selected,
+            names=tuple(column.staged for column in query.joined),
+        )
+        if event.passes_rows:
+            self._write_and_fire(event, parameters, [observer])
+        else:
+            self.step(context, head, parameters_in(head.text, parameters), None, [observer]).close()
+            self._fire(event, "AFTER")
+        return results[0]
+
+    def _write_natively(
+        self,
+        head: Statement,
+        query: ReturningQuery,
+        parameters: Parameters,
+        evaluate: Callable[[str, Sequence[str]], None],
+    ) -> None:
+        """Run a write of a table outside the catalog, and pass a table of its rows and their columns to `evaluate`."""
+        context = self.context
+        if isinstance(query.parts, InsertParts):
+            record_native_write(context, head)
+            whole = Statement(f"{head.text}\nRETURNING *")
+            rows = self._materialize_write(whole, parameters_in(whole.text, parameters))
+            evaluate(rows, result_names(context, f"FROM {rows}"))
+            return
+        materialize = partial(self._materialize_query, parameters=parameters)
+        rows, columns, write = stage_native_change(context, query, query.parts, materialize)
+        evaluate(rows, columns)
+        self.step(context, Statement(write), None).close()
 
     def materialize_dml_ctes(self, text: str, parameters: Parameters) -> str:
         """Run the DML in a WITH clause, and return the SQL with each such CTE reading a table of its result.
@@ -162,6 +242,8 @@ class _Steps:
     def _materialize_write(self, statement: Statement, parameters: Parameters) -> str:
         """Run a write, and return the name of a table with its RETURNING rows, or else its row count."""
         context = self.context
+        if statement.has_queried_returning:
+            return self._write_and_query(statement, parameters)[0]
         events = [] if targets_temporary(context, statement) else events_of(context.gateway, statement)
         if not events:
             # DuckDB writes a non-catalog table itself, or reports that it does not exist.
@@ -202,17 +284,23 @@ class _Steps:
         self.context.notices.append(Notice(message, sqlstate="01000", severity="WARNING"))
         return replace(event, triggers=())
 
-    def _write_and_fire(self, event: Event, parameters: Parameters) -> tuple[str, int]:
+    def _write_and_fire(
+        self, event: Event, parameters: Parameters, observers: Sequence[RowObserver] = ()
+    ) -> tuple[str, int]:
         """Run a write and its AFTER triggers. Return a table of the written or deleted rows, and their count."""
-        old, rows, count = self._write_and_capture(event, parameters)
+        old, rows, count = self._write_and_capture(event, parameters, observers)
         self._fire(event, "AFTER", old, rows)
         return rows, count
 
-    def _write_and_capture(self, event: Event, parameters: Parameters) -> tuple[str, str, int]:
+    def _write_and_capture(
+        self, event: Event, parameters: Parameters, observers: Sequence[RowObserver] = ()
+    ) -> tuple[str, str, int]:
         """Run a write, capturing its old and new rows in temporary tables. Return their names and the row count."""
         context, head = self.context, event.head
         rows = empty_like(context, self.stack, event.table)
         old = empty_like(context, self.stack, event.table) if event.passes_old_rows else ""
+        if old:
+            observers = [*observers, RowObserver(partial(append_rows, context, old), wants_old=True)]
         if event.returning is not None:
             with at_position(None):
                 check(
@@ -227,7 +315,7 @@ class _Steps:
             head = insert + query
 
         def run(sql: str, wants: WantsExact) -> Result:
-            return self.step(context, Statement(sql), parameters_in(sql, parameters), wants, old)
+            return self.step(context, Statement(sql), parameters_in(sql, parameters), wants, observers)
 
         with reporting_rejects(context.gateway, context.connections, Statement(event.head), parameters):
             count = capture_into(

@@ -14,6 +14,8 @@ class TemporaryObjects:
     def __init__(self) -> None:
         self.names: frozenset[str] = frozenset()
         """These are the temporary tables and views."""
+        self.definitions: dict[str, str] = {}
+        """This has DuckDB's CREATE TABLE for each of them that is a table."""
         self.frames: dict[str, bool] = {}
         """This says for each of them that is a data frame whether it can be read again."""
         self.on_commit: dict[str, tuple[str, Transaction | None]] = {}

@@ -63,6 +63,13 @@ class Clause:
     star: Star | None = None
     message: Piece | None = None
 
+    @property
+    def is_valid(self) -> bool:
+        """Return whether the action fits the rows: only one without a target row is inserted, and never changed."""
+        if self.action in (Action.NOTHING, Action.ERROR):
+            return True
+        return (self.action is Action.INSERT) == (self.match is Match.BY_TARGET)
+
 
 @dataclass(frozen=True, slots=True)
 class DmlParts:
@@ -223,9 +230,9 @@ def _clause(reader: Reader, index: int, end: int) -> Clause | None:
     condition = reader.piece(index + 1, then) if reader.word(index) == "AND" else None
     word, index = reader.word(then + 1), then + 2
     match word:
-        case "DELETE":
+        case "DELETE" if index == end:
             return Clause(match, Action.DELETE, condition)
-        case "DO":
+        case "DO" if index + 1 == end:
             return Clause(match, Action.NOTHING, condition)
         case "ERROR":
             return Clause(match, Action.ERROR, condition, message=reader.piece(index, end))
@@ -260,6 +267,26 @@ def relation_name(source: str) -> str | None:
     return alias or name or (_UNNAMED if reader.word(1) in _QUERIES else None)
 
 
+def relation_names(source: str) -> list[str]:
+    """Return the alias or name of each relation in a FROM list, in order. Subqueries without one are omitted."""
+    reader, found, last = Reader(source), list[str](), list[str]()
+    is_item = True
+    for at in (index for index in range(reader.end) if reader.depths[index] == 0):
+        lexeme = reader.lexemes[at]
+        if lexeme.text == "," or lexeme.upper == "JOIN":
+            found, last, is_item = found + last, [], True
+        elif lexeme.upper in _AFTER_RELATION or lexeme.upper in _JOIN_KINDS:
+            is_item = False
+        elif is_item and lexeme.kind in (Kind.WORD, Kind.QUOTED) and lexeme.upper not in _ITEM_KEYWORDS:
+            last = [lexeme.identifier]
+        elif is_item and lexeme.text == "(" and not last and reader.word(at + 1) not in _QUERIES:
+            inner = reader.piece(at + 1, reader.closing(at) or reader.end)
+            last = relation_names(inner.text) if inner else []
+    return found + last
+
+
+_JOIN_KINDS = frozenset({"ANTI", "ASOF", "POSITIONAL", "SEMI", "TABLESAMPLE"})
+_ITEM_KEYWORDS = frozenset({"AS", "LATERAL", "ONLY", "ORDINALITY", "WITH"})
 _UNNAMED = "unnamed_subquery"
 """DuckDB gives this name to the first subquery without an alias."""
 

@@ -89,6 +89,11 @@ def with_parameters_replaced(sql: str, replacement: Callable[[str], str | None])
     )
 
 
+def with_null_parameters(sql: str) -> str:
+    """Replace each parameter with NULL."""
+    return with_parameters_replaced(sql, lambda _: "NULL")
+
+
 def without_comments(sql: str) -> str:
     """Return a text with blanks in place of its comments."""
     return blanked(sql, ((lexeme.start, lexeme.end) for lexeme in scan(sql) if lexeme.kind is Kind.COMMENT))

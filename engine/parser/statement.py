@@ -30,7 +30,7 @@ from .names import object_name
 from .prepared import PreparedCommand, parse_prepared
 from .reader import Reader
 from .references import References
-from .returning import split_returning
+from .returning import has_queried_returning, split_returning
 from .split import single_statement
 from .table_lists import Name, drop_cascades, dropped_names, restarts_identity, truncated_names
 from .target import find_target
@@ -162,6 +162,11 @@ class Statement:
     def returning(self) -> str | None:
         """Return a write's RETURNING list, or None."""
         return self.head_and_returning[1]
+
+    @cached_property
+    def has_queried_returning(self) -> bool:
+        """Return whether a write's RETURNING list has a subquery or names a joined relation."""
+        return has_queried_returning(self.text)
 
     @cached_property
     def nested_writes(self) -> list[Statement]:

@@ -9,6 +9,7 @@ from ..types import fold, quote_identifier
 from .dml import parse_dml, without_schema
 from .lexer import Kind
 from .reader import Reader
+from .returning import has_queried_returning, returning_query
 from .target import name_of_target
 
 DML_VERBS = ("INSERT", "UPDATE", "DELETE", "MERGE", "TRUNCATE")
@@ -106,7 +107,9 @@ def as_queries(text: str) -> str:
         reader, parts, name = Reader(change), parse_dml(change), name_of_target(change)
         at = reader.find(0, "RETURNING")
         query = 'SELECT CAST(0 AS BIGINT) AS "Count"'
-        if at is not None and name is not None:
+        if has_queried_returning(change):
+            query = returning_query(change) or query
+        elif at is not None and name is not None:
             alias = quote_identifier((parts and parts.alias) or name[-1])
             table = ".".join(map(quote_identifier, name))
             listed = without_schema(change[reader.lexemes[at].end :], ("main", *name)[-2], name[-1])

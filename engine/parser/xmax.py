@@ -7,8 +7,7 @@ its value there. Any other path evaluates it as it is, and so fails instead of g
 from __future__ import annotations
 
 from ..types import quote_identifier
-from .edits import Edit, edited
-from .reader import Reader
+from .returning import with_qualified_stars
 
 XMAX = "error('xmax is not available for this table')"
 XMAX_COLUMN = "duckraft xmax"
@@ -28,9 +27,5 @@ def query_with_xmax(returning: str, rows: str, alias: str, marked: str) -> str:
     name, column = quote_identifier(alias), quote_identifier(XMAX_COLUMN)
     if XMAX not in returning:
         return f"SELECT {returning}\nFROM ({rows}) AS {name}"
-    reader = Reader(returning)
-    stars = (reader.lexemes[at] for at, _ in reader.listed(0, reader.end) if reader.symbol(at) == "*")
-    listed = edited(returning, (Edit(star.start, star.end, f"{name}.*") for star in stars)).replace(
-        XMAX, column
-    )
+    listed = with_qualified_stars(returning, alias).replace(XMAX, column)
     return f"SELECT {listed}\nFROM ({rows}) AS {name} POSITIONAL JOIN (SELECT {column} FROM {marked})"

@@ -24,6 +24,7 @@ from ...catalog.uncommitted import changed_distributed_tables
 from ...commands import locks, prepared_statements
 from ...commands.files.input_files import reading_files
 from ...dml.listed_rows import unless_optional
+from ...dml.temporary import used_defaults
 from ...dml.uploaded_rows import with_uploaded_rows
 from ...errors import NotSupportedError, OperationalError
 from ...executor.catalog_names import catalog_names
@@ -567,9 +568,11 @@ def _with_locks_counted(context: Context, statement: Statement, result: Result) 
 
 def _reject_sequence_use(context: Context, statement: Statement) -> None:
     """Reject a statement that would draw from a sequence on this replica. Only the primary knows the next value."""
-    if statement.kind in _NO_LOCAL_SEQUENCE_USE or not catalog_names(context.gateway).may_advance(
-        statement.text
-    ):
+    is_definition = statement.kind is StatementKind.CREATE_TABLE and statement.create_table.query is None
+    may_advance = catalog_names(context.gateway).may_advance
+    if statement.kind in _NO_LOCAL_SEQUENCE_USE or (is_definition and statement.is_temporary):
+        return
+    if not any(map(may_advance, (statement.text, *used_defaults(context, statement)))):
         return
     if statement.kind is StatementKind.PREPARED and statement.verb != "EXECUTE":
         return

@@ -123,7 +123,7 @@ def _is_cheaper_as_written(evaluation: Evaluation, groups: int) -> bool:
     plan, connections = evaluation.plan, evaluation.context.connections
     if connections.uploaded_rows is not None:
         return False
-    if plan.verb == "INSERT" and plan.merge.matched and (plan.returning or connections.refuses_repeated_keys):
+    if plan.verb == "INSERT" and plan.merge.matched and (plan.returning or connections.has_strict_upserts):
         return False
     return plan.merge.is_set or (
         groups == 1 and not (plan.merge.source_alias or plan.target.enforced.parents)

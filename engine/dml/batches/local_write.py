@@ -122,7 +122,7 @@ class LocalWrite:
         is_harmless = merge.is_set or (
             self.plan.copied is not None and not merge.unmatched and self.plan.verb != "MERGE"
         )
-        if not (is_upsert or is_harmless) or (is_upsert and self._context.connections.refuses_repeated_keys):
+        if not (is_upsert or is_harmless) or (is_upsert and self._context.connections.has_strict_upserts):
             raise UnsupportedError("two rows have the same key")
         return self._lookup.values(merge.key, take(source, sorted(first.values()))), is_upsert * (
             len(source) - len(first)

@@ -114,6 +114,8 @@ def merge_of_change(target: BatchTable, parts: DmlParts) -> Merge:
         for clause in parts.clauses
     ):
         raise UnsupportedError(NO_KEY)
+    if not all(clause.is_valid for clause in parts.clauses):
+        raise UnsupportedError("the action of a clause does not fit its rows")
     clauses: dict[Match, list[When]] = {Match.MATCHED: [], Match.BY_TARGET: []}
     for clause in parts.clauses:
         values = [None if value is None else value.text for value in clause.values]

@@ -75,8 +75,8 @@ class SessionConnections:
         """These notices from successful statements have not yet been delivered to the client."""
         self.is_subscriber = False
         """This is true if the session applies a subscription, and so is the only writer of its mirrored tables."""
-        self.refuses_repeated_keys = False
-        """If this is true, INSERT … ON CONFLICT DO UPDATE rejects input that repeats a key, as in PostgreSQL."""
+        self.has_strict_upserts = False
+        """If this is true, an upsert rejects input that repeats a key or violates a constraint, as in PostgreSQL."""
         self.wants_exact: WantsExact | None = None
         """The running write passes this to `run_returning`."""
         self.remote: Remote | None = None

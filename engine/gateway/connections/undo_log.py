@@ -9,15 +9,17 @@ notifies the user that all other changes remain.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 
 from ... import interruption
 from ...adapter import duck
 from ...errors import Error
 from ...lazy import dataclass
+from ...parser.constraints import ForeignKeyClause
 from ...types import fold, fold_sql, quote_identifier
 from ..shards.definitions import defaults_and_generated
+from .self_references import delete_in_rounds, insert_in_rounds, references_to_itself
 
 KINDS = ("TABLE", "VIEW", "SEQUENCE")
 INTERNAL_PREFIXES = ("duckraft_", "__duckraft_")
@@ -105,6 +107,10 @@ def _undo(connection: duck.Connection, change: _Change, name: str) -> None:
     if not change.copy:
         duck.execute(connection, f"DROP {change.kind} {name}")
         return
+    query = "SELECT table_name, sql FROM system.main.duckdb_tables() WHERE table_oid = ?"
+    if links := references_to_itself(*duck.rows(connection, query, [change.oid])[0]):
+        _restore_in_rounds(connection, name, change.copy, links)
+        return
     duck.begin(connection)
     try:
         duck.execute(connection, f"DELETE FROM {name}; INSERT INTO {name} BY NAME FROM {change.copy}")
@@ -112,6 +118,26 @@ def _undo(connection: duck.Connection, change: _Change, name: str) -> None:
         duck.clean_up(connection, "ROLLBACK")
         raise
     duck.execute(connection, "COMMIT")
+
+
+def _restore_in_rounds(
+    connection: duck.Connection, name: str, copy: str, links: Sequence[ForeignKeyClause]
+) -> None:
+    """Restore the rows of a temporary table that references itself, whose rows one statement cannot replace."""
+
+    def run(sql: str) -> int:
+        return int(duck.rows(connection, sql)[0][0])
+
+    names = [quote_identifier(row[0]) for row in duck.rows(connection, f"DESCRIBE {copy}")]
+    is_same = " AND ".join(f"parent.{column} IS NOT DISTINCT FROM saved.{column}" for column in names)
+    try:
+        try:  # Unchanged rows are kept if possible, since another table may reference them.
+            delete_in_rounds(run, name, f"NOT EXISTS (FROM {copy} AS saved WHERE {is_same})", links)
+        except Error:
+            delete_in_rounds(run, name, "true", links)
+    finally:
+        run(f"DELETE FROM {copy} AS saved WHERE EXISTS (FROM {name} AS parent WHERE {is_same})")
+        insert_in_rounds(run, lambda source: f"INSERT OR IGNORE INTO {name} BY NAME {source}", copy, links)
 
 
 def _qualified_name(place: list[str]) -> str:

@@ -167,17 +167,30 @@ def column_of(table: Table, name: str) -> Column:
 
 
 @contextmanager
-def stand_in(connection: duck.Connection, table: Table, described: TableColumns, name: str) -> Iterator[None]:
+def stand_in(
+    connection: duck.Connection,
+    table: Table,
+    described: TableColumns,
+    name: str,
+    modifiers: Mapping[str, str] | None = None,
+    checks: Sequence[str] = (),
+) -> Iterator[None]:
     """Provide `temp.name` during the block, as an empty table with the ordinary and generated columns of `table`.
 
-    It has no constraints, because DuckDB checks those when it writes rows, not when it binds a statement.
+    Binding a statement needs no constraints. To have rows checked, pass the SQL of `checks`, and `modifiers` such as
+    NOT NULL by folded column name.
     """
-    generated = described.generated
-    columns = ", ".join(
-        f"{quote_identifier(column.name)} {column.type}"
-        + (f" GENERATED ALWAYS AS ({generated[column.name]})" if column.name in generated else "")
+    generated, modifiers = described.generated, modifiers or {}
+    defined = (
+        f"{quote_identifier(column.name)} {column.type} "
+        + (
+            f"GENERATED ALWAYS AS ({generated[column.name]})"
+            if column.name in generated
+            else modifiers.get(fold(column.name), "")
+        )
         for column in table.columns
     )
+    columns = ", ".join([*defined, *checks])
     definition = f"AS FROM {described.like} LIMIT 0" if described.like else f"({columns})"
     duck.execute(connection, f"CREATE OR REPLACE TEMP TABLE {name} {definition}")
     try:

@@ -172,3 +172,20 @@ def test_all_columns_of_a_join_must_be_named(session: Session) -> None:
 def test_error_positions_refer_to_the_original_sql(session: Session) -> None:
     sql = "MERGE INTO t USING s ON t.k = s.k WHEN MATCHED AND s.a > ? THEN UPDATE SET a = ? + nosuch"
     assert error_of(session, sql, [1, 2]).position == sql.index("nosuch") + 1
+
+
+@pytest.mark.parametrize(("kind", "dialect"), [("", "duckdb"), ("TEMP", "postgresql")])
+def test_an_action_must_fit_its_clause(session: Session, kind: str, dialect: str) -> None:
+    session.execute(f"CREATE {kind} TABLE fitting (id INT PRIMARY KEY, n INT)")
+    session.execute("INSERT INTO fitting VALUES (1, 1), (3, 3)")
+    session.execute(f"SET dialect = {dialect}")
+    for clause in (
+        "MATCHED THEN INSERT VALUES (7, 7)",
+        "NOT MATCHED BY SOURCE THEN INSERT VALUES (7, 7)",
+        "NOT MATCHED THEN DELETE",
+        "NOT MATCHED THEN UPDATE SET n = 7",
+        "MATCHED THEN DELETE WHERE false",
+    ):
+        merge = f"MERGE INTO fitting USING (VALUES (1), (2)) AS s (k) ON id = k WHEN {clause}"
+        assert error_of(session, merge).sqlstate == "42601", clause
+    assert rows(session, "SELECT * FROM fitting ORDER BY id") == [(1, 1), (3, 3)]
