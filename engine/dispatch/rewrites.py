@@ -19,6 +19,7 @@ from ..gateway.results.result import Result
 from ..node_requests import HasWaiters
 from ..parser.classify import StatementKind
 from ..parser.enums import parse_alter_type
+from ..parser.like_clauses import like_clauses
 from ..parser.locks import may_lock_rows
 from ..parser.policies import VIEW_OPTIONS
 from ..parser.statement import Statement
@@ -63,6 +64,11 @@ def handle_dependents(
             return created
         if not is_view and not context.client.node:
             statement = policies.translated(context, statement)
+    is_new_table = statement.kind is StatementKind.CREATE_TABLE and not parameters
+    if is_new_table and "like" in statement.text.lower() and (clauses := like_clauses(statement.lexemes)):
+        from ..ddl.table_like import create_table_like
+
+        return create_table_like(context, statement, clauses)
     if statement.kind is StatementKind.ALTER and (altered := parse_alter_type(statement.text)) is not None:
         from ..ddl.enums.statement import alter_type
 

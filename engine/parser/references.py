@@ -274,6 +274,8 @@ class _Reader:
         elif word == "WITH" and self._begins_ctes(index):
             level.is_recursive = following == "RECURSIVE"
             self._begin(level, _Clause.WITH, index + level.is_recursive)
+        elif word == "LIKE" and level.clause is _Clause.COLUMNS and index == level.element:
+            level.wants = _TARGET
         elif word == "REFERENCES":
             level.wants = _PARENT
         elif word == "TABLE" and before in ("OLD", "NEW") and following:

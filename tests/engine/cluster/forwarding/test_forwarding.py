@@ -240,6 +240,22 @@ def test_sequences_advance_on_the_primary(node: Node, replica: Session) -> None:
         assert error_of(replica, sql).sqlstate == "0A000", sql
 
 
+def test_a_temporary_table_takes_the_rows_that_need_no_sequence(replica: Session) -> None:
+    replica.execute("CREATE SEQUENCE s")
+    replica.execute("CREATE TABLE numbered (id BIGINT DEFAULT nextval('s'), n INT)")
+    replica.execute("CREATE TEMP TABLE staging (LIKE numbered INCLUDING DEFAULTS)")
+    replica.execute("INSERT INTO staging VALUES (7, 1), (1, 1)")
+    for sql in (
+        "INSERT INTO staging (n) VALUES (2)",
+        "UPDATE staging SET id = DEFAULT",
+        "WITH w AS (INSERT INTO staging BY NAME SELECT 2 AS n) SELECT 1",
+    ):
+        assert error_of(replica, sql).sqlstate == "0A000", sql
+    gone = "WITH gone AS (DELETE FROM staging USING t WHERE t.id = staging.id RETURNING t.n) FROM gone"
+    assert rows(replica, gone) == [("a",)]
+    assert rows(replica, "FROM staging") == [(7, 1)]
+
+
 @pytest.mark.not_slow
 def test_temporary_tables_are_local_and_their_rows_are_shipped_on_demand(
     node: Node, replica: Session
