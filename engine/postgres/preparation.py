@@ -49,6 +49,7 @@ from .pg_catalog.types import (
     catalog_type_name,
     duckdb_type,
     is_unbounded,
+    nested_array_type,
     pg_type,
     with_catalog_types,
 )
@@ -476,19 +477,22 @@ class Preparer(Generic[_P]):
         described = self._state.session.describe(text, [duckdb_type(oid) if oid else None for oid in types])
         reported = zip(types, described.parameters, strict=False)
         named = catalog_type_name if is_catalog else str
-        return tuple(
-            oid if duckdb_type(oid) else pg_type(named(kind)).oid for oid, kind in reported
-        ), described
+        return tuple(oid if duckdb_type(oid) else self._oid(named(kind)) for oid, kind in reported), described
 
     def _with_inferred_types(self, text: str, types: tuple[int, ...]) -> tuple[int, ...]:
         """Replace declared string types by the types that the parameters' positions require, such as `bytea`."""
         if not _TEXTS.isdisjoint(types):
             places = complex_parameter_types(self._state.session.context, text)
             return tuple(
-                pg_type(places[number]).oid if number in places and oid in _TEXTS else oid
+                self._oid(places[number]) if number in places and oid in _TEXTS else oid
                 for number, oid in enumerate(types, start=1)
             )
         return types
+
+    def _oid(self, kind: str) -> int:
+        """Return the OID that a parameter of a DuckDB type has in the session's dialect."""
+        is_postgresql = self._state.session.context.settings.dialect is Dialect.POSTGRESQL
+        return ((is_postgresql and nested_array_type(kind)) or pg_type(kind)).oid
 
     def known_columns(self, prepared: _P) -> tuple[Column, ...] | None:
         """Return the result columns if they are known without execution, or else None. DML is described on demand."""

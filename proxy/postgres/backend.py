@@ -225,7 +225,13 @@ class Backend:
             return
         cursor = self._state.cursors.find(message.name) if message.name not in self._portals else None
         if cursor is not None:
-            shape = shape_of_text(self._state, cursor.text, cursor.result.columns, (int(cursor.binary),))
+            shape = shape_of_text(
+                self._state,
+                cursor.text,
+                cursor.result.columns,
+                (int(cursor.binary),),
+                self._state.session.dialect,
+            )
             self._link.send(shape.description)
             return
         portal = self._portal(message.name)

@@ -16,7 +16,8 @@ from typing import TYPE_CHECKING
 from duckraft.engine.api import Context, ShapePart
 from duckraft.engine.data_api import duck
 from duckraft.engine.errors import Error
-from duckraft.engine.postgres.api import INFORMATION, SCHEMA, column_names, relations
+from duckraft.engine.parser.api import Dialect
+from duckraft.engine.postgres.api import INFORMATION, SCHEMA, column_names, relations, types
 from duckraft.engine.types import Column, fold, fold_sql
 
 if TYPE_CHECKING:
@@ -33,16 +34,19 @@ def origins(context: Context, sql: str) -> tuple[Origin, ...]:
     return _ORIGINS.cached(context.gateway, sql, lambda: _resolve_uncached(context, sql))
 
 
-def client_columns(columns: Sequence[Column], found: Sequence[Origin], query: str) -> list[Column]:
+def client_columns(
+    columns: Sequence[Column], found: Sequence[Origin], query: str, dialect: Dialect
+) -> list[Column]:
     """Return result columns with the names and declared types that the client should see.
 
     `found` holds their origins, and `query` is the text that the client wrote.
     """
     names = column_names(query, [column.name for column in columns])
     declared = [origin.declared for origin in found] if len(found) == len(columns) else [""] * len(columns)
-    return [
+    named = [
         Column(name, column.type, kind) for name, column, kind in zip(names, columns, declared, strict=True)
     ]
+    return types.with_nested_arrays(named) if dialect is Dialect.POSTGRESQL else named
 
 
 def _resolve_uncached(context: Context, sql: str) -> tuple[Origin, ...]:

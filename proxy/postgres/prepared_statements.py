@@ -124,7 +124,9 @@ def shape_of(
     if known is None:
         own = prepared.own
         text = prepared.text if own is None else own.source
-        known = shape_of_text(state, "" if prepared.is_literal else text, columns, formats, prepared.query)
+        known = shape_of_text(
+            state, "" if prepared.is_literal else text, columns, formats, prepared.dialect, prepared.query
+        )
         if keeps and prepared.own is None:
             prepared.shapes[key] = known
         prepared.last_shape = (inputs, known) if may_repeat else None

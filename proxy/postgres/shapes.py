@@ -10,6 +10,7 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
 from duckraft.engine.lazy import dataclass
+from duckraft.engine.parser.api import Dialect
 from duckraft.engine.postgres.api import NO_COLUMN
 from duckraft.engine.types import Column
 
@@ -44,13 +45,18 @@ class _WithoutColumns(RowEncoder):
 
 
 def shape_of_text(
-    state: ClientState, text: str, columns: Sequence[Column], formats: tuple[int, ...], query: str = ""
+    state: ClientState,
+    text: str,
+    columns: Sequence[Column],
+    formats: tuple[int, ...],
+    dialect: Dialect,
+    query: str = "",
 ) -> Shape:
     """Build the RowDescription and row encoder for DuckDB SQL `text`. `query` is the text that the client wrote."""
     if columns and all(column.name == NO_COLUMN for column in columns):
         return Shape(writer.row_description([]), _WithoutColumns(()))
     found = origins(state.session.context, text) if text else ()
-    described = client_columns(columns, found, query)
+    described = client_columns(columns, found, query, dialect)
     if len(found) != len(columns):
         found = ()
     return Shape(

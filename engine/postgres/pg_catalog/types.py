@@ -170,7 +170,7 @@ def pg_type(duckdb_type: str) -> PgType:
     """Return the PostgreSQL type for a DuckDB type, which is spelled as DESCRIBE prints it.
 
     A list of scalars is an array, and so is a fixed-size ARRAY of any depth. Lists of lists need not be rectangular, so
-    they are JSON, like structs, maps and unions.
+    they are JSON, like structs, maps and unions, except in PostgreSQL's dialect (`nested_array_type`).
     """
     element, dimensions = split_array_type(duckdb_type)
     scalar = _BY_OID[_scalar_oid(element)]
@@ -236,6 +236,22 @@ def catalog_type_name(duckdb_type: str) -> str:
 def with_catalog_types(columns: Sequence[Column]) -> tuple[Column, ...]:
     """Return a catalog query's result columns, with unsigned types retyped as `oid`, `int2vector` or `oidvector`."""
     return tuple(replace(column, type=catalog_type_name(column.type)) for column in columns)
+
+
+def nested_array_type(duckdb_type: str) -> PgType | None:
+    """Return the array type that a list of lists of scalars has in PostgreSQL's dialect, or None for other types."""
+    element, dimensions = split_array_type(duckdb_type)
+    return flat if len(dimensions) > 1 and (flat := pg_type(f"{element}[]")).element else None
+
+
+def with_nested_arrays(columns: Sequence[Column]) -> list[Column]:
+    """Return columns in which each list of lists is declared as its `nested_array_type`."""
+    return [
+        replace(column, declared=f"{_BY_OID[array.element].name}[]")
+        if not column.declared and (array := nested_array_type(column.type))
+        else column
+        for column in columns
+    ]
 
 
 def duckdb_type(oid: int) -> str | None:

@@ -54,7 +54,7 @@ def array_items(text: str) -> list[str | None] | None:
         items = parse_array(text)
     except ValueError:
         return None
-    return None if _depth(items) > 1 or [] in items else items
+    return None if dimensions_of(items) > 1 or [] in items else items
 
 
 def parse_array(data: str) -> list[Any]:
@@ -143,10 +143,10 @@ def _check_rectangular(value: list[Any]) -> None:
         raise ValueError("subarrays have different lengths")
     for row in rows:
         _check_rectangular(row)
-    if len({_depth(row) for row in rows}) > 1:
+    if len({dimensions_of(row) for row in rows}) > 1:
         raise ValueError("subarrays have different depths")
 
 
-def _depth(value: Any) -> int:
+def dimensions_of(value: Any) -> int:
     """Return how deeply lists nest along their first elements: 0 for a scalar or an empty list."""
-    return 1 + _depth(value[0]) if isinstance(value, list) and value else 0
+    return 1 + dimensions_of(value[0]) if isinstance(value, list) and value else 0

@@ -7,12 +7,12 @@ from collections.abc import Callable
 from functools import cached_property, lru_cache, partial
 from typing import Any
 
-from ...errors import DataError
+from ...errors import DataError, NotSupportedError
 from ...lazy import dataclass
 from ...parser.declared_types import MAX_PRECISION
 from ..pg_catalog.types import split_array_type
 from . import scalars, temporal
-from .arrays import map_elements, parse_array
+from .arrays import dimensions_of, map_elements, parse_array
 from .datetimes import DateTime, parse_time, parse_timestamp
 from .intervals import parse_interval
 from .options import InputOptions
@@ -114,9 +114,20 @@ def normalized(value: Any, kind: str, options: InputOptions) -> Any:
                 detail=str(cause),
                 hint='Write an array as {1,2} or {"a b",NULL}.',
             ) from None
+    check_dimensions(dimensions_of(value), kind)
     if not isinstance(value, list | tuple) or input_of(element_type(kind)) is None:
         return value
     return map_elements(value, partial(normalized, kind=element_type(kind), options=options))
+
+
+def check_dimensions(count: int, kind: str) -> None:
+    """Raise NotSupportedError if an array has more dimensions than a DuckDB list type can hold."""
+    element, dimensions = split_array_type(kind)
+    if count > len(dimensions) and element != "JSON":  # A subarray is a valid document.
+        raise NotSupportedError(
+            f"an array with {count} dimensions does not fit type {kind.lower()}",
+            hint=f"Declare the type with all its dimensions: {element.lower()}{'[]' * count}.",
+        )
 
 
 @lru_cache(maxsize=256)

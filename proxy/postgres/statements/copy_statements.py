@@ -25,8 +25,8 @@ from duckraft.engine.data_api import (
     skipped_lines_notice,
 )
 from duckraft.engine.errors import DataError, Error, IntegrityError, ProgrammingError
-from duckraft.engine.parser.api import significant
-from duckraft.engine.postgres.api import Statement, engine_name_of, translated
+from duckraft.engine.parser.api import Dialect, significant
+from duckraft.engine.postgres.api import Statement, engine_name_of, translated, types
 from duckraft.engine.types import Column, fold, quote_identifier
 
 from ...spool import Spool
@@ -75,7 +75,9 @@ class CopyIn(Statement):
         names = [column.name for column in self.columns]
         match options.format:
             case "binary":
-                self._reader = BinaryReader(name, self.columns, self._state.input_options)
+                has_arrays = self._state.session.dialect is Dialect.POSTGRESQL
+                sent = types.with_nested_arrays(self.columns) if has_arrays else self.columns
+                self._reader = BinaryReader(name, sent, self._state.input_options)
             case "csv":
                 self._reader = CsvReader(name, names, options)
             case _:
@@ -239,7 +241,8 @@ class CopyOut(Statement):
 
         result = self._ensure_result()
         context, query = self._state.session.context, self._query()
-        described = client_columns(result.columns, origins(context, translated(context, query)), query)
+        found = origins(context, translated(context, query))
+        described = client_columns(result.columns, found, query, context.settings.dialect)
         writer = writer_for(self._text.options, self._state.with_interval_style(described))
         yield writer.start()
         try:

@@ -22,8 +22,7 @@ _SPECIAL = re.compile(rb'(["\\])')
 
 def array_text(value: Sequence[Any], element: Callable[[Any], bytes], dimensions: int = 1) -> bytes:
     """Encode an array as text such as `{1,NULL,"a b"}`. `element` encodes each non-NULL value."""
-    shape(value, dimensions)
-    return _nested_text(value, element, dimensions)
+    return _nested_text(value, element, dimensions) if shape(value, dimensions) else b"{}"
 
 
 def array_binary(
@@ -46,13 +45,19 @@ def array_binary(
 
 
 def shape(value: Sequence[Any], dimensions: int) -> tuple[int, ...]:
-    """Return an array's length in each dimension, or () if it is empty. Raises DataError for a NULL subarray."""
+    """Return an array's length in each dimension, or () if it is empty. Raises DataError unless it is rectangular."""
     lengths: list[int] = []
     rows: list[Any] = [value]
     for _ in range(dimensions):
         if any(row is None for row in rows):
             raise DataError(
                 "a PostgreSQL array cannot contain a NULL subarray",
+                sqlstate="2202E",
+                hint="Select the value as JSON with to_json(…).",
+            )
+        if len(set(map(len, rows))) > 1:
+            raise DataError(
+                "the subarrays of a PostgreSQL array must have the same length",
                 sqlstate="2202E",
                 hint="Select the value as JSON with to_json(…).",
             )

@@ -36,3 +36,22 @@ def test_rows_may_have_no_columns(client: Client, sql: str, rows: int) -> None:
     client.backend.handle(m.Query(sql))
     assert client.row_description() == b"\0\0"
     assert client.say(m.Query(sql)) == f"T {'D() ' * rows}C(SELECT {rows}) ZI"
+
+
+def test_a_list_of_lists_is_an_array_in_postgresqls_dialect(client: Client) -> None:
+    ragged, square = (
+        "SELECT [[1], [2, 3]]",
+        "SELECT array_agg(array[n, NULL] ORDER BY id) FROM t WHERE id < 3",
+    )
+    assert "D([[1], [2, 3]])" in client.say(m.Query(ragged))
+    client.say(m.Query("SET dialect = postgresql"))
+    assert "D({{a,NULL},{b,NULL}})" in client.say(m.Query(square))
+    client.backend.handle(m.Query(square))
+    assert struct.unpack("!I", client.row_description()[-12:-8]) == (1009,)
+    assert "2202E" in client.say(m.Query(ragged))
+
+
+def test_summer_time_continues_after_2037(client: Client) -> None:
+    client.say(m.Query("SET timezone = 'Europe/Berlin'"))
+    for moment in ("2037-07-01 00:00:00+02", "2040-07-01 00:00:00+02", "2040-12-01 00:00:00+01"):
+        assert f"D({moment})" in client.say(m.Query(f"SELECT timestamptz '{moment}'"))

@@ -29,6 +29,7 @@ from .postgraphile import FIRST_ALIAS, for_postgraphile
 from .reserved_words import WORDS
 from .set_operations import with_typed_branches
 from .short_rows import with_column_lists
+from .statement_forms import with_statement_forms
 
 _NOTHING: Mapping[str, str] = MappingProxyType({})
 _NEEDS_REWRITE = re.compile(
@@ -151,6 +152,7 @@ def _rewrite_schema_dependent(context: Context, sql: str) -> str:
     These are identity values, TRUNCATE … CASCADE, GROUP BY a primary key, `pg_get_serial_sequence`, and upserts.
     """
     folded = fold(sql)
+    sql = with_statement_forms(context, sql, folded, partial(translated, context))
     if "insert" in folded and ("xmax" in folded or (".*" in folded and "conflict" in folded)):
         from .upserts import with_upsert_idioms
 

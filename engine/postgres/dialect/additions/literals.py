@@ -28,7 +28,7 @@ from ....parser.fingerprint import fingerprint
 from ....parser.lexer import Kind, Lexeme, significant
 from ....parser.value_lists import find_value_list
 from ....types import fold, quote_string
-from ...values.arrays import array_literal, list_literal
+from ...values.arrays import MAX_DIMENSIONS, array_literal, list_literal
 from ...values.casts import names_of
 from ...values.datetimes import MONTH, RELATIVE_DAYS, WEEKDAY
 from ...values.inputs import PLAIN_TIMESTAMP, PLAIN_UUID, fits_digits, is_plain, normalized, shortened
@@ -233,6 +233,8 @@ def _edits(finder: TargetTypes, at: int, kinds: frozenset[str], options: InputOp
     """Yield the edit, if any, that normalizes the string at a lexeme index. Raises errors.Error."""
     lexemes = finder.lexemes
     lexeme, text, kind = lexemes[at], lexemes[at].string or "", min(kinds, default="")
+    if finder.is_quantified(at):  # ANY and ALL take the elements of all dimensions.
+        kinds = frozenset(kind + "[]" * MAX_DIMENSIONS * kind.endswith("]") for kind in kinds)
     try:
         value = normalized_for_all(text, kinds, options)
     except DataError as error:

@@ -38,7 +38,7 @@ def with_upsert_idioms(context: Context, sql: str) -> str:
     return edited(sql, edits) if edits else sql
 
 
-def _outside_subqueries(reader: Reader, start: int, end: int) -> Iterator[int]:
+def outside_subqueries(reader: Reader, start: int, end: int) -> Iterator[int]:
     """Yield the indexes of the lexemes that no subquery encloses, whose names may mean something else."""
     while start < end:
         if reader.symbol(start) == "(" and reader.word(start + 1) in ("SELECT", "FROM", "WITH"):
@@ -51,7 +51,7 @@ def _outside_subqueries(reader: Reader, start: int, end: int) -> Iterator[int]:
 def _whole_rows(reader: Reader, parts: InsertParts, names: Sequence[str]) -> Iterator[Edit]:
     """Yield the edits that spell out `t.*` and `excluded.*` after DO."""
     lexemes, end = reader.lexemes, reader.find(0, "RETURNING")
-    for at in _outside_subqueries(
+    for at in outside_subqueries(
         reader, reader.find(0, "DO") or reader.end, reader.end if end is None else end
     ):
         is_row = folded_at(lexemes, at) in (fold(parts.alias or parts.name[-1]), "excluded")
@@ -77,10 +77,10 @@ def _xmax(reader: Reader, parts: InsertParts, names: Sequence[str]) -> Iterator[
         return
     value = XMAX if parts.handles_conflicts and not parts.ignores else "0"
     for first, end in reader.listed(start + 1, reader.end):
-        has_alias = _ends_with_alias(reader, first, end)
+        has_alias = ends_with_alias(reader, first, end)
         spans = [
             (at - 2 * (reader.symbol(at - 1) == "."), at)
-            for at in _outside_subqueries(reader, first, end - has_alias)
+            for at in outside_subqueries(reader, first, end - has_alias)
             if folded_at(lexemes, at) == "xmax"
             and (
                 reader.symbol(at - 1) != "."
@@ -102,8 +102,8 @@ def _xmax(reader: Reader, parts: InsertParts, names: Sequence[str]) -> Iterator[
             yield Edit(after, after, dict(implicit_aliases(lexemes)).get(after, f' AS "{name}"'))
 
 
-def _ends_with_alias(reader: Reader, first: int, end: int) -> bool:
-    """Return whether an item of RETURNING ends with its name, with or without AS."""
+def ends_with_alias(reader: Reader, first: int, end: int) -> bool:
+    """Return whether an item of a select list or RETURNING ends with its name, with or without AS."""
     if end - first < 2 or reader.lexemes[end - 1].kind not in (Kind.WORD, Kind.QUOTED):
         return False
     follows_value = reader.symbol(end - 2) in ("", ")", "]") and reader.word(end - 2) not in _BEFORE_OPERAND
