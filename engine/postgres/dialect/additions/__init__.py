@@ -22,12 +22,14 @@ from ....types import fold
 from ...pg_catalog.layout import INFORMATION, SCHEMA
 from ..operators.rewriter import with_operators
 from .assignments import with_assignment_casts, with_quotients_cast, with_using
+from .escapes import without_escapes
 from .literals import with_normalized_literals, without_plain_rows
 from .missing_types import STORED_AS_TEXT
 from .postgraphile import FIRST_ALIAS, for_postgraphile
 from .reserved_words import WORDS
 from .set_operations import with_typed_branches
 from .short_rows import with_column_lists
+from .statement_forms import with_statement_forms
 
 _NOTHING: Mapping[str, str] = MappingProxyType({})
 _NEEDS_REWRITE = re.compile(
@@ -103,7 +105,7 @@ def translated(
     number or name. `values` holds their values; a caller that passes them must translate again for each run if
     `depends_on_values` is true. Raises errors.Error.
     """
-    verb = first_word(sql)
+    sql, verb = without_escapes(sql), first_word(sql)
     if verb in ("CREATE", "ALTER") and leading(sql, 2)[-1].upper == "POLICY":
         return sql  # Each of its conditions is translated as a query.
     if verb in ("CREATE", "ALTER") and any(lexeme.upper == "TABLE" for lexeme in leading(sql, 6)):
@@ -150,6 +152,7 @@ def _rewrite_schema_dependent(context: Context, sql: str) -> str:
     These are identity values, TRUNCATE … CASCADE, GROUP BY a primary key, `pg_get_serial_sequence`, and upserts.
     """
     folded = fold(sql)
+    sql = with_statement_forms(context, sql, folded, partial(translated, context))
     if "insert" in folded and ("xmax" in folded or (".*" in folded and "conflict" in folded)):
         from .upserts import with_upsert_idioms
 
