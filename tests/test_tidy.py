@@ -36,6 +36,7 @@ BEYOND_ONE_MODULE = {
     "tests/engine/ddl/test_keyword_names.py",
     "tests/engine/dispatch/test_leading_comments.py",
     "tests/engine/gateway/test_every_setting.py",
+    "tests/engine/postgres/dialect/functions/test_shared_functions.py",
     "tests/engine/postgres/pg_catalog/test_clients.py",
     "tests/engine/postgres/pg_catalog/test_relations.py",
     "tests/engine/cluster/distributed/writes/test_batches.py",

@@ -175,28 +175,9 @@ def _name(lexemes: list[Lexeme], index: int, context: RewriteContext) -> Generat
             yield Edit(lexeme.start, lexemes[last].end, "")
             return last + 1
     last = index + 2 if name == "pg_catalog" and follows == "." else index
-    if text_at(lexemes, last + 1) == "(":
-        if folded_at(lexemes, last) == "set_config":
-            raise NotSupportedError(
-                "set_config() is only supported over the PostgreSQL protocol, in a SELECT with no other "
-                "expressions",
-                hint="Run SELECT set_config(…) or SET as a separate statement.",
-                position=lexeme.start + 1,
-            )
-        is_lastval = folded_at(lexemes, last) == "lastval" and text_at(lexemes, last + 2) == ")"
-        if is_lastval and before.upper() not in ("MACRO", "FUNCTION") and not context.has_macro("lastval"):
-            yield Edit(lexeme.start, lexemes[last + 2].end, PLACEHOLDER)
-            return last + 3
-        called = folded_at(lexemes, last)
-        if called == "acldefault":
-            raise NotSupportedError(
-                "acldefault() with this catalog is not supported",
-                hint=_PG_DUMP_HINT,
-                position=lexeme.start + 1,
-            )
-        if called in _WITHOUT_PARENTHESES.values() and text_at(lexemes, last + 2) == ")" and _writes(lexemes):
-            yield Edit(lexeme.start, lexemes[last + 2].end, _constant(called, context))
-            return last + 3
+    if text_at(lexemes, last + 1) == "(" and (sql := _session_call(lexemes, index, last, context)):
+        yield Edit(lexeme.start, lexemes[last + 2].end, sql)
+        return last + 3
     if name in ("pg_catalog", "information_schema") and follows == ".":
         if folded_at(lexemes, index + 2) == "current_setting":
             return (yield from _setting(lexemes, index, index + 2))
@@ -242,6 +223,30 @@ def _name(lexemes: list[Lexeme], index: int, context: RewriteContext) -> Generat
             _constant(_WITHOUT_PARENTHESES[name], context) if _writes(lexemes) else call,
         )
     return index + 1
+
+
+def _session_call(lexemes: list[Lexeme], first: int, last: int, context: RewriteContext) -> str | None:
+    """Return the SQL that replaces a call without arguments, such as `lastval()`, or None for other functions.
+
+    The name spans `first` to `last`. Raises NotSupportedError for `set_config` and `acldefault`.
+    """
+    name, position = folded_at(lexemes, last), lexemes[first].start + 1
+    if name == "set_config":
+        raise NotSupportedError(
+            "set_config() is only supported over the PostgreSQL protocol, in a SELECT with no other expressions",
+            hint="Run SELECT set_config(…) or SET as a separate statement.",
+            position=position,
+        )
+    if name == "acldefault":
+        raise NotSupportedError(
+            "acldefault() with this catalog is not supported", hint=_PG_DUMP_HINT, position=position
+        )
+    if text_at(lexemes, last + 2) != ")":
+        return None
+    if name == "lastval":
+        is_own = text_at(lexemes, first - 1).upper() in ("MACRO", "FUNCTION") or context.has_macro(name)
+        return None if is_own else PLACEHOLDER
+    return _constant(name, context) if name in _WITHOUT_PARENTHESES.values() and _writes(lexemes) else None
 
 
 def _user(lexemes: list[Lexeme], index: int, context: RewriteContext) -> str:

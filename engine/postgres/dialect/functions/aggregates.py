@@ -63,7 +63,7 @@ def every(call: Call) -> Operand:
 
 
 def average(call: Call) -> Operand:
-    """Declare the average of exact numbers as a quotient (`numerics.py`)."""
+    """Declare the average of exact numbers as a quotient (`operators/numerics.py`)."""
     (value,), modifiers = call.operands, call.modifiers()
     quotient = numerics.keep(call)
     if value.is_volatile or numerics.is_quotient(value):

@@ -32,7 +32,7 @@ def _finite(function: str) -> str:
 
 
 _BUCKET = checked(
-    "CAST(CASE WHEN {n} IS NULL OR {low} IS NULL OR {high} IS NULL THEN NULL"
+    "CAST(CASE WHEN {x} IS NULL OR {n} IS NULL OR {low} IS NULL OR {high} IS NULL THEN NULL"
     " WHEN if({low} < {high}, {x} < {low}, {x} > {low}) THEN 0"
     " WHEN if({low} < {high}, {x} >= {high}, {x} <= {high}) THEN {n} + 1"
     " ELSE least(floor(#) + 1, {n}) END AS INTEGER)",
