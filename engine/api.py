@@ -27,7 +27,9 @@ if TYPE_CHECKING:
     from .catalog.sources import API, paused_for_copy
     from .catalog.store import CatalogStore
     from .cdc.ingest import formats, screening
-    from .cdc.ingest.requests import write_once
+    from .cdc.ingest.merging import load_sql
+    from .cdc.ingest.options import LOAD_CHOICES, LOAD_OPTIONS, LoadOptions, load_options
+    from .cdc.ingest.requests import check_client_statement, write_once
     from .cdc.ingest.targets import Presence, Target, writable_target
     from .cluster.distributed.routing import is_distributed_ddl
     from .cluster.partitions.group_staging import referenced_rows

@@ -50,6 +50,7 @@ _SPARSE: dict[type, tuple[str, ...]] = {
     ArchiveSettings: ("capture",),
     Column: ("declared", "enum"),
     Definition: ("needs", "shown"),
+    KafkaSource: ("topic_id", "removes_rows"),
     Sequence: ("identity",),
     UniqueKey: ("nulls_equal",),
     TableOptions: ("keeps_expired", "rollup_of", "rollup_query", "rollup_merge"),

@@ -23,7 +23,9 @@ class KafkaSource:
     """A `KafkaSource` loads one topic into the table with the key `table`.
 
     `revision` is new after each statement on the source. `error` is why it has stopped, and is empty if a user has
-    paused it.
+    paused it. `topic_id` is Kafka's id of the topic that the offsets belong to, if that is known. `removes_rows` says
+    that an update deletes the row that it moves to another key or out of the query's filter, which sources of earlier
+    releases do not until they are altered.
     """
 
     name: str
@@ -35,6 +37,8 @@ class KafkaSource:
     revision: str = ""
     is_paused: bool = False
     error: str = ""
+    topic_id: str = ""
+    removes_rows: bool = False
 
     def option(self, name: str, default: str = "") -> str:
         """Return the value of an option."""

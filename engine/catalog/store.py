@@ -27,6 +27,7 @@ from .archive_settings import ArchiveSettings
 from .codec import MalformedCatalogError, catalog_from_json, catalog_pieces
 from .model import Catalog
 from .resharding import Resharding
+from .sources import KafkaSource
 from .stored_keys import has_case_variants
 from .subscriptions import need_newest_format
 from .triggers import triggers_of
@@ -89,8 +90,19 @@ FORMAT_WITH_SOURCES = 18
 FORMAT_WITH_EQUAL_NULLS = 19
 """This format marks keys with NULLS NOT DISTINCT, which earlier releases would not enforce."""
 
-NEWEST_FORMAT = FORMAT_WITH_EQUAL_NULLS
+FORMAT_WITH_SOURCE_OPTIONS = 20
+"""This format marks sources that remove rows, or have one of `_SOURCE_OPTIONS`, which earlier releases would ignore."""
 
+NEWEST_FORMAT = FORMAT_WITH_SOURCE_OPTIONS
+
+_SOURCE_OPTIONS = (
+    "on_conflict",
+    "version_column",
+    "epoch_unit",
+    "date_order",
+    "unknown_fields",
+    "key_format",
+)
 _AS_STORED = json.JSONEncoder()
 _CANONICAL = json.JSONEncoder(sort_keys=True, separators=(",", ":"))
 
@@ -233,9 +245,17 @@ def for_archive(data: bytes) -> bytes:
     return encode(stripped(decode(data))) if b'"conninfo"' in data or b'"brokers"' in data else data
 
 
+def source_format(source: KafkaSource) -> int:
+    """Return the earliest format that can represent a source."""
+    is_newer = source.removes_rows or any(map(source.option, _SOURCE_OPTIONS))
+    return FORMAT_WITH_SOURCE_OPTIONS if is_newer else FORMAT_WITH_SOURCES
+
+
 def _format_of(catalog: Catalog) -> int:
     """Return the earliest format that can represent the catalog, so that as many releases as possible can read it."""
     levels = () if catalog.uncommitted is None else catalog.uncommitted.levels
+    if FORMAT_WITH_SOURCE_OPTIONS in map(source_format, catalog.sources):
+        return FORMAT_WITH_SOURCE_OPTIONS
     if any(map(_has_equal_nulls, (catalog, *(level.before for level in levels)))):
         return FORMAT_WITH_EQUAL_NULLS
     if catalog.sources:

@@ -57,7 +57,12 @@ def has_type(kind: str, name: str) -> bool:
 
 def replace_with_varchar(kind: str, name: str) -> str:
     """Replace the scalar types that match the regular expression `name` by VARCHAR, at any depth."""
-    return re.sub(rf"{_QUOTED}|\b(?:{name}){_END}", lambda found: found[1] or "VARCHAR", kind)
+    return replace_scalars(kind, name, "VARCHAR")
+
+
+def replace_scalars(kind: str, name: str, other: str) -> str:
+    """Replace the scalar types that match the regular expression `name` by another, at any depth."""
+    return re.sub(rf"{_QUOTED}|\b(?:{name}){_END}", lambda found: found[1] or other, kind)
 
 
 def _bare(kind: str) -> str:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import contextmanager
 from functools import partial
 from http import HTTPStatus
 from pathlib import Path
@@ -33,8 +33,18 @@ def received(
     if int(request.headers.get("content-length", 0)) > limit_bytes:
         raise too_large_error("the body", limit_bytes)
 
-    def stored(pieces: Iterable[bytes], what: str) -> IO[bytes]:
-        file = files.enter_context(SpooledTemporaryFile(_IN_MEMORY_BYTES, dir=str(directory)))  # noqa: SIM115
+    with stored(chunks, "the body", limit_bytes, directory) as body:
+        if encoding == "identity":
+            yield body
+            return
+        with stored(_decompressed(body, encoding), "the decompressed body", limit_bytes, directory) as plain:
+            yield plain
+
+
+@contextmanager
+def stored(pieces: Iterable[bytes], what: str, limit_bytes: int, directory: Path) -> Iterator[IO[bytes]]:
+    """Yield a temporary file with some bytes. Raises errors.Error, which names them `what`, beyond a limit."""
+    with SpooledTemporaryFile(_IN_MEMORY_BYTES, dir=str(directory)) as file:
         try:
             for piece in pieces:
                 if file.tell() + len(piece) > limit_bytes:
@@ -42,14 +52,8 @@ def received(
                 file.write(piece)
             file.seek(0)
         except OSError as error:
-            raise file_error(error, "cannot store the request's body") from None
-        return file
-
-    with ExitStack() as files:
-        body = stored(chunks, "the body")
-        yield (
-            body if encoding == "identity" else stored(_decompressed(body, encoding), "the decompressed body")
-        )
+            raise file_error(error, f"cannot store {what}") from None
+        yield file
 
 
 def _decompressed(file: IO[bytes], encoding: str) -> Iterator[bytes]:

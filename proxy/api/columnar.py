@@ -15,7 +15,7 @@ from typing import IO
 
 import pyarrow as pa
 
-from duckraft.engine.api import Target, formats
+from duckraft.engine.api import LoadOptions, Target, formats
 from duckraft.engine.errors import DataError, Error, OperationalError
 
 from ..lines.arrow_validation import checked_schema
@@ -27,15 +27,17 @@ _conversions = threading.Semaphore(2)
 
 
 def columnar_fields(
-    body: IO[bytes], target: Target, limit_bytes: int, directory: Path
+    body: IO[bytes], target: Target, options: LoadOptions, limit_bytes: int, directory: Path
 ) -> Iterator[formats.Fields]:
     """Yield the fields of each batch of rows. Raises errors.Error."""
     if not body.seek(0, os.SEEK_END):
         raise DataError("the body is empty", sqlstate="22P03")
     if not _is_plain_arrow(stream := _mapped(body)):
         checked_schema(stream := _converted(body, limit_bytes, directory))
-    reader, count, size_bytes = pa.ipc.open_stream(pa.py_buffer(stream)), 0, 0
-    target.check_names(names := formats.distinct_names(reader.schema.names))
+    reader, count, size_bytes = pa.ipc.open_stream(source := pa.BufferReader(pa.py_buffer(stream))), 0, 0
+    names = formats.distinct_names(reader.schema.names)
+    if not options.ignores_unknown or target.positions.keys().isdisjoint(names):
+        target.check_names(names)
     for batch in reader:
         if (size_bytes := size_bytes + sum(column.nbytes for column in batch.columns)) > limit_bytes:
             raise too_large_error("the decoded body", limit_bytes)  # Columns can share their buffers.
@@ -45,6 +47,8 @@ def columnar_fields(
                 range(count + 1, count + 1 + len(part)), dict(zip(names, part.columns, strict=True))
             )
             count += len(part)
+    if source.tell() < source.size():
+        raise DataError(f"invalid Arrow data: {conversion.TRAILING_DATA}", sqlstate="22P03")
 
 
 def _mapped(file: IO[bytes]) -> memoryview:

@@ -7,8 +7,10 @@ database stay the same, and no statement may have changed it. No body is stored 
 from __future__ import annotations
 
 import asyncio
+import os
+import re
 from collections.abc import Iterable, Iterator, Mapping
-from contextlib import closing, suppress
+from contextlib import ExitStack, closing, suppress
 from functools import partial
 from http import HTTPStatus
 from itertools import chain
@@ -25,7 +27,7 @@ from ..first_user import LOGINS_OFF
 from ..http.authorization import Authorizer, RefusedError
 from ..server import RUN_WHILE_PAUSED
 from ..wire_protocol import ConnectionLost
-from .bodies import received
+from .bodies import received, stored
 from .loads import Load
 from .messages import MAX_RECORD_BYTES, HttpError, Request, Response, encoded, error_response
 from .openapi import description
@@ -35,6 +37,8 @@ if TYPE_CHECKING:
     from ..server import Server
 
 _TABLES, _QUERY, _DESCRIPTION = "/v1/tables/", "/v1/query", "/v1/openapi.json"
+_ABSOLUTE = re.compile(r"https?://([^/?]*)", re.IGNORECASE)
+_BLOCK_BYTES = 1 << 16
 _HANDSHAKE = b"\x16"
 
 
@@ -95,8 +99,11 @@ class ApiConnection(Connection[bytes]):
 
     def _answer(self, head: h11.Request) -> None:
         """Send the response to a request."""
-        path, _, options = head.target.decode("latin-1").partition("?")
+        target = head.target.decode("latin-1")
         headers = {name.decode(): value.decode("latin-1") for name, value in head.headers}
+        if absolute := _ABSOLUTE.match(target):  # Its host takes the place of the header's (RFC 9112, 3.2.2).
+            target, headers["host"] = target[absolute.end() :], absolute[1]
+        path, _, options = target.partition("?")
         request = Request(head.method.decode(), unquote(path), dict(parse_qsl(options, True)), headers)
         try:
             self._route(request)
@@ -123,11 +130,13 @@ class ApiConnection(Connection[bytes]):
             raise HttpError(HTTPStatus.FORBIDDEN, "web pages may not use this API", "42501")
         if request.path not in (_QUERY, _DESCRIPTION) and not request.path.startswith(_TABLES):
             raise HttpError(HTTPStatus.NOT_FOUND, f"there is no such route; {_DESCRIPTION} lists them")
-        if request.method != (method := "GET" if request.path == _DESCRIPTION else "POST"):
-            raise HttpError(HTTPStatus.METHOD_NOT_ALLOWED, f"this route takes {method}", Allow=method)
+        if request.method not in (methods := ("GET", "HEAD") if request.path == _DESCRIPTION else ("POST",)):
+            raise HttpError(
+                HTTPStatus.METHOD_NOT_ALLOWED, f"this route takes {methods[0]}", Allow=", ".join(methods)
+            )
         limit_bytes = self.server.limits.message_bytes
         if request.path == _DESCRIPTION:
-            self._respond(Response(encoded(description(limit_bytes))))
+            self._respond(Response(encoded(description(limit_bytes))), has_body=request.method == "GET")
             return
         self._log_in(request)
         self.listening.statements += 1
@@ -215,10 +224,18 @@ class ApiConnection(Connection[bytes]):
         if isinstance(body, bytes):
             headers.append(("Content-Length", str(len(body))))
             body = (whole for whole in [body * has_body])
-        with closing(body):
-            first = next(body)
+        with closing(body), ExitStack() as files:
+            chunks: Iterator[bytes] = body
+            if not isinstance(response.body, bytes) and self._http.their_http_version == b"1.0":
+                # Without chunks, only a length tells a complete body from one that an error has ended.
+                what, limit_bytes = "a response over HTTP/1.0", self.server.limits.message_bytes
+                file = files.enter_context(stored(body, what, limit_bytes, self.served.gateway.scratch.path))
+                headers.append(("Content-Length", str(file.seek(0, os.SEEK_END))))
+                file.seek(0)
+                chunks = iter(partial(file.read, _BLOCK_BYTES), b"")
+            first = next(chunks, b"")
             self._send(h11.Response(status_code=status, reason=status.phrase, headers=headers))
-            for chunk in filter(None, chain([first], body)):
+            for chunk in filter(None, chain([first], chunks)):
                 self._send(h11.Data(chunk))
         self._send(h11.EndOfMessage())
         self.flush()

@@ -6,14 +6,18 @@ of its own, whose memory and output are limited. Its argument is the limit of th
 
 from __future__ import annotations
 
+import mmap
 import resource
 import sys
+from contextlib import suppress
 
 import pyarrow as pa
 import pyarrow.parquet
 
 TOO_LARGE, INVALID = 3, 4
 """These are exit statuses."""
+TRAILING_DATA = "more follows its end; send each stream or file in a request of its own"
+_PARQUET = b"PAR1"
 _BASE_BYTES, _BATCH_ROWS, _MAX_CPU_S = 384 << 20, 8192, 120
 
 
@@ -42,7 +46,8 @@ def plain_type(kind: pa.DataType) -> pa.DataType:
 def _convert(limit_bytes: int) -> None:
     """Convert the input. Raises MemoryError beyond a limit."""
     source = pa.memory_map("/dev/stdin")
-    if source.read_at(4, 0) == b"PAR1":
+    if is_parquet := source.read_at(4, 0) == _PARQUET:
+        _check_is_one_file()
         file = pyarrow.parquet.ParquetFile(source)
         given, batches = file.schema_arrow, file.iter_batches(_BATCH_ROWS, use_threads=False)
     else:
@@ -56,6 +61,20 @@ def _convert(limit_bytes: int) -> None:
             if sys.stdout.buffer.tell() + plain.nbytes > limit_bytes:
                 raise MemoryError
             writer.write_batch(plain)
+    if not is_parquet and source.tell() < source.size():
+        raise ValueError(TRAILING_DATA)
+
+
+def _check_is_one_file() -> None:
+    """Raise ValueError for Parquet files in a row, of which a reader would take the first's data for the last's."""
+    with mmap.mmap(sys.stdin.fileno(), 0, prot=mmap.PROT_READ) as data:
+        end = 0
+        while (end := data.find(2 * _PARQUET, end + 1)) > 0:
+            with suppress(OSError, pa.ArrowException):  # The bytes are part of a value.
+                pyarrow.parquet.read_metadata(pa.BufferReader(data[: end + len(_PARQUET)]))
+                break
+    if end > 0:
+        raise ValueError(TRAILING_DATA)
 
 
 def main(limit_bytes: int) -> int:

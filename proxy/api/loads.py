@@ -7,18 +7,30 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import closing, suppress
+from dataclasses import replace
 from typing import IO
 
-from duckraft.engine.api import Presence, Session, Target, formats, screening, writable_target
+from duckraft.engine.api import (
+    LOAD_OPTIONS,
+    Presence,
+    Session,
+    Target,
+    formats,
+    load_options,
+    load_sql,
+    screening,
+    writable_target,
+)
 from duckraft.engine.data_api import BatchAction
 from duckraft.engine.errors import DataError, Error, IntegrityError, ProgrammingError
 
 from ..spool import Spool
 from .columnar import columnar_fields
-from .messages import ARROW, CSV, NDJSON, PARQUET, RecordError, Request, Response, too_large_error
-from .records import csv_fields, ndjson_fields
+from .csv_records import csv_fields
+from .json_records import json_fields
+from .messages import ARROW, CSV, JSON, NDJSON, PARQUET, RecordError, Request, Response, too_large_error
 
-MEDIA_TYPES = (NDJSON, CSV, PARQUET, ARROW)
+MEDIA_TYPES = (NDJSON, JSON, CSV, PARQUET, ARROW)
 ACTIONS = {
     "error": BatchAction.INSERT,
     "ignore": BatchAction.IGNORE,
@@ -33,13 +45,19 @@ class Load:
     """A `Load` checks all that it can before the body is received. Raises errors.Error."""
 
     def __init__(self, session: Session, request: Request, table: str, limit_bytes: int) -> None:
-        request.check_options("on_conflict", "delimiter")
+        request.check_options("delimiter", *LOAD_OPTIONS)
         self._session, self._request, self._limit_bytes = session, request, limit_bytes
         self._media_type = request.media_type(*MEDIA_TYPES)
         self._action = ACTIONS[request.choice("on_conflict", ACTIONS)]
-        self._delimiter = formats.checked_delimiter(request.options.get("delimiter", ","))
+        delimiter = request.options.get("delimiter")
+        self._delimiter = "" if delimiter is None else formats.checked_delimiter(delimiter)
+        self._options = load_options(request.options)
+        if self._media_type == CSV:  # Spreadsheets write dates in the order of their locale.
+            self._options = replace(self._options, ambiguous_marks="./-")
         self._directory = session.context.gateway.scratch.path
         self._overwrites = self._action in (BatchAction.REPLACE, BatchAction.UPSERT)
+        if self._options.version_column and not self._overwrites:
+            raise ProgrammingError("version_column requires on_conflict=replace or update", sqlstate="22023")
         self._table = table
         self._target = self._current_target()
 
@@ -60,6 +78,7 @@ class Load:
         target = writable_target(self._session.context, self._table)
         if self._overwrites:
             target.check_has_key(f"on_conflict={self._request.options['on_conflict']}")
+            target.version_position(self._options)
         return target
 
     def _attempt(self, body: IO[bytes]) -> Response:
@@ -74,7 +93,7 @@ class Load:
         """Write the rows of the body, and return their count."""
         faults, presence, size_bytes, target = formats.Faults(), Presence(), 0, self._target
         for fields in self._fields(body, faults):
-            rows = target.stage(self._session.context, fields, presence, faults)
+            rows = target.stage(self._session.context, fields, self._options, presence, faults)
             if faults:
                 raise RecordError(min(faults), faults[min(faults)])
             if (size_bytes := size_bytes + rows.nbytes) > _MAX_EXPANSION * self._limit_bytes:
@@ -83,17 +102,19 @@ class Load:
         if not spool.count:
             return 0
         staged = spool.rows()
-        write = target.write(staged.schema, presence, self._action)
-        sql = write.sql(target.latest_rows_sql(staged.schema)) if self._overwrites else write.sql()
+        sql = load_sql(target, staged.schema, presence, self._options, self._action)
         return self._session.execute(sql, rows=staged, written=sql).rowcount
 
     def _fields(self, body: IO[bytes], faults: formats.Faults) -> Iterator[formats.Fields]:
         """Decode the body, a part at a time."""
-        if self._media_type == NDJSON:
-            return ndjson_fields(body, self._target, faults, is_uniform=self._action is BatchAction.UPSERT)
-        if self._media_type == CSV:
-            return csv_fields(body, self._target, self._delimiter, faults)
-        return columnar_fields(body, self._target, self._limit_bytes, self._directory)
+        target, options, media_type = self._target, self._options, self._media_type
+        if media_type in (NDJSON, JSON):
+            return json_fields(body, target, options, faults, has_lines=media_type == NDJSON)
+        if media_type == CSV:
+            return csv_fields(
+                body, target, options, faults, delimiter=self._delimiter, charset=self._request.charset
+            )
+        return columnar_fields(body, target, options, self._limit_bytes, self._directory)
 
     def _located(self, error: Error, spool: Spool) -> Error:
         """Return the error of the first bad line, or `error` if the user's own queries find none."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Callable, Collection, Generator, Mapping
 from dataclasses import dataclass, field
 from hashlib import file_digest, sha256
@@ -18,6 +19,10 @@ MAX_RECORD_BYTES = 16 << 20
 """This limits a line of a load, and the body of a query."""
 MAX_KEY_CHARS = 255
 
+_WEIGHT = re.compile(r";\s*q=([01](?:\.\d*)?)")
+_UNLISTED = 0.0001
+"""A type that `Accept` does not list is below all that it lists, but above those that it excludes."""
+_CHARSET = re.compile(r';\s*charset="?([\w.:-]+)', re.IGNORECASE)
 _STATUSES = {
     **dict.fromkeys(("08", "40", "53", "55P03", "57", "58"), HTTPStatus.SERVICE_UNAVAILABLE),
     **dict.fromkeys(("23503", "23505", "55"), HTTPStatus.CONFLICT),
@@ -83,6 +88,25 @@ class Request:
                 HTTPStatus.UNSUPPORTED_MEDIA_TYPE, f"Content-Type must be one of: {', '.join(accepted)}"
             )
         return found
+
+    def accepted(self, offered: Mapping[str, str]) -> list[str]:
+        """Return the names of some media types, the best by `Accept` first. Those that it excludes come last."""
+        weights = dict[str, float]()
+        for item in self.headers.get("accept", "").lower().split(","):
+            weight = _WEIGHT.search(item)
+            weights[item.partition(";")[0].strip()] = float(weight[1]) if weight else 1.0
+
+        def rank(name: str) -> tuple[float, bool]:
+            ranges = offered[name], f"{offered[name].partition('/')[0]}/*", "*/*"
+            weight = next((weights[known] for known in ranges if known in weights), _UNLISTED)
+            return -weight, offered[name] not in weights
+
+        return sorted(offered, key=rank)
+
+    @property
+    def charset(self) -> str:
+        """Return the encoding that `Content-Type` names, or ""."""
+        return found[1] if (found := _CHARSET.search(self.headers.get("content-type", ""))) else ""
 
     @property
     def idempotency_key(self) -> str | None:

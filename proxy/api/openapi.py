@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from duckraft.engine.api import LOAD_CHOICES
 from duckraft.engine.version import __version__
 
 from .bodies import ENCODINGS
@@ -13,6 +14,11 @@ from .queries import FORMATS
 
 _TEXT, _INTEGER = {"type": "string"}, {"type": "integer"}
 _BYTES = {"schema": {"type": "string", "format": "binary"}}
+_MEANINGS = {
+    "epoch_unit": "The unit of dates and timestamps that are numbers since 1970.",
+    "date_order": "The order of day, month and year in dates such as 04.03.2026.",
+    "unknown_fields": "What becomes of a field that no column has.",
+}
 _ERRORS = {
     "400": "The request, its statement or one of its records is invalid.",
     "401": "The login has failed.",
@@ -42,7 +48,16 @@ def description(limit_bytes: int) -> dict[str, Any]:
         {JSON: {"schema": _object(["count"], count=_INTEGER)}},
         _parameter("name", "path", "The table, in SQL syntax.", examples=["events"]) | {"required": True},
         _parameter("on_conflict", "query", "What becomes of a row whose key exists.", enum=list(ACTIONS)),
-        _parameter("delimiter", "query", "The delimiter of CSV.", minLength=1, maxLength=1, default=","),
+        _parameter(
+            "delimiter", "query", "The delimiter of CSV, which is else detected.", minLength=1, maxLength=1
+        ),
+        _parameter(
+            "version_column", "query", "A record has no effect if its row has a higher value in this column."
+        ),
+        *(
+            _parameter(name, "query", _MEANINGS[name], enum=list(choices))
+            for name, choices in LOAD_CHOICES.items()
+        ),
     )
     statement = _object(["sql"], sql=_TEXT, parameters={"type": ["array", "object", "null"]})
     rows = _object(

@@ -10,8 +10,8 @@ from typing import IO, Any
 import msgspec
 import pyarrow as pa
 
-from duckraft.engine.api import Result, Session, always
-from duckraft.engine.data_api import texts
+from duckraft.engine.api import Result, Session, always, check_client_statement
+from duckraft.engine.data_api import has_type, texts
 from duckraft.engine.errors import Error, NotSupportedError, ProgrammingError
 from duckraft.engine.parser.api import ROW_WRITES, Statement, StatementKind
 
@@ -34,11 +34,10 @@ class Query:
     def __init__(self, request: Request, body: IO[bytes]) -> None:
         request.check_options("format")
         request.media_type(JSON)
-        accepted = sorted(FORMATS, key=lambda name: FORMATS[name] not in request.headers.get("accept", ""))
         self._request, self._body, self._media_type = (
             request,
             body,
-            FORMATS[request.choice("format", accepted)],
+            FORMATS[request.choice("format", request.accepted(FORMATS))],
         )
         try:
             self._given = msgspec.json.decode(body.read(), type=_Body)
@@ -61,6 +60,7 @@ class Query:
     def run(self, session: Session) -> Response:
         """Start the statement. Raises errors.Error."""
         sql, given = self._given.sql, self._given.parameters or []
+        check_client_statement(session, sql)
         parameters = (
             {name: decode_tagged(value) for name, value in given.items()}
             if isinstance(given, dict)
@@ -101,15 +101,25 @@ def _json(result: Result) -> Generator[bytes]:
 def _csv(result: Result) -> Generator[bytes]:
     """Yield a header and rows that a load reads as the same values."""
     encoder, rows = row_encoder(result.columns), result.fetchmany()
-    blobs = [at for at, column in enumerate(result.columns) if column.type == "BLOB"]
+    blobs = {at for at, column in enumerate(result.columns) if has_type(column.type, "BLOB")}
     yield _csv_line([column.name for column in result.columns])
     while rows:
-        values = msgspec.json.Decoder().decode_lines(encoder.lines(rows))
-        for at in blobs:
-            for row, fields in zip(rows, values, strict=True):
-                fields[at] = None if row[at] is None else f"\\x{row[at].hex()}"
-        yield b"".join(map(_csv_line, values))
+        if blobs:
+            rows = [
+                tuple(_in_hex(value) if at in blobs else value for at, value in enumerate(row))
+                for row in rows
+            ]
+        yield b"".join(map(_csv_line, msgspec.json.Decoder().decode_lines(encoder.lines(rows))))
         rows = result.fetchmany()
+
+
+def _in_hex(value: Any) -> Any:
+    """Replace the bytes in a value by the text that COPY reads as them."""
+    if isinstance(value, bytes):
+        return f"\\x{value.hex()}"
+    if isinstance(value, dict):
+        return {_in_hex(key): _in_hex(item) for key, item in value.items()}
+    return type(value)(map(_in_hex, value)) if type(value) in (list, tuple) else value
 
 
 def _csv_line(values: Sequence[Any]) -> bytes:

@@ -6,12 +6,15 @@ A repetition waits for the lock of that row, on whichever node it arrives, even 
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import suppress
 from hashlib import sha256
 from uuid import UUID
 
 from ... import crashpoints
-from ...catalog.sources import ANSWER_REQUEST, CLAIM_REQUEST, READ_REQUEST
-from ...errors import IntegrityError, SerializationError
+from ...catalog.sources import ANSWER_REQUEST, CLAIM_REQUEST, INGEST_SCHEMA, READ_REQUEST, REQUEST_STATEMENTS
+from ...errors import Error, IntegrityError, ProgrammingError, SerializationError
+from ...parser.lexer import significant
+from ...types import fold
 from ..sessions import LocalSession
 from .state import create_table, transaction
 
@@ -32,6 +35,25 @@ def write_once(session: LocalSession, key: str, digest: bytes, write: Callable[[
         session.execute(ANSWER_REQUEST, [id_, count], written=ANSWER_REQUEST)
     crashpoints.reach("request-committed")
     return count, False
+
+
+def check_client_statement(session: LocalSession, sql: str) -> None:
+    """Raise ProgrammingError (42501) if a client has sent one of the statements that `write_once` may run for it.
+
+    Only the node that has received a request can tell the two apart.
+    """
+    context, texts = session.context, [sql]
+    if "requests" not in fold(sql) or context.gateway.access.is_unrestricted(context.client):
+        return
+    with suppress(Error):  # Running it reports that.
+        texts.append(context.frontend.translate_nested(sql))
+    if not set(map(_words, REQUEST_STATEMENTS)).isdisjoint(map(_words, texts)):
+        raise ProgrammingError(f"permission denied for table {INGEST_SCHEMA}.requests", sqlstate="42501")
+
+
+def _words(sql: str) -> tuple[str, ...]:
+    """Return the folded tokens of a statement."""
+    return tuple(fold(lexeme.identifier) for lexeme in significant(sql) if lexeme.text != ";")
 
 
 def _first_count(session: LocalSession, id_: UUID, content: UUID) -> int:

@@ -1,12 +1,14 @@
 """A `Target` arranges decoded fields as *staged rows* of a table, and describes the batch write that casts them.
 
-Staged rows have their record's `number`, `is_deleted`, and `c<i>` for column i of the table. If that has a default,
-`m<i>` says that the record lacks it. Text stays text, so their schema does not depend on the records.
+Staged rows have their record's `number`, `is_deleted`, and `c<i>` for column i of the table. If that has a default, or
+the records are partial, `m<i>` says that the record lacks it. Text stays text, so their schema does not depend on the
+records. A source adds `u<i>` for a column in which some records keep the stored value.
 """
 
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
+from copy import copy
 from dataclasses import dataclass, field
 from functools import partial
 from typing import TYPE_CHECKING
@@ -17,18 +19,19 @@ from ...adapter.arrow_types import compute
 from ...cluster.forwarding.collations import collations_of
 from ...dml.batch_writes import BatchAction, BatchWrite
 from ...dml.table_names import resolve_table
-from ...errors import DataError, ProgrammingError
+from ...errors import DataError, IntegrityError, ProgrammingError
 from ...gateway.catalog_cache import per_catalog_version
 from ...gateway.schema.columns import current_columns
 from ...gateway.shards.definitions import constraints_of, nullable_columns, table_ddl
 from ...gateway.shards.names import user_table
 from ...parser.constraints import uses_column
 from ...postgres.column_bounds import bound_of
-from ...postgres.values.columns import check_bound, column_sql, normalized_column
 from ...postgres.values.options import options_of
-from ...types import Column, fold, quote_identifier
+from ...types import INTEGER_TYPES, Column, fold, quote_identifier
 from ...wal.rows import INPUT_ROWS
-from .formats import Faults, Fields, texts_of, unknown_column_error
+from .formats import Faults, Fields, unknown_column_error
+from .options import LoadOptions
+from .values import cast_sql, staged_values
 
 if TYPE_CHECKING:
     from ...catalog.objects import Table
@@ -36,6 +39,7 @@ if TYPE_CHECKING:
     from ...gateway.gateway import Gateway
 
 NUMBER, IS_DELETED = "number", "is_deleted"
+_VERSION_TYPES = (*INTEGER_TYPES, "DECIMAL", "DOUBLE", "DATE", "TIMESTAMP")
 
 
 @dataclass(slots=True)
@@ -84,77 +88,102 @@ class Target:
                 f'{purpose} requires a primary key on table "{self.table.name}"', sqlstate="42P10"
             )
 
+    def version_position(self, options: LoadOptions) -> int | None:
+        """Return the position of the version column, if one is named. Raises ProgrammingError."""
+        if not options.version_column:
+            return None
+        self.check_names([options.version_column])
+        column = self.columns[at := self.positions[options.version_column]]
+        if at in self.key or not column.type.startswith(_VERSION_TYPES) or column.type.endswith("]"):
+            raise ProgrammingError(
+                f'column "{column.name}" cannot be the version_column',
+                sqlstate="42804",
+                hint="It must be a number, date or timestamp, and not part of the key.",
+            )
+        return at
+
+    def identified_by(self, names: Sequence[str]) -> Target:
+        """Return a description in which other columns than the primary key's identify a row."""
+        other = copy(self)
+        other.key = [self.positions[name] for name in names]
+        return other
+
     def stage(
         self,
         context: Context,
         fields: Fields,
+        options: LoadOptions,
         presence: Presence,
         faults: Faults,
         *,
         deleted: Collection[int] = (),
-        has_json_in_strings: bool = False,
     ) -> pa.RecordBatch:
         """Return staged rows, including those with faults, and add their columns to `presence`.
 
-        The records with the numbers `deleted` name a row to delete. `has_json_in_strings` means that the value of a
-        JSON column arrives as a string with its text.
+        The records with the numbers `deleted` name a row to delete. Raises ProgrammingError.
         """
         numbers, count = pa.array(fields.numbers, pa.int64()), len(fields.numbers)
         is_deleted = compute.is_in(numbers, pa.array(deleted, pa.int64()))
-        staged = {NUMBER: numbers, IS_DELETED: is_deleted}
+        staged, inputs = {NUMBER: numbers, IS_DELETED: is_deleted}, options_of(context)
         for name, at in self.positions.items():
-            column, is_given = self.columns[at], name in fields.columns
+            column, is_given, is_json = self.columns[at], name in fields.columns, name in fields.json
             values = fields.columns[name] if is_given else pa.nulls(count, pa.string())
             if deleted and at not in self.key:
                 values = values.filter(
                     compute.if_else(is_deleted, None, True), null_selection_behavior="emit_null"
                 )
-            report = partial(_report, faults, fields.numbers, column)
-            if at in self.defaults:
-                is_json = name in fields.json
+            if at in self.defaults or (options.is_partial and at not in self.key):
                 staged[f"m{at}"] = (
                     compute.equal(values, "").fill_null(False) if is_json else pa.repeat(not is_given, count)
                 )
                 presence.omitted.update([at] if staged[f"m{at}"].true_count else ())
-            if name in fields.json:
-                for row in _numeric_times(values, column):
-                    report(DataError("a date or time must be a string, not a number", sqlstate="22007"), row)
-                values = texts_of(values, keeps_quotes=column.type == "JSON" and not has_json_in_strings)
-            if values.type == pa.string():
-                check_bound(values, column, report, rounds=False)
-                values = normalized_column(values, column.type, options_of(context), report)
-            staged[f"c{at}"] = values
+            report = partial(_report, faults, fields.numbers, column)
+            staged[f"c{at}"] = staged_values(values, column, options, inputs, report, is_json=is_json)
             presence.given.update([at] if is_given else ())
+        if (version := self.version_position(options)) is not None:
+            message = f'the record has no value for the version column "{self.columns[version].name}"'
+            for number in numbers.filter(
+                compute.and_not(staged[f"c{version}"].is_null(), is_deleted)
+            ).to_pylist():
+                faults.setdefault(number, IntegrityError(message, sqlstate="23502"))
         return pa.RecordBatch.from_pydict(staged)
 
-    def value_sql(self, schema: pa.Schema, at: int) -> str:
-        """Return SQL that casts a column of staged rows to its type."""
-        column, name = self.columns[at], f"c{at}"
-        if schema.field(name).type == pa.string():
-            return column_sql(name, column)
+    def value_sql(self, schema: pa.Schema, at: int, name: str = "") -> str:
+        """Return SQL that casts a column of staged rows to its type. `name` is how the SQL refers to it."""
+        column, name = self.columns[at], name or f"c{at}"
+        if schema.field(f"c{at}").type == pa.string():
+            return cast_sql(name, column)
         bound = bound_of(column)
         return f"CAST({name if bound is None else bound.guarded(name)} AS {column.type})"
+
+    def with_default(self, value: str, at: int, qualifier: str = "") -> str:
+        """Return SQL for the value of a column, or for its default where a staged row lacks it."""
+        if at not in self.defaults:
+            return value
+        default = f"CAST(({self.defaults[at]}) AS {self.columns[at].type})"
+        return f"CASE WHEN {qualifier}m{at} THEN {default} ELSE {value} END"
 
     def collated(self, sql: str, at: int) -> str:
         """Return an expression with the collation of a column."""
         collation = self._collations.get(self.columns[at].name)
         return f"({sql}) COLLATE {collation}" if collation else sql
 
+    def grouping_sql(self, schema: pa.Schema) -> str:
+        """Return expressions that are equal for the staged rows of one key. A row without one is alone."""
+        key = ", ".join(self.collated(self.value_sql(schema, at), at) for at in self.key)
+        return f"{key}, CASE WHEN {' OR '.join(f'c{at} IS NULL' for at in self.key)} THEN {NUMBER} END"
+
     def latest_rows_sql(self, schema: pa.Schema) -> str:
         """Return a relation with the last staged row of each key, and the rows that leave their key to a default."""
-        key = ", ".join(self.collated(self.value_sql(schema, at), at) for at in self.key)
-        is_last = f"row_number() OVER (PARTITION BY {key} ORDER BY {NUMBER} DESC) = 1"
-        has_no_key = " OR ".join(f"c{at} IS NULL" for at in self.key)
-        return f"(SELECT * FROM {quote_identifier(INPUT_ROWS)} QUALIFY {is_last} OR {has_no_key})"
+        is_last = f"row_number() OVER (PARTITION BY {self.grouping_sql(schema)} ORDER BY {NUMBER} DESC) = 1"
+        return f"(SELECT * FROM {quote_identifier(INPUT_ROWS)} QUALIFY {is_last})"
 
     def write(self, schema: pa.Schema, presence: Presence, action: BatchAction) -> BatchWrite:
         """Return the write of staged rows. REPLACE sets all columns, and UPSERT only those that are given."""
         values, key = {}, {self.columns[at].name: self.value_sql(schema, at) for at in self.key}
         for at in range(len(self.columns)) if action is BatchAction.REPLACE else sorted(presence.given):
-            column, value = self.columns[at], self.value_sql(schema, at)
-            if at in presence.omitted:
-                value = f"CASE WHEN m{at} THEN CAST(({self.defaults[at]}) AS {column.type}) ELSE {value} END"
-            values[column.name] = value
+            value = self.value_sql(schema, at)
+            values[self.columns[at].name] = self.with_default(value, at) if at in presence.omitted else value
         action = BatchAction.UPSERT if action is BatchAction.REPLACE else action
         return BatchWrite(user_table(self.table), values, action, key)
 
@@ -196,11 +225,3 @@ def _report(faults: Faults, numbers: Sequence[int], column: Column, error: DataE
     """Record the error of a value as that of its record."""
     located = DataError(f'column "{column.name}": {error.message}', sqlstate=error.sqlstate, hint=error.hint)
     faults.setdefault(numbers[row], located)
-
-
-def _numeric_times(values: pa.Array, column: Column) -> list[int]:
-    """Return the rows with a JSON number for a temporal column. Its unit is unknown, and its digits may form a date."""
-    if not column.type.startswith(("DATE", "TIME", "INTERVAL")):
-        return []
-    is_number = compute.and_(compute.greater_equal(values, "-"), compute.less(values, ":"))
-    return list(compute.indices_nonzero(is_number).to_pylist())

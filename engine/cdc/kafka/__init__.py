@@ -12,6 +12,8 @@ Nodes may therefore disagree on who reads a partition, and no consumer group is 
     service     the statements, and the readers' lifetime
     reader      assignment, retries and lag
     loader      messages to transactions, with the isolation of bad ones
-    envelopes   messages to records (`avro`, `debezium`)
+    net_writes  the changes of a batch to statements
+    envelopes   messages to changes (`debezium`, `query`)
+    payloads    keys and values to records (`avro`, `schemas`)
     topic       the Kafka client (`options`)
 """

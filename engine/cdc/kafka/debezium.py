@@ -1,114 +1,149 @@
-"""Debezium encodes times as integers, and decimals and bytes in base64. Only its schema says which field is what."""
+"""A Debezium event has the row `before` and `after` a change, but with PostgreSQL's defaults neither is complete.
+
+`before` is null for an update, and has only the key for a deletion: its other columns are null, or zero if they are NOT
+NULL. `after` has a placeholder for each large value that has not changed. A change of the key is a deletion and a
+creation, which headers link.
+"""
 
 from __future__ import annotations
 
-from base64 import b64decode
-from collections.abc import Callable, Mapping
-from datetime import datetime, timedelta
-from decimal import Decimal
-from functools import lru_cache, partial
-from typing import Any
+import re
+from base64 import b64encode
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from contextlib import suppress
+from hashlib import md5
+from itertools import chain
+from typing import NamedTuple
+from uuid import UUID
 
 import msgspec
+import pyarrow as pa
 
+from ...adapter.arrow_types import compute
 from ...errors import DataError, NotSupportedError
-from ..ingest.formats import Record, json_record
+from ...parser.type_names import Type, parse_type
+from ...types import INTEGER_TYPES
+from ..ingest.formats import Faults, Fields, Record, json_record
+from ..ingest.targets import Target
+from ..ingest.values import map_scalars, type_names
+from .schemas import PLACEHOLDER, Schema, convert_record
+from .topic import Message
 
-Convert = Callable[[Any], str]
+NEW_KEY, OLD_KEY = "__debezium.newkey", "__debezium.oldkey"
+"""These headers mark the deletion and the creation of a change of the key."""
 
-_EPOCH = datetime(1970, 1, 1)
-_UNAVAILABLE = b"__debezium_unavailable_value"
-_UNAVAILABLE_FORMS = (_UNAVAILABLE, _UNAVAILABLE.hex().encode())
+_TEXT = PLACEHOLDER.decode()
+_UUID = str(UUID(bytes=md5(PLACEHOLDER, usedforsecurity=False).digest(), version=3))
+_STRINGS = (_TEXT, b64encode(PLACEHOLDER).decode(), f"\\x{PLACEHOLDER.hex()}", PLACEHOLDER.hex())
+_SCALARS = (*_STRINGS, f'{{"{_TEXT}":"{_TEXT}"}}', {_TEXT: _TEXT})
+_PLACEHOLDERS = (*_SCALARS, *([text] for text in (*_STRINGS, _UUID)), list(PLACEHOLDER))
+_TRACES = (
+    *(text.encode() for text in (_TEXT, _STRINGS[1], _STRINGS[3], _UUID)),
+    *(mark.join(b"%d" % byte for byte in PLACEHOLDER) for mark in (b",", b", ", b".0,", b".0, ")),
+)
+"""The JSON of each placeholder contains one of these."""
+_MAX_PLACEHOLDER_BYTES = 256
+_FILLER = re.compile(rb'null|false|\[\]|\{\}|"?(?:\\\\x|\{\}|AA==|(?:1970-01-01)?[-0:. TZ]*(?:E-\d+)?)"?')
+_BASE64 = re.compile(rb'"(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{4}|[A-Za-z0-9+/]{3}=|[A-Za-z0-9+/]{2}==)"')
+_ENCODED = frozenset({"BLOB", "BIT", "DECIMAL", "DOUBLE", "FLOAT", "BIGNUM", *INTEGER_TYPES})
+"""Bytes, bits or decimals may be meant for a column of these types."""
 
 
-def change_of(event: Record) -> tuple[Record, bool]:
-    """Return the row of a change event, and whether it was deleted. Raises DataError or NotSupportedError."""
-    schema = b"null"
-    if "op" not in event and "payload" in event:
-        schema, event = bytes(event.get("schema", schema)), json_record(bytes(event["payload"]))
-    if (operation := bytes(event.get("op", b""))) == b'"t"':
+class Event(NamedTuple):
+    """An `Event` has the `row` that it writes or deletes, and for an update perhaps the row `before`."""
+
+    operation: str
+    row: Record
+    before: Record | None
+
+
+def event_of(envelope: Record, schema: Schema | None, row: Type) -> Event | None:
+    """Return a change event, or None for a message that changes no row. Raises DataError or NotSupportedError."""
+    operation = bytes(envelope.get("op", b"")).strip(b'"').decode()
+    if operation == "m" or (not operation and _is_notice(envelope)):
+        return None
+    if operation == "t":
         raise NotSupportedError("a source does not apply TRUNCATE")
-    side = "before" if operation == b'"d"' else "after"
-    if operation not in (b'"c"', b'"r"', b'"u"', b'"d"') or side not in event:
+    side = "before" if operation == "d" else "after"
+    if operation not in ("c", "r", "u", "d") or side not in envelope:
         raise DataError("the message is not a Debezium change event", sqlstate="22P04")
-    row = json_record(bytes(event[side]))
-    try:
-        for name, convert in _converters(schema).items():
-            if name in row and (value := msgspec.json.decode(row[name])) is not None:
-                row[name] = msgspec.json.encode(convert(value))
-    except (
-        ArithmeticError,
-        AttributeError,
-        LookupError,
-        TypeError,
-        ValueError,
-        msgspec.DecodeError,
-    ) as error:
-        raise DataError(f"the event does not match its schema: {error}", sqlstate="22P04") from None
-    if side == "after" and any(map(b"".join(row.values()).__contains__, _UNAVAILABLE_FORMS)):
-        raise DataError(
-            "the event lacks an unchanged large value; set REPLICA IDENTITY FULL", sqlstate="22P04"
-        )
-    return row, side == "before"
+    has_before = operation == "u" and bytes(envelope.get("before", b"null")) != b"null"
+    rows = [json_record(bytes(envelope[name])) for name in (side, *["before"] * has_before)]
+    if schema is not None and "after" in schema.parts:
+        for record in rows:
+            convert_record(record, schema.parts["after"], row)
+    return Event(operation, rows[0], rows[1] if has_before else None)
 
 
-def bytes_text(data: bytes) -> str:
-    """Return the text that COPY reads as these bytes."""
-    return f"\\x{data.hex()}"
+def unchanged_fields(records: Mapping[int, Record]) -> Iterator[tuple[int, str]]:
+    """Yield the number of the record and the name of each field that is a placeholder."""
+    if _has_trace(b"".join(chain.from_iterable(map(dict.values, records.values())))):
+        for at, record in records.items():
+            yield from [(at, name) for name, json in record.items() if is_placeholder(json)]
 
 
-@lru_cache(64)
-def _converters(schema: bytes) -> Mapping[str, Convert]:
-    """Return the conversions of the row's fields, given the JSON of an event's schema."""
-    parts = (msgspec.json.decode(schema) or {}).get("fields", ())
-    fields = next((part["fields"] for part in parts if part["field"] == "after"), ())
-    return {field["field"]: convert for field in fields if (convert := _converter(field))}
+def is_placeholder(json: bytes) -> bool:
+    """Return whether a value stands for an unchanged one."""
+    if len(PLACEHOLDER) < len(json) < _MAX_PLACEHOLDER_BYTES and _has_trace(bytes(json)):
+        with suppress(msgspec.DecodeError):
+            return msgspec.json.decode(json) in _PLACEHOLDERS
+    return False
 
 
-def _converter(field: Mapping[str, Any]) -> Callable[[Any], Any] | None:
-    """Return the conversion of a value with a Kafka Connect schema, or None if it needs none."""
-    if field.get("name") == "org.apache.kafka.connect.data.Decimal":
-        scale = int(field["parameters"]["scale"])
-        return lambda value: _decimal({"scale": scale, "value": value})
-    if field["type"] == "array" and (convert := _converter(field["items"])):
-        return lambda items: [item if item is None else convert(item) for item in items]
-    if field["type"] == "bytes":
-        return lambda value: bytes_text(b64decode(value, validate=True))
-    return CONVERTERS.get(field.get("name", ""))
+def has_only_key(row: Record, key: Collection[str]) -> bool:
+    """Return whether the fields of a deleted row, apart from those of its key, may all be Debezium's fillers."""
+    return all(name in key or _FILLER.fullmatch(bytes(json)) for name, json in row.items())
 
 
-def _decimal(number: Mapping[str, Any]) -> str:
-    """Return the text of a scale and the bytes of an unscaled value."""
-    data = (
-        number["value"] if isinstance(number["value"], bytes) else b64decode(number["value"], validate=True)
+def has_header(message: Message, name: str) -> bool:
+    """Return whether a message has a header."""
+    return any(header == name for header, _ in message.headers() or ())
+
+
+def ends_within_key_change(messages: Sequence[Message]) -> bool:
+    """Return whether the last event is the first half of a change of the key. Its tombstone may follow it."""
+    return any(has_header(message, NEW_KEY) for message in messages[-2:]) and (
+        messages[-1].value() is None or has_header(messages[-1], NEW_KEY)
     )
-    return str(Decimal(f"{int.from_bytes(data, signed=True)}e{-number['scale']}"))
 
 
-def _timestamp(digits: int, count: int) -> str:
-    """Return the text of so many fractions of a second since 1970."""
-    seconds, fraction = divmod(count, 10**digits)
-    return f"{_EPOCH + timedelta(seconds=seconds)}.{fraction:0{digits}}"
+def find_undecodable(fields: Fields, numbers: Collection[int], target: Target, faults: Faults) -> None:
+    """Add those of some records without a schema to `faults` in which a number or bytes may be in base64."""
+    for name in fields.json:
+        column = target.columns[target.positions[name]]
+        if _ENCODED.isdisjoint(type_names(kind := parse_type(column.type))):
+            continue
+        values = fields.columns[name]
+        rows = compute.indices_nonzero(compute.match_substring(values, '"'))
+        for row, json in zip(rows.to_pylist(), values.take(rows).cast(pa.binary()).to_pylist(), strict=True):
+            if fields.numbers[row] in numbers and _has_base64(json, kind):
+                message = (
+                    f'column "{column.name}": the value may be in base64, which only a schema can tell;'
+                    " set value.converter.schemas.enable = true"
+                )
+                faults.setdefault(fields.numbers[row], DataError(message, sqlstate="22P04"))
 
 
-def _time(digits: int, count: int) -> str:
-    """Return the text of a time of day or a duration."""
-    seconds, fraction = divmod(abs(count), 10**digits)
-    return f"{'-' * (count < 0)}{seconds // 3600:02}:{seconds // 60 % 60:02}:{seconds % 60:02}.{fraction:0{digits}}"
+def _has_base64(json: bytes, kind: Type) -> bool:
+    """Return whether a value has valid base64 in the place of a number or bytes."""
+
+    def visit(scalar: msgspec.Raw, part: Type) -> object:
+        found.append(part.name in _ENCODED and _BASE64.fullmatch(bytes(scalar)) is not None)
+        return scalar
+
+    found = list[bool]()
+    with suppress(DataError, msgspec.DecodeError):
+        map_scalars(msgspec.Raw(json), kind, visit)
+    return any(found)
 
 
-CONVERTERS: dict[str, Convert] = {
-    "io.debezium.data.VariableScaleDecimal": _decimal,
-    "io.debezium.time.MicroDuration": partial(_time, 6),
-    **{
-        f"{package}.{name}": convert
-        for package in ("io.debezium.time", "org.apache.kafka.connect.data")
-        for unit, digits in (("", 3), ("Micro", 6), ("Nano", 9))
-        for name, convert in (
-            ("Date", lambda days: str(_EPOCH.date() + timedelta(days))),
-            (f"{unit}Time", partial(_time, digits)),
-            (f"{unit}Timestamp", partial(_timestamp, digits)),
-        )
-    },
-}
-"""These are the conversions by the name of a logical type."""
+def _has_trace(json: bytes) -> bool:
+    """Return whether JSON may contain a placeholder."""
+    return any(trace in json for trace in _TRACES)
+
+
+def _is_notice(envelope: Record) -> bool:
+    """Return whether a message without an operation is a heartbeat, a schema change, or a bound of a transaction."""
+    if envelope.keys() >= {"status", "id"}:
+        return bytes(envelope["status"]) in (b'"BEGIN"', b'"END"')
+    return envelope.keys() == {"ts_ms"} or envelope.keys() >= {"source", "ddl"}

@@ -1,223 +1,261 @@
-"""A `Decoder` turns messages into the fields of rows, by a source's format, envelope and query.
+"""A `Decoder` turns messages into the changes of rows, by a source's envelope and query.
 
-What becomes of a message does not depend on the others in its batch.
+What a message means does not depend on the others in its batch, except that the two halves of a Debezium change of the
+key are recognized only together.
 """
 
 from __future__ import annotations
 
-import re
+from collections import defaultdict
 from collections.abc import Mapping, Sequence
-from contextlib import suppress
-from decimal import Decimal
-
-import msgspec
-import pyarrow as pa
+from dataclasses import dataclass, field
 
 from ...catalog.sources import KafkaSource
 from ...errors import DataError, NotSupportedError
-from ...gateway.results.query_start import always
-from ...types import fold, quote_identifier
-from ...wal.rows import INPUT_ROWS
-from ..ingest.formats import (
-    Faults,
-    Fields,
-    Record,
-    csv_fields,
-    distinct_names,
-    in_slices,
-    json_fields,
-    json_record,
-    json_records,
-)
+from ...parser.type_names import Type, parse_type
+from ...postgres.values.inputs import element_type
+from ...types import fold
+from ..ingest.formats import Faults, Fields, Record, in_slices, json_fields
 from ..ingest.targets import Target
 from ..sessions import LocalSession
-from .avro import AvroDecoder
-from .debezium import change_of
-from .options import csv_names
+from . import debezium
+from .options import record_options
+from .payloads import PayloadReader, is_wrapped, unwrapped
+from .query import Input, SourceQuery
+from .schemas import convert_record
 from .topic import Message
 
-_MESSAGE = pa.schema(
-    {
-        "number": pa.int64(),
-        "value": pa.string(),
-        "key": pa.string(),
-        "partition": pa.int32(),
-        "offset": pa.int64(),
-        "timestamp": pa.timestamp("us", "UTC"),
-        "deleted": pa.bool_(),
-    }
-)
-_MANY_DIGITS = re.compile(rb"[\d.]{17}")
-_STRING_OR_NUMBER = re.compile(rb'"[^"\\]*(?:\\.[^"\\]*)*"|-?\d+(\.\d+)?(?:[eE][-+]?\d+)?')
-_EACH = '"each message"'
-_MAX_TIME_MS = 1 << 52
+
+@dataclass(slots=True)
+class Changes:
+    """`Changes` are the rows of a batch. All numbers are positions of messages.
+
+    - `fields` has the rows, which the messages in `deleted` delete.
+    - `removals` have the keys and versions of rows that updates have left, for another key or by a filter.
+    - `unchanged` has, by column, the messages that keep its stored value.
+    - `keyed` has the messages whose old row is known only by their key, with the names of that key's columns.
+    - `key_changes` has the deletion that precedes each creation which is a change of the key.
+    """
+
+    fields: Fields = field(default_factory=lambda: Fields([], {}))
+    deleted: list[int] = field(default_factory=list)
+    removals: list[Fields] = field(default_factory=list)
+    unchanged: defaultdict[str, list[int]] = field(default_factory=lambda: defaultdict(list))
+    keyed: dict[int, tuple[str, ...]] = field(default_factory=dict)
+    key_changes: dict[int, int] = field(default_factory=dict)
 
 
 class Decoder:
-    """One thread uses a `Decoder`. The number of a record is the position of its message in the batch."""
+    """One thread uses a `Decoder`, which keeps what all batches of a source share."""
 
     def __init__(self, source: KafkaSource) -> None:
-        self._source = source
-        self._avro = AvroDecoder(source) if source.format == "AVRO" else None
-        self.has_json_in_strings = source.format != "JSON" or source.envelope == "DEBEZIUM"
+        self.source, self.options, self.payloads = source, record_options(source), PayloadReader(source)
+        self.query = SourceQuery(source.query) if source.query else None
 
     def decode(
         self, session: LocalSession, target: Target, messages: Sequence[Message], faults: Faults
-    ) -> tuple[Fields, list[int]]:
-        """Return the fields of the rows, and the numbers of the messages that delete theirs. Raises errors.Error."""
-        deleted = list[int]()
-        slices = (self._unwrapped(target, some, deleted, faults) for some in in_slices(enumerate(messages)))
-        if not self._source.query:
-            return json_fields(slices, target.positions, faults, is_strict=False), deleted
-        records = {at: record for some in slices for at, record in some.items()}
-        try:
-            return self._reshaped(session, target, messages, records, set(deleted)), deleted
-        except NotSupportedError as error:
-            # DuckDB reports some bad values so, such as an unknown time zone.
-            self._reshaped(session, target, [], {}, set())
-            raise DataError(error.message, sqlstate="22023") from None
+    ) -> Changes:
+        """Return the changes of the good messages, and add the others to `faults`. Raises errors.Error."""
+        return _Batch(self, target, messages, faults).decode(session)
 
-    def _unwrapped(
-        self, target: Target, messages: Mapping[int, Message], deleted: list[int], faults: Faults
-    ) -> dict[int, Record]:
-        """Return the rows in the envelopes of the good messages, and add the deletions among them to `deleted`."""
-        values = {at: value for at, message in messages.items() if (value := message.value()) is not None}
-        records = self._records(values, faults)
-        tombstones = [at for at in messages if at not in values] if len(values) < len(messages) else []
-        if self._source.envelope == "INSERT":
-            faults |= dict.fromkeys(
-                tombstones, DataError("a null value requires ENVELOPE UPSERT", sqlstate="22004")
+
+class _Batch:
+    """A `_Batch` collects the changes of some messages, a slice at a time."""
+
+    def __init__(self, decoder: Decoder, target: Target, messages: Sequence[Message], faults: Faults) -> None:
+        self._source, self._options = decoder.source, decoder.options
+        self._payloads, self._query = decoder.payloads, decoder.query
+        self._target, self._messages, self._faults = target, messages, faults
+        self._key = [*map(fold, target.table.primary_key)]
+        self._row = _row_type(target, has_json_in_strings=self._options.has_json_in_strings)
+        self._changes = Changes()
+        self._before: dict[int, Record] = {}
+        self._updates: set[int] = set()
+        """These messages may update a row without saying what it was."""
+        self._schemaless: set[int] = set()
+        self._opened_key_changes: dict[bytes, int] = {}
+        """These deletions have begun a change of the key, by their position in the upstream log."""
+
+    def decode(self, session: LocalSession) -> Changes:
+        """Return the changes."""
+        changes, target, faults = self._changes, self._target, self._faults
+        slices = map(self._records, in_slices(enumerate(self._messages)))
+        if self._query is not None:
+            self._reshape(
+                session, self._query, {at: record for some in slices for at, record in some.items()}
             )
-        elif self._source.envelope == "UPSERT":
-            deleted += tombstones
-            records = self._with_keys(target, messages, records | {at: {} for at in tombstones}, faults)
-        else:  # A tombstone follows the event of its deletion.
-            for at, event in list(records.items()):
-                try:
-                    records[at], is_deleted = change_of(event)
-                    deleted += [at] * is_deleted
-                except (DataError, NotSupportedError) as error:
-                    faults[at] = error
+        else:
+            is_strict = not self._options.ignores_unknown
+            changes.fields = json_fields(slices, target.positions, faults, is_strict=is_strict)
+            if self._source.removes_rows and self._before:
+                wanted = [*self._key, self._options.version_column]
+                changes.removals.append(json_fields([self._before], wanted, {}, is_strict=False))
+        if self._schemaless:
+            debezium.find_undecodable(changes.fields, self._schemaless, target, faults)
+        return changes
+
+    def _reshape(self, session: LocalSession, query: SourceQuery, records: Mapping[int, Record]) -> None:
+        """Take the rows from the source's query, and the keys of those that updates have moved out of its result."""
+        changes = self._changes
+        changes.fields = query.rows(session, self._inputs(records), set(changes.deleted))
+        self._target.check_names(changes.fields.columns)
+        # A partial message may fail a filter only because it lacks the field.
+        if not self._source.removes_rows or self._options.is_partial:
+            return
+        columns = [
+            name for name in (*self._key, self._options.version_column) if name in changes.fields.columns
+        ]
+        if columns and (before := {at: self._before[at] for at in records if at in self._before}):
+            changes.removals.append(query.old_keys(session, self._inputs(before), columns))
+        excluded = self._updates.intersection(records).difference(changes.fields.numbers)
+        if columns and excluded:
+            inputs = self._inputs({at: records[at] for at in excluded})
+            changes.removals.append(query.excluded_keys(session, inputs, columns))
+
+    def _inputs(self, records: Mapping[int, Record]) -> dict[int, Input]:
+        """Return what the query sees of some messages."""
+        messages, key_text = self._messages, self._payloads.key_text
+        return {at: (messages[at], record, key_text(messages[at])) for at, record in records.items()}
+
+    def _records(self, messages: Mapping[int, Message]) -> dict[int, Record]:
+        """Return the rows in the envelopes of the good messages."""
+        envelope, faults = self._source.envelope, self._faults
+        values = {at: value for at, message in messages.items() if (value := message.value()) is not None}
+        if envelope == "DEBEZIUM":  # A tombstone follows the event of its deletion.
+            sides = Type("STRUCT", (self._row, self._row), ("before", "after"))
+            records = self._events(self._payloads.records(values, sides, faults))
+        else:
+            records = self._payloads.records(values, self._row, faults)
+            tombstones = [at for at in messages if at not in values] if len(values) < len(messages) else []
+            tombstones += self._unwrap(records)
+            if envelope == "INSERT":
+                error = DataError("a null value requires ENVELOPE UPSERT", sqlstate="22004")
+                faults |= dict.fromkeys(tombstones, error)
+            else:
+                self._updates.update(records if self._query else ())
+                records = self._with_keys(messages, records, tombstones)
+        if envelope != "INSERT":
+            for at, name in list(debezium.unchanged_fields(records)):
+                self._keep_stored_value(at, records[at], name)
         for at in faults.keys() & records.keys():
             del records[at]
         return records
 
-    def _records(self, values: Mapping[int, bytes], faults: Faults) -> dict[int, Record]:
-        """Decode the values that are valid in the source's format."""
-        if self._source.format == "CSV":
-            return self._csv_records(values, csv_names(self._source), faults)
-        if self._avro is None:
-            return json_records(values, faults)
-        records = {}
-        for at, value in values.items():
-            try:
-                records[at] = json_record(self._avro.json_of(value))
-            except DataError as error:
-                faults[at] = error
-        return records
+    def _unwrap(self, records: dict[int, Record]) -> list[int]:
+        """Replace Kafka Connect's wrappers by their payloads. Remove the tombstones among them, and return these.
 
-    def _csv_records(
-        self, values: Mapping[int, bytes], names: Sequence[str], faults: Faults
-    ) -> dict[int, Record]:
-        """Decode CSV rows into records of strings."""
-        fields = csv_fields(values, names, self._source.option("delimiter", ","), faults)
-        columns = (map(msgspec.json.encode, column.to_pylist()) for column in fields.columns.values())
-        return {
-            at: dict(zip(names, row, strict=True)) for at, *row in zip(fields.numbers, *columns, strict=True)
-        }
+        A table or query that takes the payload as a whole gets the wrapper.
+        """
+        tombstones, columns = list[int](), self._target.positions
+        wrappers = [at for at, record in records.items() if "payload" in record and is_wrapped(record)]
+        for at in () if not wrappers or (self._query and self._query.mentions("payload")) else wrappers:
+            try:
+                payload, schema = unwrapped(records[at])
+                if payload is None:
+                    del records[at]
+                    tombstones.append(at)
+                elif (
+                    self._query
+                    or "payload" not in columns
+                    or not columns.keys().isdisjoint(map(fold, payload))
+                ):
+                    if schema is not None:
+                        convert_record(payload, schema, self._row)
+                    records[at] = payload
+            except DataError as error:
+                self._faults[at] = error
+        return tombstones
 
     def _with_keys(
-        self, target: Target, messages: Mapping[int, Message], records: dict[int, Record], faults: Faults
+        self, messages: Mapping[int, Message], records: dict[int, Record], tombstones: list[int]
     ) -> dict[int, Record]:
         """Return records in order, with the fields of the message's key where they lack a column of the table's."""
-        names = [*map(fold, target.table.primary_key)]
-        needed = set(names)
+        names, needed = self._key, set(self._key)
+        if len(names) == 1:
+            self._payloads.check_keys_are_text(messages, records, names[0])
+        self._changes.deleted += tombstones
+        records |= {at: {} for at in tombstones}
         for at, record in records.items():
             if record.keys() >= needed:
                 continue
             # With its key, an unrelated value would replace the row by defaults.
-            is_related = (
-                self._source.query or not record or not target.positions.keys().isdisjoint(map(fold, record))
-            )
-            if is_related and (key := self._key_text(messages[at])) is not None:
-                records[at] = self._key_record(key, names) | record
-            if not (records[at] or self._source.query):
-                faults[at] = DataError(
-                    f"the message's key does not give {', '.join(names)}", sqlstate="22P04"
-                )
+            if self._query or not record or not self._target.positions.keys().isdisjoint(map(fold, record)):
+                records[at] = self._payloads.key_record(messages[at], names) | record
+            if not (records[at] or self._query):
+                message = f"the message's key does not give {', '.join(names)}"
+                self._faults[at] = DataError(message, sqlstate="22P04")
         return {at: records[at] for at in sorted(records)}
 
-    def _key_record(self, key: str, names: Sequence[str]) -> Record:
-        """Decode a key that is a record, or the bare value of the only key column. Any other has no fields."""
-        if key.startswith("{"):
-            with suppress(DataError, RecursionError):
-                record = json_record(key.encode())
-                is_wrapped = (
-                    record.keys() == {"schema", "payload"} and "payload" not in names
-                )  # By Kafka Connect.
-                return self._key_record(bytes(record["payload"]).decode(), names) if is_wrapped else record
-        if self._source.format == "CSV" and (rows := self._csv_records({0: key.encode()}, names, {})):
-            return rows[0]
-        with suppress(msgspec.DecodeError):
-            key = msgspec.json.decode(key, type=str)
-        return {} if names[1:] else {names[0]: msgspec.json.encode(key)}
-
-    def _key_text(self, message: Message) -> str | None:
-        """Return a message's key as text, an Avro key as JSON, and None for any other."""
-        with suppress(DataError, UnicodeDecodeError):
-            if (key := message.key()) is not None:
-                return (self._avro.json_of(key) if self._avro and key[:1] == b"\0" else key).decode()
-        return None
-
-    def _reshaped(
-        self,
-        session: LocalSession,
-        target: Target,
-        messages: Sequence[Message],
-        records: Mapping[int, Record],
-        deleted: set[int],
-    ) -> Fields:
-        """Return the result of the source's query for each record alone, as one lateral join."""
-        rows = []
-        for at, record in records.items():
-            message, value = messages[at], {name: msgspec.Raw(text) for name, text in record.items()}
-            time_us = 1000 * time_ms if 0 <= (time_ms := message.timestamp()[1]) < _MAX_TIME_MS else None
-            position = message.partition(), message.offset(), time_us
-            rows.append(
-                (
-                    at,
-                    _with_exact_numbers(msgspec.json.encode(value)),
-                    self._key_text(message),
-                    *position,
-                    at in deleted,
+    def _events(self, envelopes: Mapping[int, Record]) -> dict[int, Record]:
+        """Return the rows of the change events."""
+        records = {}
+        for at, given in envelopes.items():
+            try:
+                envelope, schema = (
+                    unwrapped(given) if "op" not in given and "payload" in given else (given, None)
                 )
+                event = None if envelope is None else debezium.event_of(envelope, schema, self._row)
+            except (DataError, NotSupportedError) as error:
+                self._faults[at] = error
+                continue
+            if envelope is not None and event is not None:
+                self._schemaless.update([at] if schema is None and self._source.format == "JSON" else ())
+                self._link_key_change(at, event, envelope)
+                records[at] = self._row_of(at, event)
+        return records
+
+    def _link_key_change(self, at: int, event: debezium.Event, envelope: Record) -> None:
+        """Record a creation that continues an earlier deletion."""
+        message, opened = self._messages[at], self._opened_key_changes
+        if event.operation == "d" and debezium.has_header(message, debezium.NEW_KEY):
+            opened[bytes(envelope.get("source", b""))] = at
+        elif opened and debezium.has_header(message, debezium.OLD_KEY):
+            self._changes.key_changes[at] = opened.pop(bytes(envelope.get("source", b"")), -1)
+
+    def _row_of(self, at: int, event: debezium.Event) -> Record:
+        """Return the row of an event without its fillers, and record what is known of the old row."""
+        operation, row, before = event
+        if before is not None:
+            self._before[at] = before
+        if before is not None or operation in ("c", "r"):
+            return row
+        (self._changes.deleted.append if operation == "d" else self._updates.add)(at)
+        key = self._payloads.key_record(self._messages[at], ()).keys()
+        if not key or (operation == "d" and not debezium.has_only_key(row, key)):
+            return row
+        columns = [self._columns_of(fold(name)) for name in key]
+        if all(columns) and not {name for names in columns for name in names}.issuperset(self._key):
+            self._changes.keyed[at] = tuple(names[0] for names in columns)
+        return {name: json for name, json in row.items() if name in key} if operation == "d" else row
+
+    def _keep_stored_value(self, at: int, record: Record, name: str) -> None:
+        """Replace a placeholder by the value before the update, or else leave its columns as they are."""
+        before = self._before.get(at, {}).get(name)
+        if before is not None and bytes(before) != b"null" and not debezium.is_placeholder(before):
+            record[name] = before
+        elif self._query is not None and self._query.computes_with(fold(name)):
+            message = (
+                f'the query needs "{name}", whose unchanged value the event lacks; set REPLICA IDENTITY FULL'
             )
-        batch = pa.RecordBatch.from_struct_array(pa.array(rows, pa.struct(_MESSAGE)))
-        listed = ", ".join(f'{_EACH}."{name}"' for name in _MESSAGE.names[2:])
-        sql = (
-            f'SELECT {_EACH}.number AS "message number", reshaped.* FROM {quote_identifier(INPUT_ROWS)} AS {_EACH},'
-            f" LATERAL (WITH messages AS NOT MATERIALIZED (SELECT CAST({_EACH}.value AS JSON) AS value, {listed})"
-            f" FROM ({self._source.query}\n)) AS reshaped ORDER BY 1 ASC"
-        )
-        result = session.execute(sql, rows=batch, arrow=always)
-        names = distinct_names(column.name for column in result.columns[1:])
-        numbers, *columns = (column.combine_chunks() for column in result.fetch_arrow_table().columns)
-        target.check_names(names)
-        json = {fold(column.name) for column in result.columns if column.type == "JSON"}
-        named = {
-            name: column.fill_null("") if name in json else column
-            for name, column in zip(names, columns, strict=True)
-        }
-        return Fields(numbers.to_pylist(), named, json)
+            self._faults[at] = DataError(message, sqlstate="22P04")
+        else:
+            record[name] = b"null"
+            for column in self._columns_of(fold(name)):
+                self._changes.unchanged[column].append(at)
+
+    def _columns_of(self, name: str) -> list[str]:
+        """Return the columns that get the value of a field."""
+        if self._query is None:
+            return [name] * (name in self._target.positions)
+        return [column for column, passed in self._query.passed.items() if passed == name]
 
 
-def _with_exact_numbers(json: bytes) -> bytes:
-    """Quote the fractions that DuckDB's JSON functions would change, since they read them as DOUBLE."""
-
-    def exact(token: re.Match[bytes]) -> bytes:
-        with suppress(ArithmeticError):
-            if token[1] is not None and Decimal(token[0].decode()) != Decimal(repr(float(token[0]))):
-                return b'"%b"' % token[0]
-        return token[0]
-
-    return _STRING_OR_NUMBER.sub(exact, json) if _MANY_DIGITS.search(json) else json
+def _row_type(target: Target, *, has_json_in_strings: bool) -> Type:
+    """Return a table's columns as a struct, with VARCHAR for those that read JSON from a string."""
+    kinds = (
+        "VARCHAR"
+        if element_type(column.type) == "JSON" and (has_json_in_strings or column.type != "JSON")
+        else column.type
+        for column in target.columns
+    )
+    return Type("STRUCT", tuple(map(parse_type, kinds)), tuple(target.positions))

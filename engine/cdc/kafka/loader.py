@@ -1,4 +1,4 @@
-"""A `Loader` commits messages with their rejects and offsets. Of several messages for one key, it writes the last.
+"""A `Loader` commits messages with their rejects and offsets. It writes their net effect (`net_writes.py`).
 
 Screening finds most bad messages in advance. If a batch still fails because of its data, its halves are loaded in turn,
 down to the one message that is rejected.
@@ -11,26 +11,24 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from datetime import UTC, datetime
 
-import numpy as np
 import pyarrow as pa
 
 from ... import crashpoints
-from ...adapter.arrow_types import compute
 from ...catalog.sources import KafkaSource
 from ...dml.batch_writes import BatchAction, BatchWrite
 from ...errors import Error, SerializationError, invariant
 from ..ingest.formats import Faults
 from ..ingest.screening import KEY_VIOLATIONS, find_bad_keys, find_bad_values
 from ..ingest.state import transaction
-from ..ingest.targets import IS_DELETED, Presence, Target, target_of, without_records
+from ..ingest.targets import Presence, Target, target_of, without_records
 from ..sessions import LocalSession
 from . import offsets
+from .debezium import ends_within_key_change
 from .envelopes import Decoder
+from .net_writes import NetWrites, Write
 from .offsets import Position
 from .options import max_rejects
 from .topic import Message, StopError
-
-_Write = tuple[BatchWrite, pa.RecordBatch]
 
 _DATA_ERRORS = ("21", "22", "23", "P0")
 """Only these SQLSTATE classes blame a message."""
@@ -66,8 +64,11 @@ class Loader:
         if not messages or (is_small and (error := self._try_load(messages)) is None):
             return
         if len(messages) > 1:
-            self.load(messages[: len(messages) // 2])
-            self.load(messages[len(messages) // 2 :])
+            middle = len(messages) // 2
+            whole = (at for at in range(middle, len(messages)) if not ends_within_key_change(messages[:at]))
+            middle = next(whole, middle)
+            self.load(messages[:middle])
+            self.load(messages[middle:])
         elif error is not None:
             self._commit(messages, [], {0: error})
 
@@ -107,44 +108,35 @@ class Loader:
 
     def _writes(
         self, target: Target, messages: Sequence[Message], faults: Faults, screened: set[str]
-    ) -> list[_Write]:
+    ) -> list[Write]:
         """Return the writes of the good messages, and add the others to `faults`."""
-        session, presence, inserts = self._session, Presence(), self._source.envelope == "INSERT"
-        if not inserts:
-            target.check_has_key(f"ENVELOPE {self._source.envelope}")
-        fields, deleted = self._decoder.decode(session, target, messages, faults)
-        if not (fields.numbers and fields.columns):
+        session, source, options = self._session, self._source, self._decoder.options
+        if source.envelope != "INSERT":
+            target.check_has_key(f"ENVELOPE {source.envelope}")
+        changes = self._decoder.decode(session, target, messages, faults)
+        if not changes.fields.columns:
             return []
-        rows = target.stage(
-            session.context,
-            fields,
-            presence,
-            faults,
-            deleted=deleted,
-            has_json_in_strings=self._decoder.has_json_in_strings,
-        )
-        # No row of a bad message may supersede another row, or make it a duplicate.
-        if (screened and inserts) or (self._source.query and not inserts):
+        if source.envelope != "INSERT":
+            # The keys of several sources may overlap.
+            is_alone = (
+                sum(other.table == source.table for other in session.context.gateway.catalog.sources) == 1
+            )
+            net = NetWrites(
+                session, target, changes, options, faults, may_match_by_key=source.removes_rows and is_alone
+            )
+            if _KEYS in screened:
+                with self._screening(_KEYS, faults):
+                    find_bad_keys(session, target, net.rows, faults, inserts=False)
+            return list(net.writes())
+        rows = target.stage(session.context, changes.fields, options, presence := Presence(), faults)
+        if screened:  # No row of a bad message may make another row a duplicate.
             with self._screening(_VALUES, faults):
-                find_bad_values(session, target, rows, faults, nets=not inserts)
+                find_bad_values(session, target, rows, faults)
         if _KEYS in screened:
             with self._screening(_KEYS, faults):
-                find_bad_keys(session, target, rows, faults, inserts=inserts)
-        if not inserts:
-            rows = without_records(rows, faults)
-            rows = rows.take(
-                np.delete(np.arange(len(rows)), find_bad_values(session, target, rows, faults, nets=True))
-            )
+                find_bad_keys(session, target, rows, faults, inserts=True)
         rows = without_records(rows, faults)
-        parts = {
-            BatchAction.DELETE: rows.filter(rows.column(IS_DELETED)),
-            BatchAction.INSERT if inserts else BatchAction.REPLACE: rows.filter(
-                compute.invert(rows.column(IS_DELETED))
-            ),
-        }
-        return [
-            (target.write(rows.schema, presence, action), part) for action, part in parts.items() if len(part)
-        ]
+        return [(target.write(rows.schema, presence, BatchAction.INSERT).sql(), rows)] if len(rows) else []
 
     @contextmanager
     def _screening(self, kind: str, faults: Faults) -> Iterator[None]:
@@ -154,24 +146,20 @@ class Loader:
         if len(faults) > count:
             self._screenings[kind] = _SCREENED_BATCHES
 
-    def _commit(self, messages: Sequence[Message], writes: Sequence[_Write], faults: Faults) -> None:
+    def _commit(self, messages: Sequence[Message], writes: Sequence[Write], faults: Faults) -> None:
         """Commit the writes and rejects of some messages, with the offsets that follow them."""
         last = {message.partition(): message for message in messages}
         new = {
             at: self.positions[at]._replace(next_offset=message.offset() + 1) for at, message in last.items()
         }
         if faults:
-            writes = [
-                *writes,
-                (
-                    BatchWrite(offsets.REJECTS, action=BatchAction.REPLACE),
-                    self._rejects(messages, faults, new),
-                ),
-            ]
+            rejection = BatchWrite(offsets.REJECTS, action=BatchAction.REPLACE).sql()
+            writes = [*writes, (rejection, self._rejects(messages, faults, new))]
         with transaction(self._session):
             offsets.advance(self._session, self._source.name, self.positions, new)
-            for write, rows in writes:
-                invariant(write.run(self._session.execute, rows).rowcount >= 0, "a batch is written or fails")
+            for sql, rows in writes:
+                count = self._session.execute(sql, rows=rows, written=sql).rowcount
+                invariant(count >= 0, "a batch is written or fails")
             crashpoints.reach("source-applied")
         crashpoints.reach("source-committed")
         self.positions |= new

@@ -21,6 +21,7 @@ from ...threads import join_canceling, start_thread
 from ...types import quote_identifier, quote_string
 from ..sessions import LocalSession, OpenSession, source_session
 from . import offsets
+from .debezium import ends_within_key_change
 from .loader import Loader
 from .offsets import Position
 from .progress import Progress
@@ -110,9 +111,13 @@ class Reader:
         partitions, published = sorted(loader.positions), dict[int, int]()
         ends, surveyed_s = topic.offsets_at("latest", partitions), time.monotonic()
         self._note(loader.positions, ends)
+        topic.check_identity()
         topic.assign({at: position.next_offset for at, position in loader.positions.items()})
         while self._is_current(source):
             messages, reached = topic.poll(self._batch_size)
+            if source.envelope == "DEBEZIUM" and ends_within_key_change(messages):
+                more, further = topic.poll(2)  # The tombstone and the creation complete it.
+                messages, reached = messages + more, reached | further
             if messages or reached:
                 # The known end includes open transactions, which cannot be read yet.
                 behind = {at for at in partitions if ends[at] > loader.positions[at].next_offset}
@@ -130,6 +135,7 @@ class Reader:
                     topic.publish(published := committed)
                 if self._share(topic.partitions()) != partitions:
                     return
+                topic.check_identity()
                 surveyed_s = time.monotonic()
 
     def _watch(

@@ -8,7 +8,7 @@ from __future__ import annotations
 import threading
 import uuid
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import closing, contextmanager
+from contextlib import closing, contextmanager, suppress
 from dataclasses import replace
 from functools import partial
 
@@ -16,8 +16,8 @@ from ... import interruption
 from ...adapter.composed_sql import at_position
 from ...catalog.sources import INGEST_SCHEMA, KafkaSource
 from ...catalog.standby import standby_write_error
-from ...catalog.store import FORMAT_WITH_SOURCES
-from ...errors import ProgrammingError
+from ...catalog.store import source_format
+from ...errors import OperationalError, ProgrammingError
 from ...executor.derived_tables import check_write
 from ...gateway.gateway import Gateway
 from ...gateway.schema.table_format import check_upgraded
@@ -27,7 +27,7 @@ from ..ingest.targets import target_of
 from ..sessions import LocalSession, OpenSession, source_session
 from . import offsets
 from .envelopes import Decoder
-from .options import check_options, max_rejects
+from .options import check_options, max_rejects, record_options
 from .reader import Reader
 from .topic import Topic
 
@@ -44,8 +44,7 @@ class SourceService:
 
     def create(self, source: KafkaSource) -> None:
         """Check a source against its table and its topic, and start it."""
-        check_options(source)
-        check_upgraded(self._gateway, "create", "sources", FORMAT_WITH_SOURCES)
+        source = self._checked("create", source)
         with self._changing(source.name, source) as (session, _):
             target = target_of(session.context, source.table)
             check_write(session.context, target.table, "")
@@ -53,10 +52,12 @@ class SourceService:
                 raise ProgrammingError(f"a source cannot load a table of {INGEST_SCHEMA}", sqlstate="42809")
             if source.envelope != "INSERT":
                 target.check_has_key(f"ENVELOPE {source.envelope}")
+            target.version_position(record_options(source))
             with at_position(None):
                 Decoder(source).decode(session, target, [], {})
             with closing(Topic(source)) as topic:
                 first = topic.offsets_at(source.option("start", "earliest"), topic.partitions())
+                source = replace(source, topic_id=_identity_of(topic))
             for name in ("offsets", "rejects"):
                 create_table(self._gateway, name)
             offsets.forget(session, source.name)
@@ -75,7 +76,8 @@ class SourceService:
             source = replace(
                 source, options=tuple(pair for pair in {**dict(source.options), **options}.items() if pair[1])
             )
-            check_options(source)
+            source = self._checked("alter", source)
+            target_of(session.context, source.table).version_position(record_options(source))
             self._publish(name, source)
             offsets.fence(session, name)
             session.execute(
@@ -94,8 +96,14 @@ class SourceService:
         with self._changing(name) as (session, source), closing(Topic(source)) as topic:
             if not (partitions := [at for at in topic.partitions() if partition in (None, at)]):
                 raise ProgrammingError(f"the topic has no partition {partition}", sqlstate="22023")
-            offsets.move(session, name, topic.offsets_at(start, partitions))
-            self._publish(name, source)  # An idle reader would not notice that it is fenced.
+            moved, topic_id = topic.offsets_at(start, partitions), _identity_of(topic) or source.topic_id
+            if source.topic_id not in ("", topic_id):  # No offset of the former topic may remain.
+                moved = dict.fromkeys(offsets.read(session, name), 0) | (
+                    topic.offsets_at("earliest", topic.partitions()) | moved
+                )
+            offsets.move(session, name, moved)
+            # An idle reader would not notice that it is fenced.
+            self._publish(name, replace(source, topic_id=topic_id))
 
     def drop(self, name: str) -> None:
         """Drop a source with its offsets and rejects."""
@@ -124,6 +132,14 @@ class SourceService:
             self._is_closed, readers = True, list(self._readers.values())
         for reader in readers:
             reader.stop()
+
+    def _checked(self, verb: str, source: KafkaSource) -> KafkaSource:
+        """Return a new or altered source with the current behaviour, if all nodes have that. Raises errors.Error."""
+        check_options(source)
+        can_remove = source.envelope == "DEBEZIUM" or (source.envelope == "UPSERT" and bool(source.query))
+        source = replace(source, removes_rows=can_remove)
+        check_upgraded(self._gateway, verb, "sources", source_format(source))
+        return source
 
     def _keeps(self, name: str) -> bool:
         """Return whether a reader is still needed, and forget it otherwise."""
@@ -160,3 +176,10 @@ class SourceService:
             self._gateway.catalogs.publish(
                 replace(catalog, sources=tuple(sorted(sources, key=lambda other: other.name)))
             )
+
+
+def _identity_of(topic: Topic) -> str:
+    """Return the id of a topic, or "" if the brokers do not tell it, as some that only imitate Kafka."""
+    with suppress(OperationalError):
+        return topic.identity()
+    return ""

@@ -13,7 +13,7 @@ from typing import Any, Protocol
 from ...catalog.sources import KafkaSource
 from ...errors import NotSupportedError, OperationalError, ProgrammingError
 from ...threads import start_thread
-from .options import consumer_properties
+from .options import check_security, connection_properties, consumer_properties
 
 log = logging.getLogger("duckraft.sources.librdkafka")
 log.setLevel(logging.CRITICAL)  # It repeats each error many times a second, and the status has that.
@@ -22,6 +22,8 @@ TIMEOUT_S = 5.0
 _IDLE_S, _LINGER_S, _CLOSE_S = 0.25, 0.1, 1.0
 _LATEST, _EARLIEST = -1, -2
 """Kafka takes these for times when it is asked for offsets."""
+_GROUP_ERRORS = frozenset({"GROUP_AUTHORIZATION_FAILED", "INVALID_GROUP_ID", "GROUP_ID_NOT_FOUND"})
+"""Only lag monitors need the consumer group, so a source reads without it."""
 
 
 class Message(Protocol):
@@ -42,12 +44,15 @@ class Message(Protocol):
     def timestamp(self) -> tuple[int, int]:
         """Return the kind of the message's time, which is 0 if it has none, and that time in milliseconds."""
 
+    def headers(self) -> list[tuple[str, bytes | None]] | None:
+        """Return the names and values of the headers."""
+
     def __len__(self) -> int:
         """Return the size of the value."""
 
 
 class StopError(OperationalError):
-    """The source must stop, because going on would skip messages."""
+    """The source must stop, because going on would skip or misread messages."""
 
     sqlstate = "55000"
 
@@ -73,6 +78,8 @@ class Topic:
             source,
         )
         self._cause = ""
+        self._admin: Any = None
+        check_security(source)
         with self._errors():
             self._consumer = self._kafka.Consumer(
                 consumer_properties(source) | {"error_cb": self._note, "logger": log}
@@ -86,6 +93,30 @@ class Topic:
                 raise self._kafka.KafkaException(found.error)
         self._cause = ""
         return sorted(found.partitions)
+
+    def identity(self) -> str:
+        """Return the id that Kafka gave the topic when it was created, or "" if the brokers have none."""
+        with self._errors():
+            cluster = self._consumer.list_topics(self._name, TIMEOUT_S)
+            if cluster.controller_id not in cluster.brokers:  # The client would wait for a controller.
+                return ""
+            if self._admin is None:
+                properties = connection_properties(self._source) | {"logger": log}
+                self._admin = import_extra("confluent_kafka.admin").AdminClient(properties)
+            self._admin.poll(0)  # Its log would grow otherwise.
+            asked = self._kafka.TopicCollection([self._name])
+            id_ = self._admin.describe_topics(asked, request_timeout=TIMEOUT_S)[self._name].result().topic_id
+        return str(id_) if id_.get_most_significant_bits() or id_.get_least_significant_bits() else ""
+
+    def check_identity(self) -> None:
+        """Raise StopError if the source's offsets are those of another topic with this name."""
+        if self._source.topic_id and self.identity() not in ("", self._source.topic_id):
+            seek = f"ALTER SOURCE {self._source.name} SEEK TO"
+            raise StopError(
+                f'topic "{self._name}" was recreated, so the offsets are no longer valid; if it was refilled with'
+                f" messages that the table has, run {seek} 'latest' or to the time of the first new one; if all its"
+                f" messages are new, run {seek} 'earliest'; then resume the source"
+            )
 
     def offsets_at(self, start: str, partitions: Collection[int]) -> dict[int, int]:
         """Return the offsets that a value of the option `start` means."""
@@ -113,18 +144,16 @@ class Topic:
             if (first := self._consumer.poll(_IDLE_S)) is None:
                 return [], {}
             events, ends = [first, *self._consumer.consume(count - 1, _LINGER_S)], {}
-            for event in filter(self._kafka.Message.error, events):
-                if event.error().code() == self._kafka.KafkaError._PARTITION_EOF:
+            errors, codes = [*filter(self._kafka.Message.error, events)], self._kafka.KafkaError
+            for event in errors:
+                if event.error().code() == codes._PARTITION_EOF:
                     ends[event.partition()] = event.offset()
-                elif event.error().code() == self._kafka.KafkaError._AUTO_OFFSET_RESET:
-                    raise StopError(
-                        f"Kafka does not have offset {event.offset()} of partition {event.partition()}, so messages"
-                        f" may be lost; to go on, run ALTER SOURCE {self._source.name} SEEK PARTITION"
-                        f" {event.partition()} TO 'earliest', and resume it"
-                    )
-                else:
+                elif event.error().code() in (codes._AUTO_OFFSET_RESET, codes._LOG_TRUNCATION):
+                    self.check_identity()
+                    raise self._missing_offset_error(event.partition(), event.offset())
+                elif event.error().name() not in _GROUP_ERRORS:
                     raise self._kafka.KafkaException(event.error())
-        return [event for event in events if event.error() is None] if ends else events, ends
+        return [event for event in events if event.error() is None] if errors else events, ends
 
     def known_end(self, partition: int) -> int:
         """Return a partition's end as of the last fetch, without a request. It is negative before the first."""
@@ -139,6 +168,21 @@ class Topic:
     def close(self) -> None:
         """Close the connection, without waiting long for a broker."""
         start_thread(self._consumer.close, name="duckraft-source-close", daemon=True).join(_CLOSE_S)
+
+    def _missing_offset_error(self, partition: int, offset: int) -> StopError:
+        """Return the error for an offset that Kafka has deleted, or has lost with the end of its log."""
+        seek = f"ALTER SOURCE {self._source.name} SEEK PARTITION {partition} TO"
+        missing = f"Kafka does not have offset {offset} of partition {partition}"
+        if 0 <= offset < self._offsets_for(_EARLIEST, [partition])[partition]:
+            return StopError(
+                f"{missing}, so messages may be lost; to go on, run {seek} 'earliest', and resume it"
+            )
+        end = self._offsets_for(_LATEST, [partition])[partition]
+        return StopError(
+            f"{missing}, which was truncated or recreated, and ends at {end}; to load no message twice, run"
+            f" {seek} '{min(end, offset) if offset >= 0 else end}' or to the time of its first new message, and"
+            " resume it"
+        )
 
     def _offsets_for(self, time_ms: int, partitions: Collection[int]) -> dict[int, int]:
         """Ask for the first offset at or after a time in each partition."""

@@ -6,7 +6,7 @@ import itertools
 import json
 import random
 import time
-from collections import Counter
+from collections import Counter, defaultdict
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager, suppress
 from functools import partial
@@ -21,7 +21,7 @@ from tests.bench.harness.contestants import SERVER, Contestant
 from tests.bench.harness.meters import percentile, timed
 from tests.bench.writes.producers import Write
 from tests.engine.cdc.kafka.broker import Broker, wait_for
-from tests.engine.cdc.kafka.order_events import PARTITIONS, OrderEvents
+from tests.engine.cdc.kafka.order_events import PARTITIONS, OrderEvents, ShuffledEvents
 from tests.faults.cluster.deployments import wait_for_groups
 from tests.faults.cluster.orders import Orders, count_rows
 from tests.proxy.api.client import Api
@@ -48,9 +48,9 @@ def _serving_orders(bench, contestant):
         yield deployment
 
 
-def _create_source(cluster, topic, envelope):
+def _create_source(cluster, topic, envelope, options=""):
     cluster["n1"].ask(
-        f"CREATE SOURCE s INTO orders FROM KAFKA ({topic.options}) FORMAT JSON ENVELOPE {envelope}"
+        f"CREATE SOURCE s INTO orders FROM KAFKA ({topic.options}{options}) FORMAT JSON ENVELOPE {envelope}"
     )
 
 
@@ -87,22 +87,26 @@ class _HttpProducer:
 
     def send(self, count):
         """Send events as loads and deletions. Each bad one is in a request of its own, between good rows."""
+        load = f"tables/orders?{self._events.action}"
         for start in range(0, count, _REQUEST_EVENTS):
-            latest, late, self._answered = {}, self._answered, []
+            lines, deleted, late, self._answered = defaultdict(list), set(), self._answered, []
             for tenant, id_, text, is_bad in self._events.take(min(_REQUEST_EVENTS, count - start)):
                 if is_bad:
                     answer = self._request(
-                        "tables/orders?on_conflict=replace", f'{{"tenant": 0, "id": -1}}\n{text}'
+                        load, f'{{"tenant": 0, "id": -1, "created": "2026-04-01"}}\n{text}'
                     )
                     assert answer.error[2:] == (2,), answer.body
                     self.counts["bad lines named"] += 1
+                elif text is None:
+                    deleted.add((tenant, id_))
+                    lines.pop(id_, None)
                 else:
-                    latest[tenant, id_] = text
+                    lines[id_].append(text)
             sql = "DELETE FROM orders WHERE (tenant, id) IN (SELECT unnest($1::INT[]), unnest($2::BIGINT[]))"
-            keys = [[key[at] for key, text in latest.items() if text is None] for at in (0, 1)]
+            keys = [[key[at] for key in deleted] for at in (0, 1)]
             for answer in (
-                self._request("tables/orders?on_conflict=replace", "\n".join(filter(None, latest.values()))),
                 self._request("query", json.dumps({"sql": sql, "parameters": keys}), JSON),
+                self._request(load, "\n".join(itertools.chain(*lines.values()))),
             ):
                 assert answer.status == 200, answer.body
             for request, body in late:  # Without its key, this would undo later changes.
@@ -133,12 +137,13 @@ class _HttpProducer:
 @click.argument("layout", type=click.Choice(list(_LAYOUTS)))
 @click.option("--messages", default=1_000_000)
 @click.option("--kills", default=20, type=click.IntRange(min=1))
-def faults(bench, way, layout, messages, kills):
+@click.option("--shuffled", is_flag=True, help="Send partial, late and repeated events, with a version.")
+def faults(bench, way, layout, messages, kills, shuffled):
     """Compare the table, the rollup and the rejects with a model, after SIGKILLs, failovers and a pause."""
     planned = ["kill"] * kills + ["pause", *["failover"] * 5] * (layout == "groups")
     for one in bench.turns(bench.contestants(_LAYOUTS[layout])):
         with _serving_orders(bench, one) as deployment, Broker() as broker:
-            events = OrderEvents(messages // 2)
+            events = ShuffledEvents(messages // 10) if shuffled else OrderEvents(messages // 2)
             counts = _load_under_faults(deployment, broker.topic(PARTITIONS), way, events, messages, planned)
             for name, count in counts.items():
                 bench.record(name, one, count)
@@ -151,7 +156,7 @@ def _load_under_faults(deployment, topic, way, events, messages, planned):
     cluster, rng, count = deployment.cluster, random.Random(0), -(-messages // len(planned))
     producer, ask = _HttpProducer(deployment.api_ports, events), cluster["n1"].ask
     if way == "kafka":
-        _create_source(cluster, topic, "UPSERT")
+        _create_source(cluster, topic, "UPSERT", events.options)
     with ThreadPoolExecutor() as pool:
         for fault in rng.sample(planned, len(planned)):
             before = sum(events.offsets)
@@ -193,6 +198,37 @@ def speed(bench, rows, batch, seconds):
             latencies_s = loader.latencies_s(seconds)
             for percent in (50, 99):
                 bench.record(f"visible after: p{percent}", version, percentile(latencies_s, percent), "s")
+
+
+@benchmark(runs=3)
+@click.option("--messages", default=200_000, help="Of each run.")
+@click.option("--batch", default=20_000, help="Rows of a request.")
+def updates(bench, messages, batch):
+    """Compare the rate of partial, versioned updates with that of plain upserts, from Kafka and over HTTP."""
+    kinds = {"plain": OrderEvents, "partial and versioned": ShuffledEvents}
+    for version in bench.contestants(SERVER):
+        with (
+            _serving_orders(bench, version) as deployment,
+            Broker() as broker,
+            closing(Api("127.0.0.1", deployment.api_ports["n1"])) as api,
+        ):
+            ask = deployment.cluster["n1"].ask
+            for one in bench.turns(map(version.variant, kinds)):
+                events, topic = kinds[one.label](messages // 2, bad_share=0), broker.topic(PARTITIONS)
+                events.send(topic, messages)
+                ask("DELETE FROM orders; REFRESH MATERIALIZED VIEW daily; CHECKPOINT")
+                began_s = time.monotonic()
+                _create_source(deployment.cluster, topic, "UPSERT", events.options)
+                wait_for(ask, _COMMITTED, [(messages,)], 0.05, _PATIENCE_S)
+                bench.record("Kafka", one, messages / (time.monotonic() - began_s), "rows/s")
+                bench.check(one, not events.differences(ask), "the table differs from the model")
+                ask("DROP SOURCE s")
+                lines = [text for _, _, text, _ in events.take(messages) if text]
+                bodies = ["\n".join(lines[at : at + batch]) for at in range(0, len(lines), batch)]
+                began_s = time.monotonic()
+                statuses = {api.post(f"tables/orders?{events.action}", body).status for body in bodies}
+                bench.record("HTTP", one, len(lines) / (time.monotonic() - began_s), "rows/s")
+                bench.check(one, statuses == {200}, f"the statuses are {statuses}")
 
 
 class _Loader:
@@ -266,3 +302,4 @@ class _Loader:
 
 sources.add_command(faults)
 sources.add_command(speed)
+sources.add_command(updates)

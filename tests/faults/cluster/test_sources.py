@@ -5,10 +5,10 @@ from contextlib import closing
 import pytest
 
 from tests.engine.cdc.kafka.broker import Broker, wait_for
-from tests.engine.cdc.kafka.order_events import OrderEvents
+from tests.engine.cdc.kafka.order_events import OrderEvents, ShuffledEvents
 from tests.proxy.api.client import Api
 
-from .deployments import deployed
+from .deployments import deployed, wait_for_groups
 from .orders import Orders
 
 pytestmark = [pytest.mark.slow, pytest.mark.timed]
@@ -57,3 +57,24 @@ def test_nodes_share_partitions_and_keys_and_take_over_from_a_killed_primary(tmp
                 )
                 assert answer.body == {"count": 1}
         assert cluster.bugs() == []
+
+
+@pytest.mark.parametrize("groups", [{}, {"a": ["n1"], "b": ["n1"]}], ids=["server", "groups"])
+def test_shuffled_partial_and_repeated_events_equal_a_model_after_kills(tmp_path, groups):
+    """`python -m tests.bench sources faults --shuffled` does the same at any size, also with replicas and over HTTP."""
+    events = ShuffledEvents(600, bad_share=0.01, partitions=3)
+    with deployed(tmp_path, 1, groups, ["--allow-files"]) as deployment, Broker() as broker:
+        node, topic = deployment.cluster["n1"], broker.topic(3)
+        Orders("usual", "bigint", 0).create(deployment.target)
+        options = topic.options + events.options
+        node.ask(f"CREATE SOURCE s INTO orders FROM KAFKA ({options}) FORMAT JSON ENVELOPE UPSERT")
+        for sent in (0, 4000):
+            events.send(topic, 2000)
+            wait_for(node.ask, f"SELECT sum(next_offset) > {sent} FROM pg_ingest.offsets", [(True,)], 0.1)
+            events.send(topic, 2000)
+            node.kill()
+            node.start()
+            deployment.cluster.wait_until_healthy()
+            wait_for_groups(deployment.cluster)
+        wait_for(node.ask, "SELECT sum(next_offset) FROM pg_ingest.offsets", [(8000,)], 0.2)
+        assert events.differences(node.ask) == {}

@@ -6,9 +6,11 @@ import socket
 import ssl
 import subprocess
 from contextlib import closing
+from uuid import uuid4
 
 import pytest
 
+from duckraft.engine.catalog.sources import ANSWER_REQUEST, CLAIM_REQUEST, READ_REQUEST
 from duckraft.proxy.api.connection import ApiConnection
 from duckraft.proxy.tls import server_context
 from tests.clients.programs import program
@@ -41,6 +43,10 @@ def test_each_request_has_the_privileges_and_policies_of_its_own_user(api, sessi
         api.post("tables/t", '{"owner": "bob"}', login="ann:a"),
         api.post("tables/hidden", '{"w": 1}', login="ann:a"),
         api.query("FROM pg_ingest.requests", login="ann:a"),
+        api.query(CLAIM_REQUEST, [key := str(uuid4()), key], login="ann:a"),
+        api.query(CLAIM_REQUEST.replace(" ", "  ").lower() + ";", [key, key], login="ann:a"),
+        api.query(READ_REQUEST, [key], login="ann:a"),
+        api.query(ANSWER_REQUEST, [key, 1], login="ann:a", idempotency_key="other"),
     ):
         assert refused.error == (403, "42501")
     with closing(Api(api.host, api.port)) as other:
@@ -66,6 +72,18 @@ def test_web_pages_and_invalid_requests_are_refused(api):
     with socket.create_connection((api.host, api.port)) as raw:
         raw.sendall(b"SELECT 1\r\n\r\n")
         assert raw.recv(12) == b"HTTP/1.1 400"
+
+
+def test_head_and_the_absolute_form_of_a_target_are_accepted(api):
+    for host, method, path, status in (
+        ("localhost", "HEAD", "openapi.json", 200),
+        ("localhost", "POST", "query", 200),
+        ("rebound.example", "POST", "query", 421),
+    ):
+        headers = {"content-type": "application/json", "host": "localhost"}
+        api.request(method, f"http://{host}/v1/{path}", '{"sql": "SELECT 1"}' * (method == "POST"), headers)
+        with api.getresponse() as response:
+            assert (response.status, bool(response.read())) == (status, method == "POST")
 
 
 def test_a_server_can_require_tls(database, tmp_path):

@@ -69,7 +69,6 @@ def test_a_bad_record_is_named_and_nothing_is_loaded(api):
     }.items():
         assert api.post("tables/t", f'{{"id": 1}}\n\n{line}').error == (*error, 3)
     assert api.post("tables/t", 'id,v\n1,"\n"\n2\n', CSV).error == (400, "22P04", 4)
-    assert api.post("tables/t?on_conflict=update", '{"id": 1, "n": 1}\n{"id": 0}').error == (400, "22P04", 2)
     assert api.post("tables/t", "1,a\n", CSV).error == (400, "42703", 1)
     assert api.post("tables/t", arrow({"id": [1, 1 << 40]}), ARROW).error == (400, "22P02", 2)
     assert api.post("tables/t", gzip.compress(b'{"id": 1}')[:-4], content_encoding="gzip").error == (
@@ -91,6 +90,28 @@ def test_on_conflict_decides_what_becomes_of_an_existing_row(api, action, row):
         == 200
     )
     assert api.rows("SELECT v, n FROM t ORDER BY id") == [row, ["d", None]]
+
+
+def test_a_body_with_data_after_its_end_is_refused(api):
+    for body, media_type in (
+        (arrow({"id": [1]}) + arrow({"id": [2]}), ARROW),
+        (arrow({"id": [1]}, compression="zstd") * 2, ARROW),
+        (parquet({"id": [1]}) + parquet({"id": [2]}), PARQUET),
+    ):
+        assert api.post("tables/t", body, media_type).error == (400, "22P03")
+    assert api.rows("FROM t") == []
+
+
+def test_unknown_fields_are_ignored_on_request(api):
+    for body, media_type in (
+        ('{"id": 1, "w": 1}', NDJSON),
+        ("w,id\n1,2", CSV),
+        (arrow({"id": [3], "w": [1]}), ARROW),
+    ):
+        assert api.post("tables/t", body, media_type).error[:2] == (400, "42703")
+        assert api.post("tables/t?unknown_fields=ignore", body, media_type).body == {"count": 1}
+    assert api.post("tables/t?unknown_fields=ignore", '{"w": 1}').error == (400, "22P04", 1)
+    assert api.rows("SELECT id FROM t ORDER BY id") == [[1], [2], [3]]
 
 
 def test_concurrent_repetitions_of_a_request_take_effect_once(api):

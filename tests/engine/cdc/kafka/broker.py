@@ -30,15 +30,20 @@ class Broker(ExitStack):
         self.callback(_call, "destroy", owner)
         self._cluster, self._names = _call("mock_cluster_new", owner, 1), itertools.count()
         self.callback(_call, "mock_cluster_destroy", self._cluster)
+        self.call("set_controller_id", 1)  # Only then does it describe topics.
         self.address = _call("mock_cluster_bootstraps", self._cluster, returns=ctypes.c_char_p).decode()
 
-    def control(self, name, *arguments):
-        """Call the function `rd_kafka_mock_<name>`."""
-        assert _call(f"mock_{name}", self._cluster, *arguments, returns=ctypes.c_int) == 0
+    def call(self, name, *arguments):
+        """Call the function `rd_kafka_mock_<name>`, and return its status, if it has one."""
+        return _call(f"mock_{name}", self._cluster, *arguments, returns=ctypes.c_int)
 
-    def topic(self, partitions=1, **properties):
+    def control(self, name, *arguments):
+        """Call a function that must succeed."""
+        assert self.call(name, *arguments) == 0
+
+    def topic(self, partitions=1, name="", **properties):
         """Create a topic, whose producer has these properties."""
-        self.control("topic_create", name := f"topic{next(self._names)}", partitions, 1)
+        self.control("topic_create", name := name or f"topic{next(self._names)}", partitions, 1)
         return MockTopic(self, name, properties)
 
 
@@ -52,10 +57,10 @@ class MockTopic:
         self.producer.list_topics(name)
 
     def send(self, *messages, partition=0):
-        """Send values, or pairs of a key and a value, and wait until they are stored."""
+        """Send values, or tuples of a key, a value and perhaps headers, and wait until they are stored."""
         for message in messages:
-            key, value = message if isinstance(message, tuple) else (None, message)
-            self.producer.produce(self.name, value, key, partition)
+            key, value, *headers = message if isinstance(message, tuple) else (None, message)
+            self.producer.produce(self.name, value, key, partition, headers=next(iter(headers), None) or {})
         assert self.producer.flush(_PATIENCE_S) == 0
 
 

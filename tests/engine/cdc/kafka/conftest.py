@@ -3,6 +3,7 @@
 import pytest
 
 from .broker import Broker, wait_for
+from .registry import Registry
 
 
 class Feed:
@@ -20,9 +21,13 @@ class Feed:
             f"CREATE SOURCE s INTO t FROM KAFKA ({self.topic.options}{options}) {rest}",
         )
 
-    def rows_at(self, offset):
-        """Wait until the offsets add up to this one, and return the table's rows."""
+    def wait_for(self, offset):
+        """Wait until the offsets add up to this one."""
         wait_for(self.ask, "SELECT sum(next_offset) FROM pg_ingest.offsets", [(offset,)])
+
+    def rows_at(self, offset):
+        """Wait for an offset, and return the table's rows."""
+        self.wait_for(offset)
         return self.ask("FROM t ORDER BY ALL")
 
     def wait_for_status(self, **columns):
@@ -36,6 +41,13 @@ class Feed:
 def broker():
     with Broker() as running:
         yield running
+
+
+@pytest.fixture
+def registry():
+    with Registry() as running:
+        yield running
+        running.shutdown()
 
 
 @pytest.fixture

@@ -8,12 +8,15 @@ from tests.faults.cluster.orders import TENANTS
 
 PARTITIONS = 16
 _BAD = ({"amount": -1}, {"amount": "x"}, {"status": "x" * 21}, {"created": None}, {"tenant": -1}, None)
-_ROWS = "SELECT id, tenant, day(created AT TIME ZONE 'UTC'), amount::INT FROM orders"
-_DAYS = "SELECT tenant, day(d), n, total::BIGINT FROM daily"
+_ROWS = "SELECT id, tenant, day(created AT TIME ZONE 'UTC'), coalesce(amount, 0)::INT FROM orders"
+_DAYS = "SELECT tenant, day(d), n, coalesce(total, 0)::BIGINT FROM daily"
 
 
 class OrderEvents:
     """A tenth of the events are deletions. `rejects` has the partition and offset of each bad message."""
+
+    options, action = "", "on_conflict=replace"
+    """A source and a load need these."""
 
     def __init__(self, keys, bad_share=0.001, partitions=PARTITIONS):
         self.rows, self.rejects, self.offsets = {}, set(), [0] * partitions
@@ -71,3 +74,60 @@ class OrderEvents:
             for name, (found, rows) in pairs.items()
             if found != rows
         }
+
+
+class ShuffledEvents(OrderEvents):
+    """These events are partial, out of order, and repeated. Their version is the time `created`."""
+
+    options = ", on_conflict = 'update', version_column = 'created'"
+    action = "on_conflict=update&version_column=created"
+
+    def __init__(self, *arguments, **named):
+        super().__init__(*arguments, **named)
+        self._stored = {}
+
+    def take(self, count):
+        """Yield what `OrderEvents.take` does."""
+        rng = self._rng
+        events = [self._event(id_) for id_ in rng.choices(range(self._keys), k=count - count // 10)]
+        events += rng.choices(events, k=count // 10)
+        rng.shuffle(events)
+        for id_, fields in events:
+            tenant, is_bad = id_ % TENANTS, fields is not None and rng.random() < self._bad_share
+            if fields is None:
+                self._stored.pop(id_, None)
+            elif is_bad:
+                fields = fields | rng.choice(_BAD[1:4])
+            elif fields["created"] >= self._stored.get(id_, fields)["created"]:
+                self._stored[id_] = self._stored.get(id_, {"status": "new", "amount": None}) | fields
+            yield (
+                tenant,
+                id_,
+                fields and json.dumps({"tenant": tenant, "id": id_} | fields, separators=",:"),
+                is_bad,
+            )
+        self.rows = {
+            id_: (id_ % TENANTS, int(row["created"][8:10]), row["amount"] or 0)
+            for id_, row in self._stored.items()
+        }
+
+    def differences(self, ask):
+        """Also compare the other columns."""
+        found = Counter(ask("SELECT id, status, amount::INT, (details->>'sku')::INT FROM orders"))
+        rows = Counter(
+            (id_, row["status"], row["amount"], row.get("details", {}).get("sku"))
+            for id_, row in self._stored.items()
+        )
+        return super().differences(ask) | ({} if found == rows else {"columns": (found - rows).total()})
+
+    def _event(self, id_):
+        rng = self._rng
+        if rng.random() < 0.05:
+            return id_, None
+        optional = {
+            "status": f"s{rng.getrandbits(8)}",
+            "amount": rng.getrandbits(13),
+            "details": {"sku": id_ % 997},
+        }
+        fields = {name: value for name, value in optional.items() if rng.random() < 0.6}
+        return id_, {"created": f"2026-04-{10 + rng.getrandbits(2)}T1{rng.getrandbits(2)}:00:00Z", **fields}

@@ -1,13 +1,8 @@
 """Formats, envelopes and queries give the rows that their producers mean."""
 
-import json
-import threading
-from datetime import date, datetime
+from datetime import UTC, date, datetime
 from decimal import Decimal
-from http.server import BaseHTTPRequestHandler, HTTPServer
-from io import BytesIO
 
-import fastavro
 import pyarrow as pa
 import pytest
 
@@ -15,80 +10,13 @@ from duckraft.engine.wal.rows import INPUT_ROWS
 
 pytestmark = pytest.mark.sql
 
-_COLUMNS = "id INT PRIMARY KEY, price DECIMAL(9, 2), day DATE, seen TIMESTAMP, data BLOB, more JSON"
-_ROW = (1, Decimal("-1.23"), date(1970, 1, 3), datetime(1970, 1, 1, 0, 0, 1, 5), b"\xff", '{"a":1}')
-_PLAIN = {"id": 1, "day": 2, "seen": 1_000_005, "more": '{"a":1}'}
-_AVRO_TYPES = {
-    "id": "int",
-    "price": {"type": "bytes", "logicalType": "decimal", "precision": 9, "scale": 2},
-    "day": ["null", {"type": "int", "connect.name": "io.debezium.time.Date"}],
-    "seen": {"type": "long", "connect.name": "io.debezium.time.MicroTimestamp"},
-    "data": "bytes",
-    "more": "string",
-}
-_SCHEMA = {
-    "type": "record",
-    "name": "r",
-    "fields": [{"name": name, "type": kind} for name, kind in _AVRO_TYPES.items()],
-}
 
-
-class _Registry(BaseHTTPRequestHandler):
-    def do_GET(self):
-        is_known, is_allowed = self.path == "/schemas/ids/1", self.headers["Authorization"] == "Basic dTpw"
-        self.send_response_only((200 if is_known else 404) if is_allowed else 401)
-        self.end_headers()
-        self.wfile.write(
-            json.dumps({"schema": json.dumps(_SCHEMA)} if is_known else {"error_code": 40403}).encode()
-        )
-
-
-@pytest.fixture
-def registry():
-    with HTTPServer(("127.0.0.1", 0), _Registry) as server:
-        threading.Thread(target=server.serve_forever, args=[0.05]).start()
-        yield f"http://127.0.0.1:{server.server_port}"
-        server.shutdown()
-
-
-@pytest.mark.slow
-def test_avro_waits_for_its_registry_and_rejects_only_bad_messages(feed, registry):
-    fastavro.schemaless_writer(datum := BytesIO(), _SCHEMA, _PLAIN | {"price": _ROW[1], "data": b"\xff"})
-    good = b"\0\0\0\0\1" + datum.getvalue()
-    feed.topic.send(good, good[:-2], b"\0\0\0\0\2", b"{}")
-    feed.create(_COLUMNS, "FORMAT AVRO", f", schema_registry = '{registry}', schema_registry_username = 'u'")
-    feed.wait_for_status(state="retrying", lag=4, rejects=0)
-    feed.ask("ALTER SOURCE s SET (schema_registry_password = 'p')")
-    assert feed.rows_at(4) == [_ROW]
-    assert feed.rejects() == dict.fromkeys((1, 2, 3), "22P03")
-
-
-def test_debezium_events_are_converted_by_their_schema(feed):
-    fields = [
-        {
-            "field": "price",
-            "type": "bytes",
-            "name": "org.apache.kafka.connect.data.Decimal",
-            "parameters": {"scale": "2"},
-        },
-        {"field": "day", "type": "int32", "name": "io.debezium.time.Date"},
-        {"field": "seen", "type": "int64", "name": "io.debezium.time.MicroTimestamp"},
-        {"field": "data", "type": "bytes"},
-    ]
-    update = {"op": "u", "after": _PLAIN | {"price": "hQ==", "data": "/w=="}}
-    events = [
-        {"op": "r", "after": {"id": 1}},
-        {"op": "c", "after": {"id": 2}},
-        {"schema": {"fields": [{"field": "after", "fields": fields}]}, "payload": update},
-        {"op": "d", "before": {"id": 2, "day": 0}, "after": None},
-        {"op": "t"},
-        {"op": "u", "after": {"id": 1, "data": "__debezium_unavailable_value"}},
-        {"id": 3},
-    ]
-    feed.topic.send(*map(json.dumps, events), None)
-    feed.create(_COLUMNS, "FORMAT JSON ENVELOPE DEBEZIUM")
-    assert feed.rows_at(8) == [_ROW]
-    assert feed.rejects() == {4: "0A000", 5: "22P04", 6: "22P04"}
+def test_options_say_how_times_and_unknown_fields_are_read(feed):
+    feed.topic.send('{"id": 1.0, "seen": 1500, "day": "04.03.2026"}', '{"id": 2, "other": 1}')
+    options = ", epoch_unit = 'ms', date_order = 'DMY', unknown_fields = 'error'"
+    feed.create("id INT, seen TIMESTAMPTZ, day DATE", options=options)
+    assert feed.rows_at(2) == [(1, datetime(1970, 1, 1, 0, 0, 1, 500_000, UTC), date(2026, 3, 4))]
+    assert feed.rejects() == {1: "42703"}
 
 
 def test_a_csv_message_is_one_row(feed):

@@ -16,7 +16,7 @@ from duckraft.engine.restore import restore
 from duckraft.proxy.databases import Databases
 from tests.docs.test_manual import page_named
 
-from .broker import wait_for
+from .broker import Broker, wait_for
 from .conftest import Feed
 
 
@@ -63,6 +63,13 @@ def test_invalid_statements_change_nothing(feed, database):
         f"{create}, plugin_library_paths = 'x') FORMAT JSON": "22023",
         f"{create}, start = 'soon') FORMAT JSON": "22023",
         f"{create}, security_protocol = 'none') FORMAT JSON": "08001",
+        f"{create}, sasl_username = 'u') FORMAT JSON": "22023",
+        f"{create}, security_protocol = 'ssl', sasl_username = 'u') FORMAT JSON": "22023",
+        f"{create}, security_protocol = 'sasl_plaintext', ssl_ca_location = 'x') FORMAT JSON": "22023",
+        "ALTER SOURCE s SET (ssl_ca_location = 'x')": "22023",
+        "ALTER SOURCE s SET (on_conflict = 'update')": "22023",
+        "ALTER SOURCE s SET (epoch_unit = 'days')": "22023",
+        f"{create}, epoch_unit = 's') FORMAT JSON ENVELOPE DEBEZIUM": "22023",
         f"{create}) FORMAT AVRO": "22023",
         f"{create}) FORMAT CSV": "22023",
         f"{create}) FORMAT XML": "42601",
@@ -96,6 +103,49 @@ def test_deleted_offsets_stop_the_source(feed, broker):
     assert "does not have offset 0 of partition 0" in error
     feed.ask(re.search("ALTER.*'", error)[0], "ALTER SOURCE s RESUME")
     assert feed.rows_at(2) == [(1,)]
+
+
+@pytest.mark.slow
+def test_an_offset_beyond_the_end_stops_the_source_with_advice_that_loads_nothing_twice(feed):
+    feed.topic.send(*ids(0))
+    feed.create("id INT")
+    feed.wait_for(1)
+    feed.ask("ALTER SOURCE s SEEK PARTITION 0 TO '9'")
+    feed.wait_for_status(state="stopped")
+    feed.topic.send(*ids(1))
+    ((error,),) = feed.ask("SELECT error FROM duckraft.sources")
+    feed.ask(re.search("ALTER.*'", error)[0], "ALTER SOURCE s RESUME")
+    assert feed.rows_at(2) == [(0,), (1,)]
+
+
+@pytest.mark.slow
+def test_a_recreated_topic_stops_the_source_even_if_it_has_the_next_offset(feed, broker):
+    feed.topic.send(*ids(0), partition=1)
+    feed.create("id INT")
+    feed.wait_for(1)
+    feed.ask("ALTER SOURCE s PAUSE")
+    broker.control("topic_delete", feed.topic.name)
+    feed.topic = broker.topic(2, feed.topic.name)
+    feed.topic.send(*ids(1, 2), partition=1)
+    feed.ask("ALTER SOURCE s RESUME")
+    feed.wait_for_status(state="stopped")
+    assert "was recreated" in feed.ask("SELECT error FROM duckraft.sources")[0][0]
+    assert feed.rows_at(1) == [(0,)]
+    feed.ask("ALTER SOURCE s SEEK PARTITION 0 TO 'earliest'", "ALTER SOURCE s RESUME")
+    assert feed.rows_at(2) == [(0,), (1,), (2,)]
+
+
+@pytest.mark.slow
+def test_a_source_reads_without_access_to_its_consumer_group(session):
+    find_coordinator, denied, count = ctypes.c_int16(10), 30, 900
+    with Broker() as broker:
+        feed = Feed(session, broker)
+        feed.topic.send(*ids(1))
+        errors = (ctypes.c_int * count)(*[denied] * count)
+        broker.call("push_request_errors_array", find_coordinator, ctypes.c_size_t(count), errors)
+        feed.create("id INT")
+        assert feed.rows_at(1) == [(1,)]
+        feed.ask("DROP SOURCE s")
 
 
 @pytest.mark.slow
@@ -137,7 +187,7 @@ def test_a_source_resumes_after_resharding_reopening_and_a_restore(broker, tmp_p
     with Database.open(tmp_path / "db") as database:
         feed = Feed(database.session(), broker)
         feed.ask(f"SET GLOBAL archive = '{tmp_path / 'archive'}'")
-        feed.create("id INT", options=", sasl_password = 'hunter2'")
+        feed.create("id INT", options=", schema_registry_password = 'hunter2'")
         feed.topic.send(*ids(1))
         feed.ask("ALTER TABLE t SHARD BY HASH (id) SHARDS 3")
         feed.rows_at(1)
@@ -147,7 +197,8 @@ def test_a_source_resumes_after_resharding_reopening_and_a_restore(broker, tmp_p
     for name in ("db", "copy"):
         with Database.open(tmp_path / name) as database:
             feed.session = database.session()
-            assert database.catalog.source("s").option("sasl_password") == "hunter2" * (name == "db")
+            password = database.catalog.source("s").option("schema_registry_password")
+            assert password == "hunter2" * (name == "db")
             if name == "copy":
                 feed.wait_for_status(state="stopped", lag=1)
                 feed.ask("ALTER SOURCE s RESUME")
