@@ -127,7 +127,7 @@ def _decoded_lines(body: IO[bytes], charset: str) -> _Lines:
         encoding = _UTF_8
     if encoding == _UTF_8 and detected != _UTF_8:
         raise not_utf8_error("the body", detected, f"Send Content-Type: text/csv; charset={detected}.")
-    if encoding == _UTF_8 and not re.match(rb'(?:[^"\r\n]|"[^"]*")*+\r(?!\n)', head):
+    if encoding == _UTF_8 and not re.match(rb'(?>[^"\r\n]++|"[^"]*")*+\r(?!\n)', head):
         yield from lines(body)
         return
     body.seek(0)

@@ -52,21 +52,27 @@ class AvroDecoder:
 
     def json_of(self, data: bytes, target: Type) -> bytes:
         """Decode a message for a type. Raises DataError if it is bad, and OperationalError if the registry fails."""
-        if len(data) < HEADER_BYTES or data[0]:
-            raise DataError("the message does not begin with the id of an Avro schema", sqlstate="22P03")
-        id_, stream = int.from_bytes(data[1:HEADER_BYTES]), BytesIO(data[HEADER_BYTES:])
+        stream = BytesIO(data[HEADER_BYTES:])
         try:
-            if (known := self._schemas.get(id_)) is None:
-                schema = self._schema_at(f"schemas/ids/{id_}", {})
-                known = self._schemas[id_] = schema, self._avro.parse_schema(_layout(schema, {}))
-            datum = self._avro.schemaless_reader(stream, known[1])
+            schema, layout = self.schema_of(data)
+            datum = self._avro.schemaless_reader(stream, layout)
             if stream.read(1):
                 raise ValueError("bytes remain after the datum")
-            return msgspec.json.encode(converted(datum, known[0], target))
-        except OperationalError:
+            return msgspec.json.encode(converted(datum, schema, target))
+        except (DataError, OperationalError):
             raise
         except Exception as error:  # fastavro raises almost any class for bad data.
+            id_ = int.from_bytes(data[1:HEADER_BYTES])
             raise DataError(f"invalid Avro message of schema {id_}: {error}", sqlstate="22P03") from None
+
+    def schema_of(self, data: bytes) -> tuple[Schema, Any]:
+        """Return the schema of a message, and its layout for fastavro. For a bad one, this raises almost any class."""
+        if len(data) < HEADER_BYTES or data[0]:
+            raise DataError("the message does not begin with the id of an Avro schema", sqlstate="22P03")
+        if (known := self._schemas.get(id_ := int.from_bytes(data[1:HEADER_BYTES]))) is None:
+            schema = self._schema_at(f"schemas/ids/{id_}", {})
+            known = self._schemas[id_] = schema, self._avro.parse_schema(_layout(schema, {}))
+        return known
 
     def _schema_at(self, path: str, named: dict[str, Schema]) -> Schema:
         """Fetch and parse a schema, after those that it refers to."""

@@ -1,8 +1,8 @@
 """A Debezium event has the row `before` and `after` a change, but with PostgreSQL's defaults neither is complete.
 
-`before` is null for an update, and has only the key for a deletion: its other columns are null, or zero if they are NOT
-NULL. `after` has a placeholder for each large value that has not changed. A change of the key is a deletion and a
-creation, which headers link.
+`before` is null for an update, and has only the key for a deletion. Its other columns are then *fillers*: null, zero
+or their default. `after` has a placeholder for each large value that has not changed. A change of the key is a
+deletion and a creation, which headers link.
 """
 
 from __future__ import annotations
@@ -44,6 +44,7 @@ _TRACES = (
 """The JSON of each placeholder contains one of these."""
 _MAX_PLACEHOLDER_BYTES = 256
 _FILLER = re.compile(rb'null|false|\[\]|\{\}|"?(?:\\\\x|\{\}|AA==|(?:1970-01-01)?[-0:. TZ]*(?:E-\d+)?)"?')
+_OTHER_CONNECTOR = re.compile(rb'"connector":\s*"(?!postgresql")')
 _BASE64 = re.compile(rb'"(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{4}|[A-Za-z0-9+/]{3}=|[A-Za-z0-9+/]{2}==)"')
 _ENCODED = frozenset({"BLOB", "BIT", "DECIMAL", "DOUBLE", "FLOAT", "BIGNUM", *INTEGER_TYPES})
 """Bytes, bits or decimals may be meant for a column of these types."""
@@ -90,9 +91,18 @@ def is_placeholder(json: bytes) -> bool:
     return False
 
 
-def has_only_key(row: Record, key: Collection[str]) -> bool:
-    """Return whether the fields of a deleted row, apart from those of its key, may all be Debezium's fillers."""
-    return all(name in key or _FILLER.fullmatch(bytes(json)) for name, json in row.items())
+def may_have_fillers(envelope: Record) -> bool:
+    """Return whether an event is not known to come from another database than PostgreSQL."""
+    return _OTHER_CONNECTOR.search(bytes(envelope.get("source", b""))) is None
+
+
+def fillers_of(row: Record, defaults: Record) -> set[str]:
+    """Return the fields of a deleted row whose values may be fillers."""
+    return {
+        name
+        for name, json in row.items()
+        if _FILLER.fullmatch(text := bytes(json)) or text == defaults.get(name)
+    }
 
 
 def has_header(message: Message, name: str) -> bool:

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
+from itertools import chain
 
 from ...catalog.sources import KafkaSource
 from ...errors import DataError, NotSupportedError
@@ -22,7 +23,7 @@ from . import debezium
 from .options import record_options
 from .payloads import PayloadReader, is_wrapped, unwrapped
 from .query import Input, SourceQuery
-from .schemas import convert_record
+from .schemas import Schema, convert_record, defaults_of
 from .topic import Message
 
 
@@ -72,6 +73,7 @@ class _Batch:
         self._before: dict[int, Record] = {}
         self._updates: set[int] = set()
         """These messages may update a row without saying what it was."""
+        self._identities: dict[tuple[str, ...], tuple[str, ...] | None] = {}
         self._schemaless: set[int] = set()
         self._opened_key_changes: dict[bytes, int] = {}
         """These deletions have begun a change of the key, by their position in the upstream log."""
@@ -201,7 +203,7 @@ class _Batch:
             if envelope is not None and event is not None:
                 self._schemaless.update([at] if schema is None and self._source.format == "JSON" else ())
                 self._link_key_change(at, event, envelope)
-                records[at] = self._row_of(at, event)
+                records[at] = self._row_of(at, event, envelope, schema)
         return records
 
     def _link_key_change(self, at: int, event: debezium.Event, envelope: Record) -> None:
@@ -212,21 +214,42 @@ class _Batch:
         elif opened and debezium.has_header(message, debezium.OLD_KEY):
             self._changes.key_changes[at] = opened.pop(bytes(envelope.get("source", b"")), -1)
 
-    def _row_of(self, at: int, event: debezium.Event) -> Record:
-        """Return the row of an event without its fillers, and record what is known of the old row."""
+    def _row_of(self, at: int, event: debezium.Event, envelope: Record, schema: Schema | None) -> Record:
+        """Return the row of an event without any fillers, and record what is known of the old row."""
         operation, row, before = event
         if before is not None:
             self._before[at] = before
         if before is not None or operation in ("c", "r"):
             return row
         (self._changes.deleted.append if operation == "d" else self._updates.add)(at)
-        key = self._payloads.key_record(self._messages[at], ()).keys()
-        if not key or (operation == "d" and not debezium.has_only_key(row, key)):
+        key = tuple(self._payloads.key_fields(self._messages[at]))
+        if key not in self._identities:
+            self._identities[key] = self._identity(key)
+        if not key or (identity := self._identities[key]) is None:
             return row
+        if operation == "d":
+            if not (debezium.may_have_fillers(envelope) and self._has_only_key(at, row, key, schema)):
+                return row
+            row = {name: json for name, json in row.items() if name in key}
+        if identity:
+            self._changes.keyed[at] = identity
+        return row
+
+    def _identity(self, key: Sequence[str]) -> tuple[str, ...] | None:
+        """Return the columns of the fields of a message's key, if each has one, or None if they have the table's."""
         columns = [self._columns_of(fold(name)) for name in key]
-        if all(columns) and not {name for names in columns for name in names}.issuperset(self._key):
-            self._changes.keyed[at] = tuple(names[0] for names in columns)
-        return {name: json for name, json in row.items() if name in key} if operation == "d" else row
+        if set(chain(*columns)).issuperset(self._key):
+            return None
+        return tuple(names[0] for names in columns) if all(columns) else ()
+
+    def _has_only_key(self, at: int, row: Record, key: Sequence[str], schema: Schema | None) -> bool:
+        """Return whether the fields of a deleted row that are not in its message's key may be fillers."""
+        others = row.keys() - key
+        if (schema := schema or self._payloads.avro_schema(self._messages[at])) is not None:
+            return others <= debezium.fillers_of(row, defaults_of(schema, "before", self._row))
+        # Any other field may have a default that only a schema would show.
+        needed = {name for name in others if not set(self._key).isdisjoint(self._columns_of(fold(name)))}
+        return (needed or others) <= debezium.fillers_of(row, {})
 
     def _keep_stored_value(self, at: int, record: Record, name: str) -> None:
         """Replace a placeholder by the value before the update, or else leave its columns as they are."""

@@ -5,7 +5,7 @@ It removes Confluent's framing and Kafka Connect's wrapper, and converts values 
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
 
 import msgspec
@@ -48,6 +48,10 @@ class PayloadReader:
                 faults[at] = error
         return records
 
+    def avro_schema(self, message: Message) -> Schema | None:
+        """Return the schema of a value that was decoded, if it is Avro."""
+        return None if self._avro is None else self._avro.schema_of(message.value() or b"")[0]
+
     def key_text(self, message: Message) -> str | None:
         """Return a message's key as text, an Avro key as JSON, and None for any other."""
         if (key := message.key()) is None:
@@ -62,6 +66,13 @@ class PayloadReader:
             return (_unframed(key) if is_framed else key).decode()
         return None
 
+    def key_fields(self, message: Message) -> Collection[str]:
+        """Return the names of the fields of a key that is a record."""
+        with suppress(DataError):
+            record = json_record((self.key_text(message) or "").encode())
+            return json_record(bytes(record["payload"])) if record.keys() == _WRAPPER else record
+        return ()
+
     def key_record(self, message: Message, names: Sequence[str]) -> Record:
         """Decode a key that is a record, or the bare value of the only one of `names`. Any other has no fields."""
         if (key := self.key_text(message)) is None:
@@ -74,11 +85,7 @@ class PayloadReader:
                 key = (json if schema is None else converted_json(json, schema, ANY)).decode()
                 if key.startswith("{") or key == "null":
                     return {} if key == "null" else json_record(key.encode())
-        if (
-            self._source.format == "CSV"
-            and names
-            and (rows := self._csv_records({0: key.encode()}, names, {}))
-        ):
+        if self._source.format == "CSV" and (rows := self._csv_records({0: key.encode()}, names, {})):
             return rows[0]
         with suppress(msgspec.DecodeError):
             key = msgspec.json.decode(key, type=str)

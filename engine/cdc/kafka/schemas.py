@@ -10,6 +10,7 @@ import re
 import struct
 from base64 import b64decode
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field
 from decimal import Decimal
 from functools import lru_cache, partial
@@ -40,6 +41,7 @@ _INFINITE_DAYS = {
 }
 """Infinite dates overflow Debezium's 32 bits, differently in snapshots, in the stream and between its releases."""
 _FIRST_DAY = temporal.civil_days(-4713, 11, 24)
+_DEFAULT = "connect.default"
 _ISO_YEAR = re.compile(r"([-+]?\d{4,})(-.*)")
 _MISMATCHES = ArithmeticError, AttributeError, LookupError, RecursionError, TypeError, ValueError
 _decode = msgspec.json.Decoder(float_hook=msgspec.Raw).decode
@@ -75,6 +77,19 @@ def convert_record(record: Record, schema: Schema, row: Type) -> None:
             record[name] = converted_json(record[name], part, target)
 
 
+@lru_cache(64)
+def defaults_of(schema: Schema, name: str, row: Type) -> Record:
+    """Return the converted defaults of the fields of a member of a struct."""
+    defaults, inner = {}, _without_null(schema.parts.get(name, Schema("null")))
+    for member, part in inner.parts.items():
+        with suppress(*_MISMATCHES, msgspec.DecodeError):
+            default = _without_null(part).parameters[_DEFAULT]
+            defaults[member] = msgspec.json.encode(
+                converted(default, _without_null(part), _member(row, member))
+            )
+    return defaults
+
+
 def converted_json(json: bytes, schema: Schema, target: Type) -> bytes:
     """Convert a value of Connect's JSON converter. Raises DataError."""
     try:
@@ -99,7 +114,7 @@ def _connect_schema(described: Mapping[str, Any]) -> Schema:
     return Schema(
         described.get("type", "struct"),
         described.get("name") or "",
-        described.get("parameters") or {},
+        {_DEFAULT: described.get("default"), **(described.get("parameters") or {})},
         {name: _connect_schema(part) for name, part in parts.items()},
     )
 
@@ -112,6 +127,12 @@ def _encoded_fields(schema: Schema, row: Type) -> list[tuple[str, Schema, Type]]
         for name, part in schema.parts.items()
         if part.name in _LOGICAL_TYPES or part.type in _CONTAINERS
     ]
+
+
+def _without_null(schema: Schema) -> Schema:
+    """Return the schema of an optional value, which Avro has in a union."""
+    branches = schema.parts.values() if schema.type == "union" else ()
+    return next((branch for branch in branches if branch.type != "null"), schema)
 
 
 def _member(target: Type, name: str) -> Type:

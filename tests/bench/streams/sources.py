@@ -216,7 +216,8 @@ def updates(bench, messages, batch):
             for one in bench.turns(map(version.variant, kinds)):
                 events, topic = kinds[one.label](messages // 2, bad_share=0), broker.topic(PARTITIONS)
                 events.send(topic, messages)
-                ask("DELETE FROM orders; REFRESH MATERIALIZED VIEW daily; CHECKPOINT")
+                for sql in ("DELETE FROM orders", "REFRESH MATERIALIZED VIEW daily", "CHECKPOINT"):
+                    ask(sql)
                 began_s = time.monotonic()
                 _create_source(deployment.cluster, topic, "UPSERT", events.options)
                 wait_for(ask, _COMMITTED, [(messages,)], 0.05, _PATIENCE_S)

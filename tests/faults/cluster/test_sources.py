@@ -63,7 +63,10 @@ def test_nodes_share_partitions_and_keys_and_take_over_from_a_killed_primary(tmp
 def test_shuffled_partial_and_repeated_events_equal_a_model_after_kills(tmp_path, groups):
     """`python -m tests.bench sources faults --shuffled` does the same at any size, also with replicas and over HTTP."""
     events = ShuffledEvents(600, bad_share=0.01, partitions=3)
-    with deployed(tmp_path, 1, groups, ["--allow-files"]) as deployment, Broker() as broker:
+    with (
+        deployed(tmp_path, 1, groups, ["--allow-files"], failure_timeout="3s") as deployment,
+        Broker() as broker,
+    ):
         node, topic = deployment.cluster["n1"], broker.topic(3)
         Orders("usual", "bigint", 0).create(deployment.target)
         options = topic.options + events.options

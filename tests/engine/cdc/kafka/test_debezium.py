@@ -105,6 +105,18 @@ def test_the_key_of_the_message_finds_a_row_whose_table_has_a_wider_key(feed, lo
 
 
 @pytest.mark.slow
+def test_the_defaults_in_a_deletion_are_no_evidence_of_its_row(feed):
+    types = {"shop": {"type": "int32", "default": 1}, "state": {"type": "string", "default": "new"}}
+    feed.topic.send(
+        *(event("c", {"shop": 5, "id": id_, "state": "done"}, **types) for id_ in (1, 2, 3)),
+        event("d", None, {"shop": 1, "id": 1, "state": "new"}, **types),
+        ('{"id": 2}', '{"op": "d", "before": {"shop": 0, "id": 2, "state": "new"}}'),
+    )
+    feed.create("shop INT, id INT, state TEXT, PRIMARY KEY (shop, id)", _DEBEZIUM)
+    assert feed.rows_at(5) == [(5, 3, "done")]
+
+
+@pytest.mark.slow
 def test_a_key_that_rows_share_identifies_none(feed, load):
     changes = [("c", 1, 0), ("c", 2, 0), ("u", 1, 1), ("u", 3, 1)]
     messages = [event(op, {"shop": 5, "id": id_, "n": n}, key=["shop"]) for op, id_, n in changes]
