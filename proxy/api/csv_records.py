@@ -34,6 +34,8 @@ _Lines = Iterator[tuple[int, bytes]]
 
 _DELIMITERS = ",;\t|"
 _UTF_8 = "utf-8"
+_BYTE_ORDER_MARKS = (codecs.BOM_UTF8, codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE, codecs.BOM_UTF32_BE)
+_ENDS_IN_CR = re.compile(rb'(?>[^"\r\n]++|"[^"]*")*+\r(?!\n)')
 _HEADER_HINT = (
     "A line at the top must have the names of the columns. Name an unusual separator with delimiter=, or skip other"
     " names with unknown_fields=ignore."
@@ -117,17 +119,13 @@ def _decoded_lines(body: IO[bytes], charset: str) -> _Lines:
     """Yield the numbered lines in UTF-8. Raises errors.Error."""
     body.seek(0)
     detected = detect_encoding(head := body.read(HEAD_BYTES))
-    has_mark = head.startswith(
-        (codecs.BOM_UTF8, codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE, codecs.BOM_UTF32_BE)
-    )
-    encoding = detected if has_mark else codec_of(charset or _UTF_8)
-    if encoding != _UTF_8 == detected and _is_utf8(
-        body
-    ):  # Some clients name one charset, whatever they send.
+    encoding = detected if head.startswith(_BYTE_ORDER_MARKS) else codec_of(charset or _UTF_8)
+    # Some clients name one charset, whatever they send.
+    if encoding != _UTF_8 and detected == _UTF_8 and _is_utf8(body):
         encoding = _UTF_8
     if encoding == _UTF_8 and detected != _UTF_8:
         raise not_utf8_error("the body", detected, f"Send Content-Type: text/csv; charset={detected}.")
-    if encoding == _UTF_8 and not re.match(rb'(?>[^"\r\n]++|"[^"]*")*+\r(?!\n)', head):
+    if encoding == _UTF_8 and not _ENDS_IN_CR.match(head):
         yield from lines(body)
         return
     body.seek(0)

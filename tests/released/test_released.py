@@ -13,6 +13,7 @@ partitions.tar.xz  of commit 4ef8a8df: two pickled partitions, one with its file
 views.tar.xz       of commit 4ef8a8df: an incremental view with the former layout of its state table
 names.tar.xz       of commit d5df641a: privileges, options and a prepared transaction on names with capitals like Ä
 unreplayable.tar.xz  of commit 49722d13, which cannot open or restore it: see `tests/shell/test_salvage.py`
+sources.tar.xz     of commit 49722d13: see `test_sources.py`
 """
 
 from __future__ import annotations

@@ -90,8 +90,9 @@ class _Batch:
             is_strict = not self._options.ignores_unknown
             changes.fields = json_fields(slices, target.positions, faults, is_strict=is_strict)
             if self._source.removes_rows and self._before:
-                wanted = [*self._key, self._options.version_column]
-                changes.removals.append(json_fields([self._before], wanted, {}, is_strict=False))
+                changes.removals.append(
+                    json_fields([self._before], self._removal_columns(), {}, is_strict=False)
+                )
         if self._schemaless:
             debezium.find_undecodable(changes.fields, self._schemaless, target, faults)
         return changes
@@ -104,15 +105,17 @@ class _Batch:
         # A partial message may fail a filter only because it lacks the field.
         if not self._source.removes_rows or self._options.is_partial:
             return
-        columns = [
-            name for name in (*self._key, self._options.version_column) if name in changes.fields.columns
-        ]
+        columns = [name for name in changes.fields.columns if name in self._removal_columns()]
         if columns and (before := {at: self._before[at] for at in records if at in self._before}):
             changes.removals.append(query.old_keys(session, self._inputs(before), columns))
         excluded = self._updates.intersection(records).difference(changes.fields.numbers)
         if columns and excluded:
             inputs = self._inputs({at: records[at] for at in excluded})
             changes.removals.append(query.excluded_keys(session, inputs, columns))
+
+    def _removal_columns(self) -> set[str]:
+        """Return the columns that may be needed to find a row, and to tell whether its removal is late."""
+        return {*self._key, self._options.version_column}.union(*filter(None, self._identities.values()))
 
     def _inputs(self, records: Mapping[int, Record]) -> dict[int, Input]:
         """Return what the query sees of some messages."""

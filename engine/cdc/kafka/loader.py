@@ -118,9 +118,8 @@ class Loader:
             return []
         if source.envelope != "INSERT":
             # The keys of several sources may overlap.
-            is_alone = (
-                sum(other.table == source.table for other in session.context.gateway.catalog.sources) == 1
-            )
+            tables = [other.table for other in session.context.gateway.catalog.sources]
+            is_alone = tables.count(source.table) == 1
             net = NetWrites(
                 session, target, changes, options, faults, may_match_by_key=source.removes_rows and is_alone
             )

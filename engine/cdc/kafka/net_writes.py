@@ -17,7 +17,7 @@ from ...dml.batch_writes import BatchAction
 from ...errors import DataError
 from ...gateway.shards.names import user_table
 from ...types import fold, quote_identifier
-from ..ingest.formats import Faults
+from ..ingest.formats import Faults, Fields
 from ..ingest.merging import Merge
 from ..ingest.options import LoadOptions
 from ..ingest.screening import STAGED, Ranks, query_rows, rank_rows, typed_rows
@@ -80,26 +80,25 @@ class NetWrites:
         for name, numbers in changes.unchanged.items():
             is_kept = compute.is_in(rows.column(NUMBER), pa.array(numbers, pa.int64()))
             rows = rows.append_column(f"u{target.positions[name]}", is_kept)
-        parts = [rows := rows.append_column(_IS_REMOVAL, pa.repeat(False, len(rows)))]
-        for fields in changes.removals:
-            staged, true = (
-                target.stage(context, fields, options, Presence(), {}),
-                pa.repeat(True, len(fields.numbers)),
-            )
-            known = {f"c{target.positions[name]}" for name in fields.columns} | {NUMBER}
-            columns = [
-                staged.column(name)
-                if name in known
-                else pa.nulls(len(true), kind)
-                if name[0] == "c"
-                else true
-                for name, kind in zip(rows.schema.names, rows.schema.types, strict=True)
-            ]
-            parts.insert(0, pa.record_batch(columns, rows.schema))
-        if len(parts) == 1:
+        rows = rows.append_column(_IS_REMOVAL, pa.repeat(False, len(rows)))
+        if not changes.removals:
             return rows
-        rows = pa.concat_batches(parts)
+        removals = [self._staged_removals(target, fields, rows.schema) for fields in changes.removals]
+        rows = pa.concat_batches([*removals, rows])
         return rows.take(np.argsort(rows.column(NUMBER).to_numpy(), kind="stable"))
+
+    def _staged_removals(self, target: Target, fields: Fields, schema: pa.Schema) -> pa.RecordBatch:
+        """Return removals in the schema of the other rows. They have no other values, and all their flags are set."""
+        staged = target.stage(self._session.context, fields, self._options, Presence(), {})
+        columns = {
+            field.name: pa.nulls(len(staged), field.type)
+            if field.name[0] == "c"
+            else pa.repeat(True, len(staged))
+            for field in schema
+        }
+        for name in (NUMBER, *(f"c{target.positions[name]}" for name in fields.columns)):
+            columns[name] = staged.column(name)
+        return pa.record_batch(list(columns.values()), schema)
 
     def _identified(self, target: Target) -> Target:
         """Return the table as identified by the key of the messages, if a row needs that. Raises DataError.
@@ -113,9 +112,8 @@ class NetWrites:
         rows = self._staged(both, Presence(), {})
         is_keyed = compute.is_in(rows.column(NUMBER), pa.array(list(self._changes.keyed), pa.int64()))
         rows = rows.append_column(_IS_KEYED, is_keyed)
-        ((is_shared, is_unclear, is_needed),) = query_rows(
-            self._session, _survey_sql(target, other, rows), rows
-        ) or [(False, False, False)]
+        found = query_rows(self._session, _survey_sql(target, other, rows), rows)
+        is_shared, is_unclear, is_needed = found[0] if found else (False, False, False)
         if others or (is_needed and is_unclear and not is_shared):
             raise DataError("the key of the message does not identify one row", sqlstate="21000")
         return other if is_needed and not is_shared else target
@@ -127,7 +125,7 @@ class NetWrites:
         if self._is_removal.any():
             pairs = self._numbers * len(keys) + np.array(keys)
             is_good &= ~(self._is_removal & np.isin(pairs, pairs[~self._is_removal]))
-        return list(np.flatnonzero(is_good).tolist())
+        return [*np.flatnonzero(is_good).tolist()]
 
     def _moves(self, positions: Sequence[int]) -> list[int]:
         """Return where a row of a changed key follows its deletion, and needs values of the deleted row."""
@@ -199,10 +197,8 @@ def _survey_sql(target: Target, other: Target, rows: pa.RecordBatch) -> str:
     identity, key = (
         [quote_identifier(target.columns[at].name) for at in some.key] for some in (other, target)
     )
-    listed, staged = (
-        f"row({', '.join(identity)}) AS identity, row({', '.join(key)}) AS key",
-        typed_rows(target, rows),
-    )
+    listed = f"row({', '.join(identity)}) AS identity, row({', '.join(key)}) AS key"
+    staged = typed_rows(target, rows)
     matches = " AND ".join(f"old.{name} = new.{name}" for name in identity)
     both = (
         f"SELECT {listed}, false AS is_stored, {STAGED}.{IS_DELETED}, {STAGED}.{_IS_KEYED} FROM ({staged})"

@@ -5,6 +5,7 @@ It removes Confluent's framing and Kafka Connect's wrapper, and converts values 
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
 
@@ -22,6 +23,8 @@ from .topic import Message, StopError
 
 _WRAPPER = frozenset({"schema", "payload"})
 _INTEGER_BYTES = (2, 4, 8)
+_NUMBER = re.compile(rb'[\s"+-]*\d[\da-fA-FxX.+-]*[\s"]*')
+"""Any text that an integer column accepts matches this."""
 
 
 class PayloadReader:
@@ -100,7 +103,7 @@ class PayloadReader:
         """
         for at, record in () if self._has_integer_keys else records.items():
             key = messages[at].key()
-            if not (key and len(key) in _INTEGER_BYTES and key.strip(b' \t\r\n"+-').isdigit()):
+            if not (key and len(key) in _INTEGER_BYTES and _NUMBER.fullmatch(key)):
                 continue
             json = record.get(name) or next(
                 (json for field, json in record.items() if fold(field) == name), b""

@@ -1,6 +1,7 @@
 """Debezium's events give the upstream rows, although its defaults leave values out."""
 
 import json
+import random
 from base64 import b64encode
 from decimal import Decimal
 
@@ -8,7 +9,7 @@ import pytest
 
 from .events import PLACEHOLDER, event, wrapped
 
-pytestmark = pytest.mark.sql
+pytestmark = pytest.mark.sql("embedded")
 
 _DEBEZIUM = "FORMAT JSON ENVELOPE DEBEZIUM"
 _MARK = PLACEHOLDER.encode()
@@ -66,6 +67,8 @@ def test_an_unchanged_large_value_of_any_type_is_kept(feed, load):
     assert "REPLICA IDENTITY FULL" in reason
 
 
+@pytest.mark.slow
+@pytest.mark.sql("embedded", "distributed")
 def test_a_change_of_the_key_carries_unchanged_values_along(feed):
     feed.topic.send(event("c", {"id": 1, "body": "stored"}))
     feed.create("id INT PRIMARY KEY, body TEXT NOT NULL", _DEBEZIUM)
@@ -105,6 +108,7 @@ def test_the_key_of_the_message_finds_a_row_whose_table_has_a_wider_key(feed, lo
 
 
 @pytest.mark.slow
+@pytest.mark.sql("embedded", "distributed")
 def test_the_defaults_in_a_deletion_are_no_evidence_of_its_row(feed):
     types = {"shop": {"type": "int32", "default": 1}, "state": {"type": "string", "default": "new"}}
     feed.topic.send(
@@ -159,6 +163,53 @@ def test_a_row_that_an_update_moves_out_of_the_filter_is_deleted(feed, load, con
         (4, 1, "text"),
     ]
     assert feed.rejects() == {}
+
+
+def _upstream_changes(rng, rows, count, *, has_old_rows):
+    """Change some rows at random, and yield the events that PostgreSQL's connector sends."""
+    for position in range(count):
+        id_, other = rng.sample(range(30), 2)
+        old, new = (
+            rows.pop(id_, None),
+            {"id": id_, "code": rng.getrandbits(40), "n": rng.randrange(8), "body": str(position)},
+        )
+        if old is None:
+            yield event("c", rows.setdefault(id_, new))
+            continue
+        before, kind = old if has_old_rows else {"id": id_, "code": 0, "n": None, "body": ""}, rng.random()
+        new |= {"code": old["code"]} if rng.random() < 0.7 else {}
+        # A row that enters the filter has no stored value to keep.
+        is_unchanged = (old["n"] or has_old_rows) and rng.random() < 0.5
+        sent = new | {"body": PLACEHOLDER} if is_unchanged else new
+        new = new | {"body": old["body"]} if is_unchanged else new
+        if kind < 0.2:
+            yield event("d", None, before)
+        elif kind < 0.3 and other not in rows and old["n"]:
+            rows[other] = new | {"id": other}
+            yield event("d", None, before, headers={"__debezium.newkey": "k"}, position=position)
+            yield event("c", sent | {"id": other}, headers={"__debezium.oldkey": "k"}, position=position)
+        else:
+            rows[id_] = new
+            yield event("u", sent, old if has_old_rows else None)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("has_old_rows", [False, True], ids=["default identity", "full identity"])
+@pytest.mark.parametrize("key", ["id", "code, id", "code"])
+def test_a_filtered_table_with_any_key_equals_its_upstream_table(feed, key, has_old_rows):
+    feed.ask(
+        f"CREATE TABLE t (id INT, code BIGINT, n INT, body TEXT, PRIMARY KEY ({key})) SHARD BY HASH ({key.split()[-1]})"
+    )
+    query = (
+        " AS SELECT value.id, value.code, value.n, value.body FROM messages WHERE value.n::INT > 0 OR deleted"
+    )
+    feed.create("id INT", _DEBEZIUM + query)
+    rng, rows, sent = random.Random(1), {}, 0
+    for count in (40, 15, 80):
+        feed.topic.send(*(messages := list(_upstream_changes(rng, rows, count, has_old_rows=has_old_rows))))
+        found = feed.rows_at(sent := sent + len(messages))
+        assert feed.ask("SELECT reason FROM pg_ingest.rejects") == []
+        assert found == sorted(tuple(row.values()) for row in rows.values() if row["n"])
 
 
 @pytest.mark.slow

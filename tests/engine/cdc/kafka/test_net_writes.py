@@ -5,7 +5,7 @@ import random
 
 import pytest
 
-pytestmark = pytest.mark.sql
+pytestmark = pytest.mark.sql("embedded", "distributed")
 
 _COLUMNS = "id INT PRIMARY KEY, version INT, a INT DEFAULT 7, b TEXT"
 _UPSERT = "FORMAT JSON ENVELOPE UPSERT"

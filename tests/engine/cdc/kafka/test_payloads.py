@@ -43,12 +43,13 @@ def test_a_table_or_query_that_takes_the_payload_gets_the_wrapper(feed, query, r
 
 
 @pytest.mark.slow
-def test_a_binary_key_that_looks_like_text_stops_the_source_until_its_format_is_stated(feed):
-    ids = (1234, -1, int.from_bytes(b"1234"))
+@pytest.mark.parametrize("text", [b"1234", b"1.00"])
+def test_a_binary_key_that_looks_like_text_stops_the_source_until_its_format_is_stated(feed, text):
+    ids = (number := int(float(text)), -1, int.from_bytes(text))
     messages = [(id_.to_bytes(4, signed=True), f'{{"id": {id_}}}') for id_ in ids]
     feed.topic.send(*messages, *((key, None) for key, _ in messages[1:]))
     feed.create("id INT PRIMARY KEY", _UPSERT)
     feed.wait_for_status(state="stopped")
     ((error,),) = feed.ask("SELECT error FROM duckraft.sources")
     feed.ask(re.search(r"ALTER.*\)", error)[0], "ALTER SOURCE s RESUME")
-    assert feed.rows_at(5) == [(1234,)]
+    assert feed.rows_at(5) == [(number,)]
