@@ -153,7 +153,7 @@ class _Batch:
         """
         tombstones, columns = list[int](), self._target.positions
         wrappers = [at for at, record in records.items() if "payload" in record and is_wrapped(record)]
-        for at in () if not wrappers or (self._query and self._query.mentions("payload")) else wrappers:
+        for at in () if not wrappers or (self._query and self._query.takes_wrapper) else wrappers:
             try:
                 payload, schema = unwrapped(records[at])
                 if payload is None:

@@ -62,13 +62,14 @@ class SourceQuery:
     """One thread uses a `SourceQuery`. `passed` has the field of each column that is nothing else, by folded names."""
 
     def __init__(self, text: str) -> None:
-        self._text, self._names = text, identifiers(text)
+        self._text = text
         self._checked_version: int | None = None
         self.passed, self._rest = _passed_fields(text)
 
-    def mentions(self, name: str) -> bool:
-        """Return whether the query has a name, as an identifier or in a JSON path."""
-        return name in self._names or re.search(rf"['./]{name}['./\[]", fold(self._text)) is not None
+    @property
+    def takes_wrapper(self) -> bool:
+        """Return whether the query names the payload of Kafka Connect's wrapper, or uses the value as a whole."""
+        return "payload" in self.passed.values() or self.computes_with("payload")
 
     def computes_with(self, field: str) -> bool:
         """Return whether the result may depend on a field in another way than by the columns that pass it on."""
@@ -92,7 +93,7 @@ class SourceQuery:
 
         A filter that does not mention `deleted` would exclude these too, and is left out.
         """
-        text = self._text if "deleted" in self._names else _without_filter(self._text)
+        text = self._text if "deleted" in identifiers(self._text) else _without_filter(self._text)
         return self._run(session, _projected(text, columns), inputs, inputs.keys())
 
     def _run(

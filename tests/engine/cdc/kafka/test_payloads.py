@@ -33,6 +33,7 @@ def test_wrappers_and_frames_are_removed_from_keys_and_values(feed):
     [
         ("", (None, '{"n": 1}')),
         ("AS SELECT value.n AS id FROM messages", (1, None)),
+        ("AS SELECT len(json_keys(value)) AS id FROM messages", (2, None)),
         ("AS SELECT value.payload.n AS id FROM messages", (1, None)),
     ],
 )
