@@ -9,7 +9,15 @@ from collections.abc import Callable, Iterator
 
 from ...types import fold
 from ..flattening import FlatSelect, has_columns
-from ..syntax import Node, arguments, function_name, literal, non_row_wise_part, replace_expressions
+from ..syntax import (
+    Node,
+    arguments,
+    column_names,
+    function_name,
+    literal,
+    non_row_wise_part,
+    replace_expressions,
+)
 from .ranges import ZONED
 
 _UNITS = ("second", "minute", "hour", "day", "month", "quarter", "year")
@@ -81,6 +89,13 @@ def _buckets(select: FlatSelect, time: Node) -> Iterator[tuple[str, Node]]:
             yield unit, bucket
             if _divides("day", unit):
                 yield unit, as_date | {"child": bucket}
+            else:  # PostgreSQL's dialect subtracts what has elapsed, to keep the offset in an hour that occurs twice.
+                local = "CAST(c AS TIMESTAMP)"
+                form = parser.expression(f"c - ({local} - date_trunc('{text}', {local}))")
+                yield (
+                    unit,
+                    replace_expressions(form, lambda part: time if column_names(part) == ("c",) else None),
+                )
 
 
 def _granularity(node: Node) -> tuple[str, Node | None]:

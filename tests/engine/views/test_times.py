@@ -88,6 +88,7 @@ def test_postgresql_functions_use_a_view_that_was_created_in_another_zone(sessio
         "to_char(ts, 'YYYY-MM-DD HH24'), extract(isodow FROM ts), floor(extract(epoch FROM ts) / 3600)",
         "date_trunc('hour', ts, 'Asia/Kolkata'), date_trunc('day', ts, 'Australia/Lord_Howe')",
         "date_bin('2 hours', ts, '2026-01-01 00:30')",
+        "date_trunc('hour', ts)",
     ):
         sql = f"SELECT {grain}, count(*) FROM t WHERE ts > '2026-10-30 13:14' GROUP BY ALL"
         assert_current(session, f"({sql})", sql)

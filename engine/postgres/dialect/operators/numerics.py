@@ -21,6 +21,9 @@ from ...values.casts import type_named
 from ..functions.table import filled, integer_of
 from .calls import INTEGERS, QUOTIENT, ROUNDED, UNKNOWN, UNTYPED, Call, Family, Operand, checked
 
+_BY_INTEGER = "numeric divided by an integer"
+"""Such a quotient is exact if it is an integer, so `floor` and `ceil` need no correction."""
+_DECLARED = (QUOTIENT, ROUNDED, _BY_INTEGER)
 _EXACT_TYPE = re.compile(rf"{INTEGERS}|DECIMAL.*")
 _EXACT_DECIMALS, _BIGINT_DIGITS = 14, 19
 _WIDE = f"DECIMAL({MAX_PRECISION},{_EXACT_DECIMALS})"
@@ -42,7 +45,7 @@ ROUNDINGS = tuple(f"{name}()" for name in _DIRECTIONS)
 
 def is_quotient(operand: Operand) -> bool:
     """Return whether an operand is a DOUBLE that stands for a `numeric`."""
-    return operand.declared in (QUOTIENT, ROUNDED) and operand.type == "DOUBLE"
+    return operand.declared in _DECLARED and operand.type == "DOUBLE"
 
 
 def has_quotient(call: Call) -> bool:
@@ -63,7 +66,7 @@ def _is_exact(operand: Operand) -> bool:
 def divides_numerics(call: Call) -> bool:
     """Return whether a division is one of `numeric` in PostgreSQL, rather than of integers or floats."""
     return is_numeric(call) and any(
-        one.family is Family.NUMERIC or one.declared in (QUOTIENT, ROUNDED) for one in call.operands
+        one.family is Family.NUMERIC or one.declared in _DECLARED for one in call.operands
     )
 
 
@@ -72,7 +75,8 @@ def divide(call: Call) -> Operand:
     dividend, divisor = call.operands
     is_integral = all(re.fullmatch(INTEGERS, operand.type or "") for operand in call.operands)
     sql = call.with_operands([dividend.cast("DOUBLE") if is_integral else dividend, divisor])
-    quotient = Operand(sql, "DOUBLE", QUOTIENT)
+    is_by_integer = _is_exact(dividend) and re.fullmatch(INTEGERS, divisor.type or "")
+    quotient = Operand(sql, "DOUBLE", _BY_INTEGER if is_by_integer else QUOTIENT)
     if not (_is_exact(dividend) and _is_exact(divisor)) or call.place.may_be_grouping_key:
         return quotient
     return replace(quotient, exact=exact_quotient(call, dividend, divisor))
@@ -143,7 +147,7 @@ def round_float(call: Call) -> Operand | str:
     if not rest and not is_quotient(value):
         return f"round_even({value.sql}, 0)"
     decimals = integer_of(rest[0]) if rest else 0
-    is_needless = not rest and name != "round" and value.exact and call.place.divides_by_integer
+    is_needless = not rest and name != "round" and value.declared == _BY_INTEGER
     sql = (
         call.with_operands(call.operands)
         if is_needless

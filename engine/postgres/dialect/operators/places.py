@@ -65,15 +65,6 @@ class Place:
             words[self.node.first : self.node.last]
         )
 
-    @property
-    def divides_by_integer(self) -> bool:
-        """Return whether a call's first argument is a division by an integer literal."""
-        argument = self.node.operands[0]
-        return (
-            argument.operator == "/"
-            and "".join(self.expressions.words[argument.operands[1].first : argument.last]).isdecimal()
-        )
-
     def is_mentioned(self, name: str) -> bool:
         """Return whether the statement may use a name as that of a column."""
         lexemes, word = self.expressions.lexemes, self.expressions.word
