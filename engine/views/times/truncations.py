@@ -90,8 +90,10 @@ def _buckets(select: FlatSelect, time: Node) -> Iterator[tuple[str, Node]]:
             if _divides("day", unit):
                 yield unit, as_date | {"child": bucket}
             else:  # PostgreSQL's dialect subtracts what has elapsed, to keep the offset in an hour that occurs twice.
-                local = "CAST(c AS TIMESTAMP)"
-                form = parser.expression(f"c - ({local} - date_trunc('{text}', {local}))")
+                elapsed = f"CAST(c AS TIMESTAMP) - date_trunc('{text}', CAST(c AS TIMESTAMP))"
+                form = parser.expression(
+                    f"CASE WHEN isfinite(c) THEN c - ({elapsed}) ELSE date_trunc('{text}', c) END"
+                )
                 yield (
                     unit,
                     replace_expressions(form, lambda part: time if column_names(part) == ("c",) else None),

@@ -50,7 +50,8 @@ def _truncated(call: Call, given: Arguments) -> str | None:
         short = f"{{x}} - ({local} - date_trunc({{field}}, {local}))"
         sql = truncated(field, "{field}", "{x}")
         if field.literal is None or fold(field.literal) in WITHIN_HOUR:
-            sql = short if field.literal else f"if(lower({{field}}) IN {WITHIN_HOUR}, {short}, {sql})"
+            is_short = "" if field.literal else f" AND lower({{field}}) IN {WITHIN_HOUR}"
+            sql = f"if(isfinite({{x}}){is_short}, {short}, {sql})"
     elif kind != "INTERVAL":
         sql = truncated(field, "{field}", "{x}")
     return f"CAST({sql} AS {TIMESTAMPTZ})" if kind == "DATE" else None if sql == plain else sql

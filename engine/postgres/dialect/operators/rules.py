@@ -329,7 +329,13 @@ _RULES = (
     _typed(("percentile_cont()",), aggregates.percentile_cont, when=_is_binary),
     Rule(("corr()", "regr_slope()"), aggregates.undefined_as_null, is_incremental=True),
     Rule(("AT TIME ZONE",), datetimes.at_time_zone),
-    Rule(("date_trunc()",), datetimes.truncate, when=lambda call: len(call.operands) == 3, is_addition=True),
+    Rule(
+        ("date_trunc()",),
+        datetimes.truncate,
+        when=lambda call: len(call.operands) == 3,
+        needs_types=True,
+        is_addition=True,
+    ),
     _typed(("date_bin()",), datetimes.date_bin, when=lambda call: len(call.operands) == 3, is_addition=True),
     Rule(
         ("timezone()",),

@@ -38,6 +38,6 @@ def test_an_incremental_view_can_have_bins_and_json_fields(session: Session) -> 
 def test_the_hour_that_occurs_twice_is_two_hours(session):
     session.execute("SET dialect = 'postgresql'")
     session.execute("SET TimeZone = 'Europe/Berlin'")
-    times = "(VALUES (timestamptz '2024-10-27 00:30+00'), ('2024-10-27 01:30+00')) AS t(ts)"
+    times = "(VALUES (timestamptz '2024-10-27 00:30+00'), ('2024-10-27 01:30+00'), ('infinity')) AS t(ts)"
     found = session.execute(f"SELECT date_trunc('hour', ts)::text FROM {times} ORDER BY ts").fetchall()
-    assert found == [("2024-10-27 02:00:00+02",), ("2024-10-27 02:00:00+01",)]
+    assert found == [("2024-10-27 02:00:00+02",), ("2024-10-27 02:00:00+01",), ("infinity",)]
