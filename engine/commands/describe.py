@@ -26,6 +26,7 @@ from ..gateway.catalog_cache import per_catalog_version
 from ..gateway.gateway import Gateway
 from ..lazy import dataclass
 from ..parser.classify import ROW_WRITES, StatementKind
+from ..parser.declared_types import with_more_decimals
 from ..parser.edits import with_parameters_replaced
 from ..parser.fingerprint import number_parameters
 from ..parser.lexer import Kind, scan, significant
@@ -356,7 +357,7 @@ def _infer_array_types(connection: duck.Connection, sql: str) -> dict[int, str]:
         )
     )
     types = _inferred(connection, text, sorted({number for _, number in found}))
-    return {number: f"{kind}[]" for number, kind in types.items()}
+    return {number: f"{with_more_decimals(kind)}[]" for number, kind in types.items()}
 
 
 def _infer_blob_operands(connection: duck.Connection, sql: str) -> dict[int, str]:

@@ -14,6 +14,7 @@ exists only where DuckDB's type loses information. `catalog/model.py` stores dec
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from decimal import Decimal, InvalidOperation
 
@@ -32,6 +33,7 @@ POSTGRESQL = "postgresql"
 MAX_PRECISION, DEFAULT_SCALE = 38, 10
 NUMERIC = f"DECIMAL({MAX_PRECISION},{DEFAULT_SCALE})"
 """This type stores an unconstrained NUMERIC. With a larger scale, products would soon exceed DuckDB's precision."""
+_COMPARED_SCALE = 18
 
 _SPELLINGS = {
     ("CHARACTER", "VARYING"): "varchar",
@@ -214,6 +216,17 @@ def numeric_for(number: str) -> str:
     if decimals <= DEFAULT_SCALE and digits <= MAX_PRECISION - DEFAULT_SCALE:
         return NUMERIC
     return f"DECIMAL({MAX_PRECISION},{decimals})"
+
+
+def with_more_decimals(kind: str) -> str:
+    """Return a type to which values can be cast without rounding before they are compared with a DECIMAL(p,s).
+
+    Other types are returned unchanged.
+    """
+    if (found := re.fullmatch(r"DECIMAL\((\d+),(\d+)\)", kind)) is None:
+        return kind
+    precision, scale = int(found[1]), int(found[2])
+    return f"DECIMAL({MAX_PRECISION},{max(scale, min(MAX_PRECISION - precision + scale, _COMPARED_SCALE))})"
 
 
 def digits_of(number: Decimal) -> tuple[int, int]:

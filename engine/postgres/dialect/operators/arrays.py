@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import re
-
-from ....parser.declared_types import NUMERIC
+from ....parser.declared_types import NUMERIC, with_more_decimals
 from ...values.arrays import array_items, list_literal
 from .calls import UNKNOWN, UNTYPED, Call, Family, Operand
 
@@ -13,9 +11,8 @@ def as_array(operand: Operand, kind: str) -> Operand:
     """Cast an untyped operand to the array type `kind`. Return other operands unchanged."""
     if not operand.is_untyped:
         return operand
-    kind = re.sub(
-        r"^DECIMAL(?:\(\d+,\d\))?(?=\[)", NUMERIC, kind
-    )  # The other side's scale would round the elements.
+    element, bracket, rest = kind.partition("[")
+    kind = (NUMERIC if element == "DECIMAL" else with_more_decimals(element)) + bracket + rest
     written = kind.replace("BLOB", "bytea")
     items = None if operand.literal is None else array_items(operand.literal)
     return operand.written(
@@ -49,9 +46,16 @@ def may_miss_null(call: Call) -> bool:
     return len(call.operands) == 2 and matters and not (is_constant or array.is_volatile or call.is_stored)
 
 
-def with_null(call: Call) -> str:
-    """Make ANY or ALL of a NULL array NULL. DuckDB treats that array as empty."""
-    comparison, array = call.with_operands(call.operands), call.operands[1].sql
+def with_null(call: Call) -> str | None:
+    """Make ANY or ALL of a NULL array NULL. DuckDB treats that array as empty.
+
+    A parameter is cast, since DuckDB infers no type for one that is mentioned twice.
+    """
+    value, listed = call.operands
+    if listed.is_untyped and value.type in (UNTYPED, UNKNOWN):
+        return None
+    listed = as_array(listed, f"{value.type}[]")
+    comparison, array = call.with_operands([value, listed]), listed.sql
     if call.place.is_for_all:
         return f"({comparison} AND (({array}) IS NOT NULL OR NULL))"
     return f"({comparison} OR (({array}) IS NULL AND NULL))"

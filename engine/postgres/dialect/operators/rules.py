@@ -290,7 +290,7 @@ _RULES = (
     Rule(("ANY",), texts.match_array, when=lambda call: call.detail in _MATCHING and len(call.operands) == 2),
     Rule(("ANY",), enums.quantified, (Family.ENUM, Family.ARRAY), _has_untyped),
     Rule(("ANY",), arrays.quantified, when=_orders_literal, needs_types=True),
-    Rule(("ANY",), arrays.with_null, when=arrays.may_miss_null),
+    Rule(("ANY",), arrays.with_null, when=arrays.may_miss_null, needs_types=True),
     Rule(("BETWEEN SYMMETRIC",), _between_symmetric),
     Rule(("ROWS",), _compare_rows, needs_types=True),
     Rule(("IN ROWS",), datetimes.in_rows, _DATETIME, _has_untyped),

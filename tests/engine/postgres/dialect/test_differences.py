@@ -71,6 +71,20 @@ def test_the_answers_are_postgresqls(ours: Client, about: str) -> None:
     assert told == [(sql, expected[sql]) for sql in statements(about)]
 
 
+@pytest.mark.sql("embedded", "distributed")
+def test_an_untyped_array_parameter_keeps_its_digits_and_may_be_null(ours: Client) -> None:
+    for condition, value, count in (
+        ("d = ANY ($1)", b"{2.504}", 0),
+        ("d = ANY ($1)", b"{2.5,7}", 2),
+        ("d <> ALL ($1)", b"{2.504}", 3),
+        ("day <> ALL ($1)", b"{2020-01-01}", 2),
+        ("name <> ALL ($1)", None, 0),
+        ("NOT id = ANY ($1)", None, 0),
+    ):
+        result = ours.pgconn.exec_params(f"SELECT count(*) FROM things WHERE {condition}".encode(), [value])
+        assert (condition, result.error_message, int(result.get_value(0, 0) or -1)) == (condition, b"", count)
+
+
 @pytest.mark.slow
 def test_the_recorded_answers_are_those_of_a_real_postgresql(rewrite: bool) -> None:
     with (
