@@ -42,7 +42,7 @@ def database(database_with: Callable[..., Database]) -> Database:
         ("SELECT $1 + 1, upper($2)", ["BIGINT", "VARCHAR"]),
         ("SELECT $2, id FROM t WHERE d = $1", ["DATE", "VARCHAR"]),
         ("SELECT $1::DATE", ["DATE"]),
-        ("SELECT n FROM t WHERE d = ANY($1) AND x <> ALL ( $2 )", ["DATE[]", "DECIMAL(10,2)[]"]),
+        ("SELECT n FROM t WHERE d = ANY($1) AND x <> ALL ( $2 )", ["DATE[]", "DECIMAL(38,18)[]"]),
         ("SELECT n FROM t WHERE id = any($2) AND n > $1 AND $3 = any(l)", ["VARCHAR", "BIGINT[]", "INTEGER"]),
         ("SELECT id FROM t WHERE d > now() - $1", ["INTERVAL"]),
         ("SELECT $1::STRUCT(a INTEGER)[], $2::STRUCT(a INTEGER)[][], $3::JSON[]", ["JSON", "JSON", "JSON[]"]),

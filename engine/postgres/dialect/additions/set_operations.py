@@ -7,6 +7,7 @@ DuckDB would convert the whole column to text. The other type is asked of its bi
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterator, Mapping
 
 from ....executor.context import Context
@@ -22,6 +23,11 @@ from ..operators.parser import Expressions
 
 _OPERATORS = ("UNION", "INTERSECT", "EXCEPT")
 _HAS_OPERATOR = regex(rf"(?i)\b(?:{'|'.join(_OPERATORS)})\b")
+_PLAIN_NUMBER = regex(r"-?\d{1,18}(?:[.]\d{1,18})?")
+_WIDENING = (
+    ("TINYINT", "SMALLINT", "INTEGER", "BIGINT", "HUGEINT", "numeric", "FLOAT", "DOUBLE"),
+    ("DATE", "TIMESTAMP", "TIMESTAMP WITH TIME ZONE"),
+)
 
 _Span = tuple[int, int]
 
@@ -52,12 +58,23 @@ def with_typed_branches(
     for column in _columns(sql, lexemes):
         strings = [first for first, end in column if end == first + 1 and lexemes[first].kind is Kind.STRING]
         others = (span for span in column if span[0] not in strings)
-        kind = next(filter(None, map(type_of, others)), "VARCHAR") if strings else "VARCHAR"
-        # An enum is left to DuckDB, since released programs add labels such as 'total' this way.
-        for lexeme in [] if kind.startswith(("VARCHAR", "ENUM")) else [lexemes[at] for at in strings]:
-            target = "numeric" if kind.startswith("DECIMAL") and kind[-1] == ")" else kind
-            edits.append(Edit(lexeme.start, lexeme.end, f"(CAST({lexeme.text} AS {target}))"))
+        kind = _common_type(set(filter(None, map(type_of, others)))) if strings else None
+        for lexeme in [lexemes[at] for at in strings] if kind else []:
+            is_number = kind == "numeric" and _PLAIN_NUMBER.fullmatch(lexeme.value)
+            typed = lexeme.value if is_number else f"CAST({lexeme.text} AS {kind})"
+            edits.append(Edit(lexeme.start, lexeme.end, f"({typed})"))
     return edited(sql, edits)
+
+
+def _common_type(kinds: set[str]) -> str | None:
+    """Return the type that holds values of all these types, or None to leave the strings to DuckDB.
+
+    That includes an enum, since released programs add labels such as 'total' to one in this way.
+    """
+    named = {"numeric" if re.fullmatch(r"DECIMAL\(.*\)", kind) else kind for kind in kinds}
+    if len(named) == 1 and not min(named).startswith(("VARCHAR", "ENUM")):
+        return min(named)
+    return next((max(named, key=order.index) for order in _WIDENING if named and named <= {*order}), None)
 
 
 def _columns(sql: str, lexemes: list[Lexeme]) -> Iterator[tuple[_Span, ...]]:

@@ -8,7 +8,7 @@ from dataclasses import replace
 
 from ...values.temporal import DAY_US
 from ..operators import numerics
-from ..operators.calls import QUOTIENT, UNKNOWN, UNTYPED, Call, Family, Modifiers, Operand, bind
+from ..operators.calls import UNKNOWN, UNTYPED, Call, Family, Modifiers, Operand, bind
 from ..operators.datetimes import interval_of, micros_of, months_of, scaled
 from ..operators.json_conversion import converted, converted_arguments
 
@@ -74,11 +74,6 @@ def average(call: Call) -> Operand:
     )
 
 
-def sum_of_bigints(call: Call) -> Operand:
-    """Declare the sum of `bigint` as a `numeric`, so that dividing it does not truncate."""
-    return Operand(call.with_operands(call.operands), "HUGEINT", QUOTIENT)
-
-
 def of_intervals(call: Call) -> Operand:
     """Translate `sum` or `avg` of intervals into sums of their months, days and microseconds."""
     (value,), modifiers = call.operands, call.modifiers()
@@ -137,9 +132,10 @@ def json_object_agg(call: Call) -> Operand | None:
         return None
     key, value = converted_arguments(call, has_keys=True)
     name = f"coalesce(to_json(CAST({key} AS VARCHAR)), error('field name must not be null'))"
-    members = _called(
-        "string_agg", [f"{name} || ':' || coalesce(to_json({value}), 'null')", "','"], call.modifiers()
-    )
+    member, modifiers = f"{name} || ':' || coalesce(to_json({value}), 'null')", call.modifiers()
+    if modifiers.condition is not None and not modifiers.condition.is_volatile:
+        member = f"CASE WHEN {modifiers.condition.sql} THEN {member} END"
+    members = _called("string_agg", [member, "','"], modifiers)
     return Operand(
         f"CAST('{{'::VARCHAR || {members} || '}}' AS JSON)", "JSON", call.operator.partition("_")[0]
     )

@@ -71,7 +71,6 @@ FUNCTIONS = (
     added("array_dims(a =array) -> VARCHAR", _dimensions),
     added("cardinality(a =array) -> INTEGER", lambda _, given: f"CAST(len({_flat(given)}) AS INTEGER)"),
     added("cardinality(a any) -> INTEGER", "CAST(cardinality({a}) AS INTEGER)"),
-    corrected("array_cat(a =array, b =array)", "coalesce({a} || {b}, {a}, {b})"),
     shared("array_remove(a any, x any)", "list_filter({a}, lambda __item: __item IS DISTINCT FROM {x})"),
     added(
         "array_replace(a =array, x any, y any)",

@@ -77,7 +77,7 @@ def _justified(*, days_to_months: bool, hours_to_days: bool) -> str:
 def _overlaps(_: Call, given: Arguments) -> str:
     """Return the template of OVERLAPS. A period includes its start but not its end, unless it is an instant."""
     ends = [
-        f"({{{at}}} + {{{end}}})" if given[end].type == "INTERVAL" else f"{{{end}}}"
+        f"({{{at}}} + {{{end}}})" if given[end].type == "INTERVAL" else f"CAST({{{end}}} AS {given[at].type})"
         for at, end in ("ab", "cd")
     ]
     (start, end), (other_start, other_end) = (

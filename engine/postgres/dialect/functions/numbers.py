@@ -90,7 +90,7 @@ FUNCTIONS = (
     ),
     corrected("factorial(n int)", "factorial({n})"),
     added("min_scale(x numeric) -> INTEGER", f"CAST(length({_DECIMALS}) AS INTEGER)"),
-    added("trim_scale(x numeric)", f"CAST({{x}} AS {NUMERIC})"),
+    added("trim_scale(x number)", f"CAST(CAST({{x}} AS VARCHAR) AS {NUMERIC})"),
     corrected(
         "generate_series(start numeric, stop numeric, step numeric = 1) -> rows of any", _fractional_series
     ),

@@ -55,15 +55,15 @@ def _match(call: Call, given: Arguments) -> str:
 
 
 def _matches(call: Call, given: Arguments) -> str | None:
-    """Return the template of `regexp_matches`. As a condition, which PostgreSQL rejects, it is DuckDB's predicate."""
-    if call.place.is_condition or call.is_stored:
+    """Return the template of `regexp_matches`. Where PostgreSQL allows no set, it is DuckDB's predicate."""
+    if not call.place.allows_set or call.is_stored:
         return None
     pattern, names = (
         _pattern(call, given, is_global=True),
         [f"g{n}" for n in range(_groups(call, given["p"]))],
     )
     found = f"regexp_extract_all({{s}}, {pattern}, {names or 0})"
-    listed = ", ".join(f"__match.{name}" for name in names) or "__match"
+    listed = ", ".join(f"(__match).{name}" for name in names) or "__match"
     first = "" if "g" in (given["flags"].literal or "") else "[:1]"
     return f"list_transform({found}{first}, lambda __match: [{listed}])"
 
@@ -139,7 +139,11 @@ def _similar(call: Call, given: Arguments) -> str | None:
     pattern, escape = (
         given.get(name) or given[other] for name, other in (("similar", "from"), ("escape", "for"))
     )
-    if "similar" not in given and pattern.literal is None and call.operands[1].type != "VARCHAR":
+    if (
+        "similar" not in call.names
+        and pattern.literal is None
+        and (call.operands[1].is_untyped or call.operands[1].type != "VARCHAR")
+    ):
         return None
     _groups(call, pattern if escape.literal is not None else escape)
     if len(escape.literal or "") > 1:

@@ -238,6 +238,7 @@ FUNCTIONS = (
         for kind in ("=bool", "output")
     ),
     *(added(f"{name}(value... any) -> INTEGER", _counting) for name in ("num_nulls", "num_nonnulls")),
+    corrected("quote_ident(s text) -> VARCHAR", f"CASE WHEN {{s}} IS NOT NULL THEN {_identifier('{s}')} END"),
     added("normalize(s text) -> VARCHAR", "nfc_normalize({s})"),
     added("to_hex(n =int) -> VARCHAR", "lower(to_hex(CAST({n} AS BIGINT) & 4294967295))"),
     added("to_hex(n any) -> VARCHAR", "lower(to_hex({n}))"),

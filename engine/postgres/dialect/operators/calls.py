@@ -171,8 +171,9 @@ class Call:
         bound = [
             at for at, operand in enumerate(operands) if operand.literal is None or not operand.is_simple
         ]
+        # In HAVING, DuckDB would take `name.field` for a column.
         fields = ", ".join(f"'v{at}': {texts[at]}" for at in bound)
-        body = write(*(f"{name}.v{at}" if at in bound else text for at, text in enumerate(texts)))
+        body = write(*(f"({name}).v{at}" if at in bound else text for at, text in enumerate(texts)))
         return f"({bind(f'{{{fields}}}', name, body)})"
 
 

@@ -72,7 +72,7 @@ def _row(call: Call, row: str, kind: Type, depth: int) -> str | None:
     """
     numbers = range(1, len(kind.parts) + 1)
     names = kind.names or [f"f{number}" for number in numbers]
-    fields = [f"{row}.{quote_identifier(name)}" for name in kind.names] or [
+    fields = [f"({row}).{quote_identifier(name)}" for name in kind.names] or [
         f"{row}[{number}]" for number in numbers
     ]
     converted = [_converted(call, *field, depth) for field in zip(fields, kind.parts, strict=True)]

@@ -17,9 +17,9 @@ _AT_POINT = string(r"\1.\2")
 _WITHOUT_EXPONENT = bind(
     "regexp_extract(__t, '(.{7}-?)([0-9]+)[.]?([0-9]*).(.*).', ['h', 'w', 'f', 'e'])",
     "__n",
-    "__n.h || rtrim(regexp_replace(repeat('0', -__n.e::INT16) || __n.w || __n.f"
-    " || repeat('0', __n.e::INT16 - len(__n.f)),"
-    f""" printf('^0*(.+)(.{{%d}})$', greatest(len(__n.f) - __n.e::INT16, 0)), {_AT_POINT}), '.') || '"'""",
+    "(__n).h || rtrim(regexp_replace(repeat('0', -(__n).e::INT16) || (__n).w || (__n).f"
+    " || repeat('0', (__n).e::INT16 - len((__n).f)),"
+    f""" printf('^0*(.+)(.{{%d}})$', greatest(len((__n).f) - (__n).e::INT16, 0)), {_AT_POINT}), '.') || '"'""",
 )
 """This SQL expands the exponent of the protected number `__t`, split into head, whole part, fraction and exponent."""
 

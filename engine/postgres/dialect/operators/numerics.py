@@ -36,7 +36,7 @@ _SHORT = "round({x}, CAST(13 - floor(log(abs({x}) + 1e-30)) AS INTEGER))"
 _NEAREST_DECIMAL = f"CASE WHEN abs({_SHORT} - {{x}}) <= abs({{x}}) * 5e-16 THEN {_SHORT} ELSE {{x}} END"
 _DIRECTIONS = {"round": "+ sign({x}) *", "trunc": "+ sign({x}) *", "floor": "+", "ceil": "-", "ceiling": "-"}
 KEEPING = frozenset(
-    {"+", "-", "*", "%", "SIGN", "CASE"}
+    {"+", "-", "*", "SIGN", "CASE"}
     | {f"{name}()" for name in ("abs", "coalesce", "greatest", "least", "max", "min", "nullif", "sum")}
 )
 """These operators give a `numeric` for operands of that type."""
@@ -134,6 +134,11 @@ def rounds_float(call: Call) -> bool:
     return value.family is Family.FLOAT and len(rest) <= 1 and is_changed
 
 
+def remainder(call: Call) -> Operand:
+    """Translate `%` of a quotient, whose binary error could amount to the whole divisor."""
+    return Operand(compare(call), "DOUBLE", QUOTIENT)
+
+
 def round_float(call: Call) -> Operand | str:
     """Translate `round`, `trunc`, `floor` or `ceil` of a DOUBLE.
 
@@ -161,8 +166,13 @@ def round_float(call: Call) -> Operand | str:
 def _rounded(call: Call, function: str, value: Operand, decimals: Operand | None = None) -> str | None:
     """Return SQL that rounds a quotient after moving it by its possible error, but never by a noticeable amount."""
     constant = 0 if decimals is None else integer_of(decimals)
-    unit = "power(0.1, {n} + 3)" if constant is None else f"1e{-constant - 3}"
-    moved = f"{{x}} {_DIRECTIONS[function]} least(abs({{x}}) * 2e-15 + 1e-13, {unit})"
+
+    def share(digits: int) -> str:
+        return f"power(0.1, {{n}} + {digits})" if constant is None else f"1e{-constant - digits}"
+
+    # The second term allows for the digits that a subtraction has canceled.
+    error = f"(least(abs({{x}}) * 5e-16, {share(1)}) + least(abs({{x}}) * 1e-6, 1e-11, {share(6)}))"
+    moved = f"{{x}} {_DIRECTIONS[function]} {error}"
     if decimals is None:
         return filled(call, f"({function}({moved}) + 0)", {"x": value})  # The sum turns -0 into 0.
     return filled(call, f"({function}({moved}, {{n}}) + 0)", {"x": value, "n": decimals.cast("INTEGER")})
@@ -172,7 +182,9 @@ def may_cast_float(call: Call) -> bool:
     """Return whether a cast's operand may be a float, and its type is `numeric`, or an integer for a quotient."""
     kind, (operand,) = type_named(call.detail) or "", call.operands
     is_to_integer = re.fullmatch(INTEGERS, kind) is not None
-    return operand.type != UNTYPED and (kind == "DECIMAL" or (is_to_integer and is_quotient(operand)))
+    return operand.type != UNTYPED and (
+        kind == "DECIMAL" or (is_to_integer and (operand.type is None or is_quotient(operand)))
+    )
 
 
 def cast_float(call: Call) -> str | None:

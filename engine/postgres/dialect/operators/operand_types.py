@@ -277,7 +277,7 @@ class Names:
         """
         qualifier, name = fold(qualifier), fold(name)
         columns, queries = self._aliases
-        is_ambiguous = qualifier in queries if qualifier else name in columns or self._has_hidden_columns
+        is_ambiguous = qualifier in queries if qualifier else name in columns or self.has_hidden_columns
         found = [] if is_ambiguous else self._columns.get((qualifier, name), [])
         kinds = {column.type for column, _ in found}
         declared = {column.declared or ("json" if column.type == "JSON" else "") for column, _ in found}
@@ -297,23 +297,27 @@ class Names:
         return self._expressions.aliases()
 
     @cached_property
-    def _has_hidden_columns(self) -> bool:
+    def has_hidden_columns(self) -> bool:
         """Return whether the statement may read a view or the like, whose columns could have any name."""
-        views = (
-            fold(definition.name)
-            for definition in self._catalog.definitions
-            if definition.kind in ("VIEW", "MACRO TABLE")
-        )
         functions = (
             node
             for node in self._expressions.nodes
             if node.operator.endswith("()") and node.clause in ("FROM", "JOIN")
         )
-        return (
-            _may_name_session_objects(self._context, self._sql)
-            or not self._named.isdisjoint(views)
-            or any(functions)
+        return _may_name_session_objects(self._context, self._sql) or self.has_views or any(functions)
+
+    @cached_property
+    def has_views(self) -> bool:
+        """Return whether the statement may read a view or a table macro."""
+        definitions = self._catalog.definitions
+        return any(
+            one.kind in ("VIEW", "MACRO TABLE") and fold(one.name) in self._named for one in definitions
         )
+
+    def columns_of_types(self, *prefixes: str) -> frozenset[str]:
+        """Return the folded names of those columns of the statement's tables whose type begins with a prefix."""
+        columns = (column for table in self._tables for column in table.columns)
+        return frozenset(fold(column.name) for column in columns if column.type.startswith(prefixes))
 
     @cached_property
     def _columns(self) -> dict[tuple[str, str], list[tuple[Column, bool]]]:

@@ -18,6 +18,8 @@ from ...values.intervals import UNITS
 from ..operands import end_of_type
 
 COMPARISONS = frozenset({"=", "<>", "!=", "<", "<=", ">", ">="})
+COLUMN_LIST = "columns"
+"""This is the `detail` of what looks like a call, but is a name with a list of columns."""
 
 _IS, _COMPARISON, _MEMBERSHIP, _OTHER, _SUM, _PRODUCT, _POWER, _ZONE, _SIGN = range(1, 10)
 _PRECEDENCE = {
@@ -441,7 +443,10 @@ class Expressions:
                 self._node("", opening, closing, [])
             ]
             return self._node("CAST", first, closing + 1, [value], " ".join(self.words[at[0] + 1 : closing]))
-        is_aggregate = name.endswith("_agg") or self.word(opening + 1) in ("DISTINCT", "ALL")
+        is_ordered = self.word(opening + 1) not in (*_QUERIES, "FROM") and bool(
+            self._separators(opening, ("ORDER",))
+        )
+        is_aggregate = is_ordered or name.endswith("_agg") or self.word(opening + 1) in ("DISTINCT", "ALL")
         items, others = self._aggregate_arguments(opening) if is_aggregate else self._items(opening)
         if keywords := self._separators(opening, _ARGUMENT_KEYWORDS.get(name, ())):
             name, arguments = self._keyword_arguments(name, opening, keywords)
@@ -460,9 +465,9 @@ class Expressions:
                 others if self.word(last - 1) == "GROUP" else [*others, *more],
             )
         is_builtin = opening == first + 1 or (opening == first + 3 and self.words[first] == "PG_CATALOG")
-        is_builtin = is_builtin and not self._names_columns(first, last)
         operands = [node for _, node in arguments]
         call = self._node(f"{name}()" if is_builtin else "", first, last, operands, others=others)
+        call.detail = COLUMN_LIST if self._names_columns(first, last) else ""
         call.children = sorted(call.children, key=lambda child: child.first)
         call.names = tuple(name for name, _ in arguments) if any(name for name, _ in arguments) else ()
         return call

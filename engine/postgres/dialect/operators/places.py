@@ -1,15 +1,14 @@
-"""Some translations depend on the text around an expression, such as its alias or whether it is a condition."""
+"""Some translations depend on the text around an expression, such as its alias or its clause."""
 
 from __future__ import annotations
 
 from ....lazy import dataclass
+from ....planner.mergeable import AGGREGATES
 from ....types import fold
 from .parser import Expressions, Node
 
-_BEFORE_CONDITIONS = frozenset(
-    {"WHERE", "AND", "OR", "NOT", "WHEN", "ON", "HAVING", "CHECK", "IF", "COUNT_IF"}
-)
-_AFTER_CONDITIONS = frozenset({"AND", "OR", "IS", "THEN"})
+_CONDITIONAL = frozenset({"CASE", "coalesce()", "if()", "ifnull()", ""})
+_AFTER_CONDITIONS = frozenset({"AND", "OR", "IS"})
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,11 +34,25 @@ class Place:
         return self.expressions.word(self.node.last + 1) == "ORDINALITY"
 
     @property
-    def is_condition(self) -> bool:
-        """Return whether the expression stands where only a Boolean can."""
+    def allows_set(self) -> bool:
+        """Return whether PostgreSQL would take a function that returns a set of arrays here."""
+        expressions, node = self.expressions, self.node
+        around = [
+            outer
+            for outer in expressions.nodes
+            if outer.first <= node.first
+            and node.last <= outer.last
+            and expressions.blocks[outer.first] == expressions.blocks[node.first]
+        ]
+        is_condition = (
+            self._word_before in ("NOT", "AND", "OR") or expressions.word(node.last) in _AFTER_CONDITIONS
+        )
         return (
-            self._word_before in _BEFORE_CONDITIONS
-            or self.expressions.word(self.node.last) in _AFTER_CONDITIONS
+            not is_condition
+            and any(outer.clause in ("SELECT", "FROM", "JOIN") for outer in around)
+            and not any(
+                outer.operator in _CONDITIONAL or outer.operator[:-2] in AGGREGATES for outer in around
+            )
         )
 
     @property

@@ -20,6 +20,7 @@ from ....parser.classify import ROW_WRITES, StatementKind, classify
 from ....parser.determinism import STABLE_FUNCTIONS
 from ....parser.dialect import Dialect
 from ....parser.lexer import Kind, significant
+from ....planner.mergeable import AGGREGATES
 from ....types import fold
 from ...values.casts import type_named
 from ..column_names import implicit_aliases
@@ -28,7 +29,8 @@ from . import numerics
 from .calls import QUOTIENT, UNKNOWN, UNTYPED, Call, Modifiers, Operand
 from .json_operators import unformatted
 from .operand_types import Names, Shape, probe, run_type_probe, shape_of
-from .parser import COMPARISONS, Expressions, Node
+from .origins import Origins
+from .parser import COLUMN_LIST, COMPARISONS, Expressions, Node
 from .places import Place
 from .rules import RULES, Rule
 
@@ -163,6 +165,11 @@ def _may_be_text(node: Node, operands: Sequence[Operand]) -> bool:
     return node.operator not in _NEVER_TEXT
 
 
+def _reads_column(node: Node) -> bool:
+    """Return whether an expression has a name in it, and so is no constant."""
+    return node.operator == "NAME" or any(map(_reads_column, node.children))
+
+
 class _Statement:
     """This class translates a statement using the types that its shape has so far.
 
@@ -182,6 +189,7 @@ class _Statement:
         self._types = types
         self._values = values
         self.names = Names(context, expressions)
+        self._origins = Origins(expressions, self.names, types)
         self._is_postgresql = context.settings.dialect is Dialect.POSTGRESQL
         self._date_order = context.settings.date_order
         self._time_zone = context.connections.time_zone
@@ -260,10 +268,12 @@ class _Statement:
 
     def _translated(self, node: Node) -> Operand:
         """Translate one node whose children are done, by a rule if one applies, and record whether it changed."""
-        is_guarded = self._guard_argument(node)
+        is_guarded = self._guard_arguments(node)
         operands = tuple(self._done[operand] for operand in node.operands)
         plain = self._as_written(node, operands)
-        has_rules = node.operator in RULES and not self._is_macro(node.operator)
+        has_rules = (
+            node.operator in RULES and node.detail != COLUMN_LIST and not self._is_macro(node.operator)
+        )
         result = self._apply_rules(node, operands) if has_rules else None
         if isinstance(result, str):
             result = plain if result == plain.sql else Operand(result, plain.type, plain.declared)
@@ -276,16 +286,21 @@ class _Statement:
             self._changed.add(node)
         return result
 
-    def _guard_argument(self, node: Node) -> bool:
-        """Keep the rows that an aggregate's FILTER excludes from its argument. Return whether that has changed it."""
+    def _guard_arguments(self, node: Node) -> bool:
+        """Keep the rows that an aggregate's FILTER excludes from its arguments. Return whether any has changed."""
         if not (
             self._has_filter and node.operands and node.operator.endswith("()") and node.operator != "()"
         ):
             return False
-        argument = guarded(self._done[node.operands[0]], self._modifiers(node))
-        if argument is not None:
-            self._done[node.operands[0]], self.has_rules = argument, True
-        return argument is not None
+        modifiers = self._modifiers(node)
+        arguments = {
+            operand: argument
+            for operand in node.operands
+            if _reads_column(operand) and (argument := guarded(self._done[operand], modifiers))
+        }
+        self._done.update(arguments)
+        self.has_rules |= bool(arguments)
+        return bool(arguments)
 
     def _is_volatile(self, node: Node) -> bool:
         """Return whether an expression has a subquery, or calls a function that is not known to be stable."""
@@ -350,11 +365,6 @@ class _Statement:
                 return replace(inner, sql=text)
             case "coalesce()" | "CASE", [first, *_] if first.declared == "json":
                 return replace(whole, declared="json")
-            case operator, _ if operator in numerics.KEEPING and QUOTIENT in {
-                one.declared for one in operands
-            }:
-                # This counts only if the type turns out to be that of a sum of `bigint`.
-                return replace(whole, declared=QUOTIENT)
             case "SIGN", [Operand(type="INTEGER" | "DECIMAL", literal=str()) as number]:
                 return replace(whole, type=number.type, literal="".join(self._words(node)))
             case "CAST" | "LITERAL", [inner]:
@@ -464,13 +474,24 @@ class _Statement:
             if to_probe:
                 self.probed += to_probe
                 asked = probe(enumerate(to_probe.values(), start=len(self.probed) - len(to_probe)))
-                return f"unnest({asked})" if node.clause in ("FROM", "JOIN") else asked
+                return self._in_place_of(node, asked)
         for rule in rules:
             if rule.matches(call):
                 self.has_rules = True
                 if (result := rule.rewrite(call)) is not None:
                     return result
         return None
+
+    def _in_place_of(self, node: Node, asked: str) -> str:
+        """Return SQL with a probe that is valid where a call stands, and sees the columns that its arguments see."""
+        if (
+            node.operator[:-2] in AGGREGATES
+            or node.operator.endswith("_agg()")
+            or node.operator == "percentile_cont()"
+        ):
+            tail = self._modifiers(node).tail
+            return f"max({asked}){'' if 'WITHIN' in tail.upper() else tail}"
+        return f"unnest({asked})" if node.clause in ("FROM", "JOIN") else asked
 
     def _is_cast_often(self, operand: Node) -> bool:
         """Return whether an expression is cast more than twice, and always with the same qualifiers."""
@@ -514,15 +535,33 @@ class _Statement:
         """
         operand = self._done[node]
         if operand.type is not None:
-            return operand
+            is_numeric = (
+                operand.type == "DOUBLE" and not operand.declared and self._is_numeric(node, "DOUBLE")
+            )
+            return replace(operand, declared=QUOTIENT) if is_numeric else operand
         kind = self._shape.types.get(key := self._key(node), None if self._only in (None, key) else UNKNOWN)
         if self._expressions.is_in_conflict_target(node):
             kind = UNKNOWN  # The binder sees neither this nor the index that it names.
         if kind == "JSON":
             return replace(operand, type=kind, declared="json" if operand.declared == "json" else "jsonb")
-        return replace(
-            operand, type=kind, declared=operand.declared if kind in ("VARCHAR", "HUGEINT") else ""
+        if self._is_numeric(node, kind):
+            return replace(operand, type=kind, declared=QUOTIENT)
+        return replace(operand, type=kind, declared=operand.declared if kind == "VARCHAR" else "")
+
+    def _is_numeric(self, node: Node, kind: str | None) -> bool:
+        """Return whether an expression of this DuckDB type, which is no DECIMAL, is a `numeric` in PostgreSQL."""
+        if kind != "HUGEINT" or not self._is_postgresql:
+            return self._is_postgresql and kind == "DOUBLE" and not self._origins.is_float(node)
+        return any(
+            self._type_so_far(summed) in ("BIGINT", "HUGEINT") and self._origins.is_bigint(summed)
+            for summed in self._origins.summed(node)
         )
+
+    def _type_so_far(self, node: Node) -> str | None:
+        """Return the type of an expression that may not have been translated yet, if it is known."""
+        kind = self._as_written(node, ()).type if node.operator == "NAME" else None
+        done = self._done.get(node)
+        return kind or (done and done.type) or self._shape.types.get(self._key(node))
 
     def _words(self, node: Node) -> tuple[str, ...]:
         """Return the tokens of an expression, with bare words in uppercase."""

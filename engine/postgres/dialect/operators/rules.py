@@ -191,12 +191,14 @@ def _has_types(*kinds: str) -> Callable[[Call], bool]:
     return lambda call: tuple(operand.type for operand in call.operands) == kinds
 
 
-def _is_divided_bigint(call: Call) -> bool:
-    """Return whether an aggregate's argument is a `bigint` by its column or cast, in a statement that divides.
+def _may_be_divided(call: Call) -> bool:
+    """Return whether a call's statement divides. `origins.py` then needs the type of what it sums."""
+    return "/" in call.place.expressions.words
 
-    The binder cannot tell, since many integers of PostgreSQL are BIGINT here.
-    """
-    return _has_types("BIGINT")(call) and "/" in call.place.expressions.words
+
+def _cast_quotient_to_text(call: Call) -> Operand | None:
+    """Translate a cast of a quotient to text, without its binary error."""
+    return texts.cast(replace(call, operands=(numerics.as_column(call, call.operands[0]),)))
 
 
 def _is_declared(name: str) -> Callable[[Call], bool]:
@@ -276,11 +278,23 @@ _RULES = (
     Rule(("ORDER",), json_operators.sort_key, _JSON, _is_declared("jsonb")),
     Rule(("-",), json_operators.delete, _JSON),
     Rule(("[]",), json_operators.subscript, _JSON, lambda call: not call.is_stored),
+    Rule(
+        ("CAST",),
+        _cast_quotient_to_text,
+        when=lambda call: texts.is_cast_to_text(call.detail) and numerics.has_quotient(call),
+    ),
     Rule(("CAST",), texts.cast, when=lambda call: texts.is_cast_to_text(call.detail), needs_types=True),
     _typed(("CAST",), text_casts.cast, when=text_casts.may_apply, when_typed=text_casts.applies),
-    Rule(("CAST",), numerics.cast_float, (Family.FLOAT,), numerics.may_cast_float, is_incremental=True),
+    Rule(
+        ("CAST",),
+        numerics.cast_float,
+        (Family.FLOAT,),
+        numerics.may_cast_float,
+        when_typed=numerics.may_cast_float,
+        is_incremental=True,
+    ),
     Rule(("CAST",), _cast_extracted, when=_has_extraction),
-    Rule(("||",), arrays.concatenate, _ARRAY),
+    Rule(("||", "array_cat()"), arrays.concatenate, _ARRAY, _is_binary),
     Rule(("||",), json_operators.concatenate, _JSON),
     Rule(("||",), texts.concatenate, needs_types=True),
     Rule(("@>", "<@"), arrays.contains, _ARRAY),
@@ -311,10 +325,11 @@ _RULES = (
         when=lambda call: bool(call.operands),
         when_typed=numerics.rounds_float,
     ),
+    _typed(("%", "mod()"), numerics.remainder, when=numerics.has_quotient, when_typed=numerics.is_numeric),
     _typed(numerics.KEEPING, numerics.keep, when=numerics.has_quotient, when_typed=numerics.is_numeric),
     _typed(_COMPARING, numerics.compare, when=numerics.has_quotient, when_typed=numerics.is_numeric),
     _typed(("avg()",), aggregates.average, when=aggregates.has_one_argument, when_typed=numerics.is_numeric),
-    Rule(("sum()",), aggregates.sum_of_bigints, when=_is_divided_bigint, is_incremental=True),
+    _typed(("sum()",), lambda _: None, when=_may_be_divided, when_typed=lambda _: False),
     Rule(
         ("sum()", "avg()"),
         aggregates.of_intervals,

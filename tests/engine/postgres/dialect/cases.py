@@ -211,6 +211,12 @@ CASES = {
         SELECT count(*) FROM pay WHERE total = ANY ('{0.861}') OR total IN ('0.859')
         SELECT count(*) FROM pay WHERE total < '100000000000000000' AND total BETWEEN '0.855' AND '1.149'
         SELECT total + '0.005', total % '0.05', n + '1', coalesce(nullif(total, 0.86), '0.125') FROM pay ORDER BY id
+        SELECT round((SELECT avg(n - 1) FROM pay)), round(10 * 1.05 ^ 1), round(sqrt(6.25)), round(max(f)) FROM pay
+        SELECT round(x), x::int, floor(y * 100), round(g) FROM (SELECT 5 / 2.0 x, 0.29 / 1 y, max(f) g FROM pay) s
+        SELECT round(100 * count(*) / sum(count(*)) OVER (), 1)::text FROM things GROUP BY id > 1 ORDER BY 1
+        SELECT s / 2, t / 2, u / 2 FROM (SELECT sum(big * 1) s, sum(n) t, sum(length('a')) + 1 u FROM pay) AS q
+        SELECT round(999999999999.99 / 2, 2), round(20000.05 / 2 - 10000, 2)::text, mod(1.15 / 0.01, 5)
+        SELECT count(*) FROM pay HAVING round(avg(n - 1)) = 3 AND 100.0 * count(*) / (SELECT 1) > 30
         INSERT INTO pay (id, total, n) SELECT 3, avg(total), avg(n) + 1 FROM pay RETURNING total, n
         INSERT INTO pay (id, total) SELECT 4, f FROM pay WHERE id = 1 RETURNING total
         INSERT INTO pay (id, total) VALUES (5, '0.005'), (6, 2469135780246913.57) RETURNING total
@@ -248,6 +254,9 @@ CASES = {
         SELECT to_char(ts, 'YYYY-Q WW DD-MON Month DDth'), to_char(day, 'FMDay, TZH:TZM') FROM things ORDER BY id
         SELECT to_char(interval '26 hours 3 minutes', 'HH24:MI'), to_date('1/2/69', 'DD/MM/YY')
         SELECT to_number('1,234.5', '9,999.99')
+        SELECT day FROM things UNION SELECT ts FROM things UNION SELECT '2026-03-01 12:30' ORDER BY 1
+        SELECT 0 UNION ALL SELECT sum(d) FROM things UNION ALL SELECT '0.5' ORDER BY 1
+        WITH c(n) AS (SELECT 1.5) SELECT (c.n / 4)::numeric(9, 2) FROM c, things WHERE id = 1
         SELECT n FROM things WHERE n > 0 UNION ALL SELECT '100' ORDER BY 1
         SELECT '2020-01-10' AS d, 'x' UNION (SELECT day, name FROM things) UNION SELECT NULL, NULL ORDER BY 1, 2
     """,
@@ -257,6 +266,8 @@ CASES = {
         SELECT sum(ts - day), avg(ts - day), sum(DISTINCT interval '1 day' * id)::text FROM things
         SELECT percentile_cont(0.25) WITHIN GROUP (ORDER BY d), regr_slope(f, 1), corr(f, 1) FROM things
         SELECT percentile_cont(0.5) WITHIN GROUP (ORDER BY ts - day) FROM things
+        SELECT count(*) FROM things HAVING sum(ts - day) > interval '1 h' AND array_remove(array_agg(n), 5) <> '{}'
+        SELECT jsonb_object_agg(n, 70 / (n - 5)) FILTER (WHERE n <> 5) FROM things
         SELECT json_object_agg(name, n ORDER BY id) FILTER (WHERE id < 3) FROM things
     """,
     "records": """

@@ -130,6 +130,19 @@ def test_duckdbs_own_forms_stay_available(dialect):
     assert rows(dialect, sql) == [(1, 2, "7", "abc")]
 
 
+@pytest.mark.parametrize(
+    ("item", "value"),
+    [
+        ("bool_or(regexp_matches(s, 'b'))", True),
+        ("CASE WHEN s <> '' THEN regexp_matches(s, 'b') END", True),
+        ("coalesce(regexp_matches(s, 'x'), true)", False),
+        ("list(s::text ORDER BY s) FILTER (WHERE s <> '')", ["abc"]),
+    ],
+)
+def test_duckdbs_meaning_stays_where_postgresql_has_none(dialect, item, value):
+    assert rows(dialect, f"SELECT {item} FROM (VALUES ('abc')) AS t(s)") == [(value,)]
+
+
 def test_a_name_with_columns_is_no_call(dialect):
     dialect.execute("CREATE TABLE upper (a TEXT)")
     dialect.execute("INSERT INTO upper (a) VALUES ('ß')")
