@@ -17,7 +17,7 @@ from ....parser.edits import Edit, edited, text_at, with_parameters_replaced
 from ....parser.fingerprint import number_parameters
 from ....parser.lexer import Kind, Lexeme, significant
 from ..column_names import select_items
-from ..operators.calls import UNTYPED
+from ..operators.calls import UNTYPED, spelled
 from ..operators.operand_types import probe, run_type_probe, shape_of
 from ..operators.parser import Expressions
 
@@ -61,7 +61,7 @@ def with_typed_branches(
         kind = _common_type(set(filter(None, map(type_of, others)))) if strings else None
         for lexeme in [lexemes[at] for at in strings] if kind else []:
             is_number = kind == "numeric" and _PLAIN_NUMBER.fullmatch(lexeme.value)
-            typed = lexeme.value if is_number else f"CAST({lexeme.text} AS {kind})"
+            typed = lexeme.value if is_number else f"CAST({lexeme.text} AS {spelled(kind or '')})"
             edits.append(Edit(lexeme.start, lexeme.end, f"({typed})"))
     return edited(sql, edits)
 

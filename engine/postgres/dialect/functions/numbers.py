@@ -35,7 +35,7 @@ _BUCKET = checked(
     "CAST(CASE WHEN {x} IS NULL OR {n} IS NULL OR {low} IS NULL OR {high} IS NULL THEN NULL"
     " WHEN if({low} < {high}, {x} < {low}, {x} > {low}) THEN 0"
     " WHEN if({low} < {high}, {x} >= {high}, {x} <= {high}) THEN {n} + 1"
-    " ELSE least(floor(#) + 1, {n}) END AS INTEGER)",
+    " ELSE floor(#) + 1 END AS INTEGER)",
     ("{n} <= 0", "2201G", "count must be greater than zero"),
     ("{low} = {high}", "2201G", "lower bound cannot equal upper bound"),
     (

@@ -119,8 +119,9 @@ def _instr(call: Call, given: Arguments) -> str:
 def _split(call: Call, given: Arguments) -> str:
     """Return the template of the parts between the matches."""
     pattern = _pattern(call, given)
-    split = f"if({{s}} = '', [''], regexp_split_to_array({{s}}, {pattern}))"
-    return split if given["p"].literal is not None else f"CASE WHEN {{p}} IS NOT NULL THEN {split} END"
+    split = f"regexp_split_to_array({{s}}, {pattern})"
+    parts = f"if(len({split}) = 0, [''], {split})"
+    return parts if given["p"].literal is not None else f"CASE WHEN {{p}} IS NOT NULL THEN {parts} END"
 
 
 def _first_group(call: Call, given: Arguments) -> str | None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from ....parser.declared_types import NUMERIC, with_more_decimals
 from ...values.arrays import array_items, list_literal
-from .calls import UNKNOWN, UNTYPED, Call, Family, Operand
+from .calls import UNKNOWN, UNTYPED, Call, Family, Operand, spelled
 
 
 def as_array(operand: Operand, kind: str) -> Operand:
@@ -13,7 +13,7 @@ def as_array(operand: Operand, kind: str) -> Operand:
         return operand
     element, bracket, rest = kind.partition("[")
     kind = (NUMERIC if element == "DECIMAL" else with_more_decimals(element)) + bracket + rest
-    written = kind.replace("BLOB", "bytea")
+    written = spelled(kind).replace("BLOB", "bytea")
     items = None if operand.literal is None else array_items(operand.literal)
     return operand.written(
         f"CAST({operand.sql if items is None else list_literal(items)} AS {written})", kind

@@ -112,7 +112,7 @@ class Operand:
 
     def cast(self, kind: str) -> Operand:
         """Return the operand cast to `kind`."""
-        return self if self.type == kind else self.written(f"CAST({self.sql} AS {kind})", kind)
+        return self if self.type == kind else self.written(f"CAST({self.sql} AS {spelled(kind)})", kind)
 
 
 @dataclass(frozen=True, slots=True)
@@ -184,6 +184,11 @@ Rewrite = Callable[[Call], Operand | str | None]
 def bind(value: str, name: str, body: str) -> str:
     """Return SQL that evaluates `body` with `name` bound to `value`."""
     return f"list_transform([{value}], lambda {name}: {body})[1]"
+
+
+def spelled(kind: str) -> str:
+    """Return a DuckDB type as the later steps must see it, which read FLOAT as PostgreSQL's `float8`."""
+    return re.sub(r"^FLOAT\b", "REAL", kind)
 
 
 def checked(value: str, *checks: tuple[str, str, str]) -> str:

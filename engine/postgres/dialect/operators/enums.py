@@ -37,7 +37,7 @@ def unify(call: Call) -> str:
 
 
 def quantified(call: Call) -> str | None:
-    """Make `value < ANY (array)` and the like follow enum order, or return None if there is no enum.
+    """Make `value < ANY (array)` and the like follow enum order, or return None if order does not matter.
 
     Raises DataError for a literal that is not a label.
     """
@@ -49,7 +49,7 @@ def quantified(call: Call) -> str | None:
         return None
     _check_labels(call, kind, [value.literal, *(array_items(array.literal or "") or ())])
     if call.detail in _EQUALITIES:
-        return call.with_operands(call.operands)
+        return None
     return call.with_operands([_typed(value, kind), as_array(array, f"{kind}[]")])
 
 
