@@ -1,4 +1,4 @@
-"""Composed SQL consists of pieces of the user's statement and generated text.
+"""Runs composed SQL, which consists of pieces of the user's statement and generated text.
 
 The position of a DuckDB error is mapped back to the user's statement, or removed if it is in generated text. Internal
 names do not appear in the message.

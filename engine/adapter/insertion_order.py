@@ -1,4 +1,4 @@
-"""Loads can disable DuckDB's global `preserve_insertion_order` while any of them runs."""
+"""Disables DuckDB's global `preserve_insertion_order` while any load that asks for this is running."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""An aggregate state has an underlying type, to and from which DuckDB can cast it."""
+"""Finds the underlying type of an aggregate state, to and from which DuckDB can cast it."""
 
 from __future__ import annotations
 

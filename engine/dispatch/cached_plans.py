@@ -1,4 +1,4 @@
-"""A session's handles get cached plans, which are used only while they are valid."""
+"""Gives a session's handles their cached plans, for as long as these are valid."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Each kind of statement has a handler, the function that runs it on this node."""
+"""Maps each kind of statement to its handler, the function that runs it on this node."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A statement that has run out of memory may qualify for a retry.
+"""Decides whether a statement that has run out of memory is retried.
 
 DuckDB fails whichever statement allocates next once its pool is full, which need not be the one that has filled it. An
 autocommit statement is therefore retried for a short time while other statements are running.

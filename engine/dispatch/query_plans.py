@@ -1,4 +1,4 @@
-"""A query that one shard or one group answers, such as a tenant's dashboard, can have a cached plan.
+"""Builds the cached plan of a query that one shard or one group answers, such as a tenant's dashboard.
 
 The plan has the checked privileges, the rewrite for policies, the route and the class for admission control. A run only
 selects the shard, waits for its slot, and starts DuckDB. It is left to the pipeline if an incremental view is cheaper.

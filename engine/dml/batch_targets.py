@@ -1,4 +1,4 @@
-"""Eligible loads lock their keys instead of their table (`gateway/participants/batches.py`)."""
+"""Decides whether a load may lock its keys instead of its table (`gateway/participants/batches.py`)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A DML statement runs in the session's transaction, or in an implicit one."""
+"""Runs a DML statement in the session's transaction, or in an implicit one."""
 
 from __future__ import annotations
 

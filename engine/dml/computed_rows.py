@@ -1,4 +1,4 @@
-"""If no shard can evaluate a write alone, its rows are computed in one gateway query.
+"""Computes the rows of a write in one gateway query, if no shard can evaluate it alone.
 
 The query reads the target with each row's shard and rowid, and performs the statement's joins. For every affected row
 it returns the identity, the step that applies, and the new values, computed from the user's own expressions. The rest

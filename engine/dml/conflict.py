@@ -1,4 +1,4 @@
-"""An INSERT … ON CONFLICT DO UPDATE takes a separate path when the shards cannot evaluate it alone.
+"""Runs an INSERT … ON CONFLICT DO UPDATE that the shards cannot evaluate alone.
 
 If it sets the shard key, a conflicting row may have to move to another shard. If it is not deterministic, as with
 `random()`, the gateway computes the values.

@@ -1,4 +1,4 @@
-"""A row needs an identity that is valid on every replica of a shard, which DuckDB's rowids are not.
+"""Identifies a row in a way that is valid on every replica of its shard, which DuckDB's rowids are not.
 
 The primary key identifies it. Without one, or if its equality is inexact, all columns do so together with an occurrence
 number. Among bitwise identical rows, it does not matter which one is modified.

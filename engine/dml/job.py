@@ -1,4 +1,4 @@
-"""Both bulk load paths share the definitions of a job and its outcome, and some SQL.
+"""Defines what both bulk load paths share: a job, its outcome, and some SQL.
 
 `load.py` streams the rows as Arrow batches, and `staged_load.py` handles the types that Arrow would alter.
 """

@@ -1,4 +1,4 @@
-"""The condition of an UPDATE, DELETE or MERGE may name its rows by the values of a key.
+"""Finds the key values by which the condition of an UPDATE, DELETE or MERGE names its rows.
 
 Change batches and the locks of all other writes read it alike. Expressions stay text. A value that reads a column of
 the target fails to bind later, since the source is evaluated without the target.

@@ -1,4 +1,4 @@
-"""DML expressions are protected if their names would bind differently in the gateway's query.
+"""Protects DML expressions whose names would bind differently in the gateway's query.
 
 There the target has extra internal columns, and every MERGE clause sees both sides. Such an expression is wrapped in a
 subquery over one row with only the columns that it should see, which take precedence.

@@ -1,4 +1,4 @@
-"""Temporary tables support the ON COMMIT clause.
+"""Implements the ON COMMIT clause of temporary tables.
 
 No later statement of the session sees what the clause removes. The action is deferred until the next statement begins,
 so that the rows of the previous one can still be read.

@@ -1,4 +1,4 @@
-"""A write's VALUES or WHERE clause can restrict it to certain shard keys.
+"""Finds the shard keys to which a write's VALUES or WHERE clause restricts it.
 
 The positions of the constants are recorded, so the keys can be recomputed for other parameters and literals without
 parsing.

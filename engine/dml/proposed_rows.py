@@ -1,4 +1,4 @@
-"""In PostgreSQL's dialect, the proposed rows of an upsert must satisfy NOT NULL and CHECK even if they conflict.
+"""Checks NOT NULL and CHECK on the proposed rows of an upsert in PostgreSQL's dialect, even if they conflict.
 
 DuckDB checks only the rows that it stores, and so does its dialect. Point writes and change batches check proposed
 rows in any dialect, and leave a violation to the general path, which stages the rows and calls `check_proposed_rows`.

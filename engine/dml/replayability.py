@@ -1,4 +1,4 @@
-"""Whether the WAL may store a write as the user's SQL also depends on the catalog and column defaults.
+"""Decides whether the WAL may store a write as the user's SQL, given the catalog and the column defaults.
 
 `parser/determinism.py` analyzes the SQL, and `gateway/participants/time_literals.py` fixes the values of `now()` and
 similar functions.

@@ -1,4 +1,4 @@
-"""The source of a write is the query that gives its new rows or its keys.
+"""Inspects the source of a write, which is the query that gives its new rows or its keys.
 
 A write names its rows by value if its source reads no table of the catalog and no file.
 """

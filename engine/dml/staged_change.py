@@ -1,4 +1,4 @@
-"""A write that was computed at the gateway is then applied to the shards.
+"""Applies a write that was computed at the gateway to the shards.
 
 The rows are staged in a gateway table. Each has the shard and identity of the row that it affects, its step number, its
 new values and its destination shard. Each shard applies its rows in one operation. A row that changes shards is deleted

@@ -1,4 +1,4 @@
-"""A load that names its table outside of an INSERT finds the table that an INSERT would."""
+"""Resolves the table name of a load that has no INSERT, in the same way as an INSERT would."""
 
 from __future__ import annotations
 

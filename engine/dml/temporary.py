@@ -1,4 +1,4 @@
-"""Temporary tables and views can shadow a permanent table in their session.
+"""Tracks a session's temporary tables and views, which can shadow permanent tables.
 
 They live in the session's gateway connection. A statement that may refer to one runs there unchanged, since DuckDB
 finds temporary objects first and every other table as a view over its shards. That is correct for any query, but for a

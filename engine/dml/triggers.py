@@ -1,4 +1,4 @@
-"""A write with triggers runs in steps: BEFORE triggers, the write and AFTER triggers. DML in WITH is a step too.
+"""Runs a write in steps: DML in WITH, BEFORE triggers, the write itself, and AFTER triggers.
 
 Each step is an ordinary write with its own locks, execution path and WAL entries, and all share one transaction. A
 trigger fires once per statement, however many shards are written. Triggers of the same timing fire in name order.

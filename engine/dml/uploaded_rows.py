@@ -1,4 +1,4 @@
-"""The rows that a client has uploaded appear as a table for one statement."""
+"""Presents the rows that a client has uploaded as a table, for one statement."""
 
 from __future__ import annotations
 

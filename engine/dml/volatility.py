@@ -1,4 +1,4 @@
-"""Volatile and stable functions must be recognized, because their values would differ between shards.
+"""Recognizes volatile and stable functions, whose values would differ between shards.
 
 The list has every DuckDB function whose stability is not CONSISTENT, which a test verifies, and the keywords that call
 such a function.

@@ -1,4 +1,4 @@
-"""A statement's words alone show whether it may name a relation or advance a sequence."""
+"""Tells from a statement's words alone whether it may name a relation or advance a sequence."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Derived tables get their rows from elsewhere: they are mirrors of PostgreSQL, or materialized views.
+"""Protects derived tables from writes. These are mirrors of PostgreSQL and materialized views.
 
 Only its subscription or a refresh may write to such a table. Indexes, sort keys, comments, privileges and resharding
 change no rows, and stay allowed. The checks raise errors.Error.

@@ -1,4 +1,4 @@
-"""Translated SQL becomes stale when the table definitions that it was translated for change.
+"""Detects translated SQL that is stale, because the table definitions that it was translated for have changed.
 
 The translation of PostgreSQL's SQL depends on the catalog: operand types select operators, and lengths and identity
 columns become checks. DDL can commit after the translation and before the statement has its locks. Such a statement is

@@ -1,4 +1,4 @@
-"""Some single-table filters can be pushed below joins.
+"""Finds the single-table filters that can be pushed below joins.
 
 A row that such a filter drops cannot appear in the result or suppress another row. The conditions also remain in the
 statement. Only conditions with the same value on every shard are pushed. A filter that can raise an error keeps the

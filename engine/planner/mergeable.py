@@ -1,4 +1,4 @@
-"""An aggregate's partial results merge by value, by state, or not at all.
+"""Decides how the partial results of an aggregate merge: by value, by state, or not at all.
 
 DuckDB can export aggregate states (`sum(x) EXPORT_STATE`), so `finalize(combine_aggr(state))` merges nearly all
 aggregates. The most common merge from plain values, which is faster: TPC-H query 1 takes 1.06 times as long as on one

@@ -1,4 +1,4 @@
-"""The portable form of a condition has the same value on a shard as in the original statement."""
+"""Translates a condition into its portable form, which has the same value on a shard as in the original statement."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Estimates alone decide whether a query should scan on other nodes of a cluster.
+"""Estimates whether a query gains from scanning on other nodes of a cluster.
 
 Remote scans run in parallel, but need a snapshot marker in the Raft log that all nodes have reached, and must transfer
 rows. That costs several milliseconds, too much for a small query. `load_balancer.py` assigns the shards to nodes.

@@ -1,4 +1,4 @@
-"""A query is shardwise if its result is the concatenation of running its SQL on each shard.
+"""Decides whether a query is shardwise: its result is the concatenation of running its SQL on each shard.
 
 Such a query needs no merge, and each shard can have a separate reader. `block.py` checks the joins, and
 `cluster/partitions` reads the shards.

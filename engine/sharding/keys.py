@@ -1,4 +1,4 @@
-"""DuckDB types map to key types, to which literals are coerced.
+"""Maps DuckDB types to shard key types, and coerces literals to them.
 
 An unsupported type causes an error that names the column and suggests a remedy. The types are implemented in
 `key_types.py` and `temporal_types.py`.

@@ -1,4 +1,4 @@
-"""The WAL has the same interface whether it is a local file or a Raft log."""
+"""Defines the interface of the WAL, which is the same for a local file and for a Raft log."""
 
 from __future__ import annotations
 

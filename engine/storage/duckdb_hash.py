@@ -1,4 +1,4 @@
-"""A Python version of `MappedKey.hash_of` avoids a query, which costs as much as a whole small batch.
+"""Computes `MappedKey.hash_of` in Python, because a query would cost as much as a whole small batch.
 
 It supports columns of integers, UUIDs, dates and timestamps, and single values that may also be strings. DuckDB
 does not guarantee a stable hash, so each combination of types is checked against DuckDB's results before it is used.

@@ -1,4 +1,4 @@
-"""A query that waited for admission can read the flush of another query, and then needs no overlay.
+"""A flush cut lets the queries that wait for admission share one flush, so that they need no overlay.
 
 Any consistent state between a statement's arrival and its end is a linearizable answer. One flush of several shards at
 the same commit thus serves all queries that had arrived by then, as one fsync serves a group of commits.

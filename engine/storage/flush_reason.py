@@ -1,4 +1,4 @@
-"""Every flush of a memtable has a reason, by which a metric counts it."""
+"""Names the reasons for flushing a memtable, by which a metric counts the flushes."""
 
 from __future__ import annotations
 

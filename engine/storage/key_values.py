@@ -1,4 +1,4 @@
-"""A key has one Python form, whether it comes from Arrow, from a point statement or from the WAL.
+"""Converts a key to one Python form, whether it comes from Arrow, from a point statement or from the WAL.
 
 Two keys are equal in this *plain* form exactly if DuckDB stores the same values for them. It is Arrow's storage, so
 that no conversion can fail or be slow: a UUID or HUGEINT is its bytes, and a date or time an integer.

@@ -1,4 +1,4 @@
-"""A DuckDB transaction writes to a shard with key maps through one path, which all writes to a live shard take.
+"""Runs a DuckDB transaction's writes to a shard that has key maps. All writes to a live shard take this path.
 
 An update of a mapped column runs as a delete and an insert, so that the row gets a rowid which no map covers. A write
 that names its rows by a key reads only the candidates. Neither is logged, because rowids differ between replicas. The

@@ -1,4 +1,4 @@
-"""The keys of a table that can have key maps are listed, with the SQL that hashes their values.
+"""Lists the keys of a table that can have key maps, with the SQL that hashes their values.
 
 The hash is DuckDB's own. It is never stored, so it may change with DuckDB's version.
 """

@@ -1,4 +1,4 @@
-"""A shard is created as a DuckDB file, and attached to the node's instance.
+"""Creates the DuckDB file of a shard, names it, and records in it which WAL entries it contains.
 
 DuckDB's own WAL is disabled. Commits go to duckraft's WAL (`wal/log.py`), and reach the file at a checkpoint. The file
 records the last WAL entry that it contains.

@@ -1,4 +1,4 @@
-"""Sessions that fetch rows of one table by rowid can share a query.
+"""Lets the sessions that fetch rows of one table by rowid share a query.
 
 Only one such query runs on a table at a time. The next one serves all sessions that have arrived meanwhile, so it
 always begins after their calls have. DuckDB fetches a hundred rows in the time of four single ones.

@@ -1,4 +1,4 @@
-"""Prepared transactions stay open in DuckDB, so that COMMIT PREPARED need not run them again.
+"""Keeps prepared transactions open in DuckDB, so that COMMIT PREPARED need not run them again.
 
 They are only a cache of the stored operations (`transactions/prepared.py`) and may be discarded at any time. Every
 checkpoint discards them, because DuckDB cannot write one while they are open.

@@ -1,4 +1,4 @@
-"""The keys locked by batches are tracked separately. A lock table entry per key would cost more than the write.
+"""Tracks the keys that batches have locked, because a lock table entry per key would cost more than the write.
 
 A transaction with batches on a shard holds one resource of its own there, `batch_resource`. A transaction that needs
 one of their keys waits for that resource, so timeouts and deadlock detection work as for any lock. This is not

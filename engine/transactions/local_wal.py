@@ -1,4 +1,4 @@
-"""An embedded database has one WAL, which all shards share.
+"""Manages the WAL of an embedded database, which all its shards share.
 
 A record is retained while its transaction is open, and until each shard that it changes has been checkpointed. A shard
 without commits since its checkpoint retains nothing. Before records are deleted, the shards' checkpoint positions are

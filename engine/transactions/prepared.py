@@ -1,4 +1,4 @@
-"""Prepared transactions last from PREPARE TRANSACTION until their commit or rollback.
+"""Stores prepared transactions, from PREPARE TRANSACTION until their commit or rollback.
 
 They are stored as rows. The *head* is on the lowest shard that the transaction has written, its *home*, or on the
 reference shard if it has written none.

@@ -1,4 +1,4 @@
-"""Autocommit batches that wait for a table, on its node or at a coordinator, can share a commit.
+"""Lets autocommit batches that wait for a table, on its node or at a coordinator, share one commit.
 
 A batch waits briefly for the previous commit of its kind. Those that arrive meanwhile join it if their keys are
 disjoint, and its thread commits them all. A batch that finds no commit in progress does not wait.

@@ -1,4 +1,4 @@
-"""Each execution of a query that names no view uses the match that saves the most, or none."""
+"""Chooses the matching view that saves the most, or none, for each execution of a query that names no view."""
 
 from __future__ import annotations
 

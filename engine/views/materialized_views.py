@@ -1,4 +1,4 @@
-"""Materialized views are tables whose options contain a query.
+"""Runs the statements on materialized views, which are tables whose options contain a query.
 
 They are therefore stored, sharded and backed up like any table. Each statement here runs ordinary statements in one
 transaction, which are routed as usual. A refresh deletes and inserts rows, so readers keep their snapshots and never

@@ -1,4 +1,4 @@
-"""A view can keep counting the rows that a TTL has deleted.
+"""Lets a view keep counting the rows that a TTL has deleted.
 
 Such a view is made of ordinary objects. For each core there is a *rollup table*, to which the TTL job adds the partial
 aggregates of the rows that it deletes (`commands/ttl.py`). The view is redefined to merge that table with the same

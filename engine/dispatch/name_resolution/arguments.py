@@ -1,4 +1,4 @@
-"""Object names are also resolved when passed to functions as values, through a macro or an expression.
+"""Resolves object names that are passed to functions as values, through a macro or an expression.
 
 A computed name never bypasses the search path by silently resolving in `main`. It is evaluated if it consists of
 constants and variables, and rejected otherwise.

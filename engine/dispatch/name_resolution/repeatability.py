@@ -1,4 +1,4 @@
-"""A query is repeatable if rerunning it would read the same data and have no side effects.
+"""Decides whether a query is repeatable: rerunning it would read the same data and have no side effects.
 
 A query qualifies only if everything that it reads, also through views and macros, is a local table or rows generated
 from arguments. Files, frames, system tables and distributed tables disqualify it.

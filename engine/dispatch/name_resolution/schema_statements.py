@@ -1,4 +1,4 @@
-"""The search path also applies to statements about a whole database or schema, such as SHOW TABLES."""
+"""Applies the search path to statements about a whole database or schema, such as SHOW TABLES."""
 
 from __future__ import annotations
 

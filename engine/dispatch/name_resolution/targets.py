@@ -1,4 +1,4 @@
-"""DDL, GRANT and admin statements name their target objects at the start, outside any query clause.
+"""Finds the objects that DDL, GRANT and admin statements name at their start, outside any query clause.
 
 `parser/references.py` handles the rest of the statement.
 """

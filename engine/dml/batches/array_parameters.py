@@ -1,4 +1,4 @@
-"""Arrays that a source unnests are passed as Arrow, because DuckDB converts a parameter element by element."""
+"""Converts the arrays that a source unnests to Arrow, because DuckDB converts a parameter element by element."""
 
 from __future__ import annotations
 

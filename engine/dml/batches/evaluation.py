@@ -1,4 +1,4 @@
-"""The queries of a change batch run in the session's DuckDB connection, under its settings."""
+"""Runs the queries of a change batch, in the session's DuckDB connection and under its settings."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A statement either runs as a change batch, or falls back to DuckDB without having had any effect.
+"""Runs a statement as a change batch, or leaves it to DuckDB without any effect.
 
 In the second case its uploaded rows can still be read.
 """

@@ -1,4 +1,4 @@
-"""If a statement qualifies as a change batch, its plan is cached for one version of the catalog."""
+"""Caches the plans of the statements that qualify as change batches, for one version of the catalog."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The DuckDB queries of a change batch read Arrow or the statement's source, and no table.
+"""Builds the DuckDB queries of a change batch, which read Arrow or the statement's source, and no table.
 
 Each query returns one row for each input row, in order, because DuckDB gives a single Arrow batch to one thread.
 """

@@ -1,4 +1,4 @@
-"""A table has either a description for change batches, or a reason why it cannot take them."""
+"""Describes a table's columns and keys for change batches, or says why the table cannot take them."""
 
 from __future__ import annotations
 

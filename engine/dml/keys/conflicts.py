@@ -1,4 +1,4 @@
-"""A statement may use ON CONFLICT on unique keys that duckraft enforces, whose conflicts no shard can detect.
+"""Implements ON CONFLICT for the unique keys that duckraft enforces, whose conflicts no shard can detect.
 
 Such a statement locks its table exclusively, unless `lock_scope.py` can narrow that to rows. Its rows are staged at the
 gateway, where those to skip are deleted. DO UPDATE becomes a MERGE (`conflict.py`).

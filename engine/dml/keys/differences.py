@@ -1,4 +1,4 @@
-"""Constraint checks need the key values that a statement has added to a table or removed from it.
+"""Finds the key values that a statement has added to a table or removed from it, for constraint checks.
 
 DuckDB reports neither. Inserted rows are recognized by their rowids. For other writes, the locked rows are read before
 and after the statement. Shards are compared separately, so a moved row counts as both removed and added. An unchanged

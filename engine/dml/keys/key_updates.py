@@ -1,4 +1,4 @@
-"""For one statement, a parent's old key values are mapped to new ones, and its deleted keys are found.
+"""Maps a parent's old key values to its new ones, and finds its deleted keys, for the foreign keys of one statement.
 
 Comparing before and after is not enough, since two rows may have swapped keys. Such a statement is therefore computed
 at the gateway, where `computed_rows.py` stages each row with its old and new values. `actions.py` acts on the result.

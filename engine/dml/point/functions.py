@@ -1,4 +1,4 @@
-"""The DuckDB functions that the fast path evaluates are listed with their signatures.
+"""Lists the DuckDB functions that the fast path evaluates, with their signatures.
 
 They are the ones that `postgres/dialect/operators` translates the `jsonb` operators to. The fast path evaluates that
 translation, so each operator is defined once, and a replication group needs nothing but the SQL that it is sent.

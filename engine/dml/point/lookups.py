@@ -1,4 +1,4 @@
-"""Single-row key lookups are described only for the deprecated `Session.lookup`, which the engine does not use."""
+"""Describes single-row key lookups for the deprecated `Session.lookup`, which the engine does not use."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The state of a session can prevent it from running a point statement."""
+"""Tells whether the state of a session prevents it from running a point statement, and why."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A table is described for point statements only if its constraints can be checked without DuckDB."""
+"""Describes a table for point statements, provided that its constraints can be checked without DuckDB."""
 
 from __future__ import annotations
 

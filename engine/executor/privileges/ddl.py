@@ -1,4 +1,4 @@
-"""CREATE, ALTER, DROP and COMMENT need `Privilege.DEFINE` or ownership of the object."""
+"""Checks that CREATE, ALTER, DROP and COMMENT have `Privilege.DEFINE` or ownership of the object."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Settings, pragmas, extensions and administrative commands have their own privilege checks."""
+"""Checks the privileges for settings, pragmas, extensions and administrative commands."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""SELECT policies apply to an UPDATE or DELETE only if it reads a column of its target.
+"""Finds whether an UPDATE or DELETE reads a column of its target, in which case SELECT policies apply to it.
 
 Nothing is bound, so a name counts as such a column unless it certainly is not.
 """

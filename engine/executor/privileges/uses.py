@@ -1,4 +1,4 @@
-"""DuckDB's own parser reveals what a statement reads, writes and calls.
+"""Finds what a statement reads, writes and calls, with DuckDB's own parser.
 
 Nothing is run or bound. Parser output in an unknown form raises ProgrammingError (42501), so nothing passes as harmless
 because it was not understood. `object_checks.py` resolves the names and checks the privileges.

@@ -1,4 +1,4 @@
-"""A query is cacheable if its result depends only on its text, parameters, settings and table rows.
+"""Decides whether a query is cacheable: its result depends only on its text, parameters, settings and table rows.
 
 Every node of DuckDB's syntax tree must be on an allowlist, also in the views, macros and generated columns that the
 query uses. The outcome is valid for all texts that differ only in literals. `result_cache.py` handles session state

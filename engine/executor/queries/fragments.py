@@ -1,4 +1,4 @@
-"""The fragments of a distributed query run in a group with less overhead than a user's statement.
+"""Runs the fragments of a distributed query in a group, with less overhead than a user's statement.
 
 The coordinator has already checked and planned them, which it signals with hints (`engine/node_requests.py`). They take
 the general statement path if the transaction has written or memory is short.

@@ -1,4 +1,4 @@
-"""Sorts, joins and aggregations over several shards need a limit on their memory.
+"""Keeps sorts, joins and aggregations over several shards within the memory limit.
 
 DuckDB gives each branch of a UNION ALL its own state in the operator above it, and keeps the states of finished
 branches in memory, such as sorted runs and join partitions. It decides whether to spill from the current branch alone,

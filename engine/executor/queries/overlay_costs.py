@@ -1,4 +1,4 @@
-"""A query waits for a flush instead of using an overlay if that saves more time than the flush takes.
+"""Decides whether a query waits for a flush instead of using an overlay, by the time that each would take.
 
 An anti join doubles the time of a large scan, which matters if many are queued, since they can all share one flush
 (`storage/flush_cut.py`). It ruins some plans altogether: DuckDB answers `count(*)` from its metadata, but not below a

@@ -1,4 +1,4 @@
-"""A few queries flush pending rows, because an overlay would give them a wrong result."""
+"""Recognizes the few queries that must flush pending rows, because an overlay would give them a wrong result."""
 
 from __future__ import annotations
 

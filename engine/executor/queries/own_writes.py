@@ -1,4 +1,4 @@
-"""Statements on the gateway connection must see the earlier writes of their transaction.
+"""Lets statements on the gateway connection see the earlier writes of their transaction.
 
 Queries arrange that themselves (`queries.py`). All other statements read the gateway's views, or shards by number.
 """

@@ -1,4 +1,4 @@
-"""Other nodes of the cluster may be chosen to read shards for a query.
+"""Chooses the other nodes of the cluster that read shards for a query, if any.
 
 Without a cluster, or with the `attached` binding, this costs nothing. `planner/replica_scan_cost.py` estimates whether
 it pays off, and `replica_scan.py` executes it.

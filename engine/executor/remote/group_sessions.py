@@ -1,4 +1,4 @@
-"""A session has remote sessions in replication groups, and tracks its transaction's state in them.
+"""Holds a session's remote sessions in replication groups, and tracks its transaction's state in them.
 
 A remote session is opened on first use, for the same client and with the same settings. It is on the group's primary,
 or else rejects all requests. Only the sessions of `GroupSessions.at` are on other nodes. Callers decide what is sent,

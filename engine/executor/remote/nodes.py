@@ -1,4 +1,4 @@
-"""A session has remote sessions on other nodes, and its reads wait for what those have written."""
+"""Holds a session's remote sessions on other nodes, and makes its reads wait for what those have written."""
 
 from __future__ import annotations
 

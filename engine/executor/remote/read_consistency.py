@@ -1,4 +1,4 @@
-"""Reads that run on the session's own node of a cluster must meet their consistency level.
+"""Makes the reads that run on the session's own node of a cluster meet their consistency level.
 
 A read begins once the node has applied what the level requires (`parser/consistency.py`). Except at WEAK, this includes
 the session's own writes through the primary. `cluster/forwarding/destination.py` decides which statements are reads,

@@ -1,4 +1,4 @@
-"""A node that has missed a schema change must not route rows by the old schema.
+"""Keeps a node that has missed a schema change from routing rows by the old schema.
 
 A table moves to other groups through a layout switch, DROP or OR REPLACE, which the catalog records before any group
 changes. A node therefore sends each group the version of that group's catalog at which the node was last known to be up

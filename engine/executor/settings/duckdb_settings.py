@@ -1,4 +1,4 @@
-"""SET, RESET and PRAGMA of DuckDB's own settings must reach the right connections of a session.
+"""Applies SET, RESET and PRAGMA of DuckDB's own settings to the right connections of a session.
 
 As in DuckDB, a session setting applies wherever the session's statements run, and a global one to all sessions. No
 setting changes how the node replays its WAL or writes its files, and harmful values are rejected. `setting_classes.py`

@@ -1,4 +1,4 @@
-"""As in DuckDB, each schema that USE, SET schema or SET search_path names must exist at that time.
+"""Sets the search path for USE, SET schema and SET search_path. As in DuckDB, each schema must exist at that time.
 
 `dispatch/name_resolution` resolves names by the path. DuckDB's own search paths are never changed.
 """

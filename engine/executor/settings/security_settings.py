@@ -1,4 +1,4 @@
-"""A session's `role`, `row_security` and custom settings such as `app.tenant` decide what it may see.
+"""Holds what decides which rows a session may see: `role`, `row_security`, and custom settings like `app.tenant`.
 
 A connection pool changes them for each request, so a change does not involve DuckDB. Custom settings are copied into
 DuckDB's variables only before a statement that may read those. Each use checks the role's membership and applies locked

@@ -1,4 +1,4 @@
-"""Each session has settings that are not DuckDB's. `commands/settings.py` validates them."""
+"""Holds the settings of a session that are not DuckDB's. `commands/settings.py` validates them."""
 
 from __future__ import annotations
 

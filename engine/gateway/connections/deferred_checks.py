@@ -1,4 +1,4 @@
-"""A transaction's key constraint checks run after the statement, or are deferred until COMMIT.
+"""Schedules a transaction's key constraint checks, for the end of the statement or for COMMIT.
 
 `dml/keys/` decides which checks are needed, and `constraints/checks.py` implements them.
 """

@@ -1,4 +1,4 @@
-"""The parts of a session's connections use each other through interfaces, so that imports point one way."""
+"""Defines the interfaces through which the parts of a session's connections use each other without import cycles."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A statement specifies the rows of a table that it locks before it writes."""
+"""Describes the rows of a table that a statement locks before it writes, and the order of their locks."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A session has one connection to the gateway, and one to each shard that it uses directly.
+"""Holds a session's DuckDB connections: one to the gateway, and one to each shard that it uses directly.
 
 A shard connection has that shard first in its search path, so the user's SQL runs there unchanged. A session setting
 applies to all connections, including those opened later. `interrupt` may be called from any thread.

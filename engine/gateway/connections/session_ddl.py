@@ -1,4 +1,4 @@
-"""A session's DDL takes locks, and must handle the rows that its transaction wrote earlier.
+"""Takes the locks for a session's DDL, and handles the rows that its transaction wrote earlier.
 
 DDL accesses the shards through several connections, which see only committed rows. The transaction's earlier writes are
 therefore committed first, and are undone together with the DDL. A *level* begins with the first DDL statement, and with

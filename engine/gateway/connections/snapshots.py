@@ -1,4 +1,4 @@
-"""A session's connections see the shards through snapshots.
+"""Takes the snapshots through which a session's connections see the shards.
 
 A DuckDB transaction takes its snapshot of each shard file separately, on first access. To see a multi-shard commit on
 all shards or on none, connections take all their snapshots together, inside the commit gate.

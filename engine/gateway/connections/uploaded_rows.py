@@ -1,4 +1,4 @@
-"""Rows can be uploaded with a statement, which reads them once as the table `INPUT_ROWS`.
+"""Holds the rows that are uploaded with a statement, which reads them once as the table `INPUT_ROWS`.
 
 Registering them with DuckDB and removing them again is a sixth of the work for a small batch. They are therefore
 registered only when the statement first asks for its connection, and not at all if a load has already taken them.

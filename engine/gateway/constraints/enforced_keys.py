@@ -1,4 +1,4 @@
-"""The keys that duckraft enforces across shards are described so as to show which of them a write can violate.
+"""Describes the keys that duckraft enforces across shards, and tells which of them a write can violate.
 
 Key values are locked, compared and sent to other shards as strings. Two values have the same strings exactly if a
 DuckDB unique index considers them equal. `finder.py` searches for rows, and `checks.py` runs the checks.

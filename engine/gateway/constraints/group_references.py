@@ -1,4 +1,4 @@
-"""The foreign keys of new rows can be checked in the replication groups that store these rows.
+"""Checks the foreign keys of new rows in the replication groups that store these rows.
 
 A group knows no foreign keys, so it checks on request a parent that it stores too. A transaction that removes a parent
 value locks it in each group that may have its children, so one group is enough. The rows are written first, because a

@@ -1,4 +1,4 @@
-"""Bulk loads into a local table can lock their keys instead of the table, so that they run concurrently.
+"""Locks the keys of a bulk load into a local table instead of the table, so that loads run concurrently.
 
 A load locks all its keys at once, or none. A large one does so after it has written its rows, which no other
 transaction can see until then. Smaller loads are usually change batches (`dml/batches`), which lock alike.

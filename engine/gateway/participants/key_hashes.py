@@ -1,4 +1,4 @@
-"""Rows in Arrow are placed, locked and looked up by the hashes of their keys.
+"""Hashes the keys of Arrow rows, by which the rows are placed, locked and looked up.
 
 The commonest key types are hashed with NumPy, because planning a DuckDB query costs as much as a small batch.
 """

@@ -1,4 +1,4 @@
-"""Rows are serialized for the WAL even if only one connection's open transaction can see them.
+"""Serializes rows for the WAL, even if only one connection's open transaction can see them.
 
 Types that Arrow cannot carry are logged as a DuckDB file, which another connection writes. That connection cannot see
 uncommitted tables, so it gets a copy. The guarantees are those of `wal/rows.py`.

@@ -1,4 +1,4 @@
-"""Each table maps to the participant that stores its shards."""
+"""Finds the participant that stores the shards of a table."""
 
 from __future__ import annotations
 

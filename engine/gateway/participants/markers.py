@@ -1,4 +1,4 @@
-"""These names have a special meaning in the SQL that a coordinator sends to groups."""
+"""Defines the names that have a special meaning in the SQL that a coordinator sends to groups."""
 
 from __future__ import annotations
 

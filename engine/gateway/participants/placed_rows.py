@@ -1,4 +1,4 @@
-"""The coordinator of a load can compute each row's shard inside its replication group.
+"""Lets the coordinator of a load compute each row's shard inside its replication group.
 
 Such rows have one extra column, the last, with the shard number. Its name is a digest of the expression that computed
 it, so a group that shards the table differently does not recognize it, and places the rows itself.

@@ -1,4 +1,4 @@
-"""Some DML runs entirely in DuckDB, on one connection."""
+"""Runs the DML that DuckDB executes entirely on one connection."""
 
 from __future__ import annotations
 

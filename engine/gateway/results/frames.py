@@ -1,4 +1,4 @@
-"""Results can be converted for pandas, NumPy and polars.
+"""Converts results for pandas, NumPy and polars.
 
 The dtypes and values match DuckDB's own client, because DuckDB does the conversion. Rows that are pending on a DuckDB
 connection are converted there; other rows pass as Arrow through an in-process DuckDB instance.

@@ -1,4 +1,4 @@
-"""Readers other than DuckDB need lossless Arrow, because they cannot undo Arrow's changes.
+"""Makes Arrow results lossless for readers other than DuckDB, which cannot undo Arrow's changes.
 
 Two types are replaced, at any nesting level, and the reader must decode them:
 - A UNION gets an extra first member that no value uses. Arrow has no NULL union, and DuckDB exports one as a NULL of

@@ -1,4 +1,4 @@
-"""Tables that have a column with an explicit collation need special handling.
+"""Tracks the tables that have a column with an explicit collation.
 
 Arrow does not carry collations, and equal strings of such a column may have different hashes. These tables are
 therefore read from their attached shards, and never shuffled. Rows of distributed tables get their collations back

@@ -1,4 +1,4 @@
-"""A session's temporary objects must not change the meaning of views and macros.
+"""Qualifies the names in views and macros, so that a session's temporary objects cannot change their meaning.
 
 DuckDB resolves their names on every use, and finds the session's temporary relations, macros and types first. Fully
 qualified names prevent that, but a view drops the name of its own database, whereas a macro keeps it. Each view's fully

@@ -1,4 +1,4 @@
-"""New tables get either bare shards, or DuckDB's keys and indexes as in earlier releases.
+"""Decides whether new tables get bare shards, or DuckDB's keys and indexes as in earlier releases.
 
 A node of an earlier release can neither read catalog format 15 nor enforce its keys. So a cluster, and each replication
 group, creates legacy tables until all its nodes have reported that format.

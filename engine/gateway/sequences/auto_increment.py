@@ -1,4 +1,4 @@
-"""An auto-increment column is one whose default is exactly the next value of a sequence."""
+"""Finds auto-increment columns, whose default is exactly the next value of a sequence."""
 
 from __future__ import annotations
 

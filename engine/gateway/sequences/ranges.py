@@ -1,4 +1,4 @@
-"""A session that inserts into distributed tables can draw serial values in advance.
+"""Draws serial values in advance for a session that inserts into distributed tables.
 
 Each draw is a statement on the metadata group's primary, which would limit the whole cluster. A session draws ahead
 only once it has seen another session draw in the middle of one of its own statements. Commits are then not in the order

@@ -1,4 +1,4 @@
-"""Services that need sessions of their own are in a higher layer, so statements reach them through interfaces."""
+"""Holds the interfaces through which statements reach background services, which are in a higher layer."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A node keeps state between the statements that it coordinates on distributed tables."""
+"""Holds what a node keeps between the statements that it coordinates on distributed tables."""
 
 from __future__ import annotations
 

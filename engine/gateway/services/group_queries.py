@@ -1,4 +1,4 @@
-"""One statement can run on several replication groups concurrently.
+"""Runs one statement on several replication groups concurrently.
 
 Calls return within `timeout_s` even if some groups do not respond, and the wait can be canceled.
 """

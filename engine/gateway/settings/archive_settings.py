@@ -1,4 +1,4 @@
-"""Each archive setting has an SQL name, and rules to parse and format its value.
+"""Gives each archive setting its SQL name, and the rules to parse and format its value.
 
 `catalog/archive_settings.py` stores them, and `admin/commands/backups.py` has the statements that change them.
 """

@@ -1,4 +1,4 @@
-"""All sessions of a database share its global settings, and a counter of the changes to any setting."""
+"""Holds the global settings that all sessions of a database share, and counts the changes to any setting."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Columns can hold aggregate states, such as `sum(x) EXPORT_STATE`.
+"""Supports columns that hold aggregate states, such as `sum(x) EXPORT_STATE`.
 
 DuckDB cannot name these types. The catalog therefore stores a state's underlying value type, which DuckDB casts to and
 from, and SQL refers to the state type through an expression of that type.

@@ -1,4 +1,4 @@
-"""A database has a WAL and shard files. A shard is created when a table first needs it.
+"""Manages the WAL and the shard files of a database. A shard is created when a table first needs it.
 
 Files are created and fsynced before the catalog names them, and are removed again if creation fails. Statements may run
 meanwhile, because a shard is added to the transaction layer's stores only once it is attached and permanent. Creating

@@ -1,4 +1,4 @@
-"""The SQL names of tables and schemas on a shard are valid on any node."""
+"""Builds the SQL names of tables and schemas on a shard, which are valid on any node."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Rewrite rules must check properties of names and functions before they move a subtree.
+"""Checks the properties of names and functions that a rewrite rule needs before it moves a subtree.
 
 All answers are conservative: a property that cannot be proven is reported as false.
 """

@@ -1,4 +1,4 @@
-"""Decides which row groups of a sorted table compaction merges. It only computes.
+"""Decides which row groups of a sorted table compaction merges, without touching any storage.
 
 A *run* is a list of row groups whose key ranges do not overlap, so a lookup reads about one row group of each run. An
 unsorted row group is a run by itself. Smaller runs are merged into a larger one once they have a fixed share of its

@@ -1,4 +1,4 @@
-"""A query's time expressions must be proven constant within each bucket of a view.
+"""Proves that a query's time expressions are constant within each bucket of a view.
 
 A *shifted time* is the time itself, in another zone, or plus an interval. If each shift moves buckets onto buckets, a
 coarser step function of it is constant within them. A comparison with a limit is so in all but the limit's bucket.

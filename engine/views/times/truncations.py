@@ -1,4 +1,4 @@
-"""Some expressions of a time can be proven to have one value for each bucket of that time.
+"""Computes an expression of a time from that time's bucket, if it has one value for each bucket.
 
 A month can be computed from the hour, for example, and `ts >= DATE '2026-01-01'` can be decided by the day.
 """
