@@ -5,6 +5,8 @@ Each server has its own process, and both use the same disk. DUCKRAFT_QUACK_PYTH
 
 from __future__ import annotations
 
+import socket
+
 import click
 
 from duckraft.proxy.node.ports import free_ports
@@ -41,14 +43,17 @@ def quack(bench, rows, shards):
 
 def _start(bench, contestant, rows, shards):
     """Start a Quack server with a full and an empty table, and return its port."""
-    (port,) = free_ports(1)
     if contestant.is_peer:
+        with socket.socket() as probe:  # DuckDB's server cannot bind a port that `free_ports` has reserved.
+            probe.bind(("127.0.0.1", 0))
+            port = probe.getsockname()[1]
         ask, layout = (
             bench.enter_context(RealDuckDB(bench.enter_context(bench.scratch()) / "plain.duckdb")),
             "",
         )
         ask(f"CALL quack_serve('quack:127.0.0.1:{port}', token => '{_TOKEN}')")
     else:
+        (port,) = free_ports(1)
         served = bench.serve(contestant, shards=shards, options=["--quack", f"127.0.0.1:{port}"])
         ask, layout = bench.enter_context(served).cluster["n1"].ask, "SHARD BY HASH (id)"
     for table in ("wide", "filled"):
