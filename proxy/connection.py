@@ -26,7 +26,7 @@ from duckraft.engine.tasks import complete
 from .address import Address
 from .client_connection import ListenerState
 from .direct import DirectSocket
-from .sockets import keep_alive, pause_for_handshake, start_tls
+from .sockets import keep_alive
 from .wire_protocol import ConnectionLost, Fatal, M, WireProtocol
 
 if TYPE_CHECKING:
@@ -36,6 +36,7 @@ if TYPE_CHECKING:
     from .server import Server
 
 _PAUSE_POLL_S = 0.1
+_CANCEL_AGAIN_S = 0.5
 _SOCKET_RECLAIM_S = 0.5
 """If a worker has not read the socket for this long, the event loop takes the socket back."""
 _FAST_ANSWERS = 3
@@ -68,7 +69,6 @@ class Connection(asyncio.Protocol, WireProtocol[M]):
         self.is_local = False
         """This is true for a Unix socket."""
         self.is_encrypted = False
-        self._upgrade: asyncio.Task[bool] | None = None
         self.transport: asyncio.Transport | None = None
         self._session: Session | None = None
         self._inbox: deque[M | Fatal] = deque()
@@ -78,6 +78,7 @@ class Connection(asyncio.Protocol, WireProtocol[M]):
         """This is true once the client has disconnected, or must be disconnected."""
         self._is_gone = False
         """This is true once the event loop has reported the disconnect. `lost` may be set earlier."""
+        self._is_cleaning_up = False
         self._is_logged_in = False
         self._is_draining = False
         self._is_cancelled = False
@@ -266,7 +267,7 @@ class Connection(asyncio.Protocol, WireProtocol[M]):
     # Callbacks of the event loop.
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        """Register a new client with the server, and start its login timeout."""
+        """Set up the socket of a new client, and register it."""
         self.transport = cast("asyncio.Transport", transport)
         self.transport.set_write_buffer_limits(high=self.server.limits.unsent_bytes)
         peer = transport.get_extra_info("peername")
@@ -275,6 +276,10 @@ class Connection(asyncio.Protocol, WireProtocol[M]):
             self.address = str(Address(peer[0], peer[1]))
             keep_alive(transport.get_extra_info("socket"))
         self.is_encrypted = transport.get_extra_info("sslcontext") is not None
+        self.register()
+
+    def register(self) -> None:
+        """Register a new client with the server, and start its login timeout."""
         refused = self.server.register(self)
         if refused is not None:
             self._end(refused)
@@ -337,38 +342,22 @@ class Connection(asyncio.Protocol, WireProtocol[M]):
         if self._direct is not None:
             self._direct.shut_down()
         self.server.left(self)
-        self.cancel()
         if starts:
+            self.cancel()
             self.server.workers.start(self._clean_up)
+        else:
+            self._cancel_until_cleanup()
+
+    def _cancel_until_cleanup(self) -> None:
+        """Cancel the worker's statement repeatedly, because a cancel has no effect on one that is about to start."""
+        if not self._is_cleaning_up:
+            self.cancel()
+            self.server.loop.call_later(_CANCEL_AGAIN_S, self._cancel_until_cleanup)
 
     @property
     def is_private(self) -> bool:
         """Return whether the connection is safe from eavesdropping: it uses TLS or a Unix socket."""
         return self.is_encrypted or self.is_local
-
-    @property
-    def can_encrypt(self) -> bool:
-        """Return whether the client may request TLS."""
-        return self.server.tls is not None and not self.is_private
-
-    def accept_encryption(self, answer: bytes) -> None:
-        """Send the reply that accepts a TLS request, and start the handshake. Runs in the event loop."""
-        pause_for_handshake(self.transport)
-        self._write(answer)
-        self._upgrade = asyncio.ensure_future(self.encrypt())
-
-    async def encrypt(self, begun: bytes = b"") -> bool:
-        """Upgrade to TLS, or end the connection and return False. `begun` has handshake bytes already read."""
-        transport, context = self.transport, self.server.tls
-        if transport is None or context is None:
-            return False
-        found = await start_tls(transport, self, context, begun)
-        if found is None:
-            self.connection_lost(None)
-            return False
-        self.transport = found
-        self.is_encrypted = True
-        return True
 
     def _put(self, messages: list[M | Fatal]) -> None:
         """Queue messages, and start a worker if needed. Runs in the event loop."""
@@ -556,6 +545,7 @@ class Connection(asyncio.Protocol, WireProtocol[M]):
 
     def _clean_up(self) -> None:
         """Close the session and other resources of a disconnected client. Runs in a worker."""
+        self._is_cleaning_up = True
         if self._direct is not None:
             self._direct.close()
         self.ended()

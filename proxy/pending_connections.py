@@ -7,7 +7,7 @@ the victims.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import Generic, TypeVar
 
 from .logins import client_origin
@@ -24,6 +24,9 @@ class PendingConnections(Generic[T]):
 
     def __len__(self) -> int:
         return len(self._origins)
+
+    def __iter__(self) -> Iterator[T]:
+        return iter(self._origins)
 
     def join(self, connection: T, address: str) -> None:
         """Register a connection that has not logged in. `address` is `HOST:PORT`, or "" for a Unix socket."""

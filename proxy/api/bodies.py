@@ -23,7 +23,7 @@ _IN_MEMORY_BYTES, _BLOCK_BYTES = 4 << 20, 1 << 20
 
 @contextmanager
 def received(
-    request: Request, chunks: Iterable[bytes], limit_bytes: int, directory: Path
+    request: Request, chunks: Iterable[bytearray], limit_bytes: int, directory: Path
 ) -> Iterator[IO[bytes]]:
     """Yield a file with the decompressed body. Raises errors.Error if it exceeds a limit in either form."""
     if (encoding := request.headers.get("content-encoding", "identity").lower()) not in ENCODINGS:
@@ -42,7 +42,9 @@ def received(
 
 
 @contextmanager
-def stored(pieces: Iterable[bytes], what: str, limit_bytes: int, directory: Path) -> Iterator[IO[bytes]]:
+def stored(
+    pieces: Iterable[bytes | bytearray], what: str, limit_bytes: int, directory: Path
+) -> Iterator[IO[bytes]]:
     """Yield a temporary file with some bytes. Raises errors.Error, which names them `what`, beyond a limit."""
     with SpooledTemporaryFile(_IN_MEMORY_BYTES, dir=str(directory)) as file:
         try:

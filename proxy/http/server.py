@@ -1,4 +1,4 @@
-"""The HTTP server has its own thread and event loop, so that no statement waits for a browser.
+"""The dashboard's server has its own thread and event loop, so that no statement waits for a browser.
 
 The number of connections is limited, and idle ones are closed. With a certificate, it serves HTTPS. uvicorn implements
 HTTP, and `application.py` the endpoints.
@@ -24,7 +24,6 @@ if TYPE_CHECKING:
 PROTOCOL = "http"
 _BACKLOG = 128
 _CLOSE_S = 2
-_HEADER_BYTES = 16 << 10
 
 log = logging.getLogger("duckraft.http")
 
@@ -63,24 +62,17 @@ class HttpServer:
         import uvloop
 
         from .application import HEADERS, application
-        from .connection import connection_class
+        from .connection import configuration, dashboard_connections
 
         options: dict[str, Any] = {}
         if self._server.tls is not None:
             context = self._reloadable_context(self._server.tls)
             options["ssl_context_factory"] = lambda *_: context
-        config = uvicorn.Config(
+        config = configuration(
             application(self._server, self.address.host, self._is_closing),
-            http=connection_class(self._listening),
-            ws="none",
+            http=dashboard_connections(self._listening),
             lifespan="on",
-            log_config=None,
-            log_level="error",  # At lower levels, unauthenticated clients could flood the log.
-            access_log=False,
-            proxy_headers=False,
-            server_header=False,
             headers=HEADERS,
-            h11_max_incomplete_event_size=_HEADER_BYTES,
             timeout_graceful_shutdown=_CLOSE_S,
             **options,
         )

@@ -21,9 +21,9 @@ from duckraft.engine.errors import (
 from duckraft.engine.parser.api import StatementKind, classify
 
 from ..authentication import Exchange
-from ..connection import Connection
 from ..logins import is_rate_limited
 from ..server import RUN_WHILE_PAUSED
+from ..tls_upgrade import UpgradableConnection
 from ..wire_protocol import ConnectionLost, Fatal
 from . import replies, requests
 from .framing import Frame
@@ -55,7 +55,7 @@ log = logging.getLogger("duckraft.lines")
 Message = requests.Request | Job
 
 
-class LinesConnection(Connection[Message]):
+class LinesConnection(UpgradableConnection[Message]):
     """This class answers requests in order, except pings and cancels, and never writes inside a line or frame."""
 
     protocol = "lines"

@@ -20,12 +20,12 @@ from duckraft.engine.lazy import dataclass
 from duckraft.engine.postgres.api import backend_pid
 from duckraft.engine.tasks import Task
 
-from ..connection import Connection
 from ..databases import NAMES_OF_MAIN
 from ..direct import LINGER_S
 from ..first_user import LOGINS_OFF
 from ..logins import is_rate_limited
 from ..tls import ALPN
+from ..tls_upgrade import UpgradableConnection
 from ..wire_protocol import ConnectionLost
 from . import messages, writer
 from .backend import Backend
@@ -81,7 +81,7 @@ class Series:
     sent: list[bytes] = field(default_factory=list)
 
 
-class PostgresConnection(Connection[messages.Message]):
+class PostgresConnection(UpgradableConnection[messages.Message]):
     """A `PostgresConnection` serves one client, starting with its first byte."""
 
     protocol = "postgres"

@@ -131,7 +131,7 @@ def test_silent_sockets_are_evicted_and_not_awaited(
         address = ("127.0.0.1", running.port)
         silent = [held.enter_context(socket.create_connection(address, TIMEOUT_S)) for _ in range(3)]
         until(
-            lambda: len(running.server.shared.get("quack").sockets) == 3 if running.server.shared else False
+            lambda: len(running.server.shared["quack"].limit.sockets) == 3 if running.server.shared else False
         )
         assert Client(running.port)("SELECT 1") == [(1,)]
         assert silent[0].recv(1) == b""
