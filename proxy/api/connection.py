@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from http import HTTPStatus
 from typing import Any, ClassVar
 
@@ -27,6 +28,11 @@ class ApiConnection(ClientSocket):
         super().connection_made(transport)
         self._requester = Requester(self._server, self)
         self._requester.register()
+
+    def data_received(self, data: bytes) -> None:
+        """Parse bytes. A client that is still sending a refused body is not idle."""
+        self._requester.last_used_at = time.monotonic()
+        super().data_received(data)
 
     def connection_lost(self, exc: Exception | None) -> None:
         """Cancel the client's statement, and close its session."""

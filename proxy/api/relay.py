@@ -61,7 +61,7 @@ class Relay:
 
     def disconnect(self) -> None:
         """Make `run` raise ConnectionLost after the steps that were posted. Runs in the event loop."""
-        self._steps.put_nowait(_disconnect)
+        self._post(_disconnect)
 
     def body(self) -> Iterator[bytearray]:
         """Yield the body of the request as it arrives. Raises ConnectionLost."""

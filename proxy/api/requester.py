@@ -10,6 +10,7 @@ import os
 import re
 from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, closing
+from dataclasses import replace
 from functools import partial
 from http import HTTPStatus
 from itertools import chain
@@ -96,7 +97,8 @@ class Requester(Connection[Relay | bytearray]):
     def refuse(self, error: Error) -> None:
         """Send the error that ends the connection, if a request can take it for its answer."""
         if (relay := self._relay) is not None and not relay.has_started:
-            self._respond(relay, error_response(error))
+            response = error_response(error)
+            self._respond(relay, replace(response, headers={**response.headers, "Connection": "close"}))
 
     def abort(self) -> None:
         """Close the socket immediately, discarding unsent output. Runs in the event loop."""

@@ -33,6 +33,7 @@ if TYPE_CHECKING:
 
 _HANDSHAKE = b"\x16"
 """A TLS handshake begins with this byte."""
+_READ_AHEAD_BYTES = 64 << 10
 
 
 class ClientSocket(HttpConnection):
@@ -70,7 +71,7 @@ class ClientSocket(HttpConnection):
         """Send a whole response without joining the pieces of its body, which would slow large reads by a tenth."""
         size = sum(map(len, pieces))
         await self.start_response(exchange, status, [*headers, ("Content-Length", str(size))])
-        if size and not self.cycle.disconnected:
+        if size and exchange.method != "HEAD" and not self.cycle.disconnected:
             # h11 only counts the bytes, so it accepts any object with a length.
             self.conn.send_with_data_passthrough(h11.Data(cast("bytes", range(size))))
             self.transport.writelines(filter(len, pieces))
@@ -96,8 +97,13 @@ class ClientSocket(HttpConnection):
         if is_first and data[:1] == _HANDSHAKE and self.address and self._server.tls is not None:
             self.transport.pause_reading()
             self._handshake = self.loop.create_task(self._encrypt(self._server.tls, data))
-        else:
+        elif self.conn.their_state is not h11.MUST_CLOSE:  # Stray bytes must not fail the last request.
             super().data_received(data)
+
+    def handle_events(self) -> None:
+        """Parse what has arrived."""
+        super().handle_events()
+        self._limit_read_ahead()
 
     def connection_lost(self, exc: Exception | None) -> None:  # noqa: ARG002  (asyncio names it)
         """Cancel the request in progress."""
@@ -125,7 +131,7 @@ class ClientSocket(HttpConnection):
 
     async def serve(self, scope: Scope, receive: Receive, send: Send) -> None:
         """Answer a request, as an ASGI application."""
-        exchange = Exchange(scope, receive, send, None if self.limit is None else self.limit.idle_s)
+        exchange = Exchange(scope, receive, send, self._read_timeout_s())
         try:
             await self.flow.drain()  # A client that does not read gets no more work done.
             await self.answer(exchange)
@@ -136,10 +142,25 @@ class ClientSocket(HttpConnection):
             self.listening.sent_bytes += exchange.sent_bytes
 
     async def read(self, exchange: Exchange, body: bytearray, max_bytes: int) -> bool:
-        """Do `Exchange.read`, and keep reading the socket after the body, to notice a disconnect."""
+        """Do `Exchange.read`, after which uvicorn would read on without a limit."""
         is_within = await exchange.read(body, max_bytes)
-        self.flow.resume_reading()
+        self._limit_read_ahead()
         return is_within
+
+    def _limit_read_ahead(self) -> None:
+        """Read on after a whole request, to notice a disconnect, but only while few pipelined bytes are waiting."""
+        if self.cycle is None or self.cycle.response_complete or not self.has_whole_request:
+            return
+        if len(self.conn.trailing_data[0]) > _READ_AHEAD_BYTES:
+            self.flow.pause_reading()
+        else:
+            self.flow.resume_reading()
+
+    def _read_timeout_s(self) -> float | None:
+        """Return how long the client may stall in the body of the current request."""
+        if self.limit is None:
+            return None
+        return self.limit.idle_s if self.server_state.total_requests else self.limit.first_request_s
 
     async def _encrypt(self, context: ssl.SSLContext, begun: bytes) -> None:
         """Go on with TLS, or end the connection if the handshake fails."""

@@ -35,9 +35,9 @@ def _head(path, length, media_type=NDJSON, more=""):
     return f"POST /v1/{path} HTTP/1.1\r\n{headers}\r\n".encode()
 
 
-def _query(sql):
+def _query(sql, more=""):
     body = json.dumps({"sql": sql}).encode()
-    return _head("query", len(body), JSON) + body
+    return _head("query", len(body), JSON, more) + body
 
 
 def _answer(client):
@@ -89,12 +89,34 @@ def test_a_client_that_is_terminated_during_its_upload_loads_nothing(running, ra
     assert session.execute("FROM t").fetchall() == []
 
 
-@pytest.mark.parametrize("padding", [0, 200_000])
-def test_a_disconnect_cancels_the_statement(running, raw, padding):
-    raw.sendall(_query(_SLOW + " " * padding))
+@pytest.mark.parametrize(
+    "sent",
+    [_query(_SLOW), _query(_SLOW + " " * 200_000), _query(_SLOW) * 2],
+    ids=["short", "long", "pipelined"],
+)
+def test_a_disconnect_cancels_the_statement(running, raw, sent):
+    raw.sendall(sent)
     session = _busy_client(running).session
     raw.close()
     until(lambda: session.closed, timeout_s=15)
+
+
+def test_a_client_that_pipelines_without_reading_has_to_wait(raw):
+    requests = b"GET /x HTTP/1.1\r\nHost: localhost\r\n\r\n" * 2_000_000
+    raw.settimeout(2)
+    with pytest.raises(TimeoutError):
+        raw.sendall(requests)
+
+
+def test_bytes_after_the_last_request_do_not_change_its_answer(running, raw):
+    running.server.may_run.clear()
+    raw.sendall(_query("SELECT 1", "Connection: close\r\n"))
+    listening = _busy_client(running).listening
+    before = listening.received_bytes
+    raw.sendall(b"\r\n")
+    until(lambda: listening.received_bytes > before)
+    running.server.may_run.set()
+    assert _answer(raw)[0] == 200
 
 
 def test_a_shutdown_completes_the_response_in_progress(running, raw):

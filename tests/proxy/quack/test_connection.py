@@ -73,6 +73,7 @@ def test_browsers_are_accepted_only_when_users_exist(running: RunningServer, ses
     body, origin = wire.encode(wire.ConnectionRequest("ada:secret", "", "", 3, 3), 3), {"Origin": "null"}
     with _http(running.port) as one:
         assert _asked(one, "POST", "/quack", body, origin)[::2] == (403, None)
+        assert _asked(one, "HEAD", "/", None, origin) == (403, b"", None)
         session.execute("CREATE USER ada PASSWORD 'secret'")
         assert _asked(one, "OPTIONS", "/quack", None, origin) == (204, b"", "*")
         assert _asked(one, "POST", "/quack", body, origin)[::2] == (200, "*")
@@ -137,3 +138,13 @@ def test_silent_sockets_are_evicted_and_not_awaited(
         assert silent[0].recv(1) == b""
         running.stop()
         assert silent[2].recv(1) == b""
+
+
+@pytest.mark.parametrize("sent", [b"", b"POST /quack HTTP/1.1\r\nHost: x\r\nContent-Length: 9\r\n\r\n"])
+def test_a_stalled_first_request_meets_the_login_timeout(session: Session, sent: bytes) -> None:
+    with (
+        serving(session.database, QuackConnection, limits=Limits(login_timeout_s=0.2)) as running,
+        socket.create_connection(("127.0.0.1", running.port), TIMEOUT_S) as one,
+    ):
+        one.sendall(sent)
+        assert one.recv(1) == b""
