@@ -43,6 +43,7 @@ class Relay:
         self._head: tuple[int, Headers] | None = None
         self._output: list[bytes] = []
         self._output_bytes = 0
+        self._is_sending = False
 
     async def prefetch(self) -> None:
         """Take the body if it has arrived whole, which saves the worker a wait. Runs in the event loop."""
@@ -79,17 +80,29 @@ class Relay:
         self._output.append(data)
         self._output_bytes += len(data)
         if self._output_bytes >= _BUFFER_BYTES:
+            self._await_sent()
             self._flush(lambda: self._report(bytearray()))
-            self._wait()
+            self._is_sending = True
 
     def end(self, rest: bytes = b"") -> None:
-        """Send the rest of the response, without waiting. Any thread may call this."""
+        """Send the rest of the response. If that is all of it, this gives its length, and does not wait."""
+        self._await_sent()
         self._output.append(rest)
+        if self._head is not None:
+            status, headers = self._head
+            length = str(self._output_bytes + len(rest))
+            self._head = status, (dict(headers) | {"Content-Length": length}).items()
         self._flush(self._answered.set, is_last=True)
 
     def break_off(self) -> None:
         """Send what is buffered, but leave the response incomplete. The caller must close the connection."""
         self._flush(lambda: None)
+
+    def _await_sent(self) -> None:
+        """Wait until the socket has taken the previous part of the response. Raises ConnectionLost."""
+        if self._is_sending:
+            self._is_sending = False
+            self._wait()
 
     def _flush(self, then: Callable[[], None], *, is_last: bool = False) -> None:
         """Post the step that sends what is buffered, and then calls a function."""

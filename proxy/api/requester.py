@@ -203,7 +203,7 @@ class Requester(Connection[Relay | bytearray]):
         if self._is_login_ignored:
             headers.append(("Duckraft-Notice", LOGINS_OFF.message))
         if isinstance(body, bytes):
-            relay.start(response.status, [*headers, ("Content-Length", str(len(body)))])
+            relay.start(response.status, headers)
             relay.end(body)
             return
         with closing(body), ExitStack() as files:
