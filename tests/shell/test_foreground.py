@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import psutil
 import pytest
 
 from tests.clients.programs import program
@@ -18,6 +19,14 @@ def _default_pager(monkeypatch):
         monkeypatch.delenv(name, raising=False)
 
 
+def interrupt_the_pager(terminal):
+    """Press Ctrl-C once `less` waits for a key. It postpones a signal that arrives between its prompt and that wait."""
+    below = psutil.Process(terminal.process.pid).children(recursive=True)
+    (pager,) = (process for process in below if process.name() == "less")
+    terminal.wait_until(lambda: pager.status() == psutil.STATUS_SLEEPING, "a pager that waits for a key")
+    terminal.send(CTRL_C)
+
+
 def assert_prompt_has_the_keys(terminal):
     terminal.wait_for_end("duckraft>")
     terminal.send(f"SELECT 'qu' || 'ack';{ENTER}")
@@ -29,7 +38,7 @@ def test_ctrl_c_quits_the_default_pager(tmp_path):
         terminal.wait_for("duckraft>")
         terminal.send(f"\\?{ENTER}")
         terminal.wait_for_end("\n:")
-        terminal.send(CTRL_C)
+        interrupt_the_pager(terminal)
         assert_prompt_has_the_keys(terminal)
 
 
@@ -42,7 +51,7 @@ def test_a_pager_that_handles_ctrl_c_keeps_the_terminal(tmp_path, monkeypatch, t
         terminal.wait_for_end("at line 1")
         terminal.send("/search")
         terminal.wait_for_end("/search")
-        terminal.send(CTRL_C)
+        interrupt_the_pager(terminal)
         for line in range(1, 9):
             terminal.wait_for_end(f"at line {line}")
             terminal.send("j")
