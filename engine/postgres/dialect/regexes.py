@@ -24,41 +24,38 @@ RE2_STEPS = (
 )
 """These substitutions convert a PostgreSQL regular expression for RE2, whose classes are ASCII only."""
 _ANY_CHARACTER = re.compile(rf"(?>{_BRACKET}|\\.|[^.\\\[])*+[.]", re.DOTALL)
-_SPECIAL = frozenset(".^$")
-"""These characters are literal in SIMILAR TO, but special in a regular expression."""
+_SIMILAR = {"%": ".*", "_": ".", "(": "(?:", ".": r"\.", "^": r"\^", "$": r"\$"}
+"""These characters of a SIMILAR TO pattern are spelled differently in a regular expression."""
 _GROUP = re.compile(r"\\.|\[\^?\]?[^\]]*\]|(\((?!\?))", re.DOTALL)
 
 
 def for_re2(regex: str) -> str:
     """Convert a regular expression. In PostgreSQL `.` also matches a line break."""
-    for old, new in RE2_STEPS:
-        regex = re.sub(old, new, regex)
+    regex = _with_re2_classes(regex)
     return f"(?s){regex}" if _ANY_CHARACTER.match(regex) else regex
 
 
+def _with_re2_classes(regex: str) -> str:
+    """Return a regular expression with RE2's spelling of its escapes and classes."""
+    for old, new in RE2_STEPS:
+        regex = re.sub(old, new, regex)
+    return regex
+
+
 def similar_regex(pattern: str, escape: str = "\\") -> str:
-    """Convert a SIMILAR TO pattern to a regular expression."""
-    found: list[str] = []
-    place, is_in_brackets = 0, False
-    while place < len(pattern):
-        character = pattern[place]
-        place += 1
-        if character == escape and place < len(pattern):
-            found.append(re.escape(pattern[place]))
-            place += 1
-        elif is_in_brackets:
-            is_in_brackets = character != "]"
-            found.append("\\\\" if character == "\\" else character)
-        elif character == "[":
-            is_in_brackets = True
-            found.append(character)
-        elif character == "(":
-            found.append("(?:")
-        elif character in _SPECIAL or character == "\\":
-            found.append(f"\\{character}")
-        else:
-            found.append({"%": ".*", "_": "."}.get(character, character))
-    return "".join(found)
+    """Convert a SIMILAR TO pattern to a regular expression. An escaped letter means what it does in one, as `\\d`."""
+    escaped = f"{re.escape(escape)}." if escape else "(?!)"
+    tokens = re.findall(rf"{escaped}|\[\^?\]?(?:\[:\w+:\]|{escaped}|[^\]])*\]|.", pattern, re.DOTALL)
+
+    def literally(token: str) -> str:
+        if len(token) == 1:
+            return "\\\\" if token == "\\" else token
+        return f"\\{token[1]}" if token[1].isascii() else token[1]
+
+    def converted(token: str) -> str:  # A bracket expression has escapes, but no wildcards.
+        return _SIMILAR.get(token) or "".join(map(literally, re.findall(f"{escaped}|.", token, re.DOTALL)))
+
+    return _with_re2_classes("".join(map(converted, tokens)))
 
 
 def substring_regex(pattern: str, escape: str, position: int) -> str:

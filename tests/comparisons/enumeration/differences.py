@@ -123,7 +123,8 @@ DIFFERENCES: dict[str, Callable[[Case], bool]] = {
     "ntile(n) OVER (ORDER BY n) FROM (VALUES (1), (2)) AS t(n)": lambda case: case.is_of("^ntile"),
     "32767::smallint + $1": lambda case: (
         ("$1" in case.sql and case.is_of(" [-+*/] | << ") and case.is_rejected("22003", "22007", "22015"))
-        or (case.is_of(r"varbit \|\||\|\| varbit") and "'" in case.sql)
+        or (case.is_of(r"varbit \|\||\|\| varbit") and ("'" in case.sql or "$1" in case.sql))
+        or (case.is_of(r"^- (small|big)?int") and "::" in case.sql and case.is_rejected("22003"))
     ),
     "-12 >> -1": lambda case: case.is_of("<<|>>") and not case.is_of("json") and _is_beyond_width(case),
     "substring('abc' FROM $1 FOR $1)": lambda case: case.is_of("^substring") and "$1" in case.sql,

@@ -58,6 +58,17 @@ _POSITIONS = (
     "CAST(list_filter(range(1, len({a}) + 1), lambda __n: {a}[__n] IS NOT DISTINCT FROM {x}#) AS INTEGER[])"
 )
 
+
+def _bucket(_: Call, given: Arguments) -> str:
+    """Return the template that counts the thresholds up to a value. An untyped value takes their type."""
+    value = "cast_to_type({x}, {a}[1])" if given["x"].is_untyped else "{x}"
+    return checked(
+        f"CASE WHEN {value} IS NOT NULL"
+        f" THEN CAST(len(list_filter({{a}}, lambda __item: __item <= {value})) AS INTEGER) END",
+        ("list_position({a}, NULL) > 0", "22004", "thresholds array must not contain NULLs"),
+    )
+
+
 FUNCTIONS = (
     added("array_length(a any, dimension int)", _length),
     shared("array_upper(a any, dimension int)", _length),
@@ -105,13 +116,7 @@ FUNCTIONS = (
     ),
     corrected("array_to_string(a =array, by text) -> VARCHAR", _joined),
     added("array_to_string(a =array, by text, null text) -> VARCHAR", _joined),
-    added(
-        "width_bucket(x any, a =array) -> INTEGER",
-        checked(
-            "CASE WHEN {x} IS NOT NULL THEN CAST(len(list_filter({a}, lambda __item: __item <= {x})) AS INTEGER) END",
-            ("list_position({a}, NULL) > 0", "22004", "thresholds array must not contain NULLs"),
-        ),
-    ),
+    added("width_bucket(x any, a =array) -> INTEGER", _bucket),
     corrected(
         "generate_subscripts(a =array, dimension int) -> rows of BIGINT",
         lambda call, given: f"range(1, {_length(call, given)} + 1)",

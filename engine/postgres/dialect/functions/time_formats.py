@@ -151,7 +151,7 @@ def _number(name: str, ordinal: str | None, *, is_compact: bool, is_interval: bo
     ):
         return _Piece(_CODES[name] if is_padded else _CODES[name].replace("%", "%-"))
     sql = f"printf('%0{digits}d', {value})" if is_padded else f"CAST({value} AS VARCHAR)"
-    if is_interval:
+    if is_interval and name != "DD" and name not in _ALWAYS_PADDED:  # There, the sign takes a digit's place.
         sql = f"if({value} < 0, '-', '') || {sql.replace(value, f'abs({value})')}"
     if ordinal:
         suffix = (

@@ -47,9 +47,9 @@ def add(call: Call) -> str:
 
 
 def _typed_addend(operand: Operand, other: Operand) -> Operand:
-    """Cast an untyped literal to an interval, unless it is added to a date."""
-    is_open = operand.is_untyped and operand.literal is not None and other.type != "DATE"
-    return operand.cast("INTERVAL") if is_open else operand
+    """Cast an untyped operand to an interval if it is added to a timestamptz, and a literal unless to a date."""
+    is_interval = other.type == TIMESTAMPTZ or (operand.literal is not None and other.type != "DATE")
+    return operand.cast("INTERVAL") if operand.is_untyped and is_interval else operand
 
 
 def subtract(call: Call) -> str:
@@ -121,9 +121,12 @@ def scaled(interval: str, operation: str) -> str:
 def at_time_zone(call: Call) -> str:
     """Translate `AT TIME ZONE`, reading the zone as PostgreSQL does and an untyped value as a timestamptz."""
     timestamp, zone = call.operands
-    return call.with_operands(
-        (timestamp.cast(TIMESTAMPTZ) if timestamp.type == UNTYPED else timestamp, as_zone(call, zone))
-    )
+    return call.with_operands((_typed_time(timestamp), as_zone(call, zone)))
+
+
+def _typed_time(time: Operand) -> Operand:
+    """Cast an untyped value that is converted to a time zone to a timestamptz."""
+    return time.cast(TIMESTAMPTZ) if time.type == UNTYPED else time
 
 
 def truncated(field: Operand, name: str, time: str) -> str:
@@ -204,8 +207,9 @@ def _stride_us(text: str) -> int:
 
 
 def timezone(call: Call) -> str:
-    """Translate `timezone(zone, time)`, reading the zone as PostgreSQL does."""
-    return call.with_operands([as_zone(call, call.operands[0])])
+    """Translate `timezone(zone, time)`, reading the zone as PostgreSQL does and an untyped value as a timestamptz."""
+    zone, time = call.operands
+    return call.with_operands((as_zone(call, zone), _typed_time(time)))
 
 
 def as_zone(call: Call, zone: Operand, *, is_posix: bool = True) -> Operand:

@@ -16,7 +16,7 @@ import re
 from dataclasses import replace
 from decimal import Decimal
 
-from ....parser.declared_types import DEFAULT_SCALE, MAX_PRECISION, digits_of
+from ....parser.declared_types import DEFAULT_SCALE, MAX_PRECISION, NUMERIC, digits_of
 from ...values.casts import type_named
 from ..functions.table import filled, integer_of
 from .calls import INTEGERS, QUOTIENT, ROUNDED, UNKNOWN, UNTYPED, Call, Family, Operand, checked
@@ -91,7 +91,9 @@ def divide_to_integer(call: Call) -> str | None:
     """Translate `div`, which truncates. Return None unless it has two arguments."""
     if len(call.operands) != 2:
         return None
-    dividend, divisor = (one.cast("numeric") if one.is_untyped else one for one in call.operands)
+    dividend, divisor = (
+        replace(one.cast("numeric"), type=NUMERIC) if one.is_untyped else one for one in call.operands
+    )
     is_fractional = (
         Family.NUMERIC in (dividend.family, divisor.family) and _is_exact(dividend) and _is_exact(divisor)
     )

@@ -44,6 +44,8 @@ CASES = {
         SELECT count(n), sum(n), max(n), bool_and(b), every(n > 0) FROM things WHERE id > 1
     """,
     "patterns": r"""
+        SELECT '5' SIMILAR TO '\d', 'd' SIMILAR TO '\d', '5' SIMILAR TO '#d' ESCAPE '#', 'é' SIMILAR TO '\é'
+        SELECT '.' SIMILAR TO '[[:alpha:]_]', '%' SIMILAR TO '[]%]', ']' SIMILAR TO '[\]]', 'a\' SIMILAR TO 'a\\'
         SELECT 'a_b' LIKE 'a\_b', 'axb' LIKE 'a\_b', 'a%b' LIKE 'a\%b', 'a_b' NOT LIKE 'a\_b', 'A_b' ILIKE 'a\_B'
         SELECT 'a\b' LIKE 'a\\b', 'a\b' LIKE 'a\b', 'a\b' LIKE 'a\b' ESCAPE '', 'a_b' LIKE 'a#_b' ESCAPE '#'
         SELECT 'a_b' ~~ 'a\_b', 'A_b' ~~* 'a\_b', 'a_b' !~~ 'a\_b'
@@ -226,6 +228,9 @@ CASES = {
         DROP TABLE pay
     """,
     "functions": r"""
+        SELECT to_char(interval '-14 mons -1 day -2 hours -3 min -4.005 sec', 'YYYY MM DD HH24:MI:SS MS US')
+        SELECT width_bucket('$', '{}'::int[])
+        SELECT width_bucket('3', '{1,3,10}'::int[]), div('1.15', 0.05), timezone('UTC', '2024-01-30 23:00:00+00')::text
         SELECT div(n + 11, 12), div(100, 2 + 3), div(100, 2 * 5), 2 * div(7, 2) FROM things WHERE id = 1
         SELECT string_to_array('', ','), string_to_array('kite', ''), split_part('kite', '', 1)
         SELECT string_to_array('a,,b', ',', '')

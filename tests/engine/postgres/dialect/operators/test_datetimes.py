@@ -41,3 +41,13 @@ def test_the_hour_that_occurs_twice_is_two_hours(session):
     times = "(VALUES (timestamptz '2024-10-27 00:30+00'), ('2024-10-27 01:30+00'), ('infinity')) AS t(ts)"
     found = session.execute(f"SELECT date_trunc('hour', ts)::text FROM {times} ORDER BY ts").fetchall()
     assert found == [("2024-10-27 02:00:00+02",), ("2024-10-27 02:00:00+01",), ("infinity",)]
+
+
+def test_an_untyped_parameter_takes_its_type_before_a_zone_applies(session):
+    session.execute("SET dialect = 'postgresql'")
+    session.execute("SET TimeZone = 'Europe/Berlin'")
+    for call, value, text in (
+        ("timezone('UTC', $1)", "2024-01-30 23:00:00+00", "2024-01-30 23:00:00"),
+        ("$1 + timestamptz '2024-10-27 00:30:00+00'", "-1 day 02:00:00", "2024-10-26 04:30:00+02"),
+    ):
+        assert session.execute(f"SELECT ({call})::text", [value]).fetchall() == [(text,)]
