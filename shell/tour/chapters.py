@@ -1,6 +1,11 @@
-"""The tour consists of chapters of statements and commands with their explanations."""
+"""The chapters of the tour show duckraft's main job, as steps with their explanations.
+
+Each chapter builds on the previous ones. `guide.py` runs the steps.
+"""
 
 from __future__ import annotations
+
+from pathlib import Path
 
 from duckraft.engine.lazy import dataclass
 from duckraft.engine.types import quote_string
@@ -13,19 +18,15 @@ class TourStep:
     """A `TourStep` is one statement of the tour.
 
     - `why` explains it, and is empty if the previous explanation covers it.
-    - `plan` shows its EXPLAIN before its rows.
-    - `who` names the user whose session runs it, and is empty for the tour's own session.
-    - `waits` leaves it blocked on a lock. Its result is shown before that session's next statement.
-    - `fails` is the SQLSTATE with which it is expected to fail.
+    - `plan` shows the lines of its EXPLAIN that contain this text, before its rows.
+    - `after_batch` first waits until one more of the producer's batches is acknowledged.
     - `until` repeats it until this text appears in its rows.
     """
 
     why: str
     sql: str
-    plan: bool = False
-    who: str = ""
-    waits: bool = False
-    fails: str = ""
+    plan: str = ""
+    after_batch: bool = False
     until: str = ""
 
 
@@ -38,415 +39,195 @@ class ClusterCommand:
 
 
 @dataclass(frozen=True, slots=True)
+class StartProducer:
+    """This step starts the stream of upserts, which replays the CSV file `flights`."""
+
+    why: str
+    flights: Path
+
+
+@dataclass(frozen=True, slots=True)
+class FinalCheck:
+    """This step stops the producer. Each row of `sql` must then be a label, followed by the producer's totals."""
+
+    why: str
+    sql: str
+
+
+Step = TourStep | ClusterCommand | StartProducer | FinalCheck
+
+
+@dataclass(frozen=True, slots=True)
 class Chapter:
     """A `Chapter` is a series of steps with a title and an introduction."""
 
     title: str
     intro: str
-    stops: tuple[TourStep | ClusterCommand, ...]
+    steps: tuple[Step, ...]
 
 
-STARTING, LOADING = 1, 2
-"""These chapters start the nodes and load the tables. If they are skipped, `START` and `preparation` do that."""
-
-START = ClusterCommand(
-    "Start three nodes on this machine, each with its own process and data directory. --allow-files lets "
-    "them read the flight data files.",
-    ("up", "--allow-files"),
+DASHBOARD = (
+    "SELECT year(scheduled) AS year, count(*) AS flights, round(avg(arr_delay), 2) AS mean_delay\n"
+    "FROM flights GROUP BY year ORDER BY year"
 )
-
-_FLIGHT_COLUMNS = """\
-    year INTEGER, month INTEGER, day INTEGER, dep_time INTEGER, sched_dep_time INTEGER,
-    dep_delay INTEGER, arr_time INTEGER, sched_arr_time INTEGER, arr_delay INTEGER,
-    carrier VARCHAR, flight INTEGER, tailnum VARCHAR, origin VARCHAR, dest VARCHAR,
-    air_time INTEGER, distance INTEGER, hour INTEGER, minute INTEGER, time_hour TIMESTAMP"""
-
-_PLANE_COLUMNS = """\
-    tailnum VARCHAR PRIMARY KEY, year INTEGER, type VARCHAR, manufacturer VARCHAR,
-    model VARCHAR, engines INTEGER, seats INTEGER, speed INTEGER, engine VARCHAR"""
-
-_WEATHER_COLUMNS = """\
-    origin VARCHAR, year INTEGER, month INTEGER, day INTEGER, hour INTEGER, temp DOUBLE,
-    dewp DOUBLE, humid DOUBLE, wind_dir DOUBLE, wind_speed DOUBLE, wind_gust DOUBLE,
-    precip DOUBLE, pressure DOUBLE, visib DOUBLE, time_hour TIMESTAMP"""
-
-_AIRPORT_COLUMNS = """\
-    faa VARCHAR, name VARCHAR, lat DOUBLE, lon DOUBLE, alt INTEGER, tz INTEGER,
-    dst VARCHAR, tzone VARCHAR"""
+_ROLES = "SELECT node, role, status FROM duckraft.nodes ORDER BY node"
 
 
 def chapters(files: FlightFiles, shards: int) -> tuple[Chapter, ...]:
-    """Return all chapters, using the data in `files` and `shards` shards for the hash-sharded tables."""
+    """Return all chapters, using the data in `files` and a table with `shards` shards."""
+    flights = files.paths["flights"]
     return (
-        _nodes(),
-        _sharding(files, shards),
-        _replication(),
-        _transactions(),
-        _queries(),
-        _failure(),
-        _monitoring(),
-        _configuration(),
-        _groups(),
+        _NODES,
+        _table(flights, shards),
+        _AIRLINE,
+        _ROLLUP,
+        _stream(flights),
+        _CURRENT,
+        _CRASH,
+        _REJOIN,
+        _CHECK,
     )
 
 
-def preparation(files: FlightFiles, shards: int) -> tuple[str, ...]:
-    """Return the statements that create and load the tables that most chapters need."""
-    return (*(stop.sql for stop in _tables(shards)), *(stop.sql for stop in _loading(files)))
+_NODES = Chapter(
+    "Three nodes",
+    "Each node of this cluster stores the whole database. One node, the primary, executes the writes, and "
+    "acknowledges a commit once two nodes have it on disk.",
+    (
+        ClusterCommand(
+            "Start three nodes on this machine. --allow-files lets them read the flight data.",
+            ("up", "--allow-files"),
+        ),
+        TourStep("Clients can connect to any node. The tour connects to n2.", _ROLES),
+    ),
+)
 
 
-def _nodes() -> Chapter:
-    """Return the tour chapter that starts three nodes and shows their roles."""
+def _table(flights: Path, shards: int) -> Chapter:
+    """Return the chapter that creates the table and loads the CSV file `flights` into it."""
     return Chapter(
-        "Three nodes",
-        "A cluster consists of several nodes, each with a full copy of the database. Clients can connect to "
-        "any node. One node is the primary and executes all writes.",
+        "A sorted table with a key",
+        "The table has one row for each flight. The data is from the public nycflights13 data set.",
         (
-            START,
             TourStep(
-                "The nodes have formed a cluster and elected a primary. Each node also reports a health "
-                "score from 0 to 100.",
-                "SELECT node, role, status, address, health FROM duckraft.nodes ORDER BY node",
+                "The primary key identifies the row that an upsert changes. All flights of an airline are "
+                "stored together on one shard, in the order of time.",
+                "CREATE TABLE flights (\n"
+                "    carrier VARCHAR, flight INTEGER, scheduled TIMESTAMP, origin VARCHAR, arr_delay INTEGER,\n"
+                "    PRIMARY KEY (carrier, flight, scheduled)\n"
+                f") SHARD BY HASH (carrier) SHARDS {shards} SORTED BY (carrier, scheduled)",
+            ),
+            TourStep(
+                "Load the 336,776 flights that left New York in 2013.",
+                "INSERT INTO flights\n"
+                "SELECT carrier, flight, make_timestamp(year, month, day, hour, minute, 0), origin, arr_delay\n"
+                f"FROM read_csv({quote_string(str(flights))}, nullstr = 'NA')",
             ),
         ),
     )
 
 
-def _sharding(files: FlightFiles, shards: int) -> Chapter:
-    """Return the tour chapter that creates and loads the sharded tables, and shows where their rows are."""
-    return Chapter(
-        "Sharded tables",
-        "CREATE TABLE specifies how a table's rows are distributed across shards. Each shard is a separate "
-        "DuckDB file.",
-        (
-            *_tables(shards),
-            *_loading(files),
-            TourStep(
-                "The system tables show where the data is stored. Hash sharding distributes rows evenly; "
-                "range and directory sharding follow any skew in the data.",
-                "SELECT table_name, strategy, shard_key, list(s.rows ORDER BY shard) AS rows_by_shard\n"
-                "FROM duckraft.tables JOIN duckraft.shards AS s USING (table_name) GROUP BY ALL ORDER BY table_name",
-            ),
-            TourStep(
-                "Find the shard that stores one plane and all of its flights.",
-                "SHOW SHARD OF planes FOR VALUES ('N14228')",
-            ),
+_AIRLINE = Chapter(
+    "A query for one airline",
+    "Queries are written in DuckDB's SQL. A line from EXPLAIN shows which shards this one reads, and why.",
+    (
+        TourStep(
+            "The filter on the shard key selects one shard. There, the sort order lets DuckDB skip the row "
+            "groups that have no flights of this airline in July.",
+            "SELECT origin, count(*) AS flights, max(arr_delay) AS worst_delay FROM flights\n"
+            "WHERE carrier = 'UA' AND scheduled >= '2013-07-01' AND scheduled < '2013-08-01'\n"
+            "GROUP BY origin ORDER BY origin",
+            plan="flights: shard",
         ),
-    )
+    ),
+)
 
-
-def _tables(shards: int) -> tuple[TourStep, ...]:
-    """Return the tour's steps that create its hash, co-located, range, directory and reference tables."""
-    return (
+_ROLLUP = Chapter(
+    "A rollup",
+    "A dashboard of all airlines would scan the whole table. An incremental materialized view stores its "
+    "aggregates instead, and reflects every commit without a refresh.",
+    (
         TourStep(
-            f"HASH: the hash of the plane's tail number assigns each flight to one of {shards} shards.",
-            f"CREATE TABLE flights (\n{_FLIGHT_COLUMNS}\n) SHARD BY HASH (tailnum) SHARDS {shards}",
-        ),
-        TourStep(
-            "COLOCATE WITH: planes uses the same shard key and placement as flights, so each plane is stored "
-            "on the same shard as its flights.",
-            f"CREATE TABLE planes (\n{_PLANE_COLUMNS}\n) SHARD BY HASH (tailnum) COLOCATE WITH flights",
-        ),
-        TourStep(
-            "RANGE: each shard stores one quarter of the year, so a query that filters by date reads only "
-            "the matching shards.",
-            f"CREATE TABLE weather (\n{_WEATHER_COLUMNS}\n) SHARD BY RANGE (time_hour) (\n"
-            "    VALUES LESS THAN ('2013-04-01'), VALUES LESS THAN ('2013-07-01'),\n"
-            "    VALUES LESS THAN ('2013-10-01'), MAXVALUE)",
-        ),
-        TourStep(
-            "DIRECTORY: an explicit list maps time zones to shards. All other time zones go to the default "
-            "shard.",
-            f"CREATE TABLE airports (\n{_AIRPORT_COLUMNS}\n) SHARD BY DIRECTORY (tzone) (\n"
-            "    SHARD 0 VALUES ('America/New_York'),\n"
-            "    SHARD 1 VALUES ('America/Chicago', 'America/Denver'),\n"
-            "    DEFAULT SHARD 2)",
+            "Keep the totals for each airport and day. A flight without an arrival delay has not landed.",
+            "CREATE INCREMENTAL MATERIALIZED VIEW daily AS\n"
+            "SELECT origin, scheduled::DATE AS day, count(*) AS flights, count(arr_delay) AS landed,\n"
+            "    sum(arr_delay) AS delay_minutes\n"
+            "FROM flights GROUP BY ALL",
         ),
         TourStep(
-            "REFERENCE: a small table is available in full to every shard, so joins with it need no data "
-            "movement.",
-            "CREATE TABLE airlines (carrier VARCHAR PRIMARY KEY, name VARCHAR) REFERENCE",
+            "duckraft chooses a rollup automatically when that is cheaper than a scan. This table is so "
+            "small that it would be scanned, so ask for the rollup.",
+            "SET view_rewrite = always",
         ),
-    )
-
-
-def _loading(files: FlightFiles) -> tuple[TourStep, ...]:
-    """Return the tour's steps that COPY each of the five CSV files into its table."""
-    return tuple(
         TourStep(
-            why,
-            f"COPY {table} FROM {quote_string(str(files.paths[table]))}\n(FORMAT csv, HEADER, NULLSTR 'NA')",
-        )
-        for table, why in (
-            ("airlines", "16 airlines."),
-            ("airports", "1,458 airports, sharded by time zone."),
-            ("planes", "3,322 planes."),
-            ("weather", "26,115 hourly weather observations from New York's three airports."),
-            (
-                "flights",
-                "336,776 flights. The file is read once, and each row is routed to its shard and replicated to "
-                "all nodes.",
-            ),
-        )
-    )
+            "The dashboard's query names only the table. A line of its plan shows that it reads the rollup.",
+            DASHBOARD,
+            plan="incremental views:",
+        ),
+    ),
+)
 
 
-def _replication() -> Chapter:
-    """Return the tour chapter on replication lag and modes, read consistency and checking replicas."""
+def _stream(flights: Path) -> Chapter:
+    """Return the chapter that starts the producer, which replays the CSV file `flights`."""
     return Chapter(
-        "Replication",
-        "Every node holds a replica. A commit is acknowledged once a majority of the nodes have written it "
-        "to disk; the other nodes catch up afterwards.",
+        "A stream of upserts",
+        "A producer now reports new flights in the background, until the last chapter. It replays those of "
+        "January 2013, with dates from 2014 on.",
         (
-            TourStep(
-                "Show the replication lag of each node, in log entries and in seconds.",
-                "SELECT node, role, position, lag_entries, round(lag_s, 3) AS lag_s\n"
-                "FROM duckraft.replicas ORDER BY node",
-            ),
-            TourStep(
-                "The replication mode can be set per table. With SYNC, a write is acknowledged only after "
-                "every replica has it.",
-                "ALTER TABLE planes SET REPLICATION SYNC",
-            ),
-            TourStep(
-                "Reads run on the node you are connected to. By default they see every acknowledged commit, "
-                "whichever node it came through. With eventual consistency, a read never waits for another "
-                "node but may return stale data.",
-                "SET consistency = 'eventual'",
-            ),
-            TourStep("", "SELECT count(*) AS flights FROM flights"),
-            TourStep("", "RESET consistency"),
-            TourStep(
-                "Verify that the replicas are identical. This compares checksums of every row of every table "
-                "in a consistent snapshot.",
-                "CHECK REPLICAS",
+            StartProducer(
+                "Each batch inserts the flights that have just departed, and updates those of the previous "
+                "batch with their arrival delays.",
+                flights,
             ),
         ),
     )
 
 
-def _transactions() -> Chapter:
-    """Return the tour chapter in which two users' transactions deadlock and one is aborted."""
-    return Chapter(
-        "Transactions and a deadlock",
-        "A transaction can write to any number of shards and commits atomically. In this chapter two users, "
-        "Ada and Alan, are connected to different nodes.",
-        (
-            TourStep("Ada starts a transaction and updates one plane.", "BEGIN", who="Ada"),
-            TourStep("", "UPDATE planes SET seats = seats + 2 WHERE tailnum = 'N14228'", who="Ada"),
-            TourStep("Alan starts a transaction and updates a different plane.", "BEGIN", who="Alan"),
-            TourStep("", "UPDATE planes SET seats = seats - 2 WHERE tailnum = 'N24211'", who="Alan"),
-            TourStep(
-                "Ada now updates Alan's plane, which is on another shard. She has to wait for his row lock.",
-                "UPDATE planes SET seats = seats + 1 WHERE tailnum = 'N24211'",
-                who="Ada",
-                waits=True,
-            ),
-            TourStep(
-                "The lock table shows which transaction is blocked, and by whom.",
-                "SELECT node, owner, key, granted, blocked_by FROM duckraft.all_locks\n"
-                "WHERE table_name = 'planes' AND key <> '' ORDER BY since",
-            ),
-            TourStep(
-                "Alan now updates Ada's plane, which creates a deadlock. It is detected immediately, and the "
-                "younger transaction is aborted.",
-                "UPDATE planes SET seats = seats - 1 WHERE tailnum = 'N14228'",
-                who="Alan",
-                fails="40P01",
-            ),
-            TourStep("", "ROLLBACK", who="Alan"),
-            TourStep("Ada's update can now finish, and she commits.", "COMMIT", who="Ada"),
-            TourStep(
-                "Ada's updates are visible on both shards. Alan's were rolled back.",
-                "SELECT tailnum, seats FROM planes WHERE tailnum IN ('N14228', 'N24211') ORDER BY tailnum",
-            ),
+_CURRENT = Chapter(
+    "A dashboard that stays current",
+    "A query sees every batch that was acknowledged before it began, and never part of a batch.",
+    (
+        TourStep("The dashboard now includes the new flights.", DASHBOARD, after_batch=True),
+        TourStep("After the next batch, it shows more of them.", DASHBOARD, after_batch=True),
+    ),
+)
+
+_CRASH = Chapter(
+    "A node is killed",
+    "When the primary fails, the other two nodes elect a new one. If the crash interrupts a batch, the "
+    "producer retries it, which is safe because repeating an upsert changes nothing.",
+    (
+        ClusterCommand(
+            "Kill n1, the cluster's first primary, while the producer is writing.", ("kill", "n1")
         ),
-    )
+        TourStep("The producer and the dashboard continue.", DASHBOARD, after_batch=True),
+        TourStep("Another node has taken over.", _ROLES, until="down"),
+    ),
+)
 
+_REJOIN = Chapter(
+    "The node rejoins",
+    "A restarted node becomes a replica, and fetches the commits that it missed.",
+    (
+        ClusterCommand("Restart n1.", ("start", "n1")),
+        TourStep("All three nodes are up again.", _ROLES, until="'n1', 'replica', 'up'"),
+    ),
+)
 
-def _queries() -> Chapter:
-    """Return the tour chapter on query plans: routing, pruning, partial aggregates and joins."""
-    return Chapter(
-        "Queries and their plans",
-        "Queries are ordinary DuckDB SQL. EXPLAIN shows which shards are read, what runs on each, and why.",
-        (
-            TourStep(
-                "A filter on the shard key routes the query, unchanged, to a single shard.",
-                "SELECT month, day, origin, dest, arr_delay FROM flights\n"
-                "WHERE tailnum = 'N14228' ORDER BY month, day",
-                plan=True,
-            ),
-            TourStep(
-                "July falls in the third range, so the other three shards are pruned.",
-                "SELECT origin, round(avg(temp), 1) AS mean_fahrenheit, max(round(wind_gust, 1)) AS gust FROM weather\n"
-                "WHERE time_hour >= TIMESTAMP '2013-07-01' AND time_hour < TIMESTAMP '2013-08-01'\n"
-                "GROUP BY origin ORDER BY origin",
-                plan=True,
-            ),
-            TourStep(
-                "Each shard computes small partial aggregates, and the gateway merges them. This gives the "
-                "exact average, which an average of per-shard averages would not.",
-                "SELECT carrier, count(*) AS flights, round(avg(arr_delay), 2) AS mean_delay FROM flights\n"
-                "GROUP BY carrier ORDER BY flights DESC",
-                plan=True,
-            ),
-            TourStep(
-                "A median can also be computed from partial aggregates.",
-                "SELECT origin, median(dep_delay) AS median, round(stddev(dep_delay), 2) AS deviation FROM flights\n"
-                "GROUP BY origin ORDER BY origin",
-            ),
-            TourStep(
-                "The flights and planes tables are co-located, so each shard joins its own rows without any "
-                "data movement.",
-                "SELECT p.manufacturer, count(*) AS flights, round(avg(p.seats)) AS seats\n"
-                "FROM flights f JOIN planes p ON f.tailnum = p.tailnum\n"
-                "GROUP BY p.manufacturer ORDER BY flights DESC LIMIT 5",
-                plan=True,
-            ),
-            TourStep(
-                "The flights table is sharded by plane and the weather table by date. They are not "
-                "co-located, so the required rows of both are brought together for the join.",
-                "SELECT w.visib < 1 AS fog, count(*) AS flights, round(avg(f.dep_delay), 1) AS mean_delay\n"
-                "FROM flights f JOIN weather w ON f.origin = w.origin AND f.time_hour = w.time_hour\n"
-                "GROUP BY fog ORDER BY fog",
-            ),
-            TourStep(
-                "A query that cannot be pushed down still runs across all shards: sharding never causes a "
-                "query to be rejected. This one uses a window function to find the worst day of each month.",
-                "SELECT month, day, round(avg(dep_delay), 1) AS mean_delay FROM flights GROUP BY month, day\n"
-                "QUALIFY row_number() OVER (PARTITION BY month ORDER BY avg(dep_delay) DESC) = 1 ORDER BY month",
-            ),
+_CHECK = Chapter(
+    "Nothing was lost or doubled",
+    "The producer has kept its own totals of the batches that were acknowledged.",
+    (
+        TourStep("Make queries on the table read its rows instead of the rollup.", "SET view_rewrite = off"),
+        FinalCheck(
+            "Stop the producer, and compare its totals with the table and with the rollup.",
+            "SELECT 'table' AS source, count(*) AS flights, count(arr_delay) AS landed,\n"
+            "    sum(arr_delay) AS delay_minutes\n"
+            "FROM flights WHERE scheduled >= '2014-01-01'\n"
+            "UNION ALL\n"
+            "SELECT 'rollup', sum(flights), sum(landed), sum(delay_minutes)\n"
+            "FROM daily WHERE day >= '2014-01-01' ORDER BY source DESC",
         ),
-    )
-
-
-def _failure() -> Chapter:
-    """Return the tour chapter that kills the primary, shows the failover and restarts the node."""
-    return Chapter(
-        "Node failure",
-        "Any node can fail at any time. Acknowledged commits are preserved, and the remaining nodes fail "
-        "over automatically.",
-        (
-            TourStep(
-                "First, a planned switchover: n2 becomes the primary, and no statement fails.",
-                "FAILOVER TO n2",
-            ),
-            ClusterCommand("Now kill the primary to simulate a crash.", ("kill", "n2")),
-            TourStep(
-                "The next write completes as soon as a new primary is elected. Its latency shows how long "
-                "the failover takes.",
-                "INSERT INTO airlines VALUES ('DU', 'Duck Air')",
-            ),
-            TourStep(
-                "The remaining nodes report n2 as down.",
-                "SELECT node, role, status FROM duckraft.nodes ORDER BY node",
-                until="down",
-            ),
-            ClusterCommand("Restart the node.", ("start", "n2")),
-            TourStep(
-                "It catches up on the commits that it missed.",
-                "SELECT node, role, is_present, lag_entries FROM duckraft.replicas ORDER BY node",
-            ),
-            TourStep(
-                "The event log records what happened.",
-                "SELECT strftime(happened_at, '%H:%M:%S') AS at, node, event, message FROM duckraft.events\n"
-                "ORDER BY happened_at DESC LIMIT 5",
-            ),
-        ),
-    )
-
-
-def _monitoring() -> Chapter:
-    """Return the tour chapter on statement statistics and alerts."""
-    return Chapter(
-        "Monitoring",
-        "Each node reports its activity in system tables, on a web dashboard, and at /metrics for "
-        "Prometheus. `duckraft cluster up` prints the dashboard address.",
-        (
-            TourStep(
-                "Show the statements with the highest total time on this node. Statements that differ only "
-                "in their constants are counted together.",
-                "SELECT left(statement, 50) AS statement, calls, round(mean_ms, 1) AS mean_ms, rows\n"
-                "FROM duckraft.statements ORDER BY total_ms DESC LIMIT 5",
-            ),
-            TourStep(
-                "An alert is a SQL condition on the system tables. Many alerts are built in, and you can "
-                "define your own.",
-                "CREATE ALERT growing WHEN (SELECT sum(rows) FROM duckraft.shards) > 300000\n"
-                "LEVEL INFO MESSAGE 'it is time for more shards'",
-            ),
-            TourStep(
-                "The alert fires the next time the primary evaluates it. Alerts can also be sent to a "
-                "webhook, the log or a Python program.",
-                "SELECT name, level, state, value, message FROM duckraft.alerts WHERE name = 'growing'",
-                until="firing",
-            ),
-        ),
-    )
-
-
-def _configuration() -> Chapter:
-    """Return the tour chapter on cluster and session settings."""
-    return Chapter(
-        "Settings",
-        "Session settings work as in DuckDB. Cluster settings apply to all nodes.",
-        (
-            TourStep(
-                "Cluster settings are persistent and take effect immediately.",
-                "SELECT name, value, left(description, 60) || ' …' AS description\n"
-                "FROM duckraft.cluster_settings ORDER BY name LIMIT 5",
-            ),
-            TourStep(
-                "Make synchronous replication the default: a commit now waits for all replicas, unless the "
-                "table overrides the mode.",
-                "SET CLUSTER replication_mode = 'sync'",
-            ),
-            TourStep(
-                "",
-                "SELECT name, value, default_value FROM duckraft.cluster_settings WHERE name = 'replication_mode'",
-            ),
-            TourStep("", "RESET CLUSTER replication_mode"),
-            TourStep(
-                "A session setting affects only the current session. This one limits how long a statement "
-                "can run.",
-                "SET statement_timeout = '10s'",
-            ),
-            TourStep("", "SELECT name, value, scope FROM duckraft.settings WHERE name = 'statement_timeout'"),
-            TourStep("", "RESET statement_timeout"),
-        ),
-    )
-
-
-def _groups() -> Chapter:
-    """Return the tour chapter that creates two replication groups and a table distributed across them."""
-    return Chapter(
-        "Distributed tables",
-        "So far, every node stores all the data. Nodes can also form replication groups, each with its own "
-        "shards, Raft log and primary. A table distributed across groups can be larger than any single node.",
-        (
-            TourStep(
-                "Here each group has one node. `duckraft cluster up --nodes 6 --replicas 3` creates groups "
-                "of three nodes, which tolerate one node failure, and distributes new tables across them.",
-                "CREATE REPLICATION GROUP east ON NODES (n1)",
-            ),
-            TourStep("", "CREATE REPLICATION GROUP west ON NODES (n2)"),
-            TourStep(
-                "",
-                "CREATE TABLE delays (tailnum VARCHAR, minutes INTEGER)\n"
-                "SHARD BY HASH (tailnum) ON GROUPS (east, west)",
-            ),
-            TourStep(
-                "Each row is routed to a group by its shard key.",
-                "INSERT INTO delays SELECT tailnum, arr_delay FROM flights WHERE arr_delay > 0",
-            ),
-            TourStep(
-                "Each of the two nodes now stores part of the table.",
-                "SELECT node, sum(rows) AS rows FROM duckraft.shards WHERE table_name = 'delays'\n"
-                "GROUP BY node ORDER BY node",
-            ),
-            TourStep(
-                "Any node can run the query. Each group aggregates its own rows, and the results are merged.",
-                "FROM delays SELECT count(*) AS flights, max(minutes) AS longest, round(avg(minutes), 1) AS mean",
-            ),
-        ),
-    )
+    ),
+)

@@ -32,8 +32,8 @@ class Page(Protocol):
     def command(self, line: str, output: str) -> None:
         """Print a command line that was run, and its output."""
 
-    def statement(self, sql: str, who: str = "") -> None:
-        """Print a statement that is about to run. `who` names its user if there are several."""
+    def statement(self, sql: str) -> None:
+        """Print a statement that is about to run."""
 
     def plan(self, text: str) -> None:
         """Print a query plan."""
@@ -84,9 +84,9 @@ class PlainPage:
         """Print a command line after `$`, and its output, both indented."""
         print(textwrap.indent(f"$ {line}\n{output}".rstrip(), "  "))
 
-    def statement(self, sql: str, who: str = "") -> None:
-        """Print an indented statement with its semicolon, after its user's name if there is one."""
-        print(textwrap.indent(f"{who + ': ' if who else ''}{sql};", "  "))
+    def statement(self, sql: str) -> None:
+        """Print an indented statement with its semicolon."""
+        print(textwrap.indent(f"{sql};", "  "))
 
     def plan(self, text: str) -> None:
         """Print a query plan with `|` before each line."""
@@ -140,13 +140,10 @@ class TerminalPage:
             Text.assemble(("$ ", "dim"), (line, "bold"), "\n", output.rstrip()), soft_wrap=True
         )
 
-    def statement(self, sql: str, who: str = "") -> None:
-        """Print a statement with syntax highlighting, after its user's name if there is one."""
+    def statement(self, sql: str) -> None:
+        """Print a statement with syntax highlighting."""
         from rich.syntax import Syntax
-        from rich.text import Text
 
-        if who:
-            self._console.print(Text(f"{who}: ", style="magenta"), end="")
         self._console.print(
             Syntax(sql + ";", "sql", theme="ansi_dark", background_color="default", word_wrap=True)
         )

@@ -6,10 +6,12 @@ processes and directory of its temporary cluster are removed at the end.
 
 from __future__ import annotations
 
+import io
 import shlex
 import sys
 import tempfile
 from collections.abc import Collection
+from contextlib import closing, redirect_stdout
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -17,7 +19,7 @@ from duckraft.engine.errors import Error
 
 from .. import exit_codes
 from ..messages import coloured, describe
-from .chapters import LOADING, START, STARTING, chapters, preparation
+from .chapters import chapters
 from .flights import FlightFiles, FlightsMissingError, find_flights
 from .guide import Guide
 from .page import page_for_standard_output
@@ -55,25 +57,21 @@ def run_tour(shards: int, path: Path | None, pause: bool, chosen: Collection[int
 def _show(
     cluster: TourCluster, files: FlightFiles, shards: int, chosen: Collection[int], pause: bool
 ) -> None:
-    """Show the chosen chapters, first doing any setup that skipped chapters would do. Raises errors.Error."""
+    """Show the chosen chapters, and silently run the skipped ones before them. Raises errors.Error."""
     page = page_for_standard_output()
-    page.title("A tour of duckraft, using a three-node cluster and the flights that left New York in 2013.")
-    guide = Guide(cluster, page)
-    done: set[int] = set()
-    for number, chapter in enumerate(chapters(files, shards), 1):
-        if chosen and number not in chosen:
-            continue
-        if done and pause:
-            input("\nPress Enter for the next chapter, or Ctrl-C to quit ")
-        if number > STARTING and not done:
-            page.outcome("starting three nodes …")
-            cluster.command(START.words)
-        if number > LOADING > max(done, default=0):
-            page.outcome("loading the flights …")
-            for statement in preparation(files, shards):
-                cluster.session().execute(statement)
-        guide.show(number, chapter)
-        done.add(number)
+    page.title("A tour of duckraft: a table that keeps changing, a dashboard, and a node that fails.")
+    is_first = True
+    with closing(Guide(cluster, page)) as guide:
+        for number, chapter in enumerate(chapters(files, shards)[: max(chosen, default=None)], 1):
+            if chosen and number not in chosen:
+                page.outcome(f"running chapter {number} without output: {chapter.title}")
+                with redirect_stdout(io.StringIO()):
+                    guide.show(number, chapter)
+                continue
+            if pause and not is_first:
+                input("\nPress Enter for the next chapter, or Ctrl-C to quit ")
+            guide.show(number, chapter)
+            is_first = False
 
 
 def _closing_message(path: Path | None) -> str:

@@ -1,4 +1,4 @@
-"""The tour's cluster is managed together with its users' sessions. `close` never leaves a process running."""
+"""The tour's cluster is managed together with its sessions. `close` never leaves a process running."""
 
 from __future__ import annotations
 
@@ -13,9 +13,11 @@ from duckraft.proxy.client.database import RemoteDatabase, connect_remote
 from duckraft.proxy.client.session import RemoteSession
 
 from ..cluster.commands import cluster_command
-from ..cluster.local import find_nodes
+from ..cluster.local import find_node, find_nodes
 
 _EXIT_TIMEOUT_S = 10.0
+_CLIENT_NODE = "n2"
+"""All sessions connect to this node, which the tour does not kill."""
 
 
 class TourCluster:
@@ -39,20 +41,13 @@ class TourCluster:
             raise OperationalError(f"duckraft cluster {words[0]} failed", detail=errors.getvalue().strip())
         return output.getvalue()
 
-    def session(self, who: str = "") -> RemoteSession:
-        """Return a user's session, opening it on first use on the next node in turn. Raises errors.Error."""
-        if who not in self._sessions:
-            nodes = find_nodes(self.folder)
-            (address, *_) = nodes[len(self._sessions) % len(nodes)].settings["lines"]
-            self._databases[who] = connect_remote(f"duckraft://{address}")
-            self._sessions[who] = self._databases[who].session()
-        return self._sessions[who]
-
-    def close_user_sessions(self) -> None:
-        """Close all sessions except the tour's own."""
-        for who in [who for who in self._databases if who]:
-            del self._sessions[who]
-            self._databases.pop(who).close()
+    def session(self, name: str = "") -> RemoteSession:
+        """Return the session with this name, opening it on first use. Raises errors.Error."""
+        if name not in self._sessions:
+            (address, *_) = find_node(self.folder, _CLIENT_NODE).settings["lines"]
+            self._databases[name] = connect_remote(f"duckraft://{address}")
+            self._sessions[name] = self._databases[name].session()
+        return self._sessions[name]
 
     def close(self) -> None:
         """Close all sessions and stop the nodes, killing them even if a second Ctrl-C interrupts the shutdown."""

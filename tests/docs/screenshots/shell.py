@@ -21,7 +21,7 @@ _BUSIEST = "SELECT carrier, count(*) AS flights FROM flights GROUP BY carrier OR
 
 
 def take() -> None:
-    """Capture the shell with a result and a chart, a plan, a load, cluster activity, and a chapter of the tour."""
+    """Capture the shell with a result and a chart, a plan, a load, cluster activity, and part of the tour."""
     with tempfile.TemporaryDirectory() as name:
         folder = Path(name)
         _shell(folder)
@@ -29,8 +29,8 @@ def take() -> None:
         _tour(folder)
 
 
-def _save_screenshot(terminal: Terminal, name: str) -> None:
-    (IMAGES / f"{name}.svg").write_text(svg(terminal, name))
+def _save_screenshot(terminal: Terminal, name: str, part: slice = slice(None)) -> None:
+    (IMAGES / f"{name}.svg").write_text(svg(terminal, name, part))
 
 
 def _shell(folder: Path) -> None:
@@ -103,8 +103,11 @@ def _progress(node: Node, folder: Path) -> None:
 
 
 def _tour(folder: Path) -> None:
-    with Terminal("tour", "--chapter", "6", "--chapter", "7", state=folder, lines=64) as terminal:
-        terminal.wait_for("Enter for the next chapter")
-        _save_screenshot(terminal, "tour")
-        terminal.send(CTRL_C)
-        terminal.end()
+    """Take a screenshot of the chapters in which a node is killed and the totals are checked."""
+    arguments = ("tour", "--no-pause", "--chapter", "7", "--chapter", "9")
+    with Terminal(*arguments, state=folder, lines=100) as terminal:
+        assert terminal.end() == 0, terminal.text
+        shown = terminal.text.splitlines()
+        first = next(number for number, line in enumerate(shown) if "7. A node is killed" in line)
+        last = next(number for number, line in enumerate(shown) if "The totals agree" in line)
+        _save_screenshot(terminal, "tour", slice(first, last + 1))

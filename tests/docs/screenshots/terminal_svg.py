@@ -31,9 +31,9 @@ _FORMAT = """\
 """
 
 
-def svg(terminal: Terminal, name: str) -> str:
-    """Render a terminal's screen as SVG, without trailing blank lines. `name` prefixes the image's IDs."""
-    lines = [_line(line) for line in terminal.lines]
+def svg(terminal: Terminal, name: str, part: slice) -> str:
+    """Render the lines `part` of a screen as SVG, without trailing blank lines. `name` prefixes the image's IDs."""
+    lines = [_line(line) for line in terminal.lines[part]]
     while lines and not lines[-1].plain.strip():
         lines.pop()
     columns = len(terminal.lines[0])

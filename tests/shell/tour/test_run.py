@@ -26,19 +26,21 @@ def small_tour(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(tour_cluster, "TourCluster", FakeStage)
     monkeypatch.setattr(run, "find_flights", lambda scratch: None)
     monkeypatch.setattr(run, "chapters", lambda files, shards: SMALL)
-    monkeypatch.setattr(run, "preparation", lambda files, shards: ("CREATE TABLE t AS SELECT 42 AS a",))
 
 
 @pytest.mark.slow
-def test_the_tour_on_a_real_cluster_prints_plain_text_and_cleans_up(
+def test_the_tour_on_a_real_cluster_survives_a_crash_prints_plain_text_and_cleans_up(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("TMPDIR", str(tmp_path))
-    done = run_process(["tour", "--chapter", "1"], cwd=tmp_path)
+    done = run_process(
+        ["tour", "--shards", "2", "--chapter", "1", "--chapter", "7", "--chapter", "9"], cwd=tmp_path
+    )
     assert (done.returncode, done.stderr) == (0, "")
     assert "\x1b" not in done.stdout
     assert "3 nodes ready" in done.stdout
-    assert "n3   | " in done.stdout
+    assert "| down" in done.stdout
+    assert "The totals agree" in done.stdout
     assert list(tmp_path.iterdir()) == []
 
 
@@ -47,21 +49,21 @@ def test_the_tour_on_a_real_cluster_prints_plain_text_and_cleans_up(
     ("chosen", "shown", "silent"),
     [
         ((), (1, 2, 3), ()),
-        ((3,), (3,), ("starting", "loading")),
-        ((1, 3), (1, 3), ("loading",)),
-        ((2, 3), (2, 3), ("starting",)),
+        ((3,), (3,), (1, 2)),
+        ((3, 1), (1, 3), (2,)),
+        ((2,), (2,), (1,)),
     ],
 )
 def test_a_chapter_gets_its_prerequisites_from_skipped_chapters(
     capsys: pytest.CaptureFixture[str],
     chosen: tuple[int, ...],
     shown: tuple[int, ...],
-    silent: tuple[str, ...],
+    silent: tuple[int, ...],
 ) -> None:
     assert cli.run(["tour", *(f"--chapter={number}" for number in chosen)]) == exit_codes.SUCCESS
     out = capsys.readouterr().out
     assert [number for number in (1, 2, 3) if f"\n{number}. " in out] == list(shown)
-    assert [word for word in ("starting", "loading") if f"({word} " in out] == list(silent)
+    assert [number for number in (1, 2, 3) if f"(running chapter {number} " in out] == list(silent)
 
 
 @pytest.mark.usefixtures("small_tour")
