@@ -2,8 +2,8 @@
 
 The `sql` blocks of each page under docs/ run in order, in a new in-memory database and an empty directory. A `text`
 block after one is its expected output. A statement under the comment `-- refused: SQLSTATE` must fail with that
-SQLSTATE, and any other must succeed. The tutorial has its own test (`tests/shell/test_interpreter.py`), since it shows
-shell commands.
+SQLSTATE, and any other must succeed. The tutorial has its own tests: `tests/shell/test_interpreter.py` checks the
+output of its SQL, and `tests/docs/test_readme.py` runs all of it after the README.
 
 After an intended change, `DUCKRAFT_REWRITE_DOCS=1 pytest tests/docs/test_manual.py` updates the output in the pages.
 """
