@@ -10,11 +10,12 @@ from duckraft.engine.types import quote_string
 
 from .orders import ON_CONFLICT
 
+_ENGINE = "ReplacingMergeTree ORDER BY (tenant, created, id)"
 _TABLE = (
     "CREATE TABLE orders (tenant Int32, id Int64, created DateTime, status LowCardinality(String), customer Int32,"
-    " product LowCardinality(String), amount Decimal(12, 2), details String)"
-    " ENGINE ReplacingMergeTree ORDER BY (tenant, created, id)"
+    f" product LowCardinality(String), amount Decimal(12, 2), details String) ENGINE {_ENGINE}"
 )
+_SESSION_SETTINGS = ("final=1", "async_insert=0")
 
 
 def import_chdb():
@@ -28,6 +29,8 @@ def import_chdb():
 
 class ClickHouse:
     """This `Database` runs until `stack` closes its first session."""
+
+    SETTINGS = (_ENGINE, *_SESSION_SETTINGS)
 
     def __init__(self, stack, folder):
         self._folder = folder
@@ -52,7 +55,7 @@ class ClickHouse:
             return [tuple(line.split(",")) for line in str(result).splitlines()]
 
         with closing(import_chdb().connect(str(self._folder))) as connection:
-            connection.query("SET final = 1, async_insert = 0")
+            connection.query(f"SET {', '.join(_SESSION_SETTINGS)}")
             yield run
 
     def gauges(self):

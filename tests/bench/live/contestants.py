@@ -39,6 +39,7 @@ def choose(bench: Bench, names: Sequence[str], dsn: Dsn | None, default: Sequenc
         raise click.UsageError(f"--commit needs one of these contestants: {', '.join(LAYOUTS)}")
     if CLICKHOUSE in chosen:
         bench.versions[CLICKHOUSE.label] = import_chdb().engine_version
+        bench.settings[CLICKHOUSE.label] = list(ClickHouse.SETTINGS)
     return [*chosen, OWN] if dsn else chosen
 
 

@@ -60,11 +60,17 @@ class _Server:
 class PostgreSQL(_Server):
     """This `Database` has an index for the queries of one tenant, and another for those of all."""
 
-    SETTINGS = ("shared_buffers=2GB", "work_mem=128MB", "max_wal_size=4GB")
+    SETTINGS = (
+        "shared_buffers=2GB",
+        "work_mem=128MB",
+        "max_wal_size=4GB",
+        "jit=off",
+        "random_page_cost=1.1",
+        "plan_cache_mode=force_custom_plan",
+    )
 
     def __init__(self, deployment):
-        setup = "SET jit = off; SET random_page_cost = 1.1; SET plan_cache_mode = force_custom_plan"
-        super().__init__([deployment.target], [setup])
+        super().__init__([deployment.target], ())
 
     def load(self, orders, folder):
         self.run(
