@@ -106,7 +106,7 @@ def _fail(error: Error, code: int) -> int:
     "--http",
     type=ADDRESS.converter,
     metavar="HOST:PORT",
-    help="Serve the dashboard, metrics and health checks at this address.  [default: disabled]",
+    help="Serve the monitoring page, metrics and health checks at this address.  [default: disabled]",
 )
 @click.option(
     "--shards",

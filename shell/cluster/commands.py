@@ -103,7 +103,8 @@ def _report_errors(command: Callable[_P, None]) -> Callable[_P, int]:
     "--http",
     type=ADDRESS.converter,
     metavar=ADDRESS.placeholder,
-    help="Dashboard address of the first node; the other nodes use the following ports.  [default: any free ports]",
+    help="Address of the first node's monitoring page; the other nodes use the following ports.  "
+    "[default: any free ports]",
 )
 @click.option(
     "--allow-files", is_flag=True, help="Allow SQL on new nodes to read and write files on this machine."

@@ -274,7 +274,7 @@ GROUPS: dict[str, tuple[Setting, ...]] = {
         Setting(
             "http",
             ADDRESS,
-            "Address for the dashboard, metrics and health checks.",
+            "Address for the monitoring page, metrics and health checks.",
             unless_given="disabled",
         ),
         Setting(

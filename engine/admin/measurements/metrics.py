@@ -109,7 +109,7 @@ DATABASE_METRICS: tuple[Metric[Gateway], ...] = (
     Metric(
         "duckraft_memtable_flush_reasons_total",
         MetricKind.COUNTER,
-        "The same flushes by reason. Statements do not wait for those by `age` or `size`.",
+        "Flushes to DuckDB, by reason. Statements do not wait for those by `age` or `size`.",
         lambda gateway: [
             ((reason.value,), sum(memtable.flushes[reason] for memtable in readers.read_memtables(gateway)))
             for reason in FlushReason
@@ -229,14 +229,14 @@ DATABASE_METRICS: tuple[Metric[Gateway], ...] = (
     Metric(
         "duckraft_source_lag",
         MetricKind.GAUGE,
-        "Kafka offsets to read.",
+        "Kafka offsets that a source has yet to read.",
         readers.source_metric(lambda status: status.lag),
         ("source", "partition"),
     ),
     Metric(
         "duckraft_source_lag_seconds",
         MetricKind.GAUGE,
-        "Time for which they have waited.",
+        "Time for which the oldest unread Kafka offset has waited.",
         readers.source_metric(lambda status: status.lag_s),
         ("source", "partition"),
     ),

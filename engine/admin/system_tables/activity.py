@@ -185,7 +185,8 @@ _LOCK_COLUMNS = (
         "kind",
         "VARCHAR",
         "`catalog`, `definitions` (running or uncommitted DDL), `relation` (a table, against DDL), "
-        "`rows` (of a shard), `key`, `keys` (foreign key targets), `unique` (unique key values), `advisory`",
+        "`rows` (a table's rows on one shard), `key` (a shard key value), `row` (one row), "
+        "`batch` (the rows of a batch or load), `keys` (foreign key targets), `unique` (unique key values), `advisory`",
     ),
     SystemColumn("table_schema", "VARCHAR", "locked table"),
     SystemColumn("table_name", "VARCHAR", "locked table"),

@@ -29,17 +29,19 @@ def _rows(gateway: Gateway) -> Sequence[Row]:
 TABLES = (
     SystemTable(
         "jobs",
-        "[TTLs, scheduled refreshes and compactions](materialized-views.md). In a cluster, only the primary has the "
-        "statistics; `SHOW` asks it.",
+        "[TTLs, scheduled refreshes and view maintenance](materialized-views.md). In a cluster, only the primary has "
+        "the statistics, which `SHOW JOBS` fetches from there.",
         (
             SystemColumn("table_schema", "VARCHAR", "schema"),
             SystemColumn("table_name", "VARCHAR", "table or materialized view"),
-            SystemColumn("kind", "VARCHAR", "`ttl`, `refresh` or `compaction`"),
+            SystemColumn("kind", "VARCHAR", "`ttl`, `refresh`, or `compaction` for view maintenance"),
             SystemColumn("interval", "VARCHAR", "the TTL, or the time between refreshes"),
             SystemColumn("last_run_at", "TIMESTAMPTZ", "start of the last successful run on this primary"),
             SystemColumn("duration_s", "DOUBLE", "duration of that run"),
             SystemColumn(
-                "rows", "BIGINT", "rows of a refresh, or expired rows or deltas that this primary has removed"
+                "rows",
+                "BIGINT",
+                "rows that a refresh stored, or expired rows or deltas that this primary has removed",
             ),
             SystemColumn("error", "VARCHAR", "why the last run failed"),
             SystemColumn(

@@ -33,7 +33,9 @@ _TABLES = SystemTable(
     (
         *_TABLE_NAME_COLUMNS,
         SystemColumn(
-            "strategy", "VARCHAR", "`hash`, `consistent hash`, `range`, `directory`, `spread` or `reference`"
+            "strategy",
+            "VARCHAR",
+            "`hash`, `consistent hash`, `range`, `directory`, `spread` (`EVENLY`) or `reference`",
         ),
         SystemColumn("shard_key", "VARCHAR[]", "shard key columns; empty for `spread` and `reference`"),
         SystemColumn("shards", "INTEGER", "shard count; a replication group counts as one"),
@@ -41,7 +43,7 @@ _TABLES = SystemTable(
         SystemColumn("primary_key", "VARCHAR[]", "primary key columns"),
         SystemColumn("colocated_with", "VARCHAR[]", "co-located tables"),
         SystemColumn("version", "BIGINT", "catalog version of its last DDL change"),
-        SystemColumn("replication", "VARCHAR", "replication mode; `NULL`: the cluster's"),
+        SystemColumn("replication", "VARCHAR", "replication mode; `NULL` for the cluster's default"),
         SystemColumn("rows", "BIGINT", "exact row count"),
     ),
 )

@@ -98,8 +98,12 @@ TABLES = (
             SystemColumn(
                 "rows", "BIGINT", "rows; NULL without a sort key, or if a replication group does not answer"
             ),
-            SystemColumn("sorted_rows", "BIGINT", "those in the largest sorted run of their shard"),
-            SystemColumn("runs", "INTEGER", "the most runs on one shard; a lookup reads a row group of each"),
+            SystemColumn("sorted_rows", "BIGINT", "rows that are in the largest sorted run of their shard"),
+            SystemColumn(
+                "runs",
+                "INTEGER",
+                "highest number of sorted runs on one shard; a lookup reads a row group of each",
+            ),
         ),
         _rows,
         is_remote=True,

@@ -65,10 +65,10 @@ def _summary(source: KafkaSource, statuses: Sequence[PartitionStatus]) -> Row:
 
 
 _PROGRESS = (
-    SystemColumn("lag", "BIGINT", "offsets to read"),
-    SystemColumn("lag_s", "DOUBLE", "time for which they have waited"),
+    SystemColumn("lag", "BIGINT", "Kafka offsets that are yet to be read"),
+    SystemColumn("lag_s", "DOUBLE", "time for which the oldest unread offset has waited"),
     SystemColumn("rejects", "BIGINT", "rejected messages"),
-    SystemColumn("since_reject_s", "DOUBLE", "age of the last"),
+    SystemColumn("since_reject_s", "DOUBLE", "time since the last rejected message"),
     SystemColumn("error", "VARCHAR", "current error"),
 )
 TABLES = (

@@ -24,7 +24,8 @@ def _rows(gateway: Gateway) -> Sequence[Row]:
 
 SUBSCRIPTIONS = SystemTable(
     "subscriptions",
-    "[Subscriptions](mirroring.md) to PostgreSQL. In a cluster, only the primary has the statistics; `SHOW` asks it.",
+    "[Subscriptions](mirroring.md) to PostgreSQL. In a cluster, only the primary has the statistics, which "
+    "`SHOW SUBSCRIPTIONS` fetches from there.",
     (
         SystemColumn("name", "VARCHAR", "subscription name"),
         SystemColumn(
@@ -43,7 +44,7 @@ SUBSCRIPTIONS = SystemTable(
         SystemColumn("publications", "VARCHAR", "publication names"),
         SystemColumn("slot_name", "VARCHAR", "replication slot on the publisher"),
         SystemColumn(
-            "stale_tables", "VARCHAR", "a line for each table that does not follow, with its time and reason"
+            "stale_tables", "VARCHAR", "a line for each stale table, with the time of its rows and the reason"
         ),
         SystemColumn(
             "notices", "VARCHAR", "changed values, kept rows, and published tables without a mirror"

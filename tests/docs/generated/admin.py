@@ -23,11 +23,12 @@ HELP KILL;
 SHOW STATEMENTS ORDER BY total_ms DESC LIMIT 10;
 ```
 
-`SHOW name [WHERE …] [ORDER BY …] [LIMIT …]` queries the [system table](system-tables.md) of that name. Aliases:
+`SHOW name [WHERE …] [ORDER BY …] [LIMIT …]` queries the [system table](system-tables.md) of that name. These commands
+read a table with a different name, which is given in parentheses:
 {}
 
-These names are reserved after `SHOW`. For your own table of such a name, use `DESCRIBE` or double quotes. Only
-`ARCHIVE`, `BACKUPS`, `CERTIFICATES`, `COMMITS` and `STANDBY` resolve to your table first.
+If one of your tables has the same name as a `SHOW` command, use `DESCRIBE` or double quotes to describe it. The
+exceptions are `ARCHIVE`, `BACKUPS`, `CERTIFICATES`, `COMMITS` and `STANDBY`, for which `SHOW` prefers your table.
 
 In the syntax below, `[ ]` is optional and `|` separates alternatives. Quote names as in SQL: `DRAIN NODE "db-3"`.
 """
@@ -47,9 +48,10 @@ SELECT table_name, shard, rows FROM duckraft.shards ORDER BY rows DESC;
 
 In a cluster, these tables describe only the node that you are connected to:
 {}
-With the prefix `all_`, as in `duckraft.all_sessions` (MONITOR), they cover all nodes and start with the columns `node`
-and `node_error`, which says why a node did not answer within half a second. `all_events` has the subject of an event in
-`about_node`.
+
+To cover all nodes, add the prefix `all_`, as in `duckraft.all_sessions` (MONITOR). Such a table starts with two more
+columns: `node` is the node that reported the row, and `node_error` says why a node did not answer within half a second.
+In `all_events`, the node that an event is about is in the column `about_node`.
 """
 
 

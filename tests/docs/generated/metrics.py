@@ -13,8 +13,8 @@ from duckraft.engine.monitoring.system_metrics import SYSTEM_METRICS
 _HEAD = """\
 # Metrics
 
-Each node exports metrics about itself: for Prometheus at `/metrics` on the [dashboard's](monitoring.md) address, and in
-the table `duckraft.metrics`.
+Each server or node exports metrics about itself. Prometheus can read them at `/metrics` on the
+[`--http` address](monitoring.md#prometheus-and-health-checks), and SQL in the table `duckraft.metrics`.
 
 ```sql
 SHOW METRICS WHERE name = 'duckraft_statements_total';

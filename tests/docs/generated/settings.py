@@ -48,7 +48,8 @@ join = ["10.0.0.1:5434", "10.0.0.3:5434"]
 memory_limit = "8GB"
 ```
 
-`duckraft serve` takes the options for clients, `--shards`, `--threads` and `--memory-limit`.
+`duckraft start` has the options below. `duckraft serve` takes those for clients, and `--shards`, `--threads` and
+`--memory-limit`.
 """
 
 
