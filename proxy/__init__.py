@@ -1,4 +1,4 @@
-"""All network code: the wire protocols, traffic between nodes, and the HTTP dashboard.
+"""All network code: the wire protocols, traffic between nodes, and the monitoring page.
 
 `lifecycle.py` creates a server (`server.py`), which counts its clients and drains them at shutdown. `connection.py`
 represents one client.

@@ -52,7 +52,7 @@ class ClientOptions:
     - `client_authority` has the CAs of which one must have signed each client's certificate.
     - `allow_anyone` permits listening beyond loopback although there are no users.
     - `allow_files` lets clients use files on this machine.
-    - `http` is the dashboard's `HOST:PORT`, or None to disable it.
+    - `http` is the monitoring page's `HOST:PORT`, or None to disable it.
     - `dialect` is the default SQL dialect.
     - `shared_postgres` is a further `HOST:PORT` for PostgreSQL clients, which several nodes may have in common.
     """

@@ -1,6 +1,6 @@
-"""A node's HTTP server, which is uvicorn, with the dashboard, metrics, and liveness and readiness checks.
+"""A node's HTTP server, which is uvicorn, with the monitoring page, metrics, and liveness and readiness checks.
 
-The dashboard has its own thread and event loop (`server.py`), so no statement waits for it and it responds even when
+The page has its own thread and event loop (`server.py`), so no statement waits for it and it responds even when
 the database does not. It is rendered once a second for all viewers, from in-memory values rather than SQL. Strings
 become HTML only through `element` (`html.py`), which escapes them.
 

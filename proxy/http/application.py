@@ -2,11 +2,11 @@
 
     /healthz, /readyz    probes for process supervisors and load balancers, without authentication
     /metrics             metrics for Prometheus
-    /                    the dashboard, which /changes keeps up to date
+    /                    the monitoring page, which /changes keeps up to date
     /sessions/s7/plan    the plan of a session's statement
     /sessions/s7/cancel  cancels that statement; /sessions/s7/end disconnects the session
 
-Slow work runs in threads, never in the event loop. The dashboard is rendered once for all viewers. `authorization.py`
+Slow work runs in threads, never in the event loop. The page is rendered once for all viewers. `authorization.py`
 controls access, and `page/` renders the content.
 """
 
@@ -46,7 +46,7 @@ if TYPE_CHECKING:
 
 
 INTERVAL_S = 1.0
-"""The dashboard is rendered at most this often, once for all viewers."""
+"""The monitoring page is rendered at most this often, once for all viewers."""
 
 HEADERS = [
     (
@@ -62,13 +62,13 @@ HEADERS = [
 """Every response has these headers. They forbid external resources, foreign scripts and framing."""
 
 MAX_STREAMS = MAX_CONNECTIONS * 3 // 4
-"""At most this many dashboards get live updates, which leaves connections for probes and metrics."""
+"""At most this many monitoring pages get live updates, which leaves connections for probes and metrics."""
 
 _STATIC = Path(__file__).parent / "static"
 _TYPES = {".css": "text/css", ".js": "text/javascript", ".svg": "image/svg+xml"}
 
 _VERBS = {"cancel": "CANCEL", "end": "KILL"}
-"""This maps the dashboard's actions to SQL verbs."""
+"""This maps the monitoring page's actions to SQL verbs."""
 
 
 class Publisher:
@@ -83,7 +83,7 @@ class Publisher:
         self._refresh_task: asyncio.Task[None] | None = None
 
     async def parts(self, *, may_operate: bool) -> Mapping[str, Html]:
-        """Return the dashboard's HTML fragments by element ID, rendering them if older than `INTERVAL_S`."""
+        """Return the monitoring page's HTML fragments by element ID, rendering them if older than `INTERVAL_S`."""
         async with self._render_lock:
             if time.monotonic() - self._rendered_at_s >= INTERVAL_S:
                 self._start_refresh()
@@ -92,13 +92,13 @@ class Publisher:
             return self._parts[may_operate]
 
     def _render(self) -> Mapping[bool, Mapping[str, Html]]:
-        """Take a snapshot and render the dashboard's parts, keyed by whether the viewer is an operator."""
+        """Take a snapshot and render the monitoring page's parts, keyed by whether the viewer is an operator."""
         snapshot = self._observer.take()
         parts = parts_of(snapshot)
         return {False: parts, True: parts_of_operators(snapshot, parts)}
 
     def _start_refresh(self) -> None:
-        """Start a background refresh of the dashboard's row counts, top statements and group status, if due."""
+        """Start a background refresh of the monitoring page's row counts, top statements and group status, if due."""
         is_refreshing = self._refresh_task is not None and not self._refresh_task.done()
         if not is_refreshing and self._observer.is_refresh_due:
             self._refresh_task = asyncio.create_task(asyncio.to_thread(self._observer.refresh_details))
@@ -145,16 +145,16 @@ class _Handlers:
         return Response(text, media_type="text/plain; version=0.0.4; charset=utf-8")
 
     async def page(self, request: Request) -> Response:
-        """Authorize the request, and return the whole dashboard as HTML."""
+        """Authorize the request, and return the whole monitoring page as HTML."""
         visitor = await asyncio.to_thread(self._authorizer.admit, request)
         parts = await self._publisher.parts(may_operate=self._authorizer.may_operate(visitor))
         return HTMLResponse(document(parts))
 
     async def changes(self, request: Request) -> Response:
-        """Authorize the request, and stream dashboard updates. Answer 503 if too many streams are open."""
+        """Authorize the request, and stream the page's updates. Answer 503 if too many streams are open."""
         visitor = await asyncio.to_thread(self._authorizer.admit, request)
         if self._streams >= MAX_STREAMS:
-            raise RefusedError(503, "Too many dashboard connections to this node.")
+            raise RefusedError(503, "Too many monitoring pages are open on this node.")
         return StreamingResponse(self._events(visitor), media_type="text/event-stream")
 
     async def plan(self, request: Request) -> Response:
@@ -173,7 +173,7 @@ class _Handlers:
         return Response(status_code=204)
 
     async def _events(self, visitor: Visitor) -> AsyncIterator[str]:
-        """Stream the changed parts of the dashboard as server-sent events. A slow browser skips updates."""
+        """Stream the changed parts of the monitoring page as server-sent events. A slow browser skips updates."""
         sent: dict[str, str] = {}
         self._streams += 1
         try:

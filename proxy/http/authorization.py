@@ -155,10 +155,10 @@ class Authorizer:
 
 
 def check_origin(request: Request) -> None:
-    """Raise RefusedError unless a state-changing request comes from this server's own dashboard."""
+    """Raise RefusedError unless a state-changing request comes from this server's own monitoring page."""
     origin = request.headers.get("origin", "")
     if urlsplit(origin).netloc != request.headers.get("host") or not origin:
-        raise RefusedError(403, "This request is accepted only from the server's own dashboard.")
+        raise RefusedError(403, "This request is accepted only from the server's own monitoring page.")
 
 
 def _user_and_password(header: str) -> tuple[str, str]:

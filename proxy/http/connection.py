@@ -1,4 +1,4 @@
-"""Every HTTP socket, of the dashboard, the API or Quack, is a uvicorn connection, here with a limit and a timeout.
+"""Every HTTP socket, of the monitoring page, the API or Quack, is a uvicorn connection with a limit and a timeout.
 
 The limit keeps HTTP clients from using up the file descriptors of database clients. At the limit, a new connection
 evicts an idle one. A connection that makes no request for a while is closed, even if it is still sending one.
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from ..client_connection import ListenerState
 
 MAX_CONNECTIONS = 100
-"""This limits the sockets of the dashboard."""
+"""This limits the sockets of the monitoring page."""
 _IDLE_S = 20.0
 _HEADER_BYTES = 16 << 10
 
@@ -103,10 +103,10 @@ class HttpConnection(H11Protocol):
         self._idle_timer = self.loop.call_later(limit.idle_s, self._check_idle, limit)
 
 
-def dashboard_connections(state: ListenerState) -> type[HttpConnection]:
-    """Return the class of one dashboard's connections, which are counted in the state of its listener."""
+def page_connections(state: ListenerState) -> type[HttpConnection]:
+    """Return the class of one monitoring page's connections, which are counted in the state of its listener."""
 
-    class DashboardConnection(HttpConnection):
+    class PageConnection(HttpConnection):
         """uvicorn's own server creates these."""
 
         listening = state
@@ -123,4 +123,4 @@ def dashboard_connections(state: ListenerState) -> type[HttpConnection]:
             state.connections -= 1
             super().connection_lost(exc)
 
-    return DashboardConnection
+    return PageConnection

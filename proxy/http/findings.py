@@ -1,4 +1,4 @@
-"""Findings are the current problems, which the dashboard lists first."""
+"""Findings are the current problems, which the monitoring page lists first."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ class Finding:
 
 
 def find(snapshot: Snapshot) -> list[Finding]:
-    """Return the server, cluster, lag, lock and alert problems in the dashboard's data, most severe first."""
+    """Return the server, cluster, lag, lock and alert problems in the monitoring page's data, most severe first."""
     return sorted(
         (
             *_server(snapshot),
@@ -61,7 +61,7 @@ def find(snapshot: Snapshot) -> list[Finding]:
 
 
 def _server(snapshot: Snapshot) -> Iterator[Finding]:
-    """Yield a dashboard warning if PAUSE has paused the server."""
+    """Yield a warning if PAUSE has paused the server."""
     if snapshot.state["state"] == "paused":
         yield Finding(
             Level.WARNING, "This server is paused: statements are waiting", advice="Run RESUME to continue."

@@ -1,6 +1,6 @@
-"""The history samples statement throughput and latency for the dashboard's charts.
+"""The history samples statement throughput and latency for the monitoring page's charts.
 
-It keeps a fixed number of points even while the dashboard is closed, so that a new viewer sees the recent past.
+It keeps a fixed number of points even while the monitoring page is closed, so that a new viewer sees the recent past.
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ class History:
         self._points: deque[Point] = deque(maxlen=POINTS)
 
     def points(self) -> tuple[Point, ...]:
-        """Return the recent throughput and latency samples for the dashboard's charts, oldest first."""
+        """Return the recent throughput and latency samples for the monitoring page's charts, oldest first."""
         return tuple(self._points)
 
     def note(self, now: float) -> None:

@@ -1,4 +1,4 @@
-"""The dashboard's server has its own thread and event loop, so that no statement waits for a browser.
+"""The monitoring page's server has its own thread and event loop, so that no statement waits for a browser.
 
 The number of connections is limited, and idle ones are closed. With a certificate, it serves HTTPS. uvicorn implements
 HTTP, and `application.py` the endpoints.
@@ -62,7 +62,7 @@ class HttpServer:
         import uvloop
 
         from .application import HEADERS, application
-        from .connection import configuration, dashboard_connections
+        from .connection import configuration, page_connections
 
         options: dict[str, Any] = {}
         if self._server.tls is not None:
@@ -70,7 +70,7 @@ class HttpServer:
             options["ssl_context_factory"] = lambda *_: context
         config = configuration(
             application(self._server, self.address.host, self._is_closing),
-            http=dashboard_connections(self._listening),
+            http=page_connections(self._listening),
             lifespan="on",
             headers=HEADERS,
             timeout_graceful_shutdown=_CLOSE_S,

@@ -1,4 +1,4 @@
-"""A snapshot collects the state of a node and its cluster for the dashboard.
+"""A snapshot collects the state of a node and its cluster for the monitoring page.
 
 The data matches the system tables of the same names. Collecting it never waits for a statement, and only briefly for
 other nodes.
@@ -40,7 +40,7 @@ Record = Mapping[str, Any]
 
 @dataclass(frozen=True, slots=True)
 class Snapshot:
-    """A `Snapshot` holds the dashboard's data as of Unix time `taken_at`.
+    """A `Snapshot` holds the monitoring page's data as of Unix time `taken_at`.
 
     `node` is the reporting node, or empty without a cluster, and `shards` is its number of shards. `tables` lists the
     shards of all tables. `costly` has the statements with the most total time in the last hour, and `slow_queries` the
@@ -85,7 +85,7 @@ class Observer:
         self._due_s = float("-inf")
 
     def take(self) -> Snapshot:
-        """Collect the dashboard's data: the state of nodes, replicas, sessions, alerts, tables and statistics."""
+        """Collect the monitoring page's data: the state of nodes, replicas, sessions, alerts, tables and statistics."""
         gateway = self._database.gateway
         monitoring = self._database.monitoring
         return Snapshot(
@@ -115,7 +115,7 @@ class Observer:
 
     @property
     def is_refresh_due(self) -> bool:
-        """Return whether the dashboard's row counts, top statements and group status are due for a refresh."""
+        """Return whether the monitoring page's row counts, top statements and group status are due for a refresh."""
         return time.monotonic() >= self._due_s
 
     def refresh_details(self) -> None:

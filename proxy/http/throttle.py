@@ -4,7 +4,7 @@ from __future__ import annotations
 
 REQUESTS_PER_S = 10.0
 BURST = 40
-"""A burst is enough to load the dashboard and its assets in a few tabs."""
+"""A burst is enough to load the monitoring page and its assets in a few tabs."""
 MAX_DELAY_S = 2.0
 """The delay is capped, because a health probe may share its address with a client that never pauses."""
 _MAX_ADDRESSES = 1000

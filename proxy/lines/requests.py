@@ -176,7 +176,7 @@ class Reader:
             raise OperationalError(
                 "this port serves the line protocol, not HTTP",
                 sqlstate="08P01",
-                hint="The dashboard is served at the --http address.",
+                hint="The monitoring page is served at the --http address.",
             )
         return self._read(received)
 

@@ -40,8 +40,8 @@ from .settings import SETTINGS
 
 _HOST = "127.0.0.1"
 _NODES = 3
-_DASHBOARD_PORTS = 100
-"""This many ports, starting at the first node's dashboard port, are reserved for dashboards."""
+_HTTP_PORTS = 100
+"""This many ports, starting at the first node's HTTP port, are reserved for monitoring pages."""
 _PRIMARY = "SELECT node FROM duckraft.nodes WHERE role = 'primary'"
 _POLL_S = 0.05
 _QUERY_TIMEOUT_S = 2.0
@@ -226,7 +226,7 @@ def make_nodes(
 ) -> list[LocalNode]:
     """Write the files of a new local cluster, or of more nodes up to `count`, and return all its nodes.
 
-    No node is started. `http` is the dashboard address of n1, and further nodes use the following ports; None picks
+    No node is started. `http` is the HTTP address of n1, and further nodes use the following ports; None picks
     free ports. `allow_files` lets clients of new nodes read and write local files. `source` is a database to copy into
     a new cluster. With `shares_machine`, the nodes of a new cluster divide the cores and memory, and share the address
     `postgres` or a free port. Nodes that are added later do as the others. Raises errors.Error.
@@ -348,14 +348,14 @@ def _make_node(
 ) -> LocalNode:
     """Choose free ports for a new node, write its configuration file, and return the node unstarted."""
     node = LocalNode(name, folder)
-    # The ports of stopped nodes, and the dashboard ports of future nodes, only appear to be free.
+    # The ports of stopped nodes, and the HTTP ports of future nodes, only appear to be free.
     taken = {port for node in _nodes(folder) for port in node.ports}
     if shared is not None:
         taken.add(Address.parse(shared).port)
     first = None if http is None else Address.parse(http)
-    dashboard_ports = range(0) if first is None else range(first.port, first.port + _DASHBOARD_PORTS)
-    nodes, postgres, lines, dashboard_port = free_ports(4, _HOST, but=taken.union(dashboard_ports))
-    address = Address(_HOST, dashboard_port)
+    http_ports = range(0) if first is None else range(first.port, first.port + _HTTP_PORTS)
+    nodes, postgres, lines, http_port = free_ports(4, _HOST, but=taken.union(http_ports))
+    address = Address(_HOST, http_port)
     if first is not None:
         address = Address(first.host, first.port + int(name[1:]) - 1)
     # The first node bootstraps the cluster. A TOML list of strings differs from Python's only in its quotes.

@@ -1,1 +1,1 @@
-"""A node's dashboard: `document.py` is its static frame, and `parts.py` its changing content."""
+"""A node's monitoring page: `document.py` is its static frame, and `parts.py` its changing content."""

@@ -1,4 +1,4 @@
-"""The dashboard shows the running statements and the lock waits."""
+"""The monitoring page shows the running statements and the lock waits."""
 
 from __future__ import annotations
 

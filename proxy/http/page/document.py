@@ -1,4 +1,4 @@
-"""The HTML document holds the dashboard's static layout."""
+"""The HTML document holds the monitoring page's static layout."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ _TITLE = "duckraft"
 
 
 def document(parts: Mapping[str, Html]) -> str:
-    """Render the whole dashboard. `parts` has its dynamic content by element ID."""
+    """Render the whole monitoring page. `parts` has its dynamic content by element ID."""
 
     def part(name: str, tag: str = "div", **attributes: str) -> Html:
         return element(tag, parts[name], id=name, **attributes)

@@ -1,4 +1,4 @@
-"""The dashboard lists the events, alerts, subscriptions, tables and configuration."""
+"""The monitoring page lists the events, alerts, subscriptions, tables and configuration."""
 
 from __future__ import annotations
 

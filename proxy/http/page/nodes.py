@@ -1,4 +1,4 @@
-"""The dashboard shows the cluster's nodes, with their roles and replication lag."""
+"""The monitoring page shows the cluster's nodes, with their roles and replication lag."""
 
 from __future__ import annotations
 

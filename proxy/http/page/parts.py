@@ -1,4 +1,4 @@
-"""The dashboard's dynamic parts are rendered from a snapshot."""
+"""The monitoring page's dynamic parts are rendered from a snapshot."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ _LEVELS = {Level.WARNING: "warning", Level.CRITICAL: "critical"}
 
 
 def parts_of(snapshot: Snapshot) -> Mapping[str, Html]:
-    """Render the dashboard's changing sections as HTML by element ID, without the operators' buttons."""
+    """Render the monitoring page's changing sections as HTML by element ID, without the operators' buttons."""
     return {
         "state": _state(snapshot),
         "findings": _findings(snapshot),
@@ -41,7 +41,7 @@ def parts_of(snapshot: Snapshot) -> Mapping[str, Html]:
 
 
 def parts_of_operators(snapshot: Snapshot, parts: Mapping[str, Html]) -> Mapping[str, Html]:
-    """Return the dashboard's HTML sections with buttons added that cancel or end the running sessions."""
+    """Return the monitoring page's HTML sections with buttons added that cancel or end the running sessions."""
     return {**parts, BUTTONS: running(snapshot)}
 
 

@@ -1,4 +1,4 @@
-"""The dashboard shows the slow statements and the statements with the most total time."""
+"""The monitoring page shows the slow statements and the statements with the most total time."""
 
 from __future__ import annotations
 

@@ -111,7 +111,7 @@ def test_many_viewers_do_not_block_health_probes(node: Dashboard, monkeypatch: p
         assert next(changes)
         monkeypatch.setattr(application, "MAX_STREAMS", 1)
         refused = node.ask("/changes")
-        assert (refused.status, refused.text) == (503, "Too many dashboard connections to this node.\n")
+        assert (refused.status, refused.text) == (503, "Too many monitoring pages are open on this node.\n")
 
 
 def test_sessions_cannot_be_stopped_without_users(database, node: Dashboard) -> None:
