@@ -126,11 +126,11 @@ def test_sql_examples_produce_the_documented_output(
 @pytest.mark.parametrize("name", WITH_SQL)
 def test_the_sql_of_a_page_runs_on_the_server_of_the_index(name, tmp_path, monkeypatch, capsys):
     variable, password, url = re.search(
-        r"(\w+)=(\w+) duckraft serve shop &\nduckraft (\S+@)", PAGES["README.md"].read_text()
+        r"(\w+)=(\w+) duckraft serve &\n.*\nduckraft (\S+@)", PAGES["README.md"].read_text()
     ).groups()
     monkeypatch.setenv(variable, password)
     monkeypatch.chdir(tmp_path)
-    arguments = ["-m", "duckraft.shell", "serve", "shop", "--lines", "127.0.0.1:0"]
+    arguments = ["-m", "duckraft.shell", "serve", "--lines", "127.0.0.1:0"]
     environment = os.environ | {"PYTHONPATH": str(ROOT / "tests" / "_importroot")}
     with zygote.Popen(
         [sys.executable, *arguments], stdout=subprocess.PIPE, env=environment, text=True

@@ -104,7 +104,7 @@ def test_a_server_can_require_tls(database, tmp_path):
 def test_the_curl_commands_of_the_manual_succeed(api, page):
     program("curl")
     api.rows(re.search(r"(?s)CREATE TABLE.*?;", page.read_text())[0])
-    commands = re.findall(r"(?m)^curl localhost:8000((?:.*\\\n)*.*)", page.read_text())
+    commands = re.findall(r"(?m)^curl (?:localhost|127\.0\.0\.1):8000((?:.*\\\n)*.*)", page.read_text())
     assert commands
     for command in commands:
         subprocess.run(f"curl -fsS --noproxy '*' localhost:{api.port}{command}", shell=True, check=True)
