@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import re
 import shlex
-import shutil
 import signal
 import subprocess
 import sys
@@ -18,6 +17,7 @@ import pytest
 from duckraft.proxy.node.ports import is_free
 from duckraft.shell.cluster.local import LocalNode, find_nodes
 from duckraft.shell.cluster.processes import ProcessState
+from tests.clients.programs import program
 
 ROOT = Path(__file__).parents[2]
 README = (ROOT / "README.md").read_text()
@@ -102,10 +102,10 @@ def paste(commands: list[str], scratch: Path) -> list[str]:
 
     All must succeed, and must leave no job or node running.
     """
-    folder, program = scratch / "reader", scratch / "duckraft"
+    folder, launcher = scratch / "reader", scratch / "duckraft"
     folder.mkdir()
-    program.write_text(f'#!/bin/sh\nexec {shlex.quote(sys.executable)} -m duckraft.shell "$@"\n')
-    program.chmod(0o755)
+    launcher.write_text(f'#!/bin/sh\nexec {shlex.quote(sys.executable)} -m duckraft.shell "$@"\n')
+    launcher.chmod(0o755)
     script = "".join(f"{{\n{text}}} > ../{number}.out\n" for number, text in enumerate(commands))
     environment = os.environ | {
         "PATH": f"{scratch}{os.pathsep}{os.environ['PATH']}",
@@ -158,8 +158,8 @@ def check_tutorial(printed: list[str]) -> None:
 
 @pytest.mark.slow
 def test_the_tutorial_runs_after_the_readme_in_one_directory(tmp_path: Path) -> None:
-    if missing := [name for name in ("curl", "psql") if shutil.which(name) is None]:
-        pytest.skip(f"the README needs {', '.join(missing)}")
+    program("curl")
+    program("psql")
     if taken := [port for port in _README_PORTS if not is_free(port, "127.0.0.1")]:
         pytest.skip(f"the README's examples would reach another server, on the ports {taken}")
     readme = readme_commands()
