@@ -7,11 +7,13 @@ import os
 import sys
 from contextlib import suppress
 
+from .process_image import tune_allocator
 from .runtime import no_garbage_collection
 
 
 def main() -> None:
     """Run the `duckraft` command."""
+    tune_allocator()
     code: object = None
 
     def leave() -> None:

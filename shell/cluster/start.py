@@ -20,6 +20,7 @@ from duckraft.engine.errors import Error
 
 from .. import exit_codes
 from ..messages import describe
+from ..process_image import reexec
 from ..runtime import no_garbage_collection
 from .configuration import node_options
 from .log_lines import KeyValueFormatter, log_to_standard_error
@@ -69,17 +70,8 @@ def _start(config: Path | None, **given: Any) -> int:
         return exit_codes.NO_DATABASE
     log.info("stopped")
     if restarts:
-        _reexec()
+        reexec()
     return exit_codes.SUCCESS
-
-
-def _reexec() -> None:
-    """Replace this process with the currently installed version, keeping its process ID for a supervisor."""
-    sys.stdout.flush()
-    # Prefer the script, whose shebang names another interpreter if a symlink to the installation has changed.
-    is_script = sys.orig_argv[1:2] == sys.argv[:1] and os.access(sys.argv[0], os.X_OK)
-    command = sys.argv if is_script else [sys.executable, *sys.orig_argv[1:]]
-    os.execv(command[0], command)
 
 
 start_command = click.Command(
