@@ -28,6 +28,7 @@ if TYPE_CHECKING:
     )
     from .literals import selects_literals
     from .names import name_at, object_name
+    from .row_sources import row_sources
     from .setting_values import is_on
     from .split import StatementText, several_statements, single_statement, split_script
     from .statement import Statement

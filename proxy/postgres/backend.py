@@ -34,6 +34,7 @@ from ..client_connection import ListenerState
 from ..server import RUN_WHILE_PAUSED
 from ..wire_protocol import ConnectionLost
 from . import cached_series, messages, writer
+from .auto_parameters import AutoParameters
 from .link import Link
 from .portal import Portal
 from .prepared_statements import Prepared, decode_parameters, record_execution, shape_of
@@ -62,6 +63,7 @@ class Backend:
     ) -> None:
         self._link = link
         self._preparer = Preparer(state, Prepared, partial(find, state), is_console=is_console)
+        self._auto_parameters = AutoParameters(state, self._preparer)
         self._counts = counts
         self._state = state
         self._statements: dict[str, Prepared] = state.statements
@@ -142,19 +144,26 @@ class Backend:
         if not statements:
             self._link.send(writer.empty_query())
         for sql in statements:
-            prepared = self._preparer.prepare(sql, ())
-            self._manage_implicit_transaction(prepared, alone=len(statements) == 1)
-            self._run_simple(prepared)
+            if len(statements) == 1 and (found := self._auto_parameters.find(sql)):
+                self._send_result(found.template, self._start(found.statement, found.values))
+            else:
+                prepared = self._preparer.prepare(sql, ())
+                self._manage_implicit_transaction(prepared, alone=len(statements) == 1)
+                self._run_simple(prepared)
             self._finish_statement()
         self._commit_implicit()
         self._send_ready()
 
     def _run_simple(self, prepared: Prepared) -> None:
-        """Run one statement of a simple Query, and send its row description, rows and command tag."""
+        """Run one statement of a simple Query, and send its response."""
         if isinstance(prepared.own, CopyIn | CopyOut):
             self._copy(prepared, prepared.own)
             return
-        result = self._start(prepared, None)
+        self._send_result(prepared, self._start(prepared, None))
+        self._auto_parameters.note_success(prepared)
+
+    def _send_result(self, prepared: Prepared, result: Result) -> None:
+        """Send the row description, rows and command tag of a statement in a simple Query."""
         count = 0
         if result.columns:
             formats = (1,) if isinstance(prepared.own, Fetch) and prepared.own.binary else ()
