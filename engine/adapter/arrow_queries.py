@@ -88,7 +88,7 @@ _slots: weakref.WeakKeyDictionary[duck.Connection, dict[Hashable, Slot]] = weakr
 
 
 class BoundBatches:
-    """`BoundBatches` lets one query on a connection read Arrow batches, until `release`.
+    """`BoundBatches` lets one query on a connection read Arrow batches, until `close`.
 
     The same sequence of schemas gets the same names each time, so that the query's text recurs.
     """
@@ -109,7 +109,7 @@ class BoundBatches:
         self._used.append((slot, rows))
         return slot.name
 
-    def release(self) -> None:
+    def close(self) -> None:
         """Take the rows away, unless a later query has already put in its own."""
         while self._used:
             slot, rows = self._used.pop()

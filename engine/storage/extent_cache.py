@@ -38,6 +38,8 @@ EXTENT_ROWS = 1 << 20
 _EXTENT_BYTES = 128 << 20
 _MIN_EXTENT_ROWS = 1 << 14
 """Ranges of wide rows are divided, down to this length."""
+_UNCHECKED_ROWS = 2048
+"""Any query holds so many rows at a time, so they are copied without asking whether they are very wide."""
 
 # The unit of these costs is the time in which DuckDB scans one rowid, about 4 ns.
 QUERY_COST = 600_000
@@ -292,7 +294,8 @@ class ExtentCache:
             if not self._make_room(limit_bytes - min(max_bytes, table.rowid_bytes * len(rowids)), replaced):
                 return
         with self._maps.connect() as connection:
-            if has_long_values(connection, table.maps.name):
+            new_rows = sum(len(other.rowids) for other in replaced if other.extent is None)
+            if new_rows > _UNCHECKED_ROWS and has_long_values(connection, table.maps.name):
                 return
             extent = read_extent(connection, table.maps.name, rowids, table.selection, max_bytes)
         if extent is not None:

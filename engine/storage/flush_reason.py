@@ -10,6 +10,8 @@ class FlushReason(StrEnum):
 
     AGE = "age"
     SIZE = "size"
+    OVERLAY = "overlay"
+    """Reading the pending rows has cost queued queries as much as a flush, so the background flusher came early."""
     FULL = "full"
     """A writer has outrun the background flusher."""
     QUERY = "query"

@@ -1,5 +1,8 @@
 """The flusher moves pending rows into DuckDB in the background, so that overlays stay small and end after the writes.
 
+It flushes by age, by size, and as soon as the overlays of a shard have cost queued queries as much as a flush. Between
+bursts of writes, a saturated node therefore reads without an overlay, and any other flushes rarely.
+
 It skips a shard that a checkpoint or a compaction step has pinned. A failed flush loses nothing and is tried again; the
 statements that need the rows in DuckDB report the error. Between flushes, it fills the extent caches. Its thread ends
 when there is nothing to do, so an idle database has none.
@@ -9,7 +12,7 @@ from __future__ import annotations
 
 import threading
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING
 
@@ -21,6 +24,7 @@ from .flush_reason import FlushReason
 if TYPE_CHECKING:
     from .memtable import Memtable
     from .store import ShardStore
+    from .write_set import TableKey
 
 log = logger("duckraft.flusher")
 
@@ -29,6 +33,10 @@ PERIOD_S = 2.0
 _CPU_SHARE = 0.2
 """The period is extended if flushes by age would take more than this share of a processor."""
 _MAX_PERIOD_S = 10.0
+_EARLY_CPU_SHARE, _MAX_CREDIT_S = 0.3, 0.1
+"""Early flushes take at most this share of a processor, and this much time in one burst."""
+_SHORT_FLUSH_S, _MAX_WAIT_S = 0.02, 0.05
+"""Queries wait for an early flush only if it should be as short as the first time, and for at most the second."""
 
 
 class Flusher:
@@ -40,6 +48,9 @@ class Flusher:
         self._woken = threading.Event()
         self._is_closed = False
         self._thread: threading.Thread | None = None
+        self._early: dict[int, threading.Event] = {}
+        """These shards are to be flushed now. Each event is set when that has been tried."""
+        self._overspent_until_s = 0.0
 
     @property
     def is_active(self) -> bool:
@@ -51,6 +62,27 @@ class Flusher:
         self._start()
         if memtable.is_large:
             self._woken.set()
+
+    def note_overlay(self, number: int, cost_s: float) -> None:
+        """Charge a shard for the time that its overlay has added to a query. This never raises."""
+        memtable = self._stores[number].memtable
+        memtable.overlay_s += cost_s
+        if memtable.overlay_s >= memtable.flush_s and time.monotonic() >= self._overspent_until_s:
+            with self._lock:
+                if self._thread is not None:
+                    self._early.setdefault(number, threading.Event())
+                    self._woken.set()
+
+    def wait_for_early_flush(self, number: int) -> bool:
+        """Wait briefly if a shard is about to be flushed, and return whether it was.
+
+        An overlay would compete with the flush for a processor, and be repeated if the flush overtook it.
+        """
+        tried = self._early.get(number)
+        if tried is None or self._stores[number].memtable.flush_s > _SHORT_FLUSH_S:
+            return False
+        tried.wait(_MAX_WAIT_S)
+        return True
 
     def wake(self) -> None:
         """Have the extent caches filled. This never raises."""
@@ -73,22 +105,39 @@ class Flusher:
             thread.join()
 
     def _run(self) -> None:
-        """Flush by age and by size, until nothing is pending or the database closes."""
-        due_s, flushes = time.monotonic() + PERIOD_S, self._count_query_flushes()
+        """Flush when it is due, until nothing is pending or the database closes."""
+        due_s, flushes = time.monotonic() + PERIOD_S, self._count_demanded_flushes()
         while self._has_work():
-            if not self._fill_extent():
+            if not (self._early or self._fill_extent()):
                 self._woken.wait(due_s - time.monotonic())
             self._woken.clear()
+            self._flush_early()
             is_due, began_s = time.monotonic() >= due_s, time.thread_time()
-            latest = self._count_query_flushes()
+            latest = self._count_demanded_flushes()
             for number, store in list(self._stores.items()):
                 # Another flush would spoil the one that queued queries are about to share.
                 is_old = is_due and latest.get(number, 0) == flushes.get(number, 0)
                 if not self._is_closed and (is_old or store.memtable.is_large):
-                    _flush(store)
+                    _follow(
+                        store, _flush(store, FlushReason.SIZE if store.memtable.is_large else FlushReason.AGE)
+                    )
             if is_due:
                 budgeted_s = min((time.thread_time() - began_s) / _CPU_SHARE, _MAX_PERIOD_S)
                 due_s, flushes = time.monotonic() + max(PERIOD_S, budgeted_s), latest
+
+    def _flush_early(self) -> None:
+        """Flush the shards whose overlays have become too costly. Queries are waiting, so the key maps come last."""
+        began_s, flushed = time.thread_time(), []
+        for number, tried in list(self._early.items()):
+            if (store := self._stores.get(number)) is not None:
+                flushed.append((store, _flush(store, FlushReason.OVERLAY)))
+                store.memtable.overlay_s = 0.0  # After a failure, the next query must not ask again.
+            del self._early[number]
+            tried.set()
+        for store, tables in flushed:
+            _follow(store, tables)
+        paid_until_s = max(self._overspent_until_s, time.monotonic() - _MAX_CREDIT_S / _EARLY_CPU_SHARE)
+        self._overspent_until_s = paid_until_s + (time.thread_time() - began_s) / _EARLY_CPU_SHARE
 
     def _fill_extent(self) -> bool:
         """Copy one range of rows that is due, so that a flush waits for no more. Return whether there was one."""
@@ -99,10 +148,11 @@ class Flusher:
                 due[0].extents.fill()
         return bool(due)
 
-    def _count_query_flushes(self) -> dict[int, int]:
-        """Return how often queries have flushed each shard."""
+    def _count_demanded_flushes(self) -> dict[int, int]:
+        """Return how often each shard has been flushed for the sake of queries."""
         return {
-            number: store.memtable.flushes[FlushReason.QUERY] for number, store in list(self._stores.items())
+            number: store.memtable.flushes[FlushReason.QUERY] + store.memtable.flushes[FlushReason.OVERLAY]
+            for number, store in list(self._stores.items())
         }
 
     def _has_work(self) -> bool:
@@ -113,15 +163,24 @@ class Flusher:
                 store.memtable.is_empty and not store.extents.is_due for store in stores
             ):
                 self._thread = None
+                while self._early:
+                    self._early.popitem()[1].set()
             return self._thread is not None
 
 
-def _flush(store: ShardStore) -> None:
-    """Flush a shard's memtable, unless it is pinned or DuckDB is being restarted. This never raises."""
-    memtable, tables = store.memtable, store.memtable.tables
+def _flush(store: ShardStore, reason: FlushReason) -> Collection[TableKey]:
+    """Flush a shard's memtable, unless it is pinned or DuckDB is restarting. Return its tables; never raise."""
+    tables = store.memtable.tables
     with _logging_errors("flush", store):
         store.supervisor.check()
-        memtable.flush(FlushReason.SIZE if memtable.is_large else FlushReason.AGE, waits=False)
+        store.memtable.flush(reason, waits=False)
+        return tables
+    return ()
+
+
+def _follow(store: ShardStore, tables: Collection[TableKey]) -> None:
+    """Extend the key maps and extents of some tables over their flushed rows. This never raises."""
+    with _logging_errors("extend the key maps of", store):
         for maps in filter(None, map(store.key_maps.of, tables)):
             store.rows.follow(maps)
 

@@ -100,7 +100,10 @@ def hashed_rows(
     query = f"SELECT {key.row_hash}, rowid FROM {table} WHERE rowid >= {start}"
     query += "" if end is None else f" AND rowid < {end}"
     batches: list[pa.RecordBatch] = []
-    for batch in duck.arrow_stream(connection, query, None, duck.DEFAULT_ROW_GROUP_ROWS, is_plain=True):
+    # There are no texts, but the connection's other queries have this format, and a change of it takes a statement.
+    for batch in duck.arrow_stream(
+        connection, query, None, duck.DEFAULT_ROW_GROUP_ROWS, plain_texts=True, is_plain=True
+    ):
         batches += [batch] if batch.num_rows else []
         if len(batches) * duck.DEFAULT_ROW_GROUP_ROWS >= _CHUNK_ROWS:
             yield _chunk(batches)

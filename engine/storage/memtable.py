@@ -76,6 +76,8 @@ class Memtable:
         self.flushes = Counter(dict.fromkeys(FlushReason, 0))
         self.flush_s = _FIRST_FLUSH_S
         """This estimates how long a flush takes."""
+        self.overlay_s = 0.0
+        """This estimates how much time overlays have added to queries since the last flush."""
         self.was_flush_blocked = False
         """This is true if a flush was needed during the latest checkpoint."""
         self._key_maps = key_maps
@@ -305,6 +307,7 @@ class Memtable:
                 retryable=True,
             ) from None
         self._applied(sequence)
+        self.overlay_s = 0.0
         self.flush_s += _SMOOTHING * (time.thread_time() - began_s - self.flush_s)
         with self._lock:
             self._frozen, self._may_have_committed = None, False

@@ -26,19 +26,21 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import AbstractContextManager, nullcontext
+from contextlib import AbstractContextManager, closing, contextmanager, nullcontext
 from functools import lru_cache
 from itertools import chain, groupby, islice
 from typing import Any, NamedTuple, cast
 
 from ..adapter import duck
+from ..adapter.arrow_queries import BoundBatches
 from ..adapter.settings import Settings, overridden
 from ..errors import LogDamagedError, OperationalError
 from ..lazy import dataclass
 from ..types import Parameters, Row
-from ..wal.rows import Rows, bound, deserialize_batches
+from ..wal.rows import ROWS_NAME, Rows, bound, deserialize_batches
 from ..wal.value_codec import read_value, write_value
 from .change_batches import ChangeBatch, marked_table
+from .row_selection import concatenated
 from .row_writes import RowWrites, Step, add_logged, has_row_marker
 
 VERSION = 2
@@ -319,8 +321,25 @@ def apply(
     for step in expanded(connection, operation):
         with (
             overridden(connection, step.settings, deviating),
-            nullcontext() if step.rows is None else bound(connection, step.rows),
+            _with_rows(connection, step) as prefix,
             running(step.sql, step.parameters) as sql,
         ):
-            returned = duck.rows(connection, sql, step.parameters)
+            returned = duck.rows(connection, prefix + sql, step.parameters)
     return returned
+
+
+@contextmanager
+def _with_rows(connection: duck.Connection, step: Operation) -> Iterator[str]:
+    """Make a statement's rows readable during the block, and yield a WITH clause to put before it, or "".
+
+    Creating and dropping a view would take as long as inserting the rows of a change batch, so these get none.
+    """
+    if step.rows is None:
+        yield ""
+    elif step.sql.startswith("INSERT") and marked_table(step.sql):
+        rows = concatenated(list(deserialize_batches(step.rows.data)))
+        with closing(BoundBatches(connection)) as batches:
+            yield f"WITH {ROWS_NAME} AS NOT MATERIALIZED (FROM {batches.name_of(rows)}) "
+    else:
+        with bound(connection, step.rows):
+            yield ""

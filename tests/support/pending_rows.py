@@ -25,7 +25,7 @@ def no_timed_flushes() -> Iterator[None]:
     real_flush = Memtable.flush
 
     def flush_for_statements(memtable, reason=FlushReason.STATEMENT, **options):
-        if reason not in (FlushReason.AGE, FlushReason.SIZE):
+        if reason not in (FlushReason.AGE, FlushReason.SIZE, FlushReason.OVERLAY):
             real_flush(memtable, reason, **options)
 
     with (

@@ -52,6 +52,11 @@ class OverlayCosts:
         self.overlaid_s *= _DECAY
 
 
+def overlay_share_s(overlaid_s: float) -> float:
+    """Return how much of a query's time is usually due to its overlay, for a small scan as for a large one."""
+    return overlaid_s - overlaid_s / _USUAL_SLOWDOWN
+
+
 def _updated(estimate_s: float, measured_s: float) -> float:
     """Return an estimate after another measurement."""
     return min(measured_s, _MAX_GROWTH * estimate_s) if estimate_s else measured_s

@@ -2,7 +2,7 @@
 
 Its text depends on the overlay, and so comes from a *binding* (`table_bindings.py`). A query flushes only if it has no
 filters, as in a transaction that has written, or if `overlay_costs.py` says so. One that has queued may share the
-flush of another.
+flush of another. Otherwise it only reports its overlay's cost to the background flusher.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from collections.abc import Callable, Collection, Sequence
 from typing import TYPE_CHECKING
 
 from ...gateway.catalog_cache import ShapePart
-from .overlay_costs import OverlayCosts
+from .overlay_costs import OverlayCosts, overlay_share_s
 
 if TYPE_CHECKING:
     from ...adapter import duck
@@ -55,6 +55,7 @@ class SnapshotRead:
         if filters is None:
             self._read_flushed(connection, numbers)
         elif not self._read_without_overlay(connection, numbers, filters, costs, arrival):
+            self._wait_for_early_flushes(numbers)
             may_repeat = costs.overlaid_s < _MAX_REPEATED_S and not gateway.sequences.may_advance(self._sql)
             snapshots.overlaid_reads.read(
                 numbers, filters, self._run, connection, self._give_up if may_repeat else None
@@ -63,6 +64,7 @@ class SnapshotRead:
         costs.note_run(self._run_s, is_overlaid=overlay is not None and overlay.is_used)
         if overlay is not None:
             execution.pending_rows = overlay.added_rows, overlay.replaced_rows
+            self._charge(overlay)
 
         def close() -> None:
             snapshots.end_reading(connection)
@@ -103,6 +105,18 @@ class SnapshotRead:
             costs.note_flush()
             self._read_flushed(connection, numbers)
         return may_wait
+
+    def _wait_for_early_flushes(self, numbers: Collection[int]) -> None:
+        """Let the background flusher finish with any of these shards that it is about to flush, and record the wait."""
+        flusher, began_s = self._context.gateway.transactions.flusher, time.monotonic()
+        if sum(map(flusher.wait_for_early_flush, numbers)):
+            self._context.execution.flush_wait_s = time.monotonic() - began_s
+
+    def _charge(self, overlay: PendingOverlay) -> None:
+        """Tell the background flusher what an overlay has cost, if that has kept other scans waiting."""
+        gateway = self._context.gateway
+        for number in (numbers := overlay.used_shards if gateway.admission.queued else ()):
+            gateway.transactions.flusher.note_overlay(number, overlay_share_s(self._run_s) / len(numbers))
 
     def _read_flushed(self, connection: duck.Connection, numbers: Collection[int]) -> None:
         """Flush some shards, run the query, and record any wait."""

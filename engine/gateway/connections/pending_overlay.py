@@ -70,6 +70,11 @@ class PendingOverlay:
         """Return whether any pending change has been bound."""
         return bool(self.added_rows or self.replaced_rows)
 
+    @property
+    def used_shards(self) -> set[int]:
+        """Return the database shards whose pending changes have been bound."""
+        return {number for (_, number), changes in self._changes.items() if changes is not None}
+
     def affects(self, table: Table, numbers: Collection[int]) -> bool:
         """Return whether the queries may notice a pending change of a table on one of these database shards."""
         return any(self._changes_of(table.key, number) is not None for number in numbers)
@@ -127,7 +132,7 @@ class PendingOverlay:
 
     def close(self) -> None:
         """Take the rows away from the connection, once its queries have ended. This is idempotent."""
-        self._batches.release()
+        self._batches.close()
 
     def _changes_of(self, table: TableKey, number: int) -> PendingChanges | None:
         """Return the changes of a table on a shard that the filters let through, or None without any."""

@@ -1,11 +1,14 @@
-"""The flusher empties the memtables by age and by size, outlasts failures, and has a thread only while it has work."""
+"""The flusher empties the memtables by age, size and cost, outlasts failures, and has a thread only for work."""
 
 import threading
+import time
 
 import pytest
 
 from duckraft.engine.database import Database
 from duckraft.engine.errors import OperationalError
+from duckraft.engine.executor.queries import overlay_costs
+from duckraft.engine.gateway.admission.scheduler import Scheduler
 from duckraft.engine.storage import flusher, memtable
 from duckraft.engine.storage.flush_reason import FlushReason
 from duckraft.engine.storage.write_set import TableWrites
@@ -94,3 +97,59 @@ def test_closing_ends_the_thread_without_waiting_for_its_period(database, monkey
     database.session().execute(INSERT, [2])
     assert flusher_threads() <= others
     assert not all(one.is_empty for one in memtables(database))
+
+
+@pytest.fixture
+def pending(database, monkeypatch):
+    """Provide the flusher, with a pending row on each shard that is never flushed by age."""
+    monkeypatch.setattr(flusher, "PERIOD_S", NEVER_S)
+    monkeypatch.setattr(flusher, "_MAX_WAIT_S", NEVER_S)
+    monkeypatch.setattr(flusher, "_SHORT_FLUSH_S", NEVER_S)
+    for number in (1, 101):
+        database.session().execute(INSERT, [number])
+    return database.gateway.transactions.flusher
+
+
+def test_a_shard_is_flushed_once_its_overlays_have_cost_as_much(database, pending):
+    before, flush_s = flush_counts(database), database.gateway.transactions.stores[0].memtable.flush_s
+    pending.note_overlay(0, 0.6 * flush_s)
+    assert not pending.wait_for_early_flush(0)
+    assert stored(database) == [0, 100]
+    pending.note_overlay(0, 0.6 * flush_s)
+    pending.wait_for_early_flush(0)
+    assert stored(database) == [0, 1, 100]
+    assert flush_counts(database) - before == {FlushReason.OVERLAY: 1}
+
+
+def test_queries_report_their_overlays_while_others_are_queued(database, pending, monkeypatch):
+    before, session = flush_counts(database), database.session()
+    query = "SELECT count(*) FROM t WHERE id < 50"
+    monkeypatch.setattr(overlay_costs, "MIN_SLOW_S", NEVER_S)
+    assert session.execute(query).fetchall() == [(2,)]
+    assert database.gateway.transactions.stores[0].memtable.overlay_s == 0
+    monkeypatch.setattr(Scheduler, "queued", 1)
+    until(lambda: session.execute(query).fetchall() == [(2,)] and flush_counts(database) - before)
+    assert flush_counts(database) - before == {FlushReason.OVERLAY: 1}
+    assert stored(database) == [0, 1, 100]
+
+
+def test_early_flushes_keep_to_their_share_of_a_processor(database, pending, monkeypatch):
+    monkeypatch.setattr(flusher, "_MAX_CREDIT_S", 0)
+    monkeypatch.setattr(flusher, "_EARLY_CPU_SHARE", 1e-9)
+    pending.note_overlay(0, NEVER_S)
+    until(lambda: pending._overspent_until_s > time.monotonic())
+    pending.note_overlay(1, NEVER_S)
+    assert not pending.wait_for_early_flush(1)
+    assert stored(database) == [0, 1, 100]
+
+
+def test_no_query_waits_for_a_pinned_shard_or_a_closed_flusher(database, pending):
+    shard = database.gateway.transactions.stores[0].memtable
+    with shard.pinned():
+        pending.note_overlay(0, NEVER_S)
+        pending.wait_for_early_flush(0)
+        assert shard.overlay_s == 0
+    pending.close()
+    pending.note_overlay(0, NEVER_S)
+    assert not pending.wait_for_early_flush(0)
+    assert stored(database) == [0, 100]
