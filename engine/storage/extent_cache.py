@@ -31,6 +31,7 @@ from .write_set import UNKNOWN, RowLayout
 if TYPE_CHECKING:
     import pyarrow as pa
 
+    from ..catalog.model import Catalog
     from .extents import Extent
 
 EXTENT_ROWS = 1 << 20
@@ -38,8 +39,10 @@ EXTENT_ROWS = 1 << 20
 _EXTENT_BYTES = 128 << 20
 _MIN_EXTENT_ROWS = 1 << 14
 """Ranges of wide rows are divided, down to this length."""
+_REFERENCE_WEIGHT = 0.25
+"""Reference tables are usually small, so their shard gets this fraction of another one's space."""
 _UNCHECKED_ROWS = 2048
-"""Any query holds so many rows at a time, so they are copied without asking whether they are very wide."""
+"""Any query holds so many rows at a time, so a cached table gets them without a check for long values."""
 
 # The unit of these costs is the time in which DuckDB scans one rowid, about 4 ns.
 QUERY_COST = 600_000
@@ -295,7 +298,8 @@ class ExtentCache:
                 return
         with self._maps.connect() as connection:
             new_rows = sum(len(other.rowids) for other in replaced if other.extent is None)
-            if new_rows > _UNCHECKED_ROWS and has_long_values(connection, table.maps.name):
+            is_known = table.rowid_bytes > 0 and new_rows <= _UNCHECKED_ROWS
+            if not is_known and has_long_values(connection, table.maps.name):
                 return
             extent = read_extent(connection, table.maps.name, rowids, table.selection, max_bytes)
         if extent is not None:
@@ -322,6 +326,17 @@ class ExtentCache:
             if extent.is_mostly_dead or (is_idle and (size_bytes > max_bytes or extent.may_have_dead)):
                 part.extent, size_bytes = None, size_bytes - extent.size_bytes
         return size_bytes <= max_bytes
+
+
+def share_of_shard(catalog: Catalog, number: int) -> float:
+    """Return a shard's part of a database's space for extents. A shard without keys, as that of views, needs none."""
+    weights = {
+        shard: _REFERENCE_WEIGHT if table.is_reference else 1.0
+        for table in catalog.tables.values()
+        if table.unique_keys or table.indexes
+        for shard in table.placements
+    }
+    return weights[number] / sum(weights.values()) if number in weights else 0.0
 
 
 def _unchecked_extent(table: _Table, part: _Range) -> Extent | None:

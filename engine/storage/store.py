@@ -30,7 +30,7 @@ from ..types import Parameters
 from ..wal.log import EntryKind
 from . import shard
 from .commit_log import CommitLog
-from .extent_cache import ExtentCache
+from .extent_cache import ExtentCache, share_of_shard
 from .failures import REOPEN_HINT
 from .flush_reason import FlushReason
 from .key_map import KeyMaps
@@ -200,7 +200,7 @@ class ShardStore:
             shutil.disk_usage(scratch).free // _EXTENT_DISK_SHARE,
             _MAX_EXTENT_BYTES,
         )
-        return total_bytes // max(1, len(catalog.shards))
+        return int(total_bytes * share_of_shard(catalog, self.number))
 
     def read_applied(self) -> None:
         """Set `applied` to the last WAL sequence number stored in the shard's file. Raises errors.Error."""

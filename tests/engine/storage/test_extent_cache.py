@@ -243,3 +243,19 @@ def test_a_compaction_step_leaves_the_other_rows_readable(session):
     assert not queries_by_rowid(session, READ.replace(f"range({ROWS})", f"range(3, {ROWS})"))
     session.execute("DELETE FROM t WHERE id LIKE 'none%'")
     check_old_rows(session)
+
+
+def test_shards_without_keys_leave_their_space_to_the_others():
+    with Database.open(shards=2) as database, database.session() as session:
+        session.execute("CREATE TABLE keyed (id INT PRIMARY KEY, v INT)")
+        session.execute(
+            "CREATE INCREMENTAL MATERIALIZED VIEW sums AS SELECT v, count(*) n FROM keyed GROUP BY v"
+        )
+
+        def shares():
+            catalog = database.gateway.catalog
+            return [extent_cache.share_of_shard(catalog, shard.number) for shard in catalog.shards]
+
+        assert shares() == [0, 0.5, 0.5, 0]
+        session.execute("CREATE TABLE small (id INT PRIMARY KEY) REFERENCE")
+        assert shares() == pytest.approx([1 / 9, 4 / 9, 4 / 9, 0])
