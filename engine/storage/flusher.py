@@ -150,10 +150,7 @@ class Flusher:
 
     def _count_demanded_flushes(self) -> dict[int, int]:
         """Return how often each shard has been flushed for the sake of queries."""
-        return {
-            number: store.memtable.flushes[FlushReason.QUERY] + store.memtable.flushes[FlushReason.OVERLAY]
-            for number, store in list(self._stores.items())
-        }
+        return {number: store.memtable.demanded_flushes for number, store in list(self._stores.items())}
 
     def _has_work(self) -> bool:
         """Return whether rows are pending or an extent is due. Otherwise the next write starts a new thread."""

@@ -76,6 +76,8 @@ class Memtable:
         self.flushes = Counter(dict.fromkeys(FlushReason, 0))
         self.flush_s = _FIRST_FLUSH_S
         """This estimates how long a flush takes."""
+        self.deleted_rows = 0
+        """This counts the stored rows of large tables that flushed batches have deleted or replaced."""
         self.overlay_s = 0.0
         """This estimates how much time overlays have added to queries since the last flush."""
         self.was_flush_blocked = False
@@ -126,6 +128,11 @@ class Memtable:
     def has_point_writes(self) -> bool:
         """Return whether a point statement has written since the last flush began."""
         return self._active.size_bytes > 0
+
+    @property
+    def demanded_flushes(self) -> int:
+        """Return how often the shard has been flushed for the sake of queries."""
+        return self.flushes[FlushReason.QUERY] + self.flushes[FlushReason.OVERLAY]
 
     def is_flush_blocked(self) -> bool:
         """Return whether a checkpoint or compaction blocks the flush of buffered writes, and record that if so."""
@@ -332,7 +339,9 @@ class Memtable:
             for name, table in writes.tables.items():
                 maps, steps = self._key_maps.of(name), table.batched(number)
                 if maps is not None and maps.is_large():
-                    keyed.apply_by_rowid(maps, table, steps, self._rows.deleted_by(maps, table.writes))
+                    deleted = self._rows.deleted_by(maps, table.writes)
+                    keyed.apply_by_rowid(maps, table, steps, deleted)
+                    self.deleted_rows += len(deleted or ())
                 else:
                     for operation in steps:
                         keyed.apply(operation)

@@ -47,6 +47,7 @@ class ShardHistory:
     - `zones` has the key bounds of a sorted table's row groups.
     - `unfreed_rows` counts the rows that were moved since row groups were last freed.
     - `patience` multiplies the time for which the next round may make statements wait.
+    - `demanded_flushes` and `compressed_rows` are the memtable's counts at the last visit and checkpoint.
     """
 
     tidy: dict[str, tuple[int, int, int]] = field(default_factory=dict)
@@ -56,6 +57,8 @@ class ShardHistory:
     zones: dict[str, KnownZones] = field(default_factory=dict)
     unfreed_rows: int = 0
     patience: float = 1
+    demanded_flushes: int = 0
+    compressed_rows: int = 0
 
     def learn_order(self, other: ShardHistory) -> None:
         """Take over what another round has sorted, which would otherwise cost a scan of the whole sort key."""

@@ -38,6 +38,8 @@ _STEP_SLEEP_FACTOR, _SURVEY_SLEEP_FACTOR = 3, 9
 _MAX_SLEEP_S = 60.0
 """This is also the pause after an error or a restart of DuckDB, which a checkpoint may have caused."""
 _POLL_S, _POLL_SHARE = 0.002, 0.2
+_UNCOMPRESSED_ROWS = 1024
+"""So many scattered deletes cost a scan about a millisecond."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -190,6 +192,7 @@ class Compactor:
             if store.memory.is_filled_by_queries():
                 return False
             is_done = self._compact(store, history, None)
+            self._compress_deletes(store, history)
             store.key_maps.build_large(is_stopped=self._closing.is_set)
         except Exception as error:  # A bug must show in the log, rather than end all compaction.
             self.rounds["failed"] += 1
@@ -203,6 +206,26 @@ class Compactor:
         finally:
             for name in history.refused.keys() - known:
                 log.warning("%s", _skip_reason(name, history.refused[name]))
+
+    def _compress_deletes(self, store: ShardStore, history: ShardHistory) -> None:
+        """Write a checkpoint if recent deletes slow the scans of a shard that is in demand. Raises errors.Error.
+
+        For each vector with a deleted row, DuckDB compares 2,048 transaction IDs in every scan, until a checkpoint has
+        turned them into a bitmap. That is a fifth of the time of an aggregate, after a minute of scattered upserts.
+        """
+        memtable, began_s = store.memtable, time.monotonic()
+        is_in_demand, history.demanded_flushes = (
+            memtable.demanded_flushes > history.demanded_flushes,
+            memtable.demanded_flushes,
+        )
+        deleted_rows = memtable.deleted_rows
+        if (
+            is_in_demand
+            and deleted_rows - history.compressed_rows >= _UNCOMPRESSED_ROWS
+            and store.checkpoint()
+        ):
+            history.compressed_rows = deleted_rows
+        self._survey_s += time.monotonic() - began_s
 
     def _compact(self, store: ShardStore, history: ShardHistory, request: Request | None) -> bool:
         """Compact a shard's wasteful tables, and return False if the round gave way to other work.

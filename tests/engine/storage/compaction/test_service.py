@@ -11,6 +11,8 @@ import pytest
 from duckraft.engine.adapter import memory_budget
 from duckraft.engine.database import Database
 from duckraft.engine.storage.compaction import merge, policy, service, steps
+from duckraft.engine.storage.compaction.rounds import ShardHistory
+from duckraft.engine.storage.flush_reason import FlushReason
 from tests.engine.cluster.replication.in_process import Members, others
 from tests.engine.gateway.support import error_of, rows
 from tests.engine.legacy_tables import legacy_tables
@@ -259,3 +261,23 @@ def test_a_database_that_is_only_opened_briefly_collects_no_row_groups(tmp_path)
             database.session().execute("CREATE TABLE IF NOT EXISTS t (id INT)")
             database.session().execute("INSERT INTO t VALUES (1)")
             assert stored(database)[1] <= 2
+
+
+@pytest.mark.parametrize(
+    ("deleted", "reason", "is_written"),
+    [(2000, FlushReason.OVERLAY, True), (2000, FlushReason.AGE, False), (100, FlushReason.QUERY, False)],
+)
+def test_a_shard_in_demand_is_checkpointed_after_many_deletes(on_disk, deleted, reason, is_written):
+    session, compactor = on_disk.session(), on_disk.gateway.compactor
+    session.execute("CREATE TABLE t (id INT PRIMARY KEY)")
+    session.execute("INSERT INTO t FROM range(100000)")
+    store, history = on_disk.gateway.transactions.stores[0], ShardHistory()
+    compactor.close()
+    on_disk.gateway.transactions.flusher.close()
+    session.execute(f"DELETE FROM t WHERE id IN ({', '.join(str(40 * at) for at in range(deleted))})")
+    store.memtable.flush(reason)
+    before = store.checkpoints
+    for _ in range(2):
+        compactor._compress_deletes(store, history)
+    assert store.checkpoints - before == is_written
+    assert rows(session, "SELECT count(*) FROM t") == [(100000 - deleted,)]
