@@ -167,12 +167,13 @@ class Flusher:
 
 def _flush(store: ShardStore, reason: FlushReason) -> Collection[TableKey]:
     """Flush a shard's memtable, unless it is pinned or DuckDB is restarting. Return its tables; never raise."""
-    tables = store.memtable.tables
+    flushed: Collection[TableKey] = ()
     with _logging_errors("flush", store):
         store.supervisor.check()
+        tables = store.memtable.tables
         store.memtable.flush(reason, waits=False)
-        return tables
-    return ()
+        flushed = tables
+    return flushed
 
 
 def _follow(store: ShardStore, tables: Collection[TableKey]) -> None:

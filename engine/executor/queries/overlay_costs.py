@@ -13,6 +13,8 @@ from ...lazy import dataclass
 MIN_SLOW_S = 0.02
 """A query that is faster than this with its overlay never flushes."""
 _RUINOUS_SLOWDOWN, _USUAL_SLOWDOWN = 3, 2
+_LEAST_EXTRA = 0.25
+"""An overlay adds at least this share to a queued scan. Under such load, the estimates vary by more."""
 _MAX_GROWTH = 1.5
 """Load only ever adds time, so an estimate falls at once, but rises by at most this factor in each run."""
 _MIN_RUNS = 2
@@ -31,11 +33,12 @@ class OverlayCosts:
 
     def prefers_flush(self, flush_s: float, queued: int) -> bool:
         """Return whether the next query should wait for a flush that takes `flush_s`, with so many scans behind it."""
-        if self.overlaid_runs < _MIN_RUNS or self.overlaid_s < MIN_SLOW_S:
+        if self.overlaid_runs < _MIN_RUNS or max(self.overlaid_s, self.plain_s) < MIN_SLOW_S:
             return False
         plain_s = self.plain_s or self.overlaid_s / _USUAL_SLOWDOWN
         wasted_runs = self.runs_since_flush if self.overlaid_s >= _RUINOUS_SLOWDOWN * plain_s else 0
-        return (1 + queued + wasted_runs) * (self.overlaid_s - plain_s) > flush_s
+        extra_s = max(self.overlaid_s - plain_s, 0)
+        return (1 + wasted_runs) * extra_s + queued * max(extra_s, _LEAST_EXTRA * plain_s) > flush_s
 
     def note_run(self, duration_s: float, *, is_overlaid: bool) -> None:
         """Record the time that DuckDB took for a query's first rows."""

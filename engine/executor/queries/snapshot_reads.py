@@ -26,6 +26,8 @@ if TYPE_CHECKING:
 _COSTS = ShapePart[OverlayCosts]()
 _MAX_REPEATED_S = 0.1
 """A flush seldom overlaps a query that takes less than this, so repeating it then costs less than a transaction."""
+_MAX_REPEATED_BESIDE_COMMITS_S = 0.01
+"""Any commit spoils a query of several shards, and commits are ten times as frequent as flushes, or more."""
 
 
 class SnapshotRead:
@@ -56,7 +58,9 @@ class SnapshotRead:
             self._read_flushed(connection, numbers)
         elif not self._read_without_overlay(connection, numbers, filters, costs, arrival):
             self._wait_for_early_flushes(numbers)
-            may_repeat = costs.overlaid_s < _MAX_REPEATED_S and not gateway.sequences.may_advance(self._sql)
+            may_repeat = self._is_cheap_to_repeat(numbers, costs) and not gateway.sequences.may_advance(
+                self._sql
+            )
             snapshots.overlaid_reads.read(
                 numbers, filters, self._run, connection, self._give_up if may_repeat else None
             )
@@ -105,6 +109,12 @@ class SnapshotRead:
             costs.note_flush()
             self._read_flushed(connection, numbers)
         return may_wait
+
+    def _is_cheap_to_repeat(self, numbers: Collection[int], costs: OverlayCosts) -> bool:
+        """Return whether running the query again, if its snapshot is spoiled, should cost less than a transaction."""
+        if len(numbers) > 1 and self._context.gateway.transactions.flusher.is_active:
+            return max(costs.plain_s, costs.overlaid_s) < _MAX_REPEATED_BESIDE_COMMITS_S
+        return costs.overlaid_s < _MAX_REPEATED_S
 
     def _wait_for_early_flushes(self, numbers: Collection[int]) -> None:
         """Let the background flusher finish with any of these shards that it is about to flush, and record the wait."""

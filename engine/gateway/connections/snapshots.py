@@ -251,7 +251,8 @@ class SessionSnapshots:
             return
         self.admit(numbers)
         before = gate.commits
-        if before == self.commits_seen and gate.quiet and not (writers or self._connections.uploaded_rows):
+        is_calm = before == self.commits_seen and gate.quiet and not self._shared.flusher.is_active
+        if is_calm and not (writers or self._connections.uploaded_rows):
             # Nothing has committed recently, so rerunning after a concurrent commit is cheaper than taking a snapshot.
             self._shared.flush_memtables(numbers, FlushReason.QUERY)
             run()

@@ -49,3 +49,9 @@ def test_a_query_returns_to_an_overlay_that_has_become_cheap():
     costs = OverlayCosts()
     assert choices(0.005, 0.2, 0.001, costs)[2]
     assert not any(choices(0.005, 0.006, 0.001, costs)[RUNS // 2 :])
+
+
+def test_queued_scans_flush_although_load_has_made_the_overlay_look_free():
+    costs = OverlayCosts(plain_s=0.05, overlaid_s=0.04, overlaid_runs=9)
+    assert costs.prefers_flush(0.02, queued=5)
+    assert not costs.prefers_flush(0.02, queued=0)
