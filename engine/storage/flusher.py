@@ -167,18 +167,17 @@ class Flusher:
 
 def _flush(store: ShardStore, reason: FlushReason) -> Collection[TableKey]:
     """Flush a shard's memtable, unless it is pinned or DuckDB is restarting. Return its tables; never raise."""
-    flushed: Collection[TableKey] = ()
+    tables = store.memtable.tables
     with _logging_errors("flush", store):
         store.supervisor.check()
-        tables = store.memtable.tables
         store.memtable.flush(reason, waits=False)
-        flushed = tables
-    return flushed
+    return tables
 
 
 def _follow(store: ShardStore, tables: Collection[TableKey]) -> None:
     """Extend the key maps and extents of some tables over their flushed rows. This never raises."""
     with _logging_errors("extend the key maps of", store):
+        store.supervisor.check()
         for maps in filter(None, map(store.key_maps.of, tables)):
             store.rows.follow(maps)
 
