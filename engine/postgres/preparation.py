@@ -540,6 +540,7 @@ def _session_state(state: PostgresClient, sql: str) -> tuple[object, ...]:
         role,
         state.rounds_numeric,
         context.settings.date_order,
+        context.connections.time_zone_setting,
         context.temporaries.names and context.gateway.names_epoch,
     )
 

@@ -36,7 +36,7 @@ _MAX_PERIOD_S = 10.0
 _EARLY_CPU_SHARE, _MAX_CREDIT_S = 0.3, 0.1
 """Early flushes take at most this share of a processor, and this much time in one burst."""
 _SHORT_FLUSH_S, _MAX_WAIT_S = 0.02, 0.05
-"""Queries wait for an early flush only if it should be as short as the first time, and for at most the second."""
+"""Queries wait only for an early flush that is expected to be short, and for a limited time."""
 
 
 class Flusher:

@@ -8,8 +8,6 @@ import pytest
 
 from duckraft.shell.process_image import TUNABLES, tune_allocator
 
-pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="it tunes glibc")
-
 MODULE = ["-m", "duckraft.shell"]
 
 

@@ -11,7 +11,7 @@ from __future__ import annotations
 from ...lazy import dataclass
 
 MIN_SLOW_S = 0.02
-"""A query that is faster than this with its overlay never flushes."""
+"""A query that is faster than this, with and without its overlay, never flushes."""
 _RUINOUS_SLOWDOWN, _USUAL_SLOWDOWN = 3, 2
 _LEAST_EXTRA = 0.25
 """An overlay adds at least this share to a queued scan. Under such load, the estimates vary by more."""
