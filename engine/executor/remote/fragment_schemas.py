@@ -1,11 +1,12 @@
 """The row schemas of fragments come from DuckDB, and are cached per session and plan.
 
-The cache is bounded, and is cleared when any setting changes. Each entry belongs to one plan, which is valid for one
-catalog and one set of parameter types.
+The cache is bounded, and is cleared when the catalog or any setting changes. A bound plan is made for one set of
+parameter values, so those whose fragments have the same row types share an entry.
 """
 
 from __future__ import annotations
 
+from collections.abc import Hashable
 from typing import TYPE_CHECKING
 
 from ...adapter import duck
@@ -70,12 +71,16 @@ class FragmentSchemaCache:
     """This class caches the fragment schemas of the plans that one session has run."""
 
     def __init__(self) -> None:
-        self._settings_version = -1
-        self._known: BoundedCache[int, tuple[Plan, FragmentSchemas]] = BoundedCache(_PLANS)
-        """The key is the plan's `id`. The entry references the plan, so that the id cannot be reused."""
+        self._versions = (-1, -1)
+        self._known: BoundedCache[Hashable, tuple[Plan, FragmentSchemas]] = BoundedCache(_PLANS)
+        """Each entry references its plan, so that a key which is the plan's `id` cannot be reused."""
 
-    def of(self, plan: Plan, settings_version: int) -> FragmentSchemas:
+    def of(self, plan: Plan, catalog_version: int, settings_version: int) -> FragmentSchemas:
         """Return the cached fragment schemas of a plan, to which the caller may add more."""
-        if settings_version != self._settings_version:
-            self._settings_version, self._known = settings_version, BoundedCache(_PLANS)
-        return self._known.setdefault(id(plan), (plan, {}))[1]
+        if (versions := (catalog_version, settings_version)) != self._versions:
+            self._versions, self._known = versions, BoundedCache(_PLANS)
+        types = tuple((each.name, each.row_type, tuple(each.states)) for each in plan.all_fragments())
+        key = types if all(row_type for _, row_type, _ in types) else id(plan)
+        if key not in self._known:
+            self._known[key] = plan, {}
+        return self._known[key][1]

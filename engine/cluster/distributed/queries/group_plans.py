@@ -293,7 +293,9 @@ def cached_shard_keys(context: Context, table: Table, sql: str) -> tuple[PinnedR
 
 def _group_plan(context: Context, sessions: GroupSessions, plan: Plan, groups: Sequence[str]) -> GroupPlan:
     """Wrap a plan with its groups, whether it reads local data, and its cached fragment schemas."""
-    forms = sessions.fragment_schemas.of(plan, context.gateway.settings.version)
+    forms = sessions.fragment_schemas.of(
+        plan, context.gateway.catalog.version, context.gateway.settings.version
+    )
     return GroupPlan(plan, groups, _reads_here(groups, plan), forms)
 
 
