@@ -93,8 +93,11 @@ def test_a_snapshot_flushes_only_the_shards_of_fragments_with_costly_overlays(
     monkeypatch.setattr(OverlayCosts, "prefers_flush", lambda *_: prefers_flush)
     monkeypatch.setattr(commit_pauses, "_BUSY_S", 0)
     with Database.open(None, shards=2) as database, database.session() as writer:
-        writer.execute('CREATE TABLE "T ""1" (k INTEGER PRIMARY KEY) SHARD BY HASH (k)')
-        writer.execute("CREATE TABLE unrelated (k INTEGER PRIMARY KEY) REFERENCE")
+        for name, bound in (('"T ""1"', 100), ("unrelated", 0)):  # Their rows get different shards.
+            writer.execute(
+                f"CREATE TABLE {name} (k INTEGER PRIMARY KEY)"
+                f" SHARD BY RANGE (k) (VALUES LESS THAN ({bound}), MAXVALUE)"
+            )
         reader, stores = database.session(COORDINATOR), database.gateway.transactions.stores
 
         def total(snapshot):
@@ -106,8 +109,8 @@ def test_a_snapshot_flushes_only_the_shards_of_fragments_with_costly_overlays(
 
         hints = Hint.PLANNED | Hint.OVER_VIEWS
         assert total(Snapshot(0, hints, Ticket("", 1, 1))) == [(None,)]
-        writer.execute("INSERT INTO unrelated VALUES (1)")
-        writer.execute('INSERT INTO "T ""1" VALUES (7)')
+        writer.execute("INSERT INTO unrelated VALUES (1), (2)")
+        writer.execute('INSERT INTO "T ""1" VALUES (3), (4)')
         assert total(Snapshot(pause_ms, hints, Ticket("", 1, shape))) == [(7,)]
         pending = {name for store in stores.values() for _, name in store.memtable.tables}
         assert pending == ({"unrelated"} if flushes else {"unrelated", 't "1'})
