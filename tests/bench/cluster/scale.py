@@ -1,8 +1,8 @@
 """This benchmark measures how much throughput more nodes give, each with one replication group.
 
 All nodes share this machine's cores, so capacity is derived from CPU time. The *capacity* is the number of
-operations per CPU second of the busiest node, so its ratio to the server's is the speed-up. Clients are spread over all
-nodes, and know nothing of the shards. The table is the `usual` one of the benchmark `changes`, with its rollup.
+operations per CPU second of the busiest node, so its ratio to the server's is the speed-up. Each node has four clients,
+which know nothing of the shards. The table is the `usual` one of the benchmark `changes`, with its rollup.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ from tests.bench.writes.producers import Write, upsert_of
 from tests.faults.cluster.orders import TENANTS, Orders, count_rows
 
 PARTS = ("cpu", "interpreter")
-CLIENTS = 8
+CLIENTS_PER_NODE = 4
 _IDLE_S, _SAMPLING_S, _SAMPLES_PER_S = 3.0, 5, 100
 _MAX_IDLE_SHARE, _MAX_IDLE_READINGS = 0.15, 40
 _OF_TENANT = "FROM orders WHERE tenant = %s"
@@ -43,11 +43,11 @@ _SERIAL_TABLE = "CREATE TABLE notes (id bigserial PRIMARY KEY, tenant int, body 
 class Client:
     """A client runs one operation per call, on its own connection and its own keys. `added` counts its new rows."""
 
-    def __init__(self, connection, orders, number):
+    def __init__(self, connection, orders, number, count):
         self.added = 0
         self._cursor, self._orders, self._rng = connection.cursor(), orders, random.Random(number)
         self._new_numbers = itertools.count(orders.rows + number * 10**9)
-        self._loaded = range(orders.rows * number // CLIENTS, orders.rows * (number + 1) // CLIENTS)
+        self._loaded = range(orders.rows * number // count, orders.rows * (number + 1) // count)
         self._queries = itertools.cycle(_DASHBOARD)
 
     def dashboard(self):
@@ -123,9 +123,10 @@ def _loaded(bench, contestant, orders):
         target, nodes = deployment.target, itertools.cycle(deployment.cluster.nodes)
         orders.create(target)
         stack.enter_context(target.connect()).execute(_SERIAL_TABLE + target.on)
+        count = CLIENTS_PER_NODE * len(deployment.cluster.nodes)
         clients = [
-            Client(stack.enter_context(deployment.at(next(nodes)).connect()), orders, at)
-            for at in range(CLIENTS)
+            Client(stack.enter_context(deployment.at(next(nodes)).connect()), orders, at, count)
+            for at in range(count)
         ]
         yield deployment.cluster, clients
         expected = orders.rows + sum(client.added for client in clients)
