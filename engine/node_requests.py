@@ -149,17 +149,15 @@ class EndPrepared(_Plain):
         return f"{'COMMIT' if self.commits else 'ROLLBACK'} PREPARED {quote_string(self.name)}"
 
 
-@dataclass(slots=True)
+@dataclass(frozen=True, slots=True)
 class Snapshot:
     """Begin a transaction on a new snapshot, and return the names of the prepared transactions.
 
     Commits wait until `Validate`, for at most pause_ms. With 0 they do not wait, and a busy group refuses (55P03).
-    `ticket` is that of the query which will read the snapshot. Earlier releases ignore it.
     """
 
     pause_ms: int
     hints: Hint = Hint.NONE
-    ticket: Ticket | None = None
     parameters: ClassVar[Parameters] = None
 
     @property

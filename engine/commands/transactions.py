@@ -16,7 +16,6 @@ from ..catalog.standby import standby_write_error
 from ..dml.temporary import record_temporaries
 from ..errors import LockTimeoutError, Notice, NotSupportedError, OperationalError, ProgrammingError, Reason
 from ..executor.context import Context
-from ..executor.queries.fragment_flushes import flush_for_fragments
 from ..gateway.gateway import Gateway
 from ..gateway.results.result import Result
 from ..node_requests import Hint, Snapshot
@@ -324,10 +323,8 @@ def _hold_commits(context: Context, duration_s: float) -> Result:
             sqlstate="25001",
             hint="HOLD COMMITS starts its own transaction. COMMIT or ROLLBACK first.",
         )
-    if isinstance(request := context.call.request, Snapshot) and not request.pause_ms:
+    if isinstance(context.call.request, Snapshot) and not context.call.request.pause_ms:
         release_commits(context)
-        if request.ticket is not None and Hint.OVER_VIEWS in request.hints:
-            flush_for_fragments(context.gateway, request.ticket)  # No group has paused its commits yet.
         context.transaction.replace_pause(holds.watch())
     elif held is None:
         context.transaction.replace_pause(holds.hold(duration_s))

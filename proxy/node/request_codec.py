@@ -32,8 +32,6 @@ def encode(batch: Sequence[Request]) -> dict[str, Any]:
     fields: dict[str, Any] = {"requests": [*map(_encode, batch)]}
     if type(last := batch[-1]) is Execute and (last.ticket or last.encoding):
         fields |= {"ticket": last.ticket, "encoding": last.encoding}
-    elif type(last) is Snapshot and last.ticket:
-        fields["ticket"] = last.ticket
     return fields
 
 
@@ -51,8 +49,6 @@ def _encode(request: Request) -> list[Any]:
     if type(request) is StageBatch:
         write = Execute(request.sql, request.parameters, request.hints, request.references)
         return ["StageBatch", request.checked, request.name, request.decides, *_encode(write)[1:]]
-    if type(request) is Snapshot:
-        return ["Snapshot", request.pause_ms, int(request.hints)]
     return [
         type(request).__name__,
         *(encode_tagged(getattr(request, name)) for name in request.__match_args__),
@@ -69,11 +65,8 @@ def decode(line: bytes) -> requests.Request | None:
         batch = [_decode(*request) for request in fields["requests"]]
     except Error as error:
         return requests.Malformed(error, fields["id"])
-    last = batch[-1]
-    if "ticket" in fields and type(last) is Execute:
+    if "ticket" in fields and type(last := batch[-1]) is Execute:
         last.ticket, last.encoding = fields["ticket"] and Ticket(*fields["ticket"]), fields["encoding"]
-    elif "ticket" in fields and type(last) is Snapshot:
-        last.ticket = Ticket(*fields["ticket"])
     arrow = fields.get("arrow", "")
     return requests.Statements(
         fields["id"],

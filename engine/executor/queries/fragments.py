@@ -7,7 +7,6 @@ the general statement path if the transaction has written or memory is short.
 from __future__ import annotations
 
 import re
-import time
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
@@ -19,7 +18,7 @@ from ...gateway.results.query_start import QueryStart, exact_arrow, unchecked_ar
 from ...gateway.results.result import Result
 from ...gateway.shards.binding import projection_sql
 from ...lazy import regex
-from ...node_requests import Execute, Hint, LastScans
+from ...node_requests import Hint, LastScans
 from ...parser.isolation import Isolation
 from ...parser.statement import Statement
 from ...types import Column
@@ -28,7 +27,6 @@ from ..admission import wait_for_slot
 from ..context import Context
 from ..layout_changes import MovedError
 from ..used_tables import lock_queried
-from .fragment_flushes import fragment_costs
 from .index_scans import run_index_scan
 from .memory import limit_bytes, needs_single_stream
 from .row_numbers import with_rowids
@@ -96,9 +94,7 @@ def run_fragment(context: Context, sql: str) -> Result | None:
         query_start = QueryStart(
             connection, query, wants_arrow=unchecked_arrow if is_plain else context.call.wants_arrow
         )
-        began_s = time.monotonic()
         query_start.run()
-        _note_run(context, sql, time.monotonic() - began_s, overlay)
         return query_start.result()
 
     narrowed = (
@@ -107,19 +103,6 @@ def run_fragment(context: Context, sql: str) -> Result | None:
         else run_index_scan(context, sql, None, None, lambda found: start(bind_views(sql, found, overlay)))
     )
     return start(text) if narrowed is None else narrowed
-
-
-def _note_run(context: Context, sql: str, run_s: float, overlay: PendingOverlay | None) -> None:
-    """Record the time of a fragment, by which the group decides whether to flush before the next snapshot."""
-    gateway, request = context.gateway, context.call.request
-    if isinstance(request, Execute) and request.ticket is not None:
-        tables = [
-            table for found in _PROJECTION.finditer(sql) if (table := _table_of(found, gateway.catalog))
-        ]
-        is_overlaid = overlay is not None and any(
-            overlay.affects(each, each.shard_numbers) for each in tables
-        )
-        fragment_costs(gateway, request.ticket, tables).note_run(run_s, is_overlaid=is_overlaid)
 
 
 def receive_rows(context: Context, sql: str, rows: pa.RecordBatchReader) -> Result | pa.RecordBatchReader:
@@ -152,20 +135,23 @@ def over_shards(sql: str, catalog: Catalog, overlay: PendingOverlay | None = Non
 
     Through the table's view, DuckDB would bind every column of every shard, which takes longer than many fragments run.
     """
+
     project = projection_sql if overlay is None else overlay.query
 
+    def table_of(found: re.Match[str]) -> Table | None:
+        return (
+            catalog.table(*(name[1:-1].replace('""', '"') for name in found.group(2, 3)))
+            if found[1]
+            else None
+        )
+
     def expanded(found: re.Match[str]) -> str:
-        return found[0] if (table := _table_of(found, catalog)) is None else f"({project(table, found[1])})"
+        return found[0] if (table := table_of(found)) is None else f"({project(table, found[1])})"
 
     if overlay is not None:  # A table may also be read in another form.
-        overlay.shadow(_PROJECTION.sub(lambda found: " " if _table_of(found, catalog) else found[0], sql))
+        overlay.shadow(_PROJECTION.sub(lambda found: " " if table_of(found) else found[0], sql))
 
     return _PROJECTION.sub(expanded, sql)
-
-
-def _table_of(found: re.Match[str], catalog: Catalog) -> Table | None:
-    """Return the table that a match of `_PROJECTION` reads, or None if it is no projection of a table."""
-    return catalog.table(*(name[1:-1].replace('""', '"') for name in found.group(2, 3))) if found[1] else None
 
 
 def _enter_snapshot(context: Context, sql: str) -> bool:

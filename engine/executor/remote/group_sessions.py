@@ -492,7 +492,7 @@ class GroupSessions:
         An open transaction is rolled back first. Commits there pause for at most `pause_ms`. Raises errors.Error.
         """
         yield from self.abort(group)
-        rows = yield from self._send_begin(group, Snapshot(pause_ms, self._snapshot_hints, self.ticket))
+        rows = yield from self._send_begin(group, Snapshot(pause_ms, self._snapshot_hints))
         return [str(row[0]) for row in rows]
 
     def value(self, group: str, request: Request, *, is_harmless: bool = False) -> Task[Any]:

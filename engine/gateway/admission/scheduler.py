@@ -45,11 +45,6 @@ class Scheduler:
         """Return about how many scans are queued, without waiting."""
         return len(self._waiters)
 
-    @property
-    def load(self) -> int:
-        """Return about how many scans are running or queued, without waiting."""
-        return len(self._policy.running) + len(self._waiters)
-
     def admit(self, running: Running, scan: Scan, is_urgent: Callable[[], bool]) -> None:
         """Wait for a slot, or until `is_urgent` returns true, and give the slot to a statement.
 

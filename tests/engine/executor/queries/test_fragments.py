@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import replace
 from unittest.mock import patch
 
 import pyarrow as pa
@@ -15,12 +14,10 @@ from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, QueryCanceledError
 from duckraft.engine.executor.privileges import permission
 from duckraft.engine.executor.queries.fragments import over_shards
-from duckraft.engine.executor.queries.overlay_costs import OverlayCosts
 from duckraft.engine.gateway.services.sessions import Client
-from duckraft.engine.node_requests import End, Execute, Hint, Snapshot, Ticket, Validate
+from duckraft.engine.node_requests import Execute, Hint
 from duckraft.engine.session import Session
 from duckraft.engine.tasks import complete
-from duckraft.engine.transactions import commit_pauses
 from duckraft.engine.wal.rows import INPUT_ROWS
 from tests.support.waiting import until
 
@@ -80,40 +77,6 @@ def test_a_fragment_reads_the_snapshot_without_being_checked_again(database: Dat
     other.execute('DELETE FROM "T ""1"')
     with patch.object(permission, "authorize", side_effect=AssertionError):
         assert complete(session.submit([TOTAL])).fetchall() == [(45,)]
-
-
-@pytest.mark.parametrize(
-    ("prefers_flush", "pause_ms", "shape", "flushes"),
-    [(True, 0, 1, True), (False, 0, 1, False), (True, 100, 1, False), (True, 0, 2, False)],
-    ids=["costly", "cheap", "other groups are paused", "another query"],
-)
-def test_a_snapshot_flushes_only_the_shards_of_fragments_with_costly_overlays(
-    rows_stay_pending, monkeypatch, prefers_flush, pause_ms, shape, flushes
-):
-    monkeypatch.setattr(OverlayCosts, "prefers_flush", lambda *_: prefers_flush)
-    monkeypatch.setattr(commit_pauses, "_BUSY_S", 0)
-    with Database.open(None, shards=2) as database, database.session() as writer:
-        for name, bound in (('"T ""1"', 100), ("unrelated", 0)):  # Their rows get different shards.
-            writer.execute(
-                f"CREATE TABLE {name} (k INTEGER PRIMARY KEY)"
-                f" SHARD BY RANGE (k) (VALUES LESS THAN ({bound}), MAXVALUE)"
-            )
-        reader, stores = database.session(COORDINATOR), database.gateway.transactions.stores
-
-        def total(snapshot):
-            complete(reader.submit([snapshot])).close()
-            complete(reader.submit([Validate()])).close()
-            rows = complete(reader.submit([replace(TOTAL, ticket=snapshot.ticket)])).fetchall()
-            complete(reader.submit([End(commits=False)])).close()
-            return rows
-
-        hints = Hint.PLANNED | Hint.OVER_VIEWS
-        assert total(Snapshot(0, hints, Ticket("", 1, 1))) == [(None,)]
-        writer.execute("INSERT INTO unrelated VALUES (1), (2)")
-        writer.execute('INSERT INTO "T ""1" VALUES (3), (4)')
-        assert total(Snapshot(pause_ms, hints, Ticket("", 1, shape))) == [(7,)]
-        pending = {name for store in stores.values() for _, name in store.memtable.tables}
-        assert pending == ({"unrelated"} if flushes else {"unrelated", 't "1'})
 
 
 def test_ddl_yields_to_fragments_that_lock_its_tables_in_another_order(database: Database) -> None:
