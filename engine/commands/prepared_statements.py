@@ -97,7 +97,11 @@ def record_source(context: Context, source: str, catalog: Catalog) -> None:
     name = fold(significant(source)[1].identifier)
     if name in context.session.prepared:
         context.session.prepared[name] = replace(
-            context.session.prepared[name], source=source, dialect=context.settings.dialect, catalog=catalog
+            context.session.prepared[name],
+            source=source,
+            dialect=context.settings.dialect,
+            catalog=catalog,
+            time_zone_settings=context.session.time_zone_settings,
         )
 
 
@@ -110,13 +114,18 @@ def executed_by(context: Context, sql: str) -> Prepared | None:
 
 
 def translate_again(context: Context, sql: str) -> None:
-    """Translate an EXECUTE's prepared statement to DuckDB's SQL again if DDL has run since. Raises errors.Error."""
+    """Translate an EXECUTE's prepared statement again after DDL or a change of time zone. Raises errors.Error."""
     known, catalog = executed_by(context, sql), context.gateway.catalog
-    if known is None or known.catalog is None or has_same_definitions(known.catalog, catalog):
+    if known is None or known.catalog is None:
+        return
+    zone_settings = context.session.time_zone_settings
+    if has_same_definitions(known.catalog, catalog) and known.time_zone_settings == zone_settings:
         return
     with context.settings.in_dialect(known.dialect):
         body = number_parameters(Statement(context.frontend.in_duckdb(known.source)).prepared.body)
-    context.session.prepared[fold(known.name)] = replace(known, sql=body, written="", catalog=catalog)
+    context.session.prepared[fold(known.name)] = replace(
+        known, sql=body, written="", catalog=catalog, time_zone_settings=zone_settings
+    )
 
 
 def run_prepared(context: Context, command: PreparedCommand, parameters: Parameters) -> Result:

@@ -44,6 +44,8 @@ class Prepared:
     dialect: Dialect = Dialect.DUCKDB
     catalog: Catalog | None = None
     """`source` was translated for this catalog."""
+    time_zone_settings: object = None
+    """`source` was translated for the time zone that these gave the session."""
 
 
 class SessionState:
@@ -90,6 +92,11 @@ class SessionState:
     def client(self) -> Client:
         """Return the client that the session serves, with the role of its SET ROLE."""
         return self.security.client
+
+    @property
+    def time_zone_settings(self) -> object:
+        """Return the session's and the global setting of the time zone, for comparison. This runs no query."""
+        return self.connections.settings.get(" timezone"), self.gateway.settings.duckdb.get("timezone")
 
     def note_drawn(self, value: int | None) -> None:
         """Record the session's most recent sequence value, or None if that is no longer known."""

@@ -540,7 +540,7 @@ def _session_state(state: PostgresClient, sql: str) -> tuple[object, ...]:
         role,
         state.rounds_numeric,
         context.settings.date_order,
-        context.connections.time_zone_setting,
+        context.session.time_zone_settings,
         context.temporaries.names and context.gateway.names_epoch,
     )
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from ...adapter import duck
+from ...adapter.settings import BASELINE
 from ...parser.configuration import parse_configuration
 from ...parser.lexer import first_word
 from ...types import Parameters, quote_identifier, quote_string
@@ -17,6 +18,7 @@ Setting = tuple[str, Parameters]
 """This is the statement that this node ran for a setting. It is only compared, or passed to `statement`."""
 
 _VARIABLE_PREFIX = "VARIABLE "
+_AFFECT_RESULTS = frozenset(map(str.lower, BASELINE))
 _NOT_FORWARDED = frozenset({"consistency", "max_staleness", "failover_timeout", "duckraft_catalog_version"})
 """These settings control how this session uses the cluster, and are not forwarded."""
 
@@ -33,7 +35,19 @@ def settings(state: SessionState) -> dict[str, Setting]:
         for name, setting in state.connections.settings.items()
         if not name.startswith("duckraft_") and not _is_node_wide_pragma(setting[0])
     }
-    return own | of_duckdb
+    return own | of_duckdb | _inherited(state)
+
+
+def _inherited(state: SessionState) -> dict[str, Setting]:
+    """Return as session settings those global ones of this node that decide what the session's statements mean."""
+    shared, found = state.gateway.settings, dict[str, Setting]()
+    for name in sorted(shared.changed_names & _AFFECT_RESULTS):
+        own = state.connections.settings.get(key := f" {name}")
+        if own is None or parse_configuration(own[0]).resets:
+            value = shared.duckdb.get(name)
+            sql = f"RESET SESSION {name}" if value is None else f"SET SESSION {name} = {quote_string(value)}"
+            found[key] = sql, None
+    return found
 
 
 def settings_with_role(state: SessionState) -> dict[str, Setting]:

@@ -57,7 +57,7 @@ def apply_setting(gateway: Gateway, connections: SessionConnections, parsed: Con
         gateway.threads = duck.thread_count(connections.gateway)
     if scope == "VARIABLE" and verb == "SET":
         _propagate_variable(connections, name)
-    elif (
+    elif scope != "GLOBAL" and (
         name in _ON_ALL_CONNECTIONS
         or scope == "VARIABLE"
         or is_local

@@ -263,11 +263,6 @@ class SessionConnections:
         """Return the statements that reproduce the session's DuckDB settings on a new connection, by key."""
         return self._settings
 
-    @property
-    def time_zone_setting(self) -> tuple[str, Parameters] | None:
-        """Return the statement that set the session's time zone, or None. Unlike `time_zone`, this runs no query."""
-        return self._settings.get(" timezone")
-
     def apply_to_shards(self, key: str, sql: str, parameters: Parameters = None) -> None:
         """Repeat a statement that the gateway has run on every current and future shard connection.
 

@@ -28,6 +28,8 @@ class GlobalSettings:
         """These are duckraft's global settings that differ from their defaults."""
         self.duckdb: dict[str, str] = {}
         """These DuckDB settings were set globally, in this order. A restart applies them again."""
+        self.changed_names: frozenset[str] = frozenset()
+        """These DuckDB settings were set or reset globally."""
         self.emulated: dict[str, Value] = {}
         """These global DuckDB settings were set, and duckraft emulates them."""
         self.version = 0
@@ -45,6 +47,8 @@ class GlobalSettings:
 
     def store_duckdb(self, name: str, value: str | None) -> None:
         """Record the value of a global DuckDB setting as the latest, or forget it for None."""
+        self.note_change()  # Whoever sees the new value must find nothing cached for the old one.
+        self.changed_names |= {name}
         others = {known: kept for known, kept in self.duckdb.items() if known != name}
         self.duckdb = others if value is None else {**others, name: value}
 

@@ -87,13 +87,21 @@ def test_the_columns_of_a_file_are_read_each_time(connection, tmp_path):
         assert is_translated(connection, query)
 
 
-@pytest.mark.parametrize("is_prepared", [False, True])
-def test_a_translation_follows_the_time_zone(repeated, is_prepared):
+@pytest.mark.parametrize("is_global", [False, True])
+@pytest.mark.parametrize("form", ["simple", "extended", "PREPARE"])
+def test_a_translation_follows_the_time_zone(database, repeated, form, is_global):
     query = "SELECT to_char(to_timestamp(v), 'HH24 TZ') FROM t WHERE id = 1"
-    repeated.prepare_threshold = 0 if is_prepared else None
-    for zone, expected in (("UTC", "00 UTC"), ("America/New_York", "19 EST")):
-        repeated.execute(f"SET TimeZone = '{zone}'")
-        assert [repeated.execute(query).fetchone() for _ in range(3)] == [(expected,)] * 3
+    with psycopg.connect(repeated.info.dsn, autocommit=True, options="-c dialect=postgresql") as reader:
+        reader.prepare_threshold = 0 if form == "extended" else None
+        if form == "PREPARE":
+            reader.execute(f"PREPARE p AS {query}")
+            query = "EXECUTE p"
+        for zone, expected in (("UTC", "00 UTC"), ("America/New_York", "19 EST")):
+            if is_global:
+                database.session().execute(f"SET GLOBAL TimeZone = '{zone}'")
+            else:
+                reader.execute(f"SET TimeZone = '{zone}'")
+            assert [reader.execute(query).fetchone() for _ in range(3)] == [(expected,)] * 3
 
 
 def test_a_transaction_takes_the_ordinary_path(repeated):
