@@ -38,19 +38,24 @@ class CachedPlans:
         self._context = context
         self._plans: BoundedCache[tuple[str, str], CachedPlan] = BoundedCache(_CAPACITY)
         self._requested: BoundedCache[str, Handle] = BoundedCache(_REQUESTED_CAPACITY)
-        self._stamp = Stamp(context.gateway.catalog, None, 0, 0)
+        self._stamp = Stamp(context.gateway.catalog, None, 0, 0, 0)
 
     def stamp(self) -> Stamp:
         """Return the current stamp. It is the same object until anything that it covers has changed."""
-        stamp, gateway, revision = self._stamp, self._context.gateway, self._context.settings.revision
+        stamp, context, gateway = self._stamp, self._context, self._context.gateway
         if (
             stamp.catalog is not gateway.catalogs.current
             or stamp.names is not gateway.names_epoch
+            or stamp.temporaries_revision != context.temporaries.revision
             or stamp.settings_version != gateway.settings.version
-            or stamp.settings_revision != revision
+            or stamp.settings_revision != context.settings.revision
         ):
             stamp = self._stamp = Stamp(
-                gateway.catalog, gateway.names_epoch, gateway.settings.version, revision
+                gateway.catalog,
+                gateway.names_epoch,
+                context.temporaries.revision,
+                gateway.settings.version,
+                context.settings.revision,
             )
             self._plans.clear()
         return stamp

@@ -105,17 +105,21 @@ def _control_transaction(context: Context, statement: Statement, parameters: Par
     with recording(context.execution):
         result = transact(context, statement, parameters)
     if context.transaction.has_changed_names:
-        _invalidate_names(context)
+        _invalidate_names(context, is_shared=context.transaction.has_changed_shared_names)
     return result
 
 
-def _invalidate_names(context: Context) -> None:
-    """Invalidate all sessions' cached name resolutions and plans, after DDL or the end of a transaction with DDL.
+def _invalidate_names(context: Context, *, is_shared: bool) -> None:
+    """Invalidate cached name resolutions and plans, after DDL or the end of a transaction with DDL.
 
-    An object outside the catalog may have been created, dropped or rolled back.
+    An object outside the catalog may have been created, dropped or rolled back. Other sessions keep theirs unless it
+    `is_shared`, since a temporary table is an ordinary step of jobs that run every few seconds.
     """
-    context.gateway.invalidate_names()
-    context.transaction.note_changed_names(is_open=context.connections.transactions.explicit is not None)
+    context.temporaries.revision += 1
+    if is_shared:
+        context.gateway.invalidate_names()
+    is_open = context.connections.transactions.explicit is not None
+    context.transaction.note_changed_names(is_open=is_open, is_shared=is_shared)
 
 
 def _fast_path(context: Context, statement: Statement, parameters: Parameters) -> Result | None:
@@ -196,6 +200,9 @@ def _general_path(
     answered = settings.show_setting(context, statement) or utility.run_special_call(context, statement)
     if answered is not None:
         return answered
+    is_shared = statement.kind in _NAME_CHANGING_KINDS and not temporary.changes_only_temporaries(
+        context, statement
+    )
     call = _call_with_files if statement.may_read_text_files else _call_handler
     if statement.is_temporary and statement.kind is StatementKind.CREATE_TABLE:
         result = on_commit.create(
@@ -206,7 +213,7 @@ def _general_path(
     if statement.is_temporary or (context.temporaries.names and statement.kind in _DROP_OR_ALTER):
         temporary.record_temporaries(context)
     if statement.kind in _NAME_CHANGING_KINDS:
-        _invalidate_names(context)
+        _invalidate_names(context, is_shared=is_shared)
     return result
 
 

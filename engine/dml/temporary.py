@@ -153,6 +153,14 @@ def targets_temporary(context: Context, statement: Statement) -> bool:
     )
 
 
+def changes_only_temporaries(context: Context, statement: Statement) -> bool:
+    """Return whether DDL that has not run yet creates or drops a temporary table or view, and nothing else."""
+    if statement.object_kind not in ("TABLE", "VIEW"):
+        return False
+    drops_one = statement.kind is StatementKind.DROP and len(statement.listed_names or ()) == 1
+    return statement.is_temporary or (drops_one and targets_temporary(context, statement))
+
+
 def used_defaults(context: Context, statement: Statement) -> Iterator[str]:
     """Yield the column defaults that a statement may evaluate for temporary tables. Raises errors.Error."""
     for write in (statement, *statement.nested_writes) if context.temporaries.definitions else ():

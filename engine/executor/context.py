@@ -107,6 +107,11 @@ class Context(NamedTuple):
         return self.call.wants_arrow or self.settings.wants_exact
 
     @property
+    def names_epoch(self) -> tuple[object, int]:
+        """Return a value that changes whenever an object outside the catalog may have changed for this session."""
+        return self.gateway.names_epoch, self.temporaries.revision
+
+    @property
     def plans_are_shared(self) -> bool:
         """Return whether this session plans queries exactly as any other would."""
         settings = self.settings

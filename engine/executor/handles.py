@@ -34,11 +34,13 @@ MAX_PLANNED_CHARS = 16_384
 class Stamp:
     """A `Stamp` is the state on which a statement's meaning and privileges depend. It compares by identity.
 
-    `names` covers the objects outside the catalog, and the two numbers cover DuckDB's settings and the session's.
+    `names` covers the shared objects outside the catalog. The numbers cover the session's temporary objects, DuckDB's
+    settings and the session's.
     """
 
     catalog: Catalog
     names: object
+    temporaries_revision: int
     settings_version: int
     settings_revision: int
 

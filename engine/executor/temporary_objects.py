@@ -24,6 +24,8 @@ class TemporaryObjects:
         """This transaction was open when the names were last recorded, and may yet be rolled back."""
         self.has_macros = False
         """This is true once the session has created macros, which no other session knows."""
+        self.revision = 0
+        """This counts the session's DDL on temporary tables and views, and the ends of its transactions."""
         self._has_state = False
 
     @property

@@ -19,6 +19,8 @@ class TransactionState:
         """The transaction pauses or watches commits with this, for a snapshot across replication groups."""
         self.has_changed_names = False
         """This is true if the transaction may have created or dropped an object outside the catalog."""
+        self.has_changed_shared_names = False
+        """This is true if other sessions may see such an object."""
         self._moved_rows: tuple[Transaction | None, RowBuffer] | None = None
 
     def replace_pause(self, pause: CommitPause | None) -> CommitPause | None:
@@ -26,9 +28,10 @@ class TransactionState:
         previous, self.commit_pause = self.commit_pause, pause
         return previous
 
-    def note_changed_names(self, *, is_open: bool) -> None:
+    def note_changed_names(self, *, is_open: bool, is_shared: bool) -> None:
         """Record that names may have changed. If the transaction is still open, its end changes them again."""
         self.has_changed_names = is_open
+        self.has_changed_shared_names = is_open and (is_shared or self.has_changed_shared_names)
 
     def moved_rows(self, transaction: Transaction | None, create: Callable[[], RowBuffer]) -> RowBuffer:
         """Return the buffer in which a group keeps the rows that exchanges have sent to a transaction."""

@@ -130,7 +130,7 @@ class Gateway:
         self.has_foreign_functions = False
         """This is true once a user has loaded an extension or attached a database, which may add functions."""
         self.names_epoch = object()
-        """This token is replaced whenever the names of attached or temporary objects may have changed."""
+        """This token is replaced whenever objects outside the catalog, such as attached ones, may have changed."""
         self.derived: dict[object, tuple[object, Any]] = {}
         """Only `catalog_cache.py` uses these cached values, each with what it was derived from."""
         self.settings = GlobalSettings()

@@ -541,7 +541,7 @@ def _session_state(state: PostgresClient, sql: str) -> tuple[object, ...]:
         state.rounds_numeric,
         context.settings.date_order,
         context.session.time_zone_settings,
-        context.temporaries.names and context.gateway.names_epoch,
+        context.temporaries.names and context.names_epoch,
     )
 
 

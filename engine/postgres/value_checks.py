@@ -106,8 +106,8 @@ class ValueCheckCache:
         session, rounds = state.session, state.rounds_numeric
         if guards_all:
             return value_checks_for(session, sql, kind, rounds=rounds, guards_all=True)
-        gateway = session.context.gateway
-        version = (gateway.catalog.version, rounds, session.context.temporaries.names and gateway.names_epoch)
+        context = session.context
+        version = (context.gateway.catalog.version, rounds, context.temporaries.names and context.names_epoch)
         if self._version != version:
             self._version, self._found = version, BoundedCache(_CACHE_SIZE)
         if sql in self._found:

@@ -75,7 +75,7 @@ class Namespace:
 
     def _in_duckdb(self, sort: ReferenceKind) -> Names:
         """Return the names of one kind that DuckDB lists in all databases, cached until the next DDL."""
-        epoch = (self._context.gateway.names_epoch, self._context.gateway.catalog.version)
+        epoch = (self._context.names_epoch, self._context.gateway.catalog.version)
         if epoch != self._epoch:
             self._epoch, self._duckdb_names = epoch, {}
         if sort not in self._duckdb_names:

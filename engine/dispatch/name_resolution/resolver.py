@@ -106,7 +106,7 @@ class Resolver:
             settings,
             gateway.catalog.version,
             gateway.catalog.sequences,  # Sequences can be created and dropped within one catalog version.
-            gateway.names_epoch,
+            context.names_epoch,
         )
 
     def _resolve(self, sql: str, *, only_names: bool) -> _Resolved:

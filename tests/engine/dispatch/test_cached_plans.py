@@ -9,6 +9,7 @@ from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
 from duckraft.engine.executor.layout_changes import OutdatedTranslationError
 from duckraft.engine.gateway.services.sessions import Client
+from duckraft.engine.views.maintenance import maintain
 from tests.support.waiting import until
 
 READ, WRITE = "SELECT v FROM t WHERE k = ?", "UPDATE t SET v = v + ? WHERE k = ?"
@@ -159,3 +160,41 @@ def test_an_outdated_translation_does_not_borrow_the_plan_of_its_shape(database)
     session.execute("ALTER TABLE t ADD more INT")
     with pytest.raises(OutdatedTranslationError):
         warm(session).run(handle, [1, 1])
+
+
+@pytest.mark.parametrize(
+    "statements",
+    [
+        ["CREATE TEMP TABLE t AS SELECT 1 AS k, 7 AS v", "DROP TABLE t"],
+        ["CREATE TEMP VIEW w AS SELECT 1", "DROP VIEW temp.w"],
+        ["BEGIN", "CREATE OR REPLACE TEMP TABLE w (i INT)", "COMMIT"],
+    ],
+)
+def test_a_plan_outlasts_the_temporary_tables_of_other_sessions(database, statements):
+    session, other = warm(database.session()), database.session()
+    for sql in statements:
+        other.execute(sql)
+        assert run_cached(session, READ, 1) == [(0,)]
+
+
+def test_the_end_of_a_transaction_outdates_the_plans_that_its_ddl_has(database):
+    session, other = database.session(), database.session()
+    other.execute("ATTACH ':memory:' AS side")
+    for first, is_shared in ("CREATE TABLE side.a (i INT)", True), ("CREATE TEMP TABLE a (i INT)", False):
+        other.execute("BEGIN")
+        other.execute(first)
+        other.execute("CREATE TEMP TABLE b (i INT)")
+        before, own = session.stamp(), other.stamp()
+        other.execute("ROLLBACK")
+        assert other.stamp() is not own
+        assert (session.stamp() is not before) == is_shared
+
+
+def test_the_compaction_of_an_incremental_view_keeps_all_plans(database):
+    other = database.session()
+    other.execute("CREATE INCREMENTAL MATERIALIZED VIEW total AS SELECT v, count(*) n FROM t GROUP BY v")
+    other.execute("INSERT INTO t VALUES (10, 1)")
+    session = database.session()
+    before = session.stamp()
+    assert maintain(other.context.gateway, other, ("main", "total")) == 1
+    assert session.stamp() is before
