@@ -25,7 +25,7 @@ class TemporaryObjects:
         self.has_macros = False
         """This is true once the session has created macros, which no other session knows."""
         self.revision = 0
-        """This counts the session's DDL on temporary tables and views, and the ends of its transactions."""
+        """This rises with each DDL statement of the session, and at the end of a transaction that had one."""
         self._has_state = False
 
     @property
