@@ -49,7 +49,7 @@ class Policy:
 
     `dead_share` and `dead_weight` apply to deleted rows; moving rows takes twice the share that freeing row groups
     does. `small_share` and `small_groups` apply to row groups that are less than a quarter full. With `sorts_all`, a
-    sorted table is merged into one run at any cost.
+    sorted table is merged into one run at any cost. Work that would move more than `max_rows` is left undone.
     """
 
     dead_share: float
@@ -57,6 +57,7 @@ class Policy:
     small_share: float
     small_groups: int
     sorts_all: bool = False
+    max_rows: float = math.inf
 
     def is_due(self, groups: Sequence[RowGroup], dead_share: float) -> bool:
         """Return whether a table has enough deleted rows or small row groups to be considered for compaction.
@@ -78,7 +79,7 @@ class Policy:
         if chosen and sum(group.weight for group in groups) <= 1:
             # All later rows move too, also those that are appended before the step.
             return [[range(chosen[0].start, groups[-1].start + groups[-1].rows + STEP_ROWS)]]
-        return list(_pack_steps(chosen))
+        return list(_pack_steps(chosen)) if sum(group.live for group in chosen) <= self.max_rows else []
 
     def _is_sparse(self, groups: Sequence[RowGroup]) -> bool:
         """Return whether the share of deleted rows in these row groups exceeds twice `dead_share`."""
@@ -92,6 +93,8 @@ class Policy:
 
 
 AUTOMATIC = Policy(dead_share=0.1, dead_weight=0.25, small_share=0.25, small_groups=16)
+INTERIM = replace(AUTOMATIC, max_rows=8 * STEP_ROWS)
+"""The other shards get this policy between the steps of a long round."""
 NEGLECTED = replace(AUTOMATIC, dead_share=0.3)
 """DuckDB's own vacuum gains nothing with fewer deleted rows."""
 EAGER = Policy(dead_share=0.01, dead_weight=0, small_share=0, small_groups=2)

@@ -16,7 +16,7 @@ from ...parser.sort_keys import order_by, sort_terms
 from ..store import ShardStore
 from . import policy
 from .merge import KnownZones, Merge, blocks_by_group, group_of, is_in_order, step_rows, unsorted_rows
-from .policy import STEP_ROWS, Policy, RowGroup, Step
+from .policy import AUTOMATIC, STEP_ROWS, Policy, RowGroup, Step
 from .row_groups import ShardTable, count_live, last_rowid_of, locate_row_groups, row_groups, tables_on
 from .sorted_runs import Zone, partition_merges, to_merge
 from .steps import ShardSteps, TopN, Wait, hides_rowid
@@ -45,6 +45,7 @@ class ShardHistory:
     - `ordered` has a table's sort key and highest rowid when it last needed no merge.
     - `tails` has the rowid from which a large table's rows have not been checked for their order.
     - `zones` has the key bounds of a sorted table's row groups.
+    - `last_policy` is the one under which `tidy` and `ordered` hold.
     - `unfreed_rows` counts the rows that were moved since row groups were last freed.
     - `patience` multiplies the time for which the next round may make statements wait.
     - `demanded_flushes` and `compressed_rows` are the memtable's counts at the last visit and checkpoint.
@@ -55,10 +56,18 @@ class ShardHistory:
     ordered: dict[str, tuple[_Terms, int]] = field(default_factory=dict)
     tails: dict[str, int] = field(default_factory=dict)
     zones: dict[str, KnownZones] = field(default_factory=dict)
+    last_policy: Policy = AUTOMATIC
     unfreed_rows: int = 0
     patience: float = 1
     demanded_flushes: int = 0
     compressed_rows: int = 0
+
+    def use(self, policy: Policy) -> None:
+        """Begin a round under a policy, and forget that tables needed no work if it may do more than the last."""
+        if policy.max_rows > self.last_policy.max_rows:
+            self.tidy.clear()
+            self.ordered.clear()
+        self.last_policy = policy
 
     def learn_order(self, other: ShardHistory) -> None:
         """Take over what another round has sorted, which would otherwise cost a scan of the whole sort key."""
@@ -82,6 +91,7 @@ class Round:
 
     def tables_to_compact(self, is_wanted: Callable[[ShardTable], bool]) -> list[ShardTable]:
         """Return the wanted tables that need compaction: those with dead rows, small row groups or bad order."""
+        self._history.use(self._policy)
         with self._store.key_maps.connect() as connection:
             tables = tables_on(connection, self._store.number)
         for known in (self._history.tidy, self._history.ordered, self._history.tails, self._history.zones):
@@ -209,7 +219,7 @@ class Round:
             known = self._history.zones[table.name] = KnownZones(terms)
         with self._store.key_maps.connect() as connection:
             zones = known.of(connection, table, groups)
-        chosen = to_merge(zones, _MERGE_RATIO, policy.STEP_ROWS // 2)
+        chosen = to_merge(zones, _MERGE_RATIO, policy.STEP_ROWS // 2, self._policy.max_rows)
         for step in self._policy.steps(groups):
             chosen += [zone for zone in zones if any(zone.rowids.start in rowids for rowids in step)]
         return {group_of(zone, groups) for zone in chosen}
@@ -238,7 +248,8 @@ class Round:
 
     def _is_large(self, table: ShardTable) -> bool:
         """Return whether a table is compacted in the background, and so large that a few row groups hardly count."""
-        return self._policy is policy.AUTOMATIC and table.stored_rows >= _LARGE_STEPS * policy.STEP_ROWS
+        is_background = self._policy in (policy.AUTOMATIC, policy.INTERIM)
+        return is_background and table.stored_rows >= _LARGE_STEPS * policy.STEP_ROWS
 
     def _has_unsorted_tail(self, table: ShardTable) -> bool:
         """Return whether enough rows have been appended out of order to a large sorted table. This scans only them."""

@@ -1,6 +1,9 @@
 """Compaction runs on a throttled background thread, and at once for VACUUM and OPTIMIZE TABLE.
 
 The thread begins with a write, and ends when no shard has changed since its last pass, so an idle database has none.
+
+Rewriting a large run takes minutes, in which the other shards would collect unsorted rows that every query reads. They
+therefore get *interim* rounds between its steps, which leave any long work for their own turn.
 """
 
 from __future__ import annotations
@@ -176,7 +179,7 @@ class Compactor:
                 _SURVEY_SLEEP_FACTOR * self._survey_s if failed == self.rounds["failed"] else _MAX_SLEEP_S
             )
 
-    def _visit(self, number: int) -> bool:
+    def _visit(self, number: int, *, is_interim: bool = False) -> bool:
         """Run background compaction on a shard, logging errors. Return False if it must be retried later."""
         from .rounds import ShardHistory  # Imported lazily: most short-lived databases never get here.
 
@@ -191,7 +194,7 @@ class Compactor:
         try:
             if store.memory.is_filled_by_queries():
                 return False
-            is_done = self._compact(store, history, None)
+            is_done = self._compact(store, history, None, is_interim=is_interim)
             self._compress_deletes(store, history)
             store.key_maps.build_large(is_stopped=self._closing.is_set)
         except Exception as error:  # A bug must show in the log, rather than end all compaction.
@@ -206,6 +209,19 @@ class Compactor:
         finally:
             for name in history.refused.keys() - known:
                 log.warning("%s", _skip_reason(name, history.refused[name]))
+
+    def _visit_others(self, number: int) -> float:
+        """Give the changed shards but one an interim round, and return the seconds until the next is due.
+
+        They stay queued for a full round. The round that is waiting gets at least half of the time.
+        """
+        with self._lock:
+            others = sorted(self._changed - {number})
+        began_s, surveyed_s = time.monotonic(), self._survey_s
+        for other in others:
+            self._visit(other, is_interim=True)
+        survey_s, self._survey_s = self._survey_s - surveyed_s, surveyed_s
+        return max(PERIOD_S, time.monotonic() - began_s, _SURVEY_SLEEP_FACTOR * survey_s)
 
     def _compress_deletes(self, store: ShardStore, history: ShardHistory) -> None:
         """Write a checkpoint if recent deletes slow the scans of a shard that is in demand. Raises errors.Error.
@@ -227,12 +243,14 @@ class Compactor:
             history.compressed_rows = deleted_rows
         self._survey_s += time.monotonic() - began_s
 
-    def _compact(self, store: ShardStore, history: ShardHistory, request: Request | None) -> bool:
+    def _compact(
+        self, store: ShardStore, history: ShardHistory, request: Request | None, *, is_interim: bool = False
+    ) -> bool:
         """Compact a shard's wasteful tables, and return False if the round gave way to other work.
 
         An automatic round, which has no `request`, sleeps between its steps.
         """
-        from .policy import AUTOMATIC, COMPLETE, EAGER
+        from .policy import AUTOMATIC, COMPLETE, EAGER, INTERIM
         from .rounds import Round
         from .steps import ShardBusyError, ShardSteps
 
@@ -248,7 +266,8 @@ class Compactor:
         if request is None and changes % 2:
             return False
         steps = ShardSteps(self._shards, store)
-        policy = AUTOMATIC if request is None else COMPLETE if request.sorts_all else EAGER
+        background = INTERIM if is_interim else AUTOMATIC
+        policy = background if request is None else COMPLETE if request.sorts_all else EAGER
         round_ = Round(store, steps, policy, history)
         began_s = time.monotonic()
         tables = round_.tables_to_compact(is_wanted)
@@ -261,11 +280,14 @@ class Compactor:
             limit_s = MAX_WAIT_S if request else min(_MIN_WAIT_S * history.patience, MAX_WAIT_S)
             history.patience = 2 * limit_s / _MIN_WAIT_S
             moves = round_.compact(tables, partial(self._wait, limit_s))
+            interim_at_s = time.monotonic() + PERIOD_S
             while (took_s := self._step(moves, lambda: vacuum_lock.changes == changes)) is not None:
-                if request is None:
-                    self._closing.wait(_STEP_SLEEP_FACTOR * took_s)
-                else:
+                if request is not None:
                     request.report(round_.progress)
+                    continue
+                self._closing.wait(_STEP_SLEEP_FACTOR * took_s)
+                if not is_interim and time.monotonic() >= interim_at_s:
+                    interim_at_s = self._visit_others(store.number) + time.monotonic()
         except ShardBusyError:
             self.rounds["yielded"] += 1
             return False

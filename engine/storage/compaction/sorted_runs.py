@@ -47,11 +47,11 @@ def runs_of(groups: Iterable[Zone]) -> list[list[Zone]]:
     return sorted(runs, key=rows_in)
 
 
-def to_merge(groups: Iterable[Zone], ratio: float, min_rows: int) -> list[Zone]:
+def to_merge(groups: Iterable[Zone], ratio: float, min_rows: int, max_rows: float = math.inf) -> list[Zone]:
     """Return the row groups that should become one run, if any.
 
     The part of a run that smaller runs overlap is merged with them if they have at least `min_rows` rows, and it has
-    at most `ratio` times as many.
+    at most `ratio` times as many. The result has at most `max_rows` rows.
     """
     smaller, *others = runs_of(groups) or [[]]
     due = 0
@@ -59,6 +59,8 @@ def to_merge(groups: Iterable[Zone], ratio: float, min_rows: int) -> list[Zone]:
         hull = combine_zones(smaller)
         overlapped = [group for group in run if group.low < hull.high and hull.low < group.high]
         smaller += overlapped
+        if hull.rows + rows_in(overlapped) > max_rows:
+            break
         if overlapped and hull.rows >= min_rows and rows_in(overlapped) <= ratio * hull.rows:
             due = len(smaller)
     return smaller[:due]

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
 from duckraft.engine.database import Database
@@ -179,6 +181,25 @@ def test_scans_are_paused_for_longer_only_while_rounds_keep_yielding(on_disk, mo
             assert not any(compactor._visit(0) for _ in range(yields))
         assert compactor._visit(0)
     assert limits_s == [0.25, 0.5, 1, 2, 4, 5, 5, 0.25]
+
+
+@pytest.mark.usefixtures("small_steps")
+def test_a_long_merge_lets_other_shards_merge_their_small_runs(tmp_path, monkeypatch):
+    monkeypatch.setattr(policy, "INTERIM", replace(policy.INTERIM, max_rows=120))
+    monkeypatch.setattr(service, "_STEP_SLEEP_FACTOR", 0)
+    monkeypatch.setattr(service.Compactor, "_run", lambda _: None)
+    monkeypatch.setattr(service, "PERIOD_S", 0)
+    with Database.open(tmp_path, shards=2) as database:
+        session, runs = database.session(), []
+        session.execute(f"{TABLE} SHARD BY HASH (id) SORTED BY (k)")
+        for bounds in ((0, 400), (400, 800), (800, 880), (880, 960)):
+            session.execute(LOAD.format(*bounds))
+            session.execute("CHECKPOINT")
+        runs += rows(session, "SELECT runs FROM duckraft.sort_keys")
+        for number in (0, 1):
+            assert database.gateway.compactor._visit(number)
+            runs += rows(session, "SELECT runs FROM duckraft.sort_keys")
+    assert runs == [(4,), (3,), (1,)]
 
 
 def test_an_update_of_the_sort_key_moves_its_row_to_the_end(on_disk):

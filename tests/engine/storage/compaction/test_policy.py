@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from duckraft.engine.storage.compaction.policy import AUTOMATIC, STEP_ROWS, RowGroup
+from duckraft.engine.storage.compaction.policy import AUTOMATIC, INTERIM, STEP_ROWS, RowGroup
 
 FULL = (STEP_ROWS, STEP_ROWS)
 
@@ -38,3 +38,9 @@ def test_a_small_table_moves_up_to_its_end_in_one_step():
 def test_wide_rows_move_in_several_steps():
     steps = AUTOMATIC.steps(table((1000, 500), size_bytes=128 << 20))
     assert steps == [[range(start, start + 250)] for start in range(0, 1000, 250)]
+
+
+def test_an_interim_round_leaves_a_long_rewrite_for_later():
+    sparse = (STEP_ROWS, STEP_ROWS // 2)
+    assert len(INTERIM.steps(table(*[sparse] * 16))) == 8
+    assert INTERIM.steps(table(*[sparse] * 17)) == [] != AUTOMATIC.steps(table(*[sparse] * 17))
