@@ -32,17 +32,74 @@ _MAPPED_ROWS = 1 << 20
 """Shorter runs stay on the heap, because every mapping holds a file descriptor."""
 _MERGED_ROWS = 4096
 _FEW_HASHES = 4
-_SORTED_HASHES = 1024
-"""So many hashes are worth sorting, since neighbors then find their part of a run in the CPU's cache."""
+_BATCH_HASHES = 500
+"""NumPy keeps the GIL while it computes with at most this many elements."""
+_BUCKET_ROWS = 16
 _GROWTH = 4
 """A run is merged into its predecessor unless that is longer than `_MERGED_ROWS` and so many times its own length."""
+
+
+class Run:
+    """A `Run` has one or more `words` in ascending order. Its searches take hashes whose offset bits are zero."""
+
+    def __init__(self, words: Words) -> None:
+        self.words = words
+
+    def __len__(self) -> int:
+        return len(self.words)
+
+    @cached_property
+    def _directory(self) -> tuple[NDArray[np.uint32], np.uint64, int]:
+        """Return where a search begins for each prefix of a hash, the shift to a prefix, and the words to search.
+
+        Hashes are uniform, so each prefix has few words. Repeated ones only make searches longer.
+        """
+        count = len(self.words)
+        bits = max((count // _BUCKET_ROWS).bit_length() - 1, 1)
+        shift = np.uint64(64 - bits)
+        starts = self.words.searchsorted(np.arange(1 << bits, dtype=np.uint64) << shift)
+        length = min(int(np.diff(starts, append=count).max()) + 1, count)
+        return np.minimum(starts, count - length).astype(np.uint32), shift, length
+
+    def _search(self, values: Words) -> NDArray[np.intp]:
+        """Return for each value the position of the first word that is not less, or else that of the last word.
+
+        NumPy's search waits for memory at most of its steps, and releases the GIL. Here each step serves all values, so
+        their cache misses overlap: 125 values take a seventh of the time in a run of 2.5 million.
+        """
+        if len(values) > _BATCH_HASHES:
+            return self.words[:-1].searchsorted(values)
+        starts, shift, length = self._directory
+        positions = starts[(values >> shift).view(np.int64)].astype(np.intp)
+        while half := length // 2:
+            positions += (self.words[half - 1 :][positions] < values) * half
+            length -= half
+        return positions
+
+    def has(self, lowest: Words) -> NDArray[np.bool_]:
+        """Return for each hash whether a word has the same upper 42 bits."""
+        return (self.words[self._search(lowest)] ^ lowest) <= _OFFSET
+
+    def entries(self, lowest: Words) -> Words:
+        """Return the words that have the upper 42 bits of one of some hashes."""
+        words, last, starts = self.words, len(self.words) - 1, self._search(lowest)
+        if not len(starts := starts[(words[starts] ^ lowest) <= _OFFSET]):
+            return NONE
+        entries = words[starts]
+        has_more = ((words[np.minimum(starts + 1, last)] ^ entries) <= _OFFSET) & (starts < last)
+        if not len(starts := starts[has_more]):
+            return entries
+        ends = self._search(highest := entries[has_more] | _OFFSET)
+        ends += words[ends] <= highest
+        more = map(words.data.__getitem__, map(slice, (starts + 1).tolist(), ends.tolist()))
+        return np.frombuffer(b"".join((entries.data, *more)), np.uint64)
 
 
 @dataclass(frozen=True)
 class HashRuns:
     """A `HashRuns` holds the sorted runs of each segment, longest first."""
 
-    segments: Mapping[int, tuple[Words, ...]] = field(default_factory=dict)
+    segments: Mapping[int, tuple[Run, ...]] = field(default_factory=dict)
 
     def with_rows(self, hashes: Words, rowids: Words, scratch: Path | None) -> HashRuns:
         """Return a copy that also maps these hashes to these rowids, merging short runs."""
@@ -52,11 +109,11 @@ class HashRuns:
             number, is_inside = int(numbers[0]), numbers == numbers[0]
             # A lookup searches every run, and a segment gets hardly any more rows once the next has begun.
             if number not in segments and len(complete := segments.get(number - 1, ())) > 1:
-                segments[number - 1] = (_spill_if_large(_merged(complete), scratch),)
-            runs, run = list(segments.get(number, ())), np.sort(words[is_inside])
-            while runs and len(runs[-1]) <= max(_GROWTH * len(run), _MERGED_ROWS):
-                run = _merged([runs.pop(), run])
-            segments[number] = (*runs, _spill_if_large(run, scratch))
+                segments[number - 1] = (_as_run(_merged([run.words for run in complete]), scratch),)
+            runs, newest = list(segments.get(number, ())), np.sort(words[is_inside])
+            while runs and len(runs[-1]) <= max(_GROWTH * len(newest), _MERGED_ROWS):
+                newest = _merged([runs.pop().words, newest])
+            segments[number] = (*runs, _as_run(newest, scratch))
             words, numbers = words[~is_inside], numbers[~is_inside]
         return HashRuns(segments)
 
@@ -68,7 +125,7 @@ class HashRuns:
     def _views(self) -> list[tuple[int, memoryview]]:
         """Return the first rowid of each run's segment and the run's words, the newest run first."""
         return [
-            (number << SEGMENT_BITS, run.data)
+            (number << SEGMENT_BITS, run.words.data)
             for number, runs in sorted(self.segments.items(), reverse=True)
             for run in reversed(runs)
         ]
@@ -100,11 +157,11 @@ class HashRuns:
     def all_rowids(self, hashes: Words | list[int]) -> list[int]:
         """Return the ascending rowids that may have one of many hashes."""
         lowest, found = np.asarray(hashes, np.uint64) & ~_OFFSET, set[int]()
-        if len(lowest) >= _SORTED_HASHES:
-            lowest.sort()
-        for number, runs in self.segments.items():
-            for run in runs:
-                found.update((_entries(run, lowest) & _OFFSET | number << SEGMENT_BITS).tolist())
+        for start in range(0, len(lowest), _BATCH_HASHES):
+            batch = lowest[start : start + _BATCH_HASHES]
+            for number, runs in self.segments.items():
+                for run in runs:
+                    found.update((run.entries(batch) & _OFFSET | number << SEGMENT_BITS).tolist())
         return sorted(found)
 
     def may_have(self, hashes: Words) -> NDArray[np.bool_]:
@@ -112,7 +169,7 @@ class HashRuns:
         lowest, found = hashes & ~_OFFSET, np.zeros(len(hashes), np.bool_)
         for runs in self.segments.values():
             for run in runs:
-                found |= _has(run, lowest)
+                found |= run.has(lowest)
         return found
 
     def count_missing(self, hashes: Words, rowids: Words) -> int:
@@ -121,7 +178,7 @@ class HashRuns:
         for number in np.unique(numbers).tolist():
             wanted = np.sort(words[numbers == number])
             for run in self.segments.get(number, ()):
-                wanted = wanted[~contains(run, wanted)]
+                wanted = wanted[~contains(run.words, wanted)]
             missing += len(wanted)
         return missing
 
@@ -147,36 +204,12 @@ def _merged(runs: Sequence[Words]) -> Words:
     return run
 
 
-def _has(run: Words, lowest: Words) -> NDArray[np.bool_]:
-    """Return for each hash whether a sorted run has an entry with the same upper 42 bits."""
-    return (run[run[:-1].searchsorted(lowest)] ^ lowest) <= _OFFSET
-
-
-def _entries(run: Words, lowest: Words) -> Words:
-    """Return the entries of a sorted run that have the upper 42 bits of one of some hashes.
-
-    A search misses the CPU's cache at most of its steps, so only a hash with several entries gets a second one.
-    """
-    last = len(run) - 1
-    starts = run[:last].searchsorted(lowest)
-    is_hit = (run[starts] ^ lowest) <= _OFFSET
-    if not len(starts := starts[is_hit]):
-        return NONE
-    entries = run[starts]
-    has_more = ((run[np.minimum(starts + 1, last)] ^ entries) <= _OFFSET) & (starts < last)
-    if not len(starts := starts[has_more]):
-        return entries
-    ends = run.searchsorted(entries[has_more] | _OFFSET, "right")
-    more = map(run.data.__getitem__, map(slice, (starts + 1).tolist(), ends.tolist()))
-    return np.frombuffer(b"".join((entries.data, *more)), np.uint64)
-
-
-def _spill_if_large(run: Words, scratch: Path | None) -> Words:
-    """Move a large run to a memory-mapped scratch file, and return a small run as it is."""
-    if len(run) >= _MAPPED_ROWS:
+def _as_run(words: Words, scratch: Path | None) -> Run:
+    """Return the run of some sorted words, which are moved to a memory-mapped scratch file if they are many."""
+    if len(words) >= _MAPPED_ROWS:
         # A full disk must not stop the DELETE that would make room, so the run then stays on the heap.
         with suppress(OSError), tempfile.TemporaryFile(dir=scratch) as file:
-            file.write(run.data)
+            file.write(words.data)
             file.flush()
-            return np.frombuffer(mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ), np.uint64)
-    return run
+            return Run(np.frombuffer(mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ), np.uint64))
+    return Run(words)

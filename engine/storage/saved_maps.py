@@ -30,7 +30,7 @@ from .mapped_keys import MappedKey
 from .write_set import TableKey
 
 if TYPE_CHECKING:
-    from .hash_runs import HashRuns, Words
+    from .hash_runs import HashRuns, Run, Words
 
 log = logger("duckraft.key_maps")
 
@@ -60,8 +60,8 @@ class SavedMaps:
 
     def __init__(self, folder: Path) -> None:
         self._folder = folder
-        self._files: dict[int, tuple[Words, _RunFile]] = {}
-        """These runs have a file, by their `id`."""
+        self._files: dict[Run, _RunFile] = {}
+        """These runs have a file."""
 
     @property
     def exists(self) -> bool:
@@ -88,7 +88,7 @@ class SavedMaps:
 
     def write(self, token: int, maps: Mapping[tuple[TableKey, MappedKey], KeyMap]) -> bool:
         """Replace the saved maps by those of the checkpoint with `token`, and return whether any are saved now."""
-        files: dict[int, tuple[Words, _RunFile]] = {}
+        files: dict[Run, _RunFile] = {}
         try:
             if maps:
                 self._folder.mkdir(parents=True, exist_ok=True)
@@ -101,43 +101,43 @@ class SavedMaps:
             log.warning('could not save the key maps in "%s": %s', self._folder, error.strerror)
             files = {}
         self._files = files
-        self._remove_all_but({MANIFEST_NAME, *(file.name for _, file in files.values())} if files else set())
+        self._remove_all_but({MANIFEST_NAME, *(file.name for file in files.values())} if files else set())
         return bool(files)
 
     def _entry(
-        self, table: TableKey, key: MappedKey, known: KeyMap, files: dict[int, tuple[Words, _RunFile]]
+        self, table: TableKey, key: MappedKey, known: KeyMap, files: dict[Run, _RunFile]
     ) -> dict[str, Any]:
         """Give each run of a map a file, add it to `files`, and return the map's part of the manifest."""
         listed = []
         for segment, runs in known.runs.segments.items():
             for run in runs:
-                files[id(run)] = self._files.get(id(run)) or (run, self._write_run(segment, run))
-                listed.append(files[id(run)][1])
+                files[run] = self._files.get(run) or self._write_run(segment, run.words)
+                listed.append(files[run])
         return {"table": table, "key": astuple(key), "covered": known.covered, "runs": listed}
 
-    def _write_run(self, segment: int, run: Words) -> _RunFile:
+    def _write_run(self, segment: int, words: Words) -> _RunFile:
         """Write a run to a new file. Raises OSError."""
-        file = _RunFile(segment, f"{new_token():x}.run", run.nbytes, zlib.crc32(run.data))
-        (self._folder / file.name).write_bytes(run.data)
+        file = _RunFile(segment, f"{new_token():x}.run", words.nbytes, zlib.crc32(words.data))
+        (self._folder / file.name).write_bytes(words.data)
         return file
 
     def _restore(self, files: Iterable[_RunFile], covered: int) -> tuple[HashRuns, int] | None:
         """Return the runs in some files and the rowids that they cover, or None if one is missing or damaged."""
-        from .hash_runs import HashRuns  # Imported lazily: it needs NumPy.
+        from .hash_runs import HashRuns, Run  # Imported lazily: it needs NumPy.
 
-        segments: dict[int, tuple[Words, ...]] = {}
+        segments: dict[int, tuple[Run, ...]] = {}
         for file in files:
-            if (run := self._read_run(file)) is None:
+            if (words := self._read_run(file)) is None:
                 log.warning(
                     'rebuilding a key map, since "%s" is missing or damaged', self._folder / file.name
                 )
                 return None
+            self._files[run := Run(words)] = file
             segments[file.segment] = (*segments.get(file.segment, ()), run)
-            self._files[id(run)] = run, file
         return HashRuns(segments), covered
 
     def _read_run(self, file: _RunFile) -> Words | None:
-        """Return the run in a file, or None unless it is intact."""
+        """Return the words in a file, or None unless it is intact."""
         import numpy as np
 
         try:

@@ -61,3 +61,17 @@ def test_hashes_with_any_number_of_rows_find_exactly_these(count):
         runs = HashRuns().with_rows(hashes, np.arange(count, dtype=np.uint64), None)
         assert runs.all_rowids(wanted) == np.flatnonzero(np.isin(hashes, wanted)).tolist()
         assert runs.may_have(wanted).tolist() == np.isin(wanted, hashes).tolist()
+
+
+@pytest.mark.parametrize("count", [31, 32, 65, 5000])
+@pytest.mark.parametrize("is_skewed", [False, True])
+def test_the_directory_of_a_run_finds_what_a_scan_does(count, is_skewed):
+    chance = np.random.default_rng(count)
+    values = chance.integers(0, 2**42, 2 * count, np.uint64) << np.uint64(22)
+    values[:2] = 0, 2**64 - 2**22
+    hashes = values[chance.zipf(1.3, count) % count if is_skewed else chance.integers(0, count, count)]
+    rowids = np.arange(2**22 - count, 2**22, dtype=np.uint64)
+    runs = HashRuns().with_rows(hashes, rowids, None)
+    for wanted in (values[:20], values[-400:], values):
+        assert runs.all_rowids(wanted) == rowids[np.isin(hashes, wanted)].tolist()
+        assert runs.may_have(wanted).tolist() == np.isin(wanted, hashes).tolist()
