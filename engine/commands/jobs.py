@@ -1,4 +1,4 @@
-"""The primary runs background jobs: TTL deletes, and refreshes and compactions of materialized views.
+"""The primary runs background jobs: TTL deletes, and the refresh and maintenance of materialized views.
 
 A job runs ordinary statements, and only for committed table options. A TTL or a refresh has the privileges of its
 table's owner. A job keeps no state, so the next primary simply begins again. The jobs of one kind take turns in a
@@ -43,10 +43,12 @@ _MAX_REST_S = 1.0
 _TTL_SHARE = 0.1
 _WAIT_MIN_S, _WAIT_MAX_S = 0.05, 60.0
 """Expiry is checked every tenth of the TTL, within these bounds. No job waits longer for its first run."""
-_COMPACTION_S, _IDLE_COMPACTION_S = 2.0, 10.0
-"""These are the intervals between compactions of a view, and between checks of a view without deltas."""
-_COMPACTION_REST = 9
-"""After a compaction, all compactions rest for this multiple of its duration. Unmerged deltas cost a reader little."""
+_MAINTENANCE = "compaction"
+"""Clients know the job of view maintenance by this name."""
+_MAINTENANCE_S, _IDLE_MAINTENANCE_S = 2.0, 10.0
+"""These are the intervals between folds of a view's deltas, and between checks of a view without deltas."""
+_MAINTENANCE_REST = 9
+"""After a fold, all view maintenance rests for this multiple of its duration. Pending deltas cost a reader little."""
 _CONFLICTS = frozenset({"55P03", "55006", "40001", "40P01"})
 """A run that ends with such a SQLSTATE has not failed, but waits for other sessions."""
 
@@ -59,7 +61,7 @@ class Jobs:
     """This thread-safe scheduler runs the jobs of one database."""
 
     def __init__(self, gateway: Gateway) -> None:
-        self._workers = [_Worker(gateway, kind) for kind in ("ttl", "refresh", "compaction")]
+        self._workers = [_Worker(gateway, kind) for kind in ("ttl", "refresh", _MAINTENANCE)]
 
     def wake(self) -> None:
         """Have the jobs rescheduled, and start their threads if this is the primary. Raises errors.Error."""
@@ -112,7 +114,7 @@ class _Worker:
     def _should_run(self) -> bool:
         """Return whether the thread should run: there are jobs, and this database is open and takes writes."""
         catalog = self._gateway.catalog
-        has_jobs = (self._kind == "compaction" and catalog.has_incremental_views) or any(
+        has_jobs = (self._kind == _MAINTENANCE and catalog.has_incremental_views) or any(
             options.job_kind == self._kind for options in catalog.options.values()
         )
         return (has_jobs or bool(self._due_s)) and not self._is_closed and self._gateway.accepts_writes
@@ -134,8 +136,8 @@ class _Worker:
                 continue
             self._due_s[job] = self._run_once(*job) + time.monotonic()
 
-    def _postpone_compactions(self, rest_s: float) -> None:
-        """Let no view be compacted for this long, keeping their order."""
+    def _postpone_maintenance(self, rest_s: float) -> None:
+        """Let no view be maintained for this long, keeping their order."""
         until_s = time.monotonic() + rest_s
         jobs = sorted((job for job in self._due_s if job[1].is_incremental), key=self._due_s.__getitem__)
         self._due_s |= {job: max(self._due_s[job], until_s + 1e-6 * turn) for turn, job in enumerate(jobs)}
@@ -151,7 +153,7 @@ class _Worker:
         ]
         catalog = self._gateway.catalog
         if (
-            self._kind == "compaction"
+            self._kind == _MAINTENANCE
             and catalog.version != self._cleaned_version
             and catalog.has_incremental_views
         ):
@@ -174,7 +176,7 @@ class _Worker:
         try:
             rows = (
                 self._maintain(key, options)
-                if self._kind == "compaction"
+                if self._kind == _MAINTENANCE
                 else self._expire_or_refresh(key, options)
             )
         except Exception as error:  # A bug must show in the status, rather than end all jobs.
@@ -186,10 +188,10 @@ class _Worker:
         if rows is None:
             return wait_s
         due_at = None
-        if self._kind == "compaction":
-            rest_s = min(_COMPACTION_REST * took_s, max(took_s, _IDLE_COMPACTION_S), _WAIT_MAX_S)
-            self._postpone_compactions(rest_s)
-            wait_s = max(wait_s if rows else _IDLE_COMPACTION_S, rest_s + 1e-3)
+        if self._kind == _MAINTENANCE:
+            rest_s = min(_MAINTENANCE_REST * took_s, max(took_s, _IDLE_MAINTENANCE_S), _WAIT_MAX_S)
+            self._postpone_maintenance(rest_s)
+            wait_s = max(wait_s if rows else _IDLE_MAINTENANCE_S, rest_s + 1e-3)
         elif self._kind == "refresh":
             wait_s = max(wait_s - took_s, _WAIT_MIN_S)
         elif rows >= self._batch_rows(key):
@@ -219,13 +221,13 @@ class _Worker:
             )
             self._statuses[key] = replace(status, waits_for=reason)
             return min(_MAX_REST_S, _WAIT_MAX_S)
-        # A compaction reads with a superuser's privileges, and such messages quote values.
-        is_private = self._kind == "compaction" and isinstance(failure, DataError)
+        # View maintenance reads with a superuser's privileges, and such messages quote values.
+        is_private = self._kind == _MAINTENANCE and isinstance(failure, DataError)
         message = f"the view's query fails ({failure.sqlstate})" if is_private else failure.message
         if message != status.error and not self._is_closed:
             log.warning('job of "%s": %s', key[1] or SCHEMA, message, exc_info=failure is not error)
         self._statuses[key] = replace(status, error=message, waits_for="a retry after its error")
-        return _IDLE_COMPACTION_S if self._kind == "compaction" else min(_period_s(options), _WAIT_MAX_S)
+        return _IDLE_MAINTENANCE_S if self._kind == _MAINTENANCE else min(_period_s(options), _WAIT_MAX_S)
 
     def _batch_rows(self, key: _Key) -> int:
         """Return how many rows a TTL's next batch may delete."""
@@ -283,7 +285,7 @@ class _Worker:
                 gateway.catalogs.publish(replace(catalog, options={**catalog.options, key: after}))
 
     def _maintain(self, key: _Key, options: TableOptions) -> int | None:
-        """Build or compact an incremental view, and return the number of delta rows removed, or None if postponed.
+        """Build or maintain an incremental view, and return the number of delta rows removed, or None if postponed.
 
         The cleanup job instead drops the obsolete tables of such views, and returns None.
         """
@@ -309,9 +311,9 @@ class _Worker:
 
 
 def _period_s(options: TableOptions) -> float:
-    """Return the seconds between runs of a table's job: a TTL check, a refresh or a compaction."""
+    """Return the seconds between runs of a table's job: a TTL check, a refresh or view maintenance."""
     if not options.interval_s:
-        return _COMPACTION_S
+        return _MAINTENANCE_S
     ttl_period_s = min(_TTL_SHARE * options.interval_s, _WAIT_MAX_S)
     return max(_WAIT_MIN_S, ttl_period_s if options.ttl else options.interval_s)
 

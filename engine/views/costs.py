@@ -1,4 +1,4 @@
-"""The work that a view saves a query is estimated in units of one row that is scanned and aggregated.
+"""Estimates the work that a view saves a query, in units of one row that is scanned and aggregated.
 
 The statistics come from the view's state, which knows the rows of each tenant and of each time. A *tenant*
 is a value of the table's first sort column, or else of its shard key. No estimate can change a result.
@@ -122,7 +122,7 @@ def estimate(
     return Estimate(core, size, max(scanned - size.rows, 0), statistics.periods, scans_all_times)
 
 
-def note_compaction(gateway: Gateway, storage: CoreStorage, deltas: int) -> None:
+def note_fold(gateway: Gateway, storage: CoreStorage, deltas: int) -> None:
     """Outdate the statistics of a state that has grown or changed much."""
     statistics = _known(gateway).get(storage.state)
     if statistics is not None and deltas > max(statistics.whole.rows, FIXED_COST / _ZONED_ROW_COST) / 4:

@@ -93,7 +93,7 @@ class DeltaMerge:
         rows = f"SELECT * {unused and f'REPLACE ({unused})'} FROM ({rows}) WHERE {condition}"
         return f"FROM (SELECT {merge_select_list(core)} FROM ({rows}) GROUP BY {_names(core.identity)}) WHERE n > 0"
 
-    def compacted(self) -> str:
+    def folded(self) -> str:
         """Return SQL for the new values of those stored rows of a view that pending deltas change.
 
         Its `id` column names the rows of the state and of the deltas that it has used.

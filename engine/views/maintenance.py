@@ -1,4 +1,4 @@
-"""Maintenance builds the tables of incremental views, compacts their deltas, and drops obsolete tables.
+"""Maintenance builds the tables of incremental views, folds in their deltas, and drops obsolete tables.
 
 It runs ordinary statements in a superuser's session on the primary. A co-located state is computed by each
 replication group alone, so no rows move and no transaction spans groups. Each step can be interrupted, repeated, or run
@@ -22,7 +22,7 @@ from ..gateway.schema.user_types import inline_user_types
 from ..gateway.services.sessions import Client
 from ..parser.sort_keys import SortKey, sort_clause
 from ..types import Column, quote_identifier, quote_string
-from .costs import note_compaction
+from .costs import note_fold
 from .delta_merge import DELTA_ID, DeltaMerge
 from .storage import CoreStorage, full_name, incremental_views, stored_tables
 
@@ -36,7 +36,7 @@ _SCALAR_TYPE = re.compile(r"[A-Z_ ]+|DECIMAL\([\d,]+\)")
 _GROUP_WAIT_S = 10
 _BATCH_IDS = 100_000
 _FEW_DELTAS = 10_000
-"""The fixed cost of a compaction exceeds that of merging so many deltas in dozens of queries."""
+"""The fixed cost of a fold exceeds that of merging so many deltas in dozens of queries."""
 
 
 def maintain(gateway: Gateway, session: PrimarySession, key: Key, *, may_defer: bool = False) -> int:
@@ -46,7 +46,7 @@ def maintain(gateway: Gateway, session: PrimarySession, key: Key, *, may_defer: 
     """
     views = incremental_views(gateway)
     count = sum(
-        _at_each_site(gateway, session, storage, partial(_compact, gateway, storage, may_defer))
+        _at_each_site(gateway, session, storage, partial(_fold_pending, gateway, storage, may_defer))
         for storage in views.get(key).cores
         if storage.version is not None
     )
@@ -87,7 +87,7 @@ def _at_each_site(
     return count
 
 
-def _compact(
+def _fold_pending(
     gateway: Gateway, storage: CoreStorage, may_defer: bool, session: PrimarySession, group: str
 ) -> int:
     """Fold an incremental view's pending deltas into one state table, and return how many were removed."""
@@ -236,13 +236,13 @@ def _fold(
         session.execute("ROLLBACK")
         raise
     session.execute("COMMIT")
-    note_compaction(gateway, storage, count)
+    note_fold(gateway, storage, count)
     return count
 
 
 def _move_deltas(gateway: Gateway, session: PrimarySession, merge: DeltaMerge, *, is_whole: bool) -> int:
     """Write the new rows of a locked state table, delete the deltas that they cover, and return their number."""
-    state, query = merge.state, merge.recompute_sql() if is_whole else merge.compacted()
+    state, query = merge.state, merge.recompute_sql() if is_whole else merge.folded()
     session.execute(f"CREATE OR REPLACE TEMP TABLE {_WORK_TABLE} AS {inline_user_types(gateway, query)}")
     ((lowest,),) = session.execute(f"SELECT coalesce(min(id), 0) FROM {state}").fetchall()
     ids = [id_ for (id_,) in session.execute(f"SELECT id FROM {_WORK_TABLE} WHERE id IS NOT NULL").fetchall()]

@@ -154,7 +154,7 @@ def _keep_expired(context: Context, view: Definition) -> None:
 
 
 def _maintain(context: Context, key: Key, *, is_at_primary: bool) -> None:
-    """Build or compact an incremental view's stored rows on the primary, after checking its ownership.
+    """Build or maintain an incremental view's stored rows on the primary, after checking its ownership.
 
     Inside a transaction, this is left to the background job.
     """

@@ -1,4 +1,4 @@
-"""The cores of incremental views are stored in tables with generated names.
+"""Defines the tables, with generated names, that store the cores of incremental views.
 
 The names are digests of a core, its sort key, its tables' versions, and the settings that it is evaluated with. The
 state's also covers the versions of the delta tables, and is given to it only when it is complete. If a table of that
@@ -62,7 +62,7 @@ class CoreStorage:
         )
         """A query's match may depend on whether its conditions have these literals."""
         self.pending: dict[str, int] = {}
-        """The last compaction has left so many deltas in each group, or in the database "" itself."""
+        """The last fold has left so many deltas in each group, or in the database "" itself."""
         self._texts: dict[bool, str] = {}
         self._versions = {source.table.key: source.table.rows_version for source in core.sources}
         names = identifiers(full_compute_sql(core))

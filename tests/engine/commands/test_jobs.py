@@ -24,8 +24,8 @@ TTL = "ALTER TABLE t SET (ttl = '30 days', ttl_column = 'created')"
 @pytest.fixture(autouse=True)
 def _short_intervals(monkeypatch):
     monkeypatch.setattr(jobs, "_WAIT_MAX_S", 0.05)
-    monkeypatch.setattr(jobs, "_IDLE_COMPACTION_S", 0.05)
-    monkeypatch.setattr(jobs, "_COMPACTION_S", 0.05)
+    monkeypatch.setattr(jobs, "_IDLE_MAINTENANCE_S", 0.05)
+    monkeypatch.setattr(jobs, "_MAINTENANCE_S", 0.05)
     monkeypatch.setattr(jobs, "BATCH_ROWS", 2)
 
 

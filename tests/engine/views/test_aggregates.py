@@ -54,7 +54,7 @@ def test_an_aggregate_is_maintained_and_answers_coarser_groups(session, listed):
 
 @pytest.mark.slow
 def test_another_version_of_duckdb_rebuilds_only_aggregate_states(tmp_path, monkeypatch):
-    monkeypatch.setattr(jobs, "_COMPACTION_S", 60.0)
+    monkeypatch.setattr(jobs, "_MAINTENANCE_S", 60.0)
     with Database.open(tmp_path) as database:
         rows(session := database.session(), f"CREATE TABLE t AS {_ROWS.format(0, 60)}")
         create(session, "spread", "SELECT stddev(v) FROM t")

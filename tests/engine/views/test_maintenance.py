@@ -37,8 +37,8 @@ def stored(database, kind=""):
 @pytest.fixture
 def session(database, monkeypatch):
     monkeypatch.setattr(jobs, "_WAIT_MAX_S", 0.05)
-    monkeypatch.setattr(jobs, "_IDLE_COMPACTION_S", 0.2)
-    monkeypatch.setattr(jobs, "_COMPACTION_S", 0.2)
+    monkeypatch.setattr(jobs, "_IDLE_MAINTENANCE_S", 0.2)
+    monkeypatch.setattr(jobs, "_MAINTENANCE_S", 0.2)
     session = fill(database.session())
     rows(session, "SET view_rewrite = off")
     return session
@@ -237,7 +237,7 @@ def test_a_view_that_fails_to_bind_during_ddl_keeps_its_tables(database, monkeyp
 
 @pytest.mark.slow
 def test_a_second_builder_leaves_the_deltas_to_the_state_of_the_first(database, monkeypatch):
-    monkeypatch.setattr(jobs, "_COMPACTION_S", 60)
+    monkeypatch.setattr(jobs, "_MAINTENANCE_S", 60)
     session, create_table = fill(database.session()), maintenance._create
     rows(session, "SET view_rewrite = off", "ALTER TABLE t ALTER v TYPE BIGINT")
 

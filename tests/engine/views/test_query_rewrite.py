@@ -24,7 +24,7 @@ TABLE = (
 
 @pytest.fixture(autouse=True)
 def _no_compaction(monkeypatch):
-    monkeypatch.setattr(jobs, "_COMPACTION_S", 60.0)
+    monkeypatch.setattr(jobs, "_MAINTENANCE_S", 60.0)
 
 
 @pytest.fixture
@@ -147,7 +147,7 @@ def test_a_program_that_never_closes_its_connection_exits_cleanly():
     program = f"""if True:
         import duckraft
         from duckraft.engine.commands import jobs
-        jobs._COMPACTION_S = jobs._IDLE_COMPACTION_S = jobs._COMPACTION_REST = 0
+        jobs._MAINTENANCE_S = jobs._IDLE_MAINTENANCE_S = jobs._MAINTENANCE_REST = 0
         connection = duckraft.connect()
         for sql in {(*TABLE, f"CREATE INCREMENTAL MATERIALIZED VIEW m AS {TOTALS}")}:
             connection.execute(sql)

@@ -32,7 +32,7 @@ def fill(session):
 
 @pytest.fixture
 def database(database_with, monkeypatch):
-    monkeypatch.setattr(jobs, "_COMPACTION_S", 60.0)
+    monkeypatch.setattr(jobs, "_MAINTENANCE_S", 60.0)
     return database_with(fill)
 
 
