@@ -1,4 +1,4 @@
-"""A new session is assembled from its parts, and the callbacks of its transactions are connected to them."""
+"""Assembles a new session from its parts, and connects the callbacks of its transactions to them."""
 
 from __future__ import annotations
 

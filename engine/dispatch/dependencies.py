@@ -1,4 +1,4 @@
-"""The settings `enable_view_dependencies` and `enable_macro_dependencies` are emulated.
+"""Emulates the settings `enable_view_dependencies` and `enable_macro_dependencies`.
 
 They prevent dropping or renaming an object that a view or macro references. While a setting is on, it covers all views
 or macros of the database, whenever they were created, and applies to the statements of this node's clients.

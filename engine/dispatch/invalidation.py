@@ -1,4 +1,4 @@
-"""`default_transaction_invalidation_policy` and `current_transaction_invalidation_policy` are emulated.
+"""Emulates `default_transaction_invalidation_policy` and `current_transaction_invalidation_policy`.
 
 They decide whether a syntax or name error aborts a transaction. If it does not, each statement costs a savepoint, and
 the rows of a query are read before it returns.

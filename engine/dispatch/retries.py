@@ -1,4 +1,4 @@
-"""A statement that has had no effect is retried after certain failures.
+"""Retries a statement after certain failures, provided that it has had no effect.
 
 The stage `retry` repeats it after a change of layout, a deadlock or a lack of memory. A cached plan never retries, but
 leaves the statement to the pipeline. Only a restart of DuckDB needs a new statement, since the session must reconnect.

@@ -1,4 +1,4 @@
-"""The error for a missing table suggests a similar name, whichever layer has raised it.
+"""Adds a similar name to the error for a missing table, whichever layer has raised it.
 
 DuckDB's own suggestion is often a shard's table, which is hidden, or one of its built-in views. Every user may list all
 names, so a suggestion reveals nothing.

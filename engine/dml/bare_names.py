@@ -1,4 +1,4 @@
-"""Bare column names are qualified in a MERGE's NOT MATCHED clauses, where only one side is in scope.
+"""Qualifies bare column names in a MERGE's NOT MATCHED clauses, where only one side is in scope.
 
 At the gateway all clauses are evaluated in one query over both sides, so a name that both have would be ambiguous.
 DuckDB's parser locates these names. Names in subqueries may resolve locally, and are left to `name_capture.py`.

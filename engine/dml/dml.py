@@ -1,4 +1,4 @@
-"""An execution path is chosen for each INSERT, COPY, UPDATE, DELETE, MERGE and TRUNCATE.
+"""Chooses the execution path of each INSERT, COPY, UPDATE, DELETE, MERGE and TRUNCATE.
 
 An UPDATE or DELETE that each shard can evaluate alone runs there as the user's SQL. Any other, and every MERGE, is
 computed at the gateway and applied to the shards row by row (`computed_rows.py`, `merge.py`). `insert.py` and

@@ -1,4 +1,4 @@
-"""Duplicate keys in an upsert's input are reported, because DuckDB silently keeps only the first row of each."""
+"""Reports duplicate keys in an upsert's input, because DuckDB silently keeps only the first row of each."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The serial values or random UUID keys of an INSERT … VALUES are generated in advance and inlined.
+"""Generates the serial values or random UUID keys of an INSERT … VALUES in advance, and inlines them.
 
 The keys are then known in time to route the rows, and to lock them instead of the whole table.
 `gateway/sequences/blocks.py` ensures that no sequence value is issued twice.

@@ -1,4 +1,4 @@
-"""An INSERT's input rows get the names, types and defaults of their target columns.
+"""Gives an INSERT's input rows the names, types and defaults of their target columns.
 
 DuckDB validates the statement, and fills in the defaults of a VALUES list, using a temporary table like the target.
 `insert.py` routes the rows.

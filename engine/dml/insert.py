@@ -1,4 +1,4 @@
-"""An INSERT sends its rows to their shards.
+"""Runs an INSERT by sending its rows to their shards.
 
 It has three equivalent paths, from the most specific to the most general:
 - One shard runs the user's SQL if all keys of a VALUES list belong to it, or if the list is short and the table

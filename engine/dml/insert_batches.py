@@ -1,4 +1,4 @@
-"""Many rows are combined into a few INSERT statements, which DuckDB need not parse row by row.
+"""Combines many rows into a few INSERT statements, which DuckDB need not parse row by row.
 
 The rows come from `executemany`, or from pipelined messages of PostgreSQL's protocol. Each source
 decides whether its values mean the same in a batch.

@@ -1,4 +1,4 @@
-"""The literals or parameters of one column are converted to texts and a type, which mean the same in Arrow.
+"""Converts the literals or parameters of one column to texts and a type, which mean the same in Arrow.
 
 A literal is not its text: into an integer, `2.5e0` is 2 and `'2.5e0'` is 3, and into a string, `007` is `'7'`. A column
 is therefore converted by the type that it is written to or compared with, and not at all if any cell is in doubt.

@@ -1,4 +1,4 @@
-"""The staged rows of a write are checked against a `RowGuard` before any shard changes."""
+"""Checks the staged rows of a write against row-level security policies (a `RowGuard`) before any shard changes."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The rows of RETURNING are delivered in the form that the client wants.
+"""Delivers the rows of RETURNING in the form that the client wants.
 
 They are Python values, unless the client needs exact ones. Then they stay in Arrow
 (`gateway/results/row_references.py`).

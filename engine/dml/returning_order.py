@@ -1,4 +1,4 @@
-"""The RETURNING rows of an INSERT are put in input order, whichever shards produced them.
+"""Puts the RETURNING rows of an INSERT in input order, whichever shards produced them.
 
 A shard returns the rows of a plain INSERT in the order received. With conflict handling, DuckDB returns them in hash
 table order, so each row carries a *mark*: a hash of its identifying columns. Rows with the same mark keep their

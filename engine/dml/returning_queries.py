@@ -1,4 +1,4 @@
-"""A RETURNING list with a subquery, or with columns of a joined relation, is evaluated as a query of its own.
+"""Evaluates a RETURNING list that has a subquery, or columns of a joined relation, as a query of its own.
 
 DuckDB supports neither. The write runs without the list and stages its rows, each with the joined columns that the
 list needs. The query reads them before any shard changes, so that subqueries see the tables as they were before the

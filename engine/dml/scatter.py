@@ -1,4 +1,4 @@
-"""An Arrow batch is partitioned into one piece per shard.
+"""Partitions an Arrow batch into one piece per shard.
 
 Every row goes into exactly one piece, in its original order. The caller computes each row's shard.
 """

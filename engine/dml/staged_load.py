@@ -1,4 +1,4 @@
-"""Types that do not survive Arrow unchanged are bulk-loaded through a staging table at the gateway.
+"""Bulk-loads types that do not survive Arrow unchanged, through a staging table at the gateway.
 
 Unions lose a NULL member, lists of enums cannot be empty, nested structs cannot be sliced, and BIT and BIGNUM have no
 gather kernel. Such rows are staged once with their shard numbers, and each shard reads its own. Loads with

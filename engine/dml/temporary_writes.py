@@ -1,4 +1,4 @@
-"""A write to a temporary table is staged where DuckDB alone would reject it, or check too little.
+"""Stages a write to a temporary table where DuckDB alone would reject it, or check too little.
 
 - An INSERT, DELETE or TRUNCATE of rows that reference each other runs in rounds, which share one transaction
   (`gateway/connections/self_references.py`).

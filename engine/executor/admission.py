@@ -1,4 +1,4 @@
-"""Statements that are classified as scans pass through admission control.
+"""Passes the statements that are classified as scans through admission control.
 
 A client's statement queues at most once on the node that coordinates it, before it takes locks or a snapshot. Nested
 statements and internal sessions never queue. A query also queues in each group that it reads, by the `Ticket` that its

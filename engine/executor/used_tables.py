@@ -1,4 +1,4 @@
-"""The tables that a statement may use are found early, so that they can be locked before it is planned.
+"""Finds the tables that a statement may use, so that they can be locked before it is planned.
 
 A statement uses the tables that it names, those that its views and macros name, and those that its writes reach through
 foreign keys and triggers. If a name is computed at run time, as in `query_table(getvariable('t'))`, it uses all tables.

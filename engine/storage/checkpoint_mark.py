@@ -1,4 +1,4 @@
-"""An interrupted checkpoint is recognized by the marker that it leaves in DuckDB's own WAL file.
+"""Recognizes an interrupted checkpoint by the marker that it leaves in DuckDB's own WAL file.
 
 DuckDB's WAL is disabled (`RECOVERY_MODE 'no_wal_writes'`), but a checkpoint still records its start there, and removes
 the marker when it ends. The database file is consistent either way: its header alone selects the old or the new state.

@@ -1,4 +1,4 @@
-"""A statement's equality conditions are turned into key map lookups.
+"""Turns a statement's equality conditions into key map lookups.
 
 A map finds only identical values. SQL's `=` may also match different ones, under a collation or when it casts the
 column, and then no map is used.

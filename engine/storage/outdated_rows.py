@@ -1,4 +1,4 @@
-"""The stored rows that a DuckDB commit makes out of date are described for the extent cache."""
+"""Describes for the extent cache which stored rows a DuckDB commit makes out of date."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The operations of large prepared transactions on a shard are tracked while only the WAL has them.
+"""Tracks the operations of large prepared transactions on a shard while only the WAL has them.
 
 PREPARE TRANSACTION logs that its earlier WAL records become rows of the shard (`transactions/prepared.py`), and every
 replay inserts these rows. The preparing node defers the insert, because the transaction usually ends before the rows

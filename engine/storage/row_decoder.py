@@ -1,4 +1,4 @@
-"""Single rows are read from Arrow as the tuples of point statements, straight from the buffers.
+"""Reads single rows from Arrow as the tuples of point statements, straight from the buffers.
 
 The values equal those of DuckDB's client. Arrow's scalars take several times as long, and release the GIL.
 """

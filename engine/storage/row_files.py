@@ -1,4 +1,4 @@
-"""Rows are spooled to Arrow files, which several threads and processes may add and read concurrently.
+"""Spools rows to Arrow files, which several threads and processes may add and read concurrently.
 
 A file is complete once its name is returned. Nothing is fsynced, because the files are useless after a crash. The
 caller creates and removes the directory.

@@ -1,4 +1,4 @@
-"""Writes of single rows and of change batches (`change_batches.py`) are reduced to their net effect by key.
+"""Reduces the writes of single rows and of change batches (`change_batches.py`) to their net effect by key.
 
 In the WAL, single-row writes are ordinary SQL, which every release can replay one statement at a time:
 

@@ -1,4 +1,4 @@
-"""Large key maps are saved with each checkpoint, so that a restart need not read their tables again.
+"""Saves large key maps with each checkpoint, so that a restart need not read their tables again.
 
 A shard's folder has a file for each sorted run, which never changes, and a manifest that lists them with checksums. The
 manifest names a random *token*, which the same checkpoint has stored in the shard's file. Any later checkpoint of

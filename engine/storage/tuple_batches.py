@@ -1,4 +1,4 @@
-"""The rows of point writes are converted to Arrow, in the types that change batches have.
+"""Converts the rows of point writes to Arrow, in the types that change batches have.
 
 The arrays are built from their buffers, because `pa.array` imports pandas, which takes half a second.
 """

@@ -1,4 +1,4 @@
-"""A batch's keys on one shard are represented as sorted hashes, for locking.
+"""Represents a batch's keys on one shard as sorted hashes, for locking.
 
 Other statements lock shard key values, whose hash is therefore defined both for a column and for one value. A hash
 collision only makes a transaction wait.

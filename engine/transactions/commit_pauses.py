@@ -1,4 +1,4 @@
-"""Commits are paused briefly, so that a reader can take a consistent snapshot of several databases.
+"""Pauses commits briefly, so that a reader can take a consistent snapshot of several databases.
 
 The reader pauses the commits of each database, takes its snapshots, and releases the pauses. A pause that is not
 released expires, and a late release reports whether a commit has begun meanwhile. Neither readers nor commits starve.

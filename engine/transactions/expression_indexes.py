@@ -1,4 +1,4 @@
-"""A transaction's rows are checked against indexes whose expressions may fail.
+"""Checks a transaction's rows against indexes whose expressions may fail.
 
 DuckDB evaluates the expressions of a non-unique index only at commit, when the write is already in the WAL. A row for
 which `CAST(s AS INTEGER)` fails would then be committed, but could never be applied. The check rejects such a row with

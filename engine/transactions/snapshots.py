@@ -1,4 +1,4 @@
-"""Write conflicts under snapshot isolation are detected by the first-updater-wins rule.
+"""Detects write conflicts under snapshot isolation, by the first-updater-wins rule.
 
 DuckDB detects most conflicts on a row, but not an update against a concurrent delete. duckraft detects all of them
 at lock granularity: one key, or all of a table's rows on a shard. No transaction can therefore write what a commit

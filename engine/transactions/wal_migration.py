@@ -1,4 +1,4 @@
-"""When a directory's WAL is created, any per-shard logs of earlier versions are migrated into it.
+"""Migrates any per-shard logs of earlier versions into a directory's WAL when that is created.
 
 The commits that the shard files lack are copied, and ordinary recovery then replays them. The steps are:
 

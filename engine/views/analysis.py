@@ -1,4 +1,4 @@
-"""A view is analyzed to find its cores.
+"""Analyzes a view to find its cores.
 
 A rewritten query has the names and types of the original. A view that cannot be maintained is refused by name (0A000).
 """

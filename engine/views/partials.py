@@ -1,4 +1,4 @@
-"""A count, sum or extreme that a view does not store is derived from those that it does.
+"""Derives a count, sum or extreme that a view does not store from those that it does.
 
 The result is SQL over one stored group. A sum is meaningful only where the count of the same value is positive.
 """

@@ -1,4 +1,4 @@
-"""A statement is rewritten to run on the stored rows of incremental views.
+"""Rewrites a statement to run on the stored rows of incremental views.
 
 The result is that of the statement as it was written, and in any doubt that is what runs. Privileges and policies were
 applied to the user's own text before.

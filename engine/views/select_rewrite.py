@@ -1,4 +1,4 @@
-"""A SELECT is rewritten so that it reads a core in place of its tables.
+"""Rewrites a SELECT so that it reads a core in place of its tables.
 
 The SELECT keeps its clauses and groups the stored rows again. DuckDB thus evaluates coarser groups, ROLLUP, HAVING,
 windows, ORDER BY and LIMIT as it would have. What the core cannot answer is refused (0A000).

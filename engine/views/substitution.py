@@ -1,4 +1,4 @@
-"""The slots of cores are substituted into a query wherever its session can read their stored rows.
+"""Substitutes the slots of cores into a query wherever its session can read their stored rows.
 
 That is where it reads an incremental view, also through other views, and where a core answers one of its SELECTs.
 """

@@ -1,4 +1,4 @@
-"""Incremental views are suggested for the costliest repeated queries of a node.
+"""Suggests incremental views for the costliest repeated queries of a node.
 
 A view is suggested only after an example of each of its queries has been matched with it, and a scan of the table has
 shown that it would be chosen. The values of a WHERE clause never appear in it: their columns become keys.

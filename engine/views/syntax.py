@@ -1,4 +1,4 @@
-"""DuckDB's own syntax trees are read, searched and written, so each part keeps the meaning it has in its query.
+"""Reads, searches and writes DuckDB's own syntax trees, so that each part keeps the meaning it has in its query.
 
 Trees are never changed in place, and may therefore share nodes.
 """

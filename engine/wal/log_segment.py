@@ -1,4 +1,4 @@
-"""A log is written, read and verified in segments of one file each.
+"""Writes, reads and verifies the segments of a log, which are one file each.
 
 Neither an entry nor its length is trusted before its checksum matches. Memory use is bounded by the requested entry.
 The format is specified in docs/specifications/log-format.md. `log_recovery.py` handles damage, and `log.py` appends and

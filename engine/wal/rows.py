@@ -1,4 +1,4 @@
-"""The input rows of logged statements are serialized for the WAL.
+"""Serializes the input rows of logged statements for the WAL.
 
 Rows are stored as Arrow, or as a small DuckDB file if Arrow would alter their types. Arrow streams are compressed with
 LZ4 unless they are small.

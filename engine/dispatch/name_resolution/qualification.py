@@ -1,4 +1,4 @@
-"""Names are qualified so that they keep their meaning without the session's search path.
+"""Qualifies names so that they keep their meaning without the session's search path.
 
 A name is left alone if its meaning would not change, or if no object has it, since it may be a file or a DuckDB
 built-in. Objects outside the path are not found. Qualification is idempotent.

@@ -1,4 +1,4 @@
-"""Calls are inlined if they read the search path, or settings that the session emulates for DuckDB.
+"""Inlines the calls that read the search path, or settings that the session emulates for DuckDB.
 
 Calls in views, macros and defaults are not handled, since they would depend on the session that uses them.
 """

@@ -1,4 +1,4 @@
-"""A statement's outcome is added to the transaction's write sets, with its captured changes.
+"""Adds the rows of a change batch to the transaction's write sets, with its captured changes.
 
 Nothing here may fail for a reason in the data, so that a statement is buffered whole or not at all.
 """

@@ -1,4 +1,4 @@
-"""The new rows of a change batch are checked against other rows, by secondary unique keys and foreign keys.
+"""Checks the new rows of a change batch against other rows, by secondary unique keys and foreign keys.
 
 Every value is locked before it is looked up. A violation, or any doubt, raises UnsupportedError.
 """

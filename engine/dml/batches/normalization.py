@@ -1,4 +1,4 @@
-"""SQL that ORMs generate is rewritten into the equivalent forms that `syntax.py` reads."""
+"""Rewrites SQL that ORMs generate into the equivalent forms that `syntax.py` reads."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A change batch locks a few rows as any statement does, and many rows as one sorted array of hashes."""
+"""Locks the rows of a change batch: a few as any statement does, and many as one sorted array of hashes."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The current rows for many keys are looked up in the write set, in the memtable, and then by the key map.
+"""Looks up the current rows for many keys: in the write set, in the memtable, and then by the key map.
 
 The order matters, because a flush may move a row from the memtable to DuckDB at any time. A row whose key the
 transaction has locked cannot change, so the result for it is exact.

@@ -1,4 +1,4 @@
-"""Autocommit batches that wait for a table are locked, looked up, checked and committed as one.
+"""Lets the autocommit batches that wait for a table be locked, looked up, checked and committed as one.
 
 Most of a small batch's cost is fixed, so batches grow by themselves under load. Statements join if they have the same
 plan and settings, and disjoint keys. Each has been authorized, has locked its tables, and has evaluated its own source.

@@ -1,4 +1,4 @@
-"""INSERT, UPDATE, DELETE and MERGE are reduced to one form: a source, a key, and WHEN clauses.
+"""Reduces INSERT, UPDATE, DELETE and MERGE to the one form of a change batch: a source, a key, and WHEN clauses.
 
 Expressions stay text. All functions raise UnsupportedError for a statement that does not name its rows by value.
 """

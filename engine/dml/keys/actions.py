@@ -1,4 +1,4 @@
-"""The foreign key actions CASCADE, SET NULL and SET DEFAULT are built as SQL.
+"""Builds the SQL for the foreign key actions CASCADE, SET NULL and SET DEFAULT.
 
 Each is an ordinary statement on the child table, so its rows can move between shards, its own constraints are enforced
 and its triggers fire. If few rows are affected, only those are locked. The caller holds the locks that prevent new

@@ -1,4 +1,4 @@
-"""To be described or prepared, DML is rewritten into a form that DuckDB can bind.
+"""Rewrites DML into a form that DuckDB can bind, so that it can be described or prepared.
 
 A shard lacks the keys that duckraft enforces itself. A distributed table has no shard here and its name is a view, so
 its empty stand-in becomes the target.

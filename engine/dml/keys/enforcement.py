@@ -1,4 +1,4 @@
-"""To enforce cross-shard constraints, a write runs first, then its foreign key actions, then all checks.
+"""Enforces cross-shard constraints by running a write first, then its foreign key actions, then all checks.
 
 Checks come last, so rows that several foreign keys delete in turn are not reported as orphans in between. A chain of
 references may have any length.

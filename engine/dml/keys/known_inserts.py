@@ -1,4 +1,4 @@
-"""The constraints of a one-row INSERT are checked in advance, so that it can take the fast path.
+"""Checks the constraints of a one-row INSERT in advance, so that it can take the fast path.
 
 A row is admitted only if it violates no key. Any other takes the general path, which reports the error. `shapes.py`
 caches the shape, and `small_writes.py` inserts the row.

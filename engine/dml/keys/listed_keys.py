@@ -1,4 +1,4 @@
-"""Key values are extracted from an INSERT's VALUES list before it runs.
+"""Extracts the key values from an INSERT's VALUES list before it runs.
 
 The positions of the constants are recorded, so the values can be recomputed for each statement of the same shape. An
 uncertain result is None.

@@ -1,4 +1,4 @@
-"""Before DuckDB runs a write, its source is evaluated for the key values that it looks for and that it adds.
+"""Finds the key values that a write looks for and that it adds, by evaluating its source before DuckDB runs it.
 
 The write affects no row without one of these values. An INSERT is evaluated once, into the staging table from which it
 then runs. Any other source is evaluated twice, and so must be repeatable. `lock_scope.py` takes the locks.

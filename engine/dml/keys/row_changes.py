@@ -1,4 +1,4 @@
-"""A statement's possible effects on its target's rows are inferred from its text, and overestimated in doubt."""
+"""Infers from a statement's text what it may do to its target's rows, and overestimates that in doubt."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A table's rows are locked by the values of some of its unique keys."""
+"""Defines the unique keys by whose values a table's rows are locked."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The old and new rows of point statements are captured into the write sets (`catalog/capture.py`)."""
+"""Captures the old and new rows of point statements into the write sets (`catalog/capture.py`)."""
 
 from __future__ import annotations
 

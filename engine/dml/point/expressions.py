@@ -1,4 +1,4 @@
-"""A small subset of SQL expressions compiles to Python functions.
+"""Compiles a small subset of SQL expressions to Python functions, for the fast path.
 
 A function returns DuckDB's result or raises UnsupportedError, for example on overflow. It evaluates all operands, so
 that it does not miss an error that DuckDB finds by constant folding.

@@ -1,4 +1,4 @@
-"""The foreign keys of the rows that a point statement writes are checked mostly without DuckDB."""
+"""Checks the foreign keys of the rows that a point statement writes, mostly without DuckDB."""
 
 from __future__ import annotations
 

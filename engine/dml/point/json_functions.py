@@ -1,4 +1,4 @@
-"""DuckDB's JSON functions are reimplemented for the documents that Python reads and writes as DuckDB does.
+"""Reimplements DuckDB's JSON functions for the documents that Python reads and writes as DuckDB does.
 
 Any other document, such as one with a duplicate key or a very large number, raises UnsupportedError.
 """

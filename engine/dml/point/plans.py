@@ -1,4 +1,4 @@
-"""A database's point plans are cached by statement shape.
+"""Caches a database's point plans by statement shape.
 
 A shape is compiled only when it recurs after DuckDB has run it, so one-off statements cost nothing, and no statement
 succeeds here that DuckDB rejects. A plan is valid for one catalog version.

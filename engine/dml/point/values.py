@@ -1,4 +1,4 @@
-"""Values are cast exactly as in DuckDB, for the types that Python can represent without loss.
+"""Casts values exactly as DuckDB does, for the types that Python can represent without loss.
 
 A cast returns the same value that DuckDB's client would read back, or raises UnsupportedError.
 """

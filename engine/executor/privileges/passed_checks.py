@@ -1,4 +1,4 @@
-"""Successful privilege checks are cached until a GRANT, a REVOKE or DDL changes the catalog."""
+"""Caches successful privilege checks until a GRANT, a REVOKE or DDL changes the catalog."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A session's permission to run a statement is checked before any part of the statement runs.
+"""Checks a session's permission to run a statement, before any part of the statement runs.
 
 The embedding program and superusers pay one comparison. For all other clients, every statement is analyzed on every
 path, for what it reads, writes, calls and defines. A statement that cannot be analyzed is rejected (42501).

@@ -1,4 +1,4 @@
-"""The privileges for queries and DML are checked against what DuckDB's parser reports about them."""
+"""Checks the privileges for queries and DML, against what DuckDB's parser reports about them."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Missing privileges and tables are reported as errors. A denial says what would have to be granted."""
+"""Builds the errors for missing privileges and tables. A denial says what would have to be granted."""
 
 from __future__ import annotations
 

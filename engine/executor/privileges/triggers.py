@@ -1,4 +1,4 @@
-"""Privileges are checked both to create a trigger and to run its body.
+"""Checks the privileges to create a trigger, and those to run its body.
 
 A body runs with the privileges that the trigger's owner has when it fires, regardless of whose statement fires it. No
 temporary object of that session can take the place of an object that the body names.

@@ -1,4 +1,4 @@
-"""Right and full ASOF joins are rejected, because DuckDB 2.0 does not execute them reliably.
+"""Rejects right and full ASOF joins, because DuckDB 2.0 does not execute them reliably.
 
 If a partition of the right side has no left rows, it may omit the partition or never finish, even with one thread. An
 equivalent query needs an additional column, which `*` would show, so the user has to write it.

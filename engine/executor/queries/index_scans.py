@@ -1,4 +1,4 @@
-"""A query that selects few rows of a large table by key or index is narrowed to the key maps' candidates."""
+"""Narrows a query that selects few rows of a large table by key or index to the key maps' candidates."""
 
 from __future__ import annotations
 

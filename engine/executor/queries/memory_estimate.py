@@ -1,4 +1,4 @@
-"""A query's memory use is estimated from DuckDB's plan, without running the query.
+"""Estimates a query's memory use from DuckDB's plan, without running the query.
 
 The estimate multiplies DuckDB's row counts by the width of the columns that are scanned for each row. `memory.py` acts
 on it.

@@ -1,4 +1,4 @@
-"""DuckDB's profile of a plan over attached shards is broken down by fragment and shard.
+"""Breaks DuckDB's profile of a plan over attached shards down by fragment and shard.
 
 DuckDB runs such a plan as one query. In its operator tree, each union branch that reads one shard is that shard's part
 of a fragment, and the operators above the branches are the merge.

@@ -1,4 +1,4 @@
-"""A query is planned and started, and returns a streaming result."""
+"""Plans and starts a query, and returns its streaming result."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Queries are answered from the result cache, and their results fill it.
+"""Answers queries from the result cache, and fills it with their results.
 
 An entry records the write count that each of its shards had *before* the query began. While these counts, the schema
 and the settings are unchanged, nothing has committed since, and the query would read the same rows. Writers therefore

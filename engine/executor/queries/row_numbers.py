@@ -1,4 +1,4 @@
-"""Statements that reference `rowid` are rewritten to read the shards as the session's transaction sees them.
+"""Rewrites statements that reference `rowid` to read the shards as the session's transaction sees them.
 
 `planner/rowids.py` defines the numbers, and which tables get them.
 """

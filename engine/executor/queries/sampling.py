@@ -1,4 +1,4 @@
-"""Selectivities and distinct counts for the exchange stage are measured on samples of the shards.
+"""Measures selectivities and distinct counts for the exchange stage, on samples of the shards.
 
 Each sampling query runs once per version and size class of a table. If it fails, or would have to wait for the
 session's own transaction, it yields no estimate. It never fails the user's query.

@@ -1,4 +1,4 @@
-"""EXPLAIN ANALYZE has lines that compare the scanned and matched rows of each large table, and on pending rows."""
+"""Builds EXPLAIN ANALYZE's lines on the scanned and matched rows of each large table, and on pending rows."""
 
 from __future__ import annotations
 

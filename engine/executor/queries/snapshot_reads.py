@@ -1,4 +1,4 @@
-"""A query starts on a snapshot that has all committed rows: with an overlay of the pending ones, or after their flush.
+"""Starts a query on a snapshot that has all committed rows: with an overlay of the pending ones, or after their flush.
 
 Its text depends on the overlay, and so comes from a *binding* (`table_bindings.py`). A query flushes only if it has no
 filters, as in a transaction that has written, or if `overlay_costs.py` says so. One that has queued may share the

@@ -1,4 +1,4 @@
-"""Statements that a cluster rejects while it has no primary are retried.
+"""Retries the statements that a cluster rejects while it has no primary.
 
 Only attempts that had no effect are retried. A cancellation or `statement_timeout` ends the wait.
 `cluster/forwarding/forwarding.py` makes the attempts, and `duckraft.engine.gateway.services.cluster` finds the primary.

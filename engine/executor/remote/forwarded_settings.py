@@ -1,4 +1,4 @@
-"""A session's settings are expressed as statements that reproduce them in another session."""
+"""Expresses a session's settings as statements that reproduce them in another session."""
 
 from __future__ import annotations
 

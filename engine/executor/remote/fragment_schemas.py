@@ -1,4 +1,4 @@
-"""The row schemas of fragments come from DuckDB, and are cached per session and plan.
+"""Gets the row schemas of fragments from DuckDB, and caches them.
 
 The cache is bounded, and is cleared when the catalog or any setting changes. A bound plan is made for one set of
 parameter values, so those whose fragments have the same row types share an entry.

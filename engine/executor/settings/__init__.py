@@ -1,1 +1,1 @@
-"""DuckDB's settings are applied to a session's connections, or emulated if they cannot reach them."""
+"""Applies DuckDB's settings to a session's connections, or emulates those that cannot reach them."""

@@ -1,4 +1,4 @@
-"""Some DuckDB settings are stored but never reach DuckDB: duckraft emulates them, or they have no effect.
+"""Stores the DuckDB settings that never reach DuckDB, since duckraft emulates them or they have no effect.
 
 They accept the same values as in DuckDB, and `current_setting()` and `duckdb_settings()` show them. The other modules
 of this package and `dispatch/name_resolution` implement their effects.

@@ -1,4 +1,4 @@
-"""`enable_profiling` and `profiling_output` are emulated, so that only the user's statement is profiled.
+"""Emulates `enable_profiling` and `profiling_output`, so that only the user's statement is profiled.
 
 DuckDB keeps the profile of each connection's last statement. The session's connections therefore profile without
 output, and when a query's last row is read, the profile is taken from the connection that produced the rows.

@@ -1,4 +1,4 @@
-"""Every DuckDB setting is classified by what it may affect.
+"""Classifies every DuckDB setting by what it may affect.
 
 One DuckDB instance serves a node's sessions, replays its WAL and writes its shard files. A setting reaches that
 instance only if it is listed here as neutral or session-only. A setting added by a later DuckDB is rejected until it is

@@ -1,4 +1,4 @@
-"""A query reads all committed rows without a flush of its own, on a DuckDB snapshot that fits their versions.
+"""Lets a query read all committed rows without a flush of its own, on a DuckDB snapshot that fits their versions.
 
 Versions are taken first and the snapshot afterwards. If a flush has come between them, both are taken again.
 `snapshots.py` owns the snapshot, and `pending_overlay.py` adds the versions to the query.

@@ -1,4 +1,4 @@
-"""A transaction's uncommitted writes are overlaid on what the gateway connection sees.
+"""Overlays a transaction's uncommitted writes on what the gateway connection sees.
 
 The gateway connection sees only committed rows. A shard's uncommitted rows are visible only to its writer, the
 connection that wrote them. A fragment's rows on such a shard are therefore copied from the writer into a temporary

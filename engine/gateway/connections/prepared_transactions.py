@@ -1,4 +1,4 @@
-"""PREPARE TRANSACTION, COMMIT PREPARED and ROLLBACK PREPARED are implemented by internal commits.
+"""Implements PREPARE TRANSACTION, COMMIT PREPARED and ROLLBACK PREPARED by internal commits.
 
 `prepare` always leaves the session without a transaction. `end` either completes the whole transaction, or raises and
 leaves it prepared. `transactions/prepared.py` keeps the prepared state, and `commands/transactions.py` decides who may

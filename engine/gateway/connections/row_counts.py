@@ -1,4 +1,4 @@
-"""The committed rows of a table are counted exactly, without a flush."""
+"""Counts the committed rows of a table exactly, without a flush."""
 
 from __future__ import annotations
 

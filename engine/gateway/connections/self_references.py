@@ -1,4 +1,4 @@
-"""The rows of a temporary table that references itself are written in rounds, one level of the hierarchy at a time.
+"""Writes the rows of a temporary table that references itself in rounds, one level of the hierarchy at a time.
 
 DuckDB checks a foreign key against the table as it was before the statement, so it rejects a statement that inserts or
 deletes a row together with its parent. Each round must commit before the next. The last one takes whatever rows are

@@ -1,4 +1,4 @@
-"""Types that Arrow does not preserve are encoded when rows leave a shard, and restored on arrival.
+"""Encodes the types that Arrow does not preserve when rows leave a shard, and restores them on arrival.
 
 With `arrow_lossless_conversion`, every type of DuckDB 2.0 was found to survive the round trip, except for these:
 

@@ -1,4 +1,4 @@
-"""A UNION is encoded as a STRUCT of its tag and all members, because Arrow loses a member that is NULL.
+"""Encodes a UNION as a STRUCT of its tag and all members, because Arrow loses a member that is NULL.
 
 `decode_sql` is the exact inverse of `encode_sql`, at any depth of a type. `transport.py` decides which columns are
 converted.

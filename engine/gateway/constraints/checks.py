@@ -1,4 +1,4 @@
-"""Global unique keys and foreign keys are checked by locking the affected values and then searching for them.
+"""Checks global unique keys and foreign keys, by locking the affected values and then searching for them.
 
 Writing a unique value locks it exclusively. Referencing a parent's value takes a shared lock on it, and removing it
 from the parent an exclusive one. If two transactions would together violate a key, the second therefore sees the first.

@@ -1,4 +1,4 @@
-"""The parent values of new rows are locked and looked up, without a query where possible."""
+"""Locks and looks up the parent values of new rows, without a query where possible."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The violated constraint is inferred from DuckDB's error message, which seldom names it.
+"""Infers the violated constraint from DuckDB's error message, which seldom names it.
 
 The error reports the user's name for a constraint, or else PostgreSQL's default name, and omits whatever is uncertain.
 The errors for keys that duckraft enforces already name their constraint (`checks.py`).

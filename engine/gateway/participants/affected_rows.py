@@ -1,4 +1,4 @@
-"""Before a WAL operation runs, a search finds the rows that the operation may update or delete.
+"""Finds the rows that a WAL operation may update or delete, before it runs.
 
 It never misses a row. Extra rows only cost time, since unchanged rows cancel out, so an unrecognized statement is
 assumed to affect all rows. `row_changes.py` runs the resulting queries.

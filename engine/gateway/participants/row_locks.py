@@ -1,4 +1,4 @@
-"""Rows of a local table that a write names by value get the same locks on every path.
+"""Locks the rows of a local table that a write names by value, in the same way on every path.
 
 A coordinator knows keys by their columns and values as text. Here they get the names under which point statements and
 change batches lock them. If the two sides disagree about the keys, shard key values are locked instead.

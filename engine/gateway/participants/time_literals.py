@@ -1,4 +1,4 @@
-"""`now()` and similar calls, which are constant only within a transaction, are replaced with literals.
+"""Replaces `now()` and similar calls, which are constant only within a transaction, with literals.
 
 Whenever the rewritten SQL runs, it does what the user's SQL would have done at the time of the rewrite. Error positions
 refer to the user's text.

@@ -1,4 +1,4 @@
-"""A table's local keys are checked after every write to one of its shards.
+"""Checks a table's local keys after every write to one of its shards.
 
 The writer has locked its rows, so no concurrent transaction can add one of their values. A small table is grouped by
 the key. In a large one, the hashes of the new rows are looked up in the key map, and only the candidates are compared.

@@ -1,4 +1,4 @@
-"""INSERT … ON CONFLICT is rewritten as a MERGE for shards that have no DuckDB key to detect conflicts.
+"""Rewrites INSERT … ON CONFLICT as a MERGE, for shards that have no DuckDB key to detect conflicts.
 
 It behaves as in DuckDB: the first of several new rows with the same key wins, and a bare name means a column of the
 target. The WAL records the MERGE. An invalid statement gets the error that DuckDB reports for the user's text.

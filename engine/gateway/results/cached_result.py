@@ -1,4 +1,4 @@
-"""The complete result of a query is copied for the cache while the client reads it.
+"""Copies the complete result of a query for the cache while the client reads it.
 
 An answer is stored in the format in which it was read, as Arrow or as Python values, since neither converts to the
 other without loss. A reader of values may still ask for Arrow or a DataFrame, so values are stored only if they convert

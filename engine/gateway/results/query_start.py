@@ -1,4 +1,4 @@
-"""A query is started on a connection to return either Python values or Arrow.
+"""Starts a query on a connection, so that it returns either Python values or Arrow.
 
 Query errors are `errors.Error` in both formats. Arrow is imported only when requested. The caller chooses the
 connection and the snapshot (`executor/queries/queries.py`, `connections/transactions.py`).

@@ -1,4 +1,4 @@
-"""Rows that must stay in Arrow are passed on as references to their table and position, and assembled at the end.
+"""Passes on rows that must stay in Arrow as references to their table and position, and assembles them at the end.
 
 Code that orders or selects the rows of RETURNING or FOR UPDATE thus treats them like rows of Python values.
 """

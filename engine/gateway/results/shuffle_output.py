@@ -1,4 +1,4 @@
-"""The partitioned output of a shuffle is buffered until its destinations fetch it.
+"""Buffers the partitioned output of a shuffle until its destinations fetch it.
 
 A few megabytes stay in memory, and the rest spills to an anonymous file. Any number of threads may read a partition
 independently. `cluster/distributed/queries/exchanges.py` assigns the partitions, and `duckraft.proxy.node.exchange`

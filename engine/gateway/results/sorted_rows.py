@@ -1,4 +1,4 @@
-"""Arrow rows are sorted into a canonical table that is independent of input order and batching.
+"""Sorts Arrow rows into a canonical table that is independent of input order and batching.
 
 Types and values are preserved. Sorting needs extra memory of about twice the size of the rows.
 """

@@ -1,4 +1,4 @@
-"""An open result is spilled to a file, to free its connection without holding all rows in memory.
+"""Spills an open result to a file, to free its connection without holding all rows in memory.
 
 Values are preserved exactly. The file is anonymous, and disappears with the object or the process, even on a crash.
 """

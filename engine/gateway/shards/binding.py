@@ -1,4 +1,4 @@
-"""Fragments are inlined as SQL over the shard files attached to the gateway's DuckDB instance.
+"""Inlines fragments as SQL over the shard files attached to the gateway's DuckDB instance.
 
 The SQL returns each of a fragment's rows from all its shards exactly once, in no particular order.
 """

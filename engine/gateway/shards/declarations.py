@@ -1,4 +1,4 @@
-"""A table's declared definition is reconstructed from its shards and the catalog's local keys.
+"""Reconstructs a table's declared definition from its shards and the catalog's local keys.
 
 The results match what DuckDB reports for a legacy table with the same definition, so users and nodes of earlier
 releases cannot tell the two apart. `introspection/key_descriptions.py` handles global and foreign keys.

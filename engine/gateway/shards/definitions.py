@@ -1,4 +1,4 @@
-"""Table definitions are read from DuckDB, which stores what the catalog's columns and placement omit.
+"""Reads table definitions from DuckDB, which stores what the catalog's columns and placement omit.
 
 All shards of a table have the same definition, so the first shard is queried, or the empty stub of a distributed table.
 Names match case-insensitively, as in DuckDB. `introspection/user_catalog.py` presents definitions to users, and `ddl/`

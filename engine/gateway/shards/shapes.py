@@ -1,4 +1,4 @@
-"""A table's columns and keys are read from DuckDB for the planner."""
+"""Reads a table's columns and keys from DuckDB for the planner."""
 
 from __future__ import annotations
 

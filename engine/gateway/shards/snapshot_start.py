@@ -1,4 +1,4 @@
-"""DuckDB snapshots are started explicitly, because DuckDB takes them at the first access to a file, not at BEGIN."""
+"""Starts DuckDB snapshots explicitly, because DuckDB takes them at the first access to a file, not at BEGIN."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A distributed table is represented locally by an empty stub table and a view of the same name.
+"""Represents a distributed table locally by an empty stub table and a view of the same name.
 
 DuckDB lists and describes the stub as the user's table, with its keys, defaults and indexes. The view reads the stub,
 so a bound plan shows which distributed tables a query uses. Executing a read of the view raises an error instead of

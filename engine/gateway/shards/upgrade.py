@@ -1,4 +1,4 @@
-"""A database of an earlier on-disk format is upgraded when it is opened.
+"""Upgrades a database of an earlier on-disk format when it is opened.
 
 Before format 3, duckraft had no logs, and DuckDB kept its own WAL next to each shard file. That WAL is applied to the
 file, and each shard gets an empty log. Such per-shard logs are then migrated to one WAL.

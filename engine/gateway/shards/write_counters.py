@@ -1,4 +1,4 @@
-"""The writes to each shard are counted, so that derived data such as statistics and plans can be validated.
+"""Counts the writes to each shard, so that derived data such as statistics and plans can be validated.
 
 A writer declares its shards for the duration of the write (`changing`). A thread that releases the write lock without
 having declared any is assumed to have changed every shard.

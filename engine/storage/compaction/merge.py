@@ -1,4 +1,4 @@
-"""Row groups of a sorted table are merged into one run, in steps of bounded size.
+"""Merges the row groups of a sorted table into one run, in steps of bounded size.
 
 The row groups are divided into *blocks*, which are opened in the order of their lowest keys. Each step moves the lowest
 rows of the open blocks, exactly as many as fill some row groups. DuckDB gives these row groups of their own, so rows

@@ -1,4 +1,4 @@
-"""The tables of a shard and their row groups are measured for compaction.
+"""Measures the tables of a shard and their row groups for compaction.
 
 Writes go on meanwhile, so the results are estimates. That is harmless, since any range of rowids can be moved safely.
 All functions raise errors.Error.

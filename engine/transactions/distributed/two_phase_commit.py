@@ -1,4 +1,4 @@
-"""Two-phase commit across groups is decided by one participating group.
+"""Implements two-phase commit across groups, in which one participating group decides.
 
 In that group, the transaction inserts a row with the name under which all other parts are prepared, and commits
 normally. The decision is thus as durable as the data, and the coordinator stores nothing. If the coordinator fails, the

@@ -1,4 +1,4 @@
-"""The time axis is divided between a view's buckets and its table. Times are microseconds since 1970."""
+"""Divides the time axis between a view's buckets and its table. Times are microseconds since 1970."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Step functions of a time, such as `date_trunc`, are recognized in a query and among the keys of a view."""
+"""Recognizes step functions of a time, such as `date_trunc`, in a query and among the keys of a view."""
 
 from __future__ import annotations
 
