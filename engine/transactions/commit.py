@@ -32,6 +32,8 @@ from ..tasks import BLOCKING, Signal, Task
 
 if TYPE_CHECKING:
     from ..storage.commit_log import Wal
+    from ..storage.store import ShardStore
+    from ..storage.write_set import WriteSet
     from .transaction import Transaction
     from .writer import ShardWriter
 
@@ -107,6 +109,28 @@ class CommitPipeline:
         crashpoints.reach("acknowledged")
         if interrupt is not None:
             raise interrupt
+
+    def keep_replayed(self, writes: Mapping[ShardStore, tuple[WriteSet, int]]) -> None:
+        """Add what another node has committed to the memtables of some shards, each with its last WAL sequence.
+
+        Like a local commit of write sets, this goes on during a checkpoint. Raises errors.Error without an effect.
+        """
+        ended = Signal()
+        with self._admission:
+            self._admission.wait_for(lambda: not any(one.mutex.excludes(is_write_set=True) for one in writes))
+            for store in writes:
+                store.check()
+            earlier = [store.mutex.last_commit for store in writes]
+            for store in writes:
+                store.mutex.last_commit = ended
+        try:
+            for commit in earlier:
+                commit.wait()
+            with self._applying([store.number for store in writes]), self._gate.committing():
+                for store, (rows, sequence) in writes.items():
+                    store.keep(rows, sequence)
+        finally:
+            ended.set()
 
     def _run(self, commit: _Commit) -> Task[KeyboardInterrupt | None]:
         """Log a commit, wait for its shards' earlier commits, and apply it. Return any deferred interrupt."""

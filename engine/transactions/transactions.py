@@ -9,7 +9,7 @@ outcome, an embedded database accepts no writes or locks until it is reopened.
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Collection, Hashable, Iterator, Sequence, Set
+from collections.abc import Callable, Collection, Hashable, Iterator, Mapping, Sequence, Set
 from contextlib import AbstractContextManager, ExitStack, contextmanager, suppress
 from functools import partial
 from pathlib import Path
@@ -58,6 +58,7 @@ if TYPE_CHECKING:
     from ..storage.commit_log import ClusterLog, Wal
     from ..storage.row_writes import RowFilter
     from ..storage.store import ShardStore
+    from ..storage.write_set import WriteSet
     from .local_wal import LocalWal
     from .writer import ShardWriter
 
@@ -203,6 +204,13 @@ class Transactions:
         self.supervisor.check()
         for number in list(self.stores) if numbers is None else numbers:
             self.stores[number].memtable.flush(reason)
+
+    def keep_replayed(self, writes: Mapping[ShardStore, tuple[WriteSet, int]]) -> None:
+        """Make replayed write sets visible together, once the memtables have room. See `CommitPipeline`."""
+        self.flush_memtables([store.number for store in writes if store.memtable.is_full], FlushReason.FULL)
+        self._pipeline.keep_replayed(writes)
+        for store in writes:
+            self.flusher.note_write(store.memtable)
 
     def has_pending(self, numbers: Collection[int], filters: Sequence[RowFilter]) -> bool:
         """Return whether the table of one of these filters has pending rows on one of these shards."""

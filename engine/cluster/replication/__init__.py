@@ -8,6 +8,7 @@ and one node executes all writes; replication groups remove that limit.
 - `journal.py` is a node's interface to the log, and `records.py` defines its entries. `shard_log.py` substitutes it for
   the shards' WALs, so lower layers write as they do in an embedded database.
 - `replica.py` assembles these parts and changes roles. `catalog_replay.py` applies another node's catalog changes.
+- `replay.py` applies another node's commits, and `replayed_batches.py` prepares its change batches for the memtables.
 - `pacer.py` lets a group's replica pause between replays while no reader is waiting, which cuts its cost for
   single-row writes to a quarter.
 

@@ -1,7 +1,8 @@
 """Replay applies other nodes' commits to this node's shards, in log order.
 
-A batch of commits becomes one DuckDB transaction per shard, and all become visible together inside the commit gate. A
-reader therefore never sees part of a transaction, or a commit without its predecessors.
+A batch of commits becomes one DuckDB transaction per shard. If it has only change batches, it goes to the memtables
+instead, as on the primary. Either way, all shards change together inside the commit gate. A reader therefore never sees
+part of a transaction, or a commit without its predecessors.
 
 Each record is applied once, even after a crash, because each shard file records its position. `journal.py` decides
 which records are due, and `catalog_replay.py` applies catalogs.
@@ -36,6 +37,7 @@ from .failures import SALVAGE_HINT, BaseBackupNeededError
 from .journal import Journal
 from .pacer import MAX_BATCH_RECORDS
 from .records import Change, Kind, Record, unreadable
+from .replayed_batches import as_write_set
 from .shard_log import ClusterLog
 
 _CONFLICT_RETRY_S = 0.02
@@ -88,26 +90,31 @@ class Replay:
         self._generation = 0
         """This is the generation of the DuckDB instance to which `_connections` belong."""
 
-    def run(self, timeout_s: float) -> Sequence[Change]:
-        """Wait up to `timeout_s` for records, apply them and return them. Raises errors.Error."""
+    def run(self, timeout_s: float, is_catalog_current: Callable[[], bool]) -> Sequence[Change]:
+        """Wait up to `timeout_s` for records, apply them and return them. Raises errors.Error.
+
+        `is_catalog_current` says whether the catalog describes the shards as they are, which the memtables need.
+        """
         changes = self._journal.take(MAX_BATCH_RECORDS, timeout_s)
         began_s = time.monotonic()
         commits: list[Change] = []
         for change in changes:
             records = change.records()
             if records[-1].kind is Kind.CATALOG:
-                self._commit(commits)
+                self._commit(commits, may_keep=is_catalog_current())
                 commits = []
-                self._apply_catalog(_catalog_in(records[-1]), change.index)
+                catalog = _catalog_in(records[-1])
+                self._apply_with_retries(change)  # This flushes the rows that need the old catalog.
+                self._apply_catalog(catalog, change.index)
                 self._journal.applied(change.index)
             elif records[-1].kind is Kind.MARK:
-                self._commit(commits)
+                self._commit(commits, may_keep=is_catalog_current())
                 commits = []
                 self._mark(records[-1], change.index)
                 self._journal.applied(change.index)
             else:
                 commits.append(change)
-        self._commit(commits)
+        self._commit(commits, may_keep=is_catalog_current())
         self.is_full = self._lacks_memory = False
         self.took_s = time.monotonic() - began_s
         return changes
@@ -154,12 +161,13 @@ class Replay:
         self._abort_blockers()  # Another node may be the primary by now.
         return not self._closing.wait(_RESOURCE_RETRY_S)
 
-    def _commit(self, changes: Sequence[Change]) -> None:
-        """Apply commits as a batch, or one by one if that fails."""
+    def _commit(self, changes: Sequence[Change], *, may_keep: bool) -> None:
+        """Apply commits as a batch, or one by one if that fails. With `may_keep`, they may go to the memtables."""
         if not changes:
             return
         try:
-            self._apply(changes)
+            if not (may_keep and self._keep(changes)):
+                self._apply(changes)
         except Error:
             # DuckDB cannot combine everything in one transaction, such as indexing a column that was just updated. A
             # conflict may also affect only some of the commits.
@@ -167,6 +175,31 @@ class Replay:
                 self._apply_with_retries(change)
         for change in changes:
             self._journal.applied(change.index)
+
+    def _keep(self, changes: Sequence[Change]) -> bool:
+        """Add commits to the memtables if they are change batches that fit, and return whether they were.
+
+        Raises errors.Error without an effect.
+        """
+        stores, by_shard, writes = self._gateway.transactions.stores, self._by_shard(changes), {}
+        for number, operations in by_shard.items():
+            is_small = (
+                sum(len(encoded) for _, encoded in operations) < stores[number].memtable.batch_limit_bytes
+            )
+            if (
+                not is_small
+                or not (rows := as_write_set(self._gateway, _decoded(operations)))
+                or rows.is_empty
+            ):
+                return False
+            writes[stores[number]] = rows, operations[-1][0]
+        self._gateway.transactions.keep_replayed(writes)
+        for store in writes:
+            self._account(store, by_shard[store.number])
+            if store.is_checkpoint_due:
+                with store.mutex:
+                    store.try_checkpoint()
+        return True
 
     def _apply_with_retries(self, change: Change) -> None:
         """Apply one commit, retrying transient failures.
@@ -215,7 +248,7 @@ class Replay:
     def _apply(self, changes: Sequence[Change]) -> None:
         """Apply a batch of commits using the memory reserve, dropping any expression index that rejects their rows."""
         self._was_restarted()
-        self._gateway.transactions.flush_memtables()  # This node may have been the primary until now.
+        self._gateway.transactions.flush_memtables()
         while refusing := self._gateway.transactions.memory.run_with_reserve(partial(self._try, changes)):
             with self._gateway.internal_connection() as connection:
                 for index in refusing:
@@ -257,7 +290,9 @@ class Replay:
                 for number in numbers:
                     stores[number].apply(begun[number], by_shard[number][-1][0])
             for number in numbers:
-                self._account_and_checkpoint(stores[number], by_shard[number])
+                self._account(stores[number], by_shard[number])
+                if stores[number].is_checkpoint_due:
+                    stores[number].try_checkpoint()
         return ()
 
     def _by_shard(self, changes: Sequence[Change]) -> _Operations:
@@ -298,13 +333,11 @@ class Replay:
                     duck.clean_up(connection, "ROLLBACK")
                 connection.close()
 
-    def _account_and_checkpoint(self, store: ShardStore, operations: Sequence[tuple[int, bytes]]) -> None:
-        """Account for a shard's applied records, and checkpoint it if due. The caller holds its mutex."""
+    def _account(self, store: ShardStore, operations: Sequence[tuple[int, bytes]]) -> None:
+        """Record that a shard needs the log for these applied records, until its next checkpoint."""
         part = self._log.shard_log(store.number)
         for index, encoded in operations:
             part.note(index, len(encoded))
-        if store.is_checkpoint_due:
-            store.try_checkpoint()
 
 
 def _decoded(operations: Sequence[tuple[int, bytes]]) -> Iterator[Operation]:

@@ -216,7 +216,7 @@ class Replica:
     def _step(self) -> None:
         """Replay the records that are due, and adopt the node's current role. Raises errors.Error."""
         is_settled = self.ready.is_set() and not self._needs_role_change(self.journal.driver.status())
-        replayed = self._replay.run(_REST_S if is_settled else _WAIT_S)
+        replayed = self._replay.run(_REST_S if is_settled else _WAIT_S, self._is_catalog_current)
         status, supervisor = self.journal.driver.status(), self.gateway.transactions.supervisor
         if status.failure is not None:
             raise self.journal.failure()
@@ -239,6 +239,10 @@ class Replica:
         except Error:
             if supervisor.generation == generation:
                 raise
+
+    def _is_catalog_current(self) -> bool:
+        """Return whether the catalog is neither ahead of the shards, as at the start, nor behind, as during DDL."""
+        return self.ready.is_set() and self._pending_catalog is None and self.gateway.catalog.pending is None
 
     def _serve_if_caught_up(self, status: Status) -> None:
         """Open the replica for reads once replay has reached its newest file's position and no DDL is pending.

@@ -44,7 +44,7 @@ def test_an_entry_from_a_newer_version_stops_a_node_and_preserves_its_files(
     one = Replay(played, cast("Any", journal), played, played, played, lambda: None, Event())
     monkeypatch.setattr(store, "NEWEST_FORMAT", store.FORMAT - 1)
     with pytest.raises(LogDamagedError) as raised:
-        one.run(0)
+        one.run(0, lambda: True)
     assert "the same version as the other nodes" in (raised.value.hint or "")
 
     def apply(_: object) -> None:
