@@ -293,14 +293,24 @@ def _file_of(connection: duck.Connection, query: str) -> bytes:
         return path.read_bytes()
 
 
+def schema_of(rows: Rows) -> pa.Schema:
+    """Return the schema of rows that are serialized as Arrow. Raises LogDamagedError."""
+    import pyarrow as pa
+
+    try:
+        return pa.ipc.open_stream(rows.data).schema
+    except (OSError, pa.ArrowException) as error:
+        raise LogDamagedError(f"rows of an operation cannot be read: {error}") from None
+
+
 class _Rereadable:
     """Each statement reads this Arrow stream from its start, decompressing it incrementally."""
 
-    def __init__(self, data: bytes) -> None:
+    def __init__(self, rows: Rows) -> None:
         import pyarrow as pa
 
-        self._open = partial(pa.ipc.open_stream, data)
-        self.schema = self._open().schema
+        self._open = partial(pa.ipc.open_stream, rows.data)
+        self.schema = schema_of(rows)
 
     def __arrow_c_schema__(self) -> object:
         return self.schema.__arrow_c_schema__()
@@ -316,13 +326,7 @@ def bound(connection: duck.Connection, rows: Rows) -> Iterator[None]:
     Raises LogDamagedError or MissingRowsError.
     """
     if rows.format == "arrow":
-        import pyarrow as pa
-
-        try:
-            source = _Rereadable(rows.data)
-        except (OSError, pa.ArrowException) as error:
-            raise LogDamagedError(f"rows of an operation cannot be read: {error}") from None
-        duck.register(connection, ROWS_NAME, source)
+        duck.register(connection, ROWS_NAME, _Rereadable(rows))
         yield
         # If the statement fails, the rollback removes the registration.
         duck.guarded(lambda: connection.unregister(ROWS_NAME))

@@ -31,6 +31,7 @@ from ...parser.target import name_of_target
 from ...storage import shard
 from ...storage.keyed_writes import KeyedWrites
 from ...storage.operations import Operation, merge_operations, of_commit
+from ...storage.sorted_loads import apply_load, can_sort_at_once, load_of
 from ...storage.store import ShardStore
 from ...transactions.expression_indexes import ExpressionIndex
 from .failures import SALVAGE_HINT, BaseBackupNeededError
@@ -167,10 +168,10 @@ class Replay:
             return
         try:
             if not (may_keep and self._keep(changes)):
-                self._apply(changes)
+                self._apply(changes, joins_loads=True)
         except Error:
             # DuckDB cannot combine everything in one transaction, such as indexing a column that was just updated. A
-            # conflict may also affect only some of the commits.
+            # conflict may also affect only some of the commits, and the sort of a whole load may lack room.
             for change in changes:
                 self._apply_with_retries(change)
         for change in changes:
@@ -245,18 +246,22 @@ class Replay:
         affected = [table for table in tables if may_be_from_old_versions(self._gateway, table, error)]
         return bool(affected) and all(rewrite(self._gateway, table) for table in affected)
 
-    def _apply(self, changes: Sequence[Change]) -> None:
-        """Apply a batch of commits using the memory reserve, dropping any expression index that rejects their rows."""
+    def _apply(self, changes: Sequence[Change], *, joins_loads: bool = False) -> None:
+        """Apply a batch of commits using the memory reserve, dropping any expression index that rejects their rows.
+
+        With `joins_loads`, a sorted load becomes one run on each shard if memory allows.
+        """
         self._was_restarted()
         self._gateway.transactions.flush_memtables()
-        while refusing := self._gateway.transactions.memory.run_with_reserve(partial(self._try, changes)):
+        memory = self._gateway.transactions.memory
+        while refusing := memory.run_with_reserve(partial(self._try, changes, joins_loads=joins_loads)):
             with self._gateway.internal_connection() as connection:
                 for index in refusing:
                     duck.execute(connection, f"DROP INDEX {index.qualified}")
                     warn(index)
             self._gateway.expression_indexes.forget()
 
-    def _try(self, changes: Sequence[Change]) -> Sequence[ExpressionIndex]:
+    def _try(self, changes: Sequence[Change], *, joins_loads: bool) -> Sequence[ExpressionIndex]:
         """Replay commits in one transaction per shard, make them visible together, and return an empty sequence.
 
         If expression indexes reject their rows, roll back and return those indexes, which must be dropped.
@@ -264,7 +269,8 @@ class Replay:
         by_shard = self._by_shard(changes)
         if not by_shard:
             return ()
-        stores = self._gateway.transactions.stores
+        stores, limit_bytes = self._gateway.transactions.stores, self._gateway.transactions.memory.limit_bytes
+        joins_loads &= limit_bytes is None or can_sort_at_once(limit_bytes, len(by_shard))
         # List the indexes first, because DuckDB may be unable to during DDL.
         indexes = [index for number in by_shard for index in self._gateway.expression_indexes.on(number)]
         with ExitStack() as held:
@@ -274,7 +280,7 @@ class Replay:
                 stores[number].pinned.store()
             try:
                 begun = {number: self._begin(stores[number]) for number in by_shard}
-                ran = [self._run(begun[number], operations) for number, operations in by_shard.items()]
+                ran = [_run(begun[number], by_shard[number], joins_loads=joins_loads) for number in by_shard]
                 if any(ran):
                     self._gateway.expression_indexes.forget()
                     indexes = []
@@ -316,14 +322,6 @@ class Replay:
         keyed.begin()
         return keyed
 
-    def _run(self, keyed: KeyedWrites, operations: Sequence[tuple[int, bytes]]) -> bool:
-        """Run operations in a shard's transaction, and return whether any of them is DDL."""
-        has_ddl = False
-        for operation in merge_operations(_decoded(operations)):
-            keyed.apply(operation)
-            has_ddl = has_ddl or first_word(operation.sql) in _DDL_VERBS
-        return has_ddl
-
     def _roll_back(self, by_shard: _Operations) -> None:
         """Roll back and close the replay connections of these shards, ignoring errors of the rollback."""
         for number in by_shard:
@@ -338,6 +336,21 @@ class Replay:
         part = self._log.shard_log(store.number)
         for index, encoded in operations:
             part.note(index, len(encoded))
+
+
+def _run(keyed: KeyedWrites, operations: Sequence[tuple[int, bytes]], *, joins_loads: bool) -> bool:
+    """Run operations in a shard's transaction, and return whether any of them is DDL."""
+    has_ddl = False
+    for load, group in groupby(
+        merge_operations(_decoded(operations)), load_of if joins_loads else lambda _: None
+    ):
+        if load is not None:
+            apply_load(keyed, load, group)
+            continue
+        for operation in group:
+            keyed.apply(operation)
+            has_ddl = has_ddl or first_word(operation.sql) in _DDL_VERBS
+    return has_ddl
 
 
 def _decoded(operations: Sequence[tuple[int, bytes]]) -> Iterator[Operation]:

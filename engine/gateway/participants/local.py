@@ -29,6 +29,7 @@ from ...storage.key_lookups import find_candidates
 from ...storage.key_map import KeyMaps
 from ...storage.mapped_keys import hides_rowid
 from ...storage.operations import Operation
+from ...storage.sorted_loads import can_sort_at_once
 from ...transactions import key_locks
 from ...transactions.lock_resources import rows_of
 from ...transactions.locks import Mode
@@ -58,8 +59,6 @@ if TYPE_CHECKING:
     from ..connections.locked_rows import LockedRows
     from ..gateway import Gateway
 
-_SPILLING_SORT_BYTES = 256 << 20
-"""With this much memory for each shard, their sorts can all spill at once, so that a load ends as one run."""
 _SORT_SHARE = 16
 
 
@@ -253,11 +252,7 @@ class LocalParticipant:
     def _runs(self, table: Table, rows: Iterator[pa.RecordBatch]) -> Iterable[Iterator[pa.RecordBatch]]:
         """Split a load's batches into one stream per INSERT. Only a sorted table gets several, if memory is short."""
         limit_bytes = self._transactions.shared.memory.limit_bytes
-        if (
-            not table.sort_key
-            or limit_bytes is None
-            or limit_bytes >= _SPILLING_SORT_BYTES * len(table.placements)
-        ):
+        if not table.sort_key or limit_bytes is None or can_sort_at_once(limit_bytes, len(table.placements)):
             return [rows]
         return split_stream(rows, limit_bytes // (_SORT_SHARE * len(table.placements)))
 
