@@ -240,7 +240,8 @@ def _begin_move(
     duck.execute(
         connection, f"CREATE TEMP TABLE {_MOVED} AS SELECT {values} FROM {source} WHERE {condition} {order}"
     )
-    listed = f"SELECT coalesce(system.main.list(rowid), []) FROM {source} WHERE {condition}"
+    moved = _CHOSEN if lowest is not None else f"(SELECT rowid AS id FROM {source} WHERE {condition})"
+    listed = f"SELECT coalesce(system.main.list(id), []) FROM {moved}"
     rowids = None if is_hidden else array("q", duck.rows(connection, listed)[0][0])
     ((deleted,),) = duck.rows(connection, f"DELETE FROM {table} WHERE {condition}")
     names = ", ".join(map(quote_identifier, stored))
