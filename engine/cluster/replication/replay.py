@@ -104,8 +104,11 @@ class Replay:
             if records[-1].kind is Kind.CATALOG:
                 self._commit(commits, may_keep=is_catalog_current())
                 commits = []
-                catalog = _catalog_in(records[-1])
-                self._apply_with_retries(change)  # This flushes the rows that need the old catalog.
+                catalog, known = _catalog_in(records[-1]), self._gateway.catalog
+                if (catalog.tables, catalog.definitions) != (known.tables, known.definitions):
+                    self._apply_with_retries(
+                        change
+                    )  # It has no operations, but pending rows are flushed first.
                 self._apply_catalog(catalog, change.index)
                 self._journal.applied(change.index)
             elif records[-1].kind is Kind.MARK:
@@ -184,20 +187,14 @@ class Replay:
         """
         stores, by_shard, writes = self._gateway.transactions.stores, self._by_shard(changes), {}
         for number, operations in by_shard.items():
-            is_small = (
-                sum(len(encoded) for _, encoded in operations) < stores[number].memtable.batch_limit_bytes
-            )
-            if (
-                not is_small
-                or not (rows := as_write_set(self._gateway, _decoded(operations)))
-                or rows.is_empty
-            ):
+            limit_bytes = stores[number].memtable.batch_limit_bytes
+            if (rows := as_write_set(self._gateway, _decoded(operations), limit_bytes)) is None:
                 return False
             writes[stores[number]] = rows, operations[-1][0]
         self._gateway.transactions.keep_replayed(writes)
         for store in writes:
             self._account(store, by_shard[store.number])
-            if store.is_checkpoint_due:
+            if store.is_checkpoint_due and not store.mutex.is_held:  # Its holder may be writing one.
                 with store.mutex:
                     store.try_checkpoint()
         return True

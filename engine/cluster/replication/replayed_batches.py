@@ -17,13 +17,17 @@ from ...storage.write_set import WriteSet
 from ...wal.rows import deserialize_batches
 
 
-def as_write_set(gateway: Gateway, operations: Iterable[Operation]) -> WriteSet | None:
+def as_write_set(gateway: Gateway, operations: Iterable[Operation], max_bytes: int) -> WriteSet | None:
     """Return the net effect of one shard's operations, or None unless all are batches as this node would log them.
 
-    The catalog must describe the shard's tables as they are. Raises errors.Error.
+    The result is also None if it would be empty, or take more than `max_bytes` of memory. The catalog must describe the
+    shard's tables as they are. Raises errors.Error.
     """
     writes = WriteSet()
-    return writes if all(_add(gateway, writes, operation) for operation in operations) else None
+    for operation in operations:
+        if not _add(gateway, writes, operation) or writes.batch_bytes > max_bytes:
+            return None
+    return None if writes.is_empty else writes
 
 
 def _add(gateway: Gateway, writes: WriteSet, operation: Operation) -> bool:

@@ -7,6 +7,7 @@ import pytest
 from duckraft.engine.commands import jobs
 from duckraft.engine.errors import IntegrityError
 from duckraft.engine.storage.memtable import Memtable
+from duckraft.engine.storage.store import LOAD_BYTES
 from tests.engine.duckdb_faults import internal_error
 from tests.support.pending_rows import flush, flush_counts, has_pending_rows
 
@@ -91,6 +92,14 @@ def test_other_statements_see_the_batches_before_them(pair, between):
     assert replica.run(ROWS) == primary.run(ROWS)
 
 
+def test_only_a_catalog_that_changes_a_definition_flushes(pair):
+    primary, replica = written(pair, "CREATE SEQUENCE s", *BATCHES, "SELECT nextval('s') FROM range(5000)")
+    assert has_pending_rows(replica.database)
+    primary.run("CREATE MACRO one() AS 1")
+    replica.caught_up()
+    assert not has_pending_rows(replica.database)
+
+
 def test_a_table_with_a_global_key_is_replayed_in_duckdb(pair):
     primary, replica = written(pair, *BATCHES, columns=", u UUID UNIQUE DEFAULT uuid()")
     assert not has_pending_rows(replica.database)
@@ -98,7 +107,9 @@ def test_a_table_with_a_global_key_is_replayed_in_duckdb(pair):
 
 
 def test_a_backlog_beyond_the_memtable_is_replayed_in_duckdb(pair, monkeypatch):
-    monkeypatch.setattr(Memtable, "batch_limit_bytes", 100)
+    monkeypatch.setattr(
+        Memtable, "batch_limit_bytes", 4000
+    )  # The WAL needs less for a batch, and its keys more.
     primary, replica = written(pair, *BATCHES)
     assert not has_pending_rows(replica.database)
     assert replica.run(ROWS) == primary.run(ROWS)
@@ -111,7 +122,9 @@ def test_batches_are_replayed_during_a_checkpoint_and_after_a_restart_of_duckdb(
         primary.run(UPSERT.format(0, 90))
         replica.caught_up()
 
-    assert replica.database.gateway.transactions.stores[0].checkpoint(before_writing=write)
+    store = replica.database.gateway.transactions.stores[0]
+    store.note_logged(LOAD_BYTES)  # Replay must not wait to write the checkpoint that is due.
+    assert store.checkpoint(before_writing=write)
     assert has_pending_rows(replica.database)
     internal_error(replica.database.gateway.instance)
     assert replica.run(ROWS) == primary.run(ROWS)
