@@ -125,6 +125,10 @@ class Catalogs:
         """
         with self.saving(catalog):
             self._store.save(catalog)
+        self.expect(catalog)
+
+    def expect(self, catalog: Catalog) -> None:
+        """Record that the shards are about to apply the DDL of an already saved catalog, as `saved_ahead`."""
         self._saved_ahead = catalog
 
     def _save(self, catalog: Catalog) -> None:

@@ -8,11 +8,13 @@ from pathlib import Path
 import pytest
 
 from duckraft.engine.cluster.replication import replay
+from duckraft.engine.cluster.replication import replica as replica_module
 from duckraft.engine.errors import (
     DataError,
     LockTimeoutError,
     OperationalError,
 )
+from duckraft.engine.executor import uncommitted_ddl
 from tests.engine.ddl.transactional import migration
 from tests.support.waiting import until
 
@@ -49,6 +51,33 @@ def test_a_replica_restarts_when_its_log_names_a_dropped_type(members: Members) 
     again = members.crash(replica.number)
     again.caught_up()
     assert again.failures == []
+
+
+def test_a_query_waits_for_the_catalog_once_the_shards_have_lost_a_column(tmp_path, monkeypatch):
+    has_shards, has_failed = threading.Event(), threading.Event()
+    apply_catalog, wait = replica_module.apply_catalog, uncommitted_ddl.until
+
+    def after_the_query(*arguments, **options):
+        has_shards.set()
+        has_failed.wait(60)
+        apply_catalog(*arguments, **options)
+
+    def waiting(is_current, *limits):
+        is_outdated = not is_current()
+        has_failed.set()
+        return is_outdated and wait(is_current, *limits)
+
+    with Members(tmp_path, count=2) as members:
+        primary = members.primary()
+        (replica,) = others(members, primary)
+        for sql in (TABLE, "INSERT INTO t VALUES (1, 'a')"):
+            primary.run(sql)
+        replica.caught_up()
+        monkeypatch.setattr(replica_module, "apply_catalog", after_the_query)
+        monkeypatch.setattr(uncommitted_ddl, "until", waiting)
+        primary.run("ALTER TABLE t DROP COLUMN v")
+        assert has_shards.wait(60)
+        assert replica.run("FROM query_table('t')") == [(1,)]
 
 
 @pytest.mark.slow
