@@ -106,9 +106,8 @@ class Replay:
                 commits = []
                 catalog, known = _catalog_in(records[-1]), self._gateway.catalog
                 if (catalog.tables, catalog.definitions) != (known.tables, known.definitions):
-                    self._apply_with_retries(
-                        change
-                    )  # It has no operations, but pending rows are flushed first.
+                    # It has no operations, so this only flushes the rows that need the old definitions.
+                    self._apply_with_retries(change)
                 self._apply_catalog(catalog, change.index)
                 self._journal.applied(change.index)
             elif records[-1].kind is Kind.MARK:
@@ -299,12 +298,13 @@ class Replay:
         return ()
 
     def _by_shard(self, changes: Sequence[Change]) -> _Operations:
-        """Return the operations that each shard has not applied yet."""
+        """Return the operations that each shard has neither in DuckDB nor in its memtable."""
         found: dict[int, list[tuple[int, bytes]]] = {}
         for change in changes:
             for record in change.records():
                 for number, operations in (record.operations or {}).items():
-                    if change.index > self._gateway.transactions.stores[number].applied:
+                    store = self._gateway.transactions.stores[number]
+                    if change.index > max(store.applied, store.committed):
                         found.setdefault(number, []).append((change.index, operations))
         return found
 

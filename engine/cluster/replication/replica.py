@@ -276,9 +276,8 @@ class Replica:
         if catalog.pending is not None and self.ready.is_set():
             self._store.keep(catalog, index)
             self._pending_catalog = catalog
-            self.gateway.catalogs.expect(
-                catalog
-            )  # A query that meets changed columns then waits, and is retried.
+            # A query that meets changed columns then waits, and is retried.
+            self.gateway.catalogs.expect(catalog)
             return
         apply_catalog(
             self.gateway, catalog, lambda: self._store.keep(catalog, index), is_shown=self.ready.is_set()

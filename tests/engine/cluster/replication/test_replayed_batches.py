@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from duckraft.engine.cluster.replication.replay import Replay
 from duckraft.engine.commands import jobs
 from duckraft.engine.errors import IntegrityError
 from duckraft.engine.storage.memtable import Memtable
@@ -90,6 +91,16 @@ def test_other_statements_see_the_batches_before_them(pair, between):
     primary, replica = written(pair, *BATCHES, between, UPSERT.format(0, 90))
     assert has_pending_rows(replica.database)
     assert replica.run(ROWS) == primary.run(ROWS)
+
+
+def test_a_pending_commit_is_not_applied_twice(pair, monkeypatch):
+    keep = Replay._keep
+    monkeypatch.setattr(Replay, "_keep", lambda *arguments: keep(*arguments) and keep(*arguments))
+    primary, replica = written(
+        pair, "CREATE TABLE log (n INT) SHARD BY HASH (n)", "INSERT INTO log FROM range(50)"
+    )
+    assert has_pending_rows(replica.database)
+    assert replica.run("SELECT count(*) FROM log") == primary.run("SELECT count(*) FROM log") == [(50,)]
 
 
 def test_only_a_catalog_that_changes_a_definition_flushes(pair):
