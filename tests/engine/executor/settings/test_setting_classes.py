@@ -151,8 +151,8 @@ def test_a_replica_waits_for_memory_that_it_cannot_get(members, caplog, monkeypa
     replica.caught_up()
     with monkeypatch.context() as patch:
         patch.setattr(Replay, "_try", Mock(side_effect=OperationalError("out of memory", sqlstate="53200")))
-        primary.run("INSERT INTO t FROM range(1000)")
+        primary.run("INSERT INTO t FROM range(50000)")  # A change batch would go to the memtable.
         until(lambda: replica.failures or "is waiting for memory" in caplog.text or None)
     replica.caught_up()
     assert replica.failures == []
-    assert replica.run("SELECT count(*) FROM t") == [(1000,)]
+    assert replica.run("SELECT count(*) FROM t") == [(50000,)]
