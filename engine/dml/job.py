@@ -16,8 +16,9 @@ from ..gateway.schema.columns import column_of
 from ..gateway.shards.names import shard_table
 from ..lazy import dataclass
 from ..parser.returning import split_returning
-from ..parser.sort_keys import order_by, sort_terms
+from ..parser.sort_keys import sort_terms, time_position
 from ..sharding.values import sql_literal
+from ..storage.sorted_loads import load_order
 from ..types import Column, Parameters, Row, quote_identifier
 from .returning_order import hash_of
 
@@ -65,8 +66,9 @@ class Load:
     def order_by(self) -> str:
         """Return the clause that sorts the rows for a shard, or "" if it has no sort key or their order matters."""
         is_reordered = not (self.keeps_first or self.returning or self.table.is_distributed)
-        terms = sort_terms(self.table.sort_key, self._typed_columns) if is_reordered else []
-        return order_by(terms) if terms else ""
+        key, columns = self.table.sort_key, self._typed_columns
+        terms = sort_terms(key, columns) if is_reordered else []
+        return load_order(terms, time_position(key, columns)) if terms else ""
 
     @property
     def _typed_columns(self) -> list[Column]:

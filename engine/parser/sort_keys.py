@@ -9,6 +9,7 @@ from ..lazy import dataclass, regex
 from ..types import Column, fold, quote_identifier
 
 _UNSORTABLE = regex(r"(?s)(?:STRUCT|TUPLE|MAP|UNION|VARIANT|GEOMETRY|AGGREGATE_STATE|JSON)\b.*|.*\]")
+_TIME = regex(r"DATE|TIMESTAMP(?:_S|_MS|_NS| WITH TIME ZONE)?")
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,6 +67,14 @@ def sort_terms(key: SortKey, columns: Sequence[Column]) -> list[tuple[str, str]]
             (f"system.main.encode({value})" if columns[at].type == "VARCHAR" else value, part.direction)
         )
     return terms
+
+
+def time_position(key: SortKey, columns: Sequence[Column]) -> int | None:
+    """Return the position among some columns of a key's first date or timestamp, unless the key begins with it."""
+    names = [fold(column.name) for column in columns]
+    positions = [names.index(fold(part.name)) for part in usable_prefix(key, columns)]
+    times = [at for at in positions if _TIME.fullmatch(columns[at].type)]
+    return times[0] if times and times[0] != positions[0] else None
 
 
 def order_by(terms: Sequence[tuple[str, str]]) -> str:

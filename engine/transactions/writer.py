@@ -9,9 +9,10 @@ in memory.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Hashable, Iterator, Set
+from collections.abc import Callable, Hashable, Iterator, Sequence, Set
 from dataclasses import replace
 from functools import cached_property
+from itertools import islice
 from typing import TYPE_CHECKING
 
 from ..adapter import duck
@@ -28,6 +29,7 @@ from ..types import Parameters
 from ..wal.log import EntryKind
 
 if TYPE_CHECKING:
+    from ..storage.commit_log import CommitLog
     from ..storage.store import ShardStore
 
 LARGE_BYTES = 1 << 18
@@ -240,8 +242,24 @@ class ShardWriter:
 
     def operations(self) -> Iterator[Operation]:
         """Yield all recorded operations in order. Raises errors.Error."""
-        log = self.store.log
-        for sequence in self._logged:
-            if log is not None:
-                yield from decode(log.read(sequence).body)
-        yield from self._pending
+        return _operations(self.store.log, self._logged, self._pending)
+
+    def later_operations(self) -> Callable[[], Iterator[Operation]]:
+        """Return a function that reads the operations recorded from now on. Its iterators raise errors.Error."""
+        records, earlier = len(self._logged), len(self._pending)
+        return lambda: islice(
+            _operations(self.store.log, self._logged[records:], self._pending), earlier, None
+        )
+
+
+def _operations(
+    log: CommitLog | None, logged: Sequence[int], pending: Sequence[Operation]
+) -> Iterator[Operation]:
+    """Yield the operations of some WAL records, and then those that are not logged.
+
+    DuckDB may hold this generator, so it must not reference a writer. That cycle would never be freed.
+    """
+    for sequence in logged:
+        if log is not None:
+            yield from decode(log.read(sequence).body)
+    yield from pending

@@ -192,11 +192,12 @@ def serialize_batch(batch: pa.RecordBatch) -> bytes:
     return b"".join(stream_pieces([batch]))
 
 
-def deserialize_batches(stream: Piece) -> Iterator[pa.RecordBatch]:
-    """Yield the record batches of a serialized Arrow IPC stream."""
+def deserialize_batches(stream: Piece, only: int | None = None) -> Iterator[pa.RecordBatch]:
+    """Yield the record batches of a serialized Arrow IPC stream, or `only` their column at one position."""
     import pyarrow as pa
 
-    with pa.ipc.open_stream(pa.py_buffer(stream)) as reader:
+    options = None if only is None else pa.ipc.IpcReadOptions(included_fields=[only])
+    with pa.ipc.open_stream(pa.py_buffer(stream), options=options) as reader:
         yield from reader
 
 

@@ -56,18 +56,21 @@ def _local_shards(gateway: Gateway) -> Iterator[Row]:
     """Scan each local shard of each sorted table, and yield (schema, name, rows, sorted rows, runs)."""
     from ...storage.compaction.merge import blocks_by_group  # Imported lazily: rarely needed.
     from ...storage.compaction.row_groups import locate_row_groups, row_groups, tables_on
-    from ...storage.compaction.sorted_runs import rows_in, runs_of
+    from ...storage.compaction.sorted_runs import divide_by_period, rows_in, runs_of
 
     tables = {table.key: table for table in gateway.catalog.ready_tables() if table.sort_key}
     for number in {home for table in tables.values() for home in table.shard_numbers}:
         with gateway.internal_connection(about_rows=False) as connection:
             for stored in (table for table in tables_on(connection, number) if table.key in tables):
                 interruption.check()
-                terms = sort_terms(tables[stored.key].sort_key, tables[stored.key].columns)
+                known = tables[stored.key]
+                terms, timed = sort_terms(known.sort_key, known.columns), stored.with_hour(known)
                 with suppress(ProgrammingError):  # DDL has changed the table.
                     groups = locate_row_groups(connection, stored, row_groups(connection, stored.name))
-                    sizes = list(map(rows_in, runs_of(blocks_by_group(connection, stored, groups, terms))))
-                    yield (*stored.key, sum(sizes), max(sizes, default=0), len(sizes))
+                    zones = list(blocks_by_group(connection, timed, groups, terms))
+                    periods = divide_by_period(zones)[0] if timed.hour else []
+                    largest = [max(map(rows_in, runs_of(part)), default=0) for part in periods or [zones]]
+                    yield (*stored.key, rows_in(zones), sum(largest), len(runs_of(zones)))
 
 
 def _suggestions(gateway: Gateway) -> dict[_Key, SortKey]:
@@ -98,7 +101,11 @@ TABLES = (
             SystemColumn(
                 "rows", "BIGINT", "rows; NULL without a sort key, or if a replication group does not answer"
             ),
-            SystemColumn("sorted_rows", "BIGINT", "rows that are in the largest sorted run of their shard"),
+            SystemColumn(
+                "sorted_rows",
+                "BIGINT",
+                "rows that are in the largest sorted run of their shard, or of their period on it",
+            ),
             SystemColumn(
                 "runs",
                 "INTEGER",

@@ -342,7 +342,7 @@ def _run(keyed: KeyedWrites, operations: Sequence[tuple[int, bytes]], *, joins_l
         merge_operations(_decoded(operations)), load_of if joins_loads else lambda _: None
     ):
         if load is not None:
-            apply_load(keyed, load, group)
+            apply_load(keyed, load, list(group))
             continue
         for operation in group:
             keyed.apply(operation)

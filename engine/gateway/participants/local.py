@@ -8,8 +8,7 @@ table on its shard.
 
 from __future__ import annotations
 
-import weakref
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
 from functools import partial
@@ -17,7 +16,6 @@ from typing import TYPE_CHECKING, cast
 
 from ...adapter import duck
 from ...adapter.composed_sql import ComposedSql
-from ...adapter.input_stream import registered_stream
 from ...adapter.settings import Settings, without_time
 from ...monitoring.recorder import CHANGE, work
 from ...parser.determinism import mentions_time_zone
@@ -34,7 +32,7 @@ from ...transactions import key_locks
 from ...transactions.lock_resources import rows_of
 from ...transactions.locks import Mode
 from ...types import Parameters, Row, quote_identifier
-from ...wal.rows import ROWS_NAME, Rows, arrow_rows, bound, compact, slice_batch, split_stream
+from ...wal.rows import ROWS_NAME, Rows, arrow_rows, bound, compact
 from ..connections.row_counts import committed_row_counts
 from ..connections.row_transfer import BATCH_ROWS, create_table_like, describe_query, transfer_rows
 from ..results.result import Result
@@ -43,6 +41,7 @@ from ..shards.names import shard_table
 from .affected_rows import only_inserts
 from .capture import ShardCapture, cached_capture
 from .interface import ROW, SHARD, Loader, Mark, RowLock, Scan, Scans, ValueWait, Write, combined
+from .logged_inserts import LoggedInsert
 from .logged_rows import logged_rows
 from .row_changes import BEFORE_NEW_ROWS
 from .row_locks import lock_rows
@@ -234,27 +233,21 @@ class LocalParticipant:
                     return self._upsert(writer, statement, capture, chunked)
                 if capture:
                     capture.changes.note(Operation(sql))
-                chunks = _Chunks(writer, operations[shard], max_bytes)
-                rows = map(chunks.add, batches) if writer.recording else batches
-                count = 0
-                for run in self._runs(table, rows):
-                    with registered_stream(writer.connection, ROWS_NAME, schema, run):
-                        count += duck.rows(writer.connection, sql, parameters_in(sql, write.parameters))[0][0]
-                writer.changed = True
-                chunks.finish()
+                insert = LoggedInsert(writer, operations[shard], max_bytes)
+                count = insert.run(sql, write.parameters, schema, batches, self._max_run_bytes(table))
                 if not write.is_checked_later:
                     statement.check(writer, count)
-                return int(count)
+                return count
 
             yield load
         ShardCapture.finish(captures, self._transactions)
 
-    def _runs(self, table: Table, rows: Iterator[pa.RecordBatch]) -> Iterable[Iterator[pa.RecordBatch]]:
-        """Split a load's batches into one stream per INSERT. Only a sorted table gets several, if memory is short."""
+    def _max_run_bytes(self, table: Table) -> int | None:
+        """Return how much a load may sort at a time on a shard, or None unless memory is short."""
         limit_bytes = self._transactions.shared.memory.limit_bytes
         if not table.sort_key or limit_bytes is None or can_sort_at_once(limit_bytes, len(table.placements)):
-            return [rows]
-        return split_stream(rows, limit_bytes // (_SORT_SHARE * len(table.placements)))
+            return None
+        return limit_bytes // (_SORT_SHARE * len(table.placements))
 
     def _upsert(
         self,
@@ -511,34 +504,3 @@ def _chunked(batches: Iterator[pa.RecordBatch], max_bytes: int | None) -> Iterat
         yield from (arrow_rows([compact(batch)]) for batch in batches)
     elif whole := [compact(batch) for batch in batches]:
         yield arrow_rows(whole)
-
-
-class _Chunks:
-    """This class logs the rows of a load as operations of at most `max_bytes`, or as one operation for None."""
-
-    def __init__(
-        self, writer: ShardWriter, operation: Callable[[Rows], Operation], max_bytes: int | None
-    ) -> None:
-        # A writer references its connection, which references its input rows, which reference this object. Python could
-        # not free that cycle, because it runs through C++.
-        self._writer = weakref.proxy(writer)
-        self._operation = operation
-        self._max_bytes = max_bytes
-        self._batches: list[pa.RecordBatch] = []
-        self._size = 0
-
-    def add(self, batch: pa.RecordBatch) -> pa.RecordBatch:
-        """Buffer a batch for the WAL on its way to the shard, and return it."""
-        for part in [compact(batch)] if self._max_bytes is None else slice_batch(compact(batch)):
-            if self._max_bytes is not None and self._size + part.nbytes > self._max_bytes:
-                self.finish()
-            self._batches.append(part)
-            self._size += part.nbytes
-        return batch
-
-    def finish(self) -> None:
-        """Log the buffered rows as one operation."""
-        if self._batches:
-            operation = self._operation(arrow_rows(self._batches))
-            self._batches, self._size = [], 0
-            self._writer.record(operation)

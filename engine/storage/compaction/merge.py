@@ -13,6 +13,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
 from ...adapter import duck
+from ..periods import choose_periods
 from . import policy
 from .policy import RowGroup, Step
 from .row_groups import ShardTable, live_rows, rowid_condition
@@ -81,9 +82,18 @@ def unsorted_rows(
     return combine_zones(found[0]) if found and _is_unsorted(found[0]) else None
 
 
+def parts_by_period(connection: duck.Connection, table: ShardTable) -> list[ShardTable]:
+    """Return a table with the condition of each period that it should have, the oldest first."""
+    if table.hour is None:
+        return [table]
+    chosen = choose_periods(connection, table.source, table.hour)
+    return [replace(table, condition=period.condition(table.hour)) for period in chosen]
+
+
 def is_in_order(connection: duck.Connection, table: ShardTable, terms: Sequence[tuple[str, str]]) -> bool:
-    """Return whether all rows of a table are stored in the order of its sort key. This stops at any that is not."""
-    keys = f"SELECT {_key_sql(terms)} AS key FROM {table.source}"
+    """Return whether all rows of a table are stored by period, and in each in the order of its sort key."""
+    periods = [(part.condition, "ASC NULLS LAST") for part in parts_by_period(connection, table)[:0:-1]]
+    keys = f"SELECT {_key_sql([*periods, *terms])} AS key FROM {table.source}"
     pairs = f"SELECT key, system.main.lag(key) OVER () AS earlier FROM ({keys})"
     return not duck.rows(connection, f"SELECT 1 FROM ({pairs}) WHERE key < earlier LIMIT 1")
 
@@ -104,8 +114,10 @@ def _blocks(
     listed = duck.rows(
         connection,
         "SELECT system.main.min(id), system.main.max(id), system.main.count(*), system.main.min(key),"
-        f" system.main.max(key) FROM (SELECT rowid AS id, {group} AS part, {_key_sql(terms)} AS key"
-        f" FROM {table.source} WHERE rowid >= {min(starts, default=0)}) GROUP BY part, id // {BLOCK_ROWS}",
+        " system.main.max(key), system.main.max(hour)"
+        f" FROM (SELECT rowid AS id, {group} AS part, {_key_sql(terms)} AS key, {table.hour or 0} AS hour"
+        f" FROM {table.source} WHERE rowid >= {min(starts, default=0)} AND {table.condition})"
+        f" GROUP BY part, id // {BLOCK_ROWS}",
     )
     end = 0
     for first, last, *rest in sorted(listed):

@@ -11,6 +11,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from ...lazy import dataclass
+from .. import periods
 from ..shard import ROW_GROUP_ROWS
 
 _STEP_GROUPS = 4
@@ -89,6 +90,8 @@ class Policy:
     def _is_fragmented(self, groups: Sequence[RowGroup]) -> bool:
         """Return whether enough row groups are less than a quarter full to be worth merging."""
         small = sum(group.weight < _SMALL_WEIGHT for group in groups)
+        if sum(group.rows for group in groups) >= periods.MIN_ROWS:
+            small -= periods.COUNT - 1  # Each period may end in one.
         return small >= max(self.small_groups, self.small_share * len(groups))
 
 

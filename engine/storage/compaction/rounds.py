@@ -7,18 +7,28 @@ leave it to a later round, up to a few row groups. The newest rows of such a tab
 
 from __future__ import annotations
 
-from collections.abc import Callable, Generator, Iterator, Sequence
+from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
 from dataclasses import field
 
+from ...catalog.objects import Table
 from ...errors import DataError, Error, IntegrityError, ProgrammingError
 from ...lazy import dataclass
 from ...parser.sort_keys import order_by, sort_terms
 from ..store import ShardStore
 from . import policy
-from .merge import KnownZones, Merge, blocks_by_group, group_of, is_in_order, step_rows, unsorted_rows
+from .merge import (
+    KnownZones,
+    Merge,
+    blocks_by_group,
+    group_of,
+    is_in_order,
+    parts_by_period,
+    step_rows,
+    unsorted_rows,
+)
 from .policy import AUTOMATIC, STEP_ROWS, Policy, RowGroup, Step
 from .row_groups import ShardTable, count_live, last_rowid_of, locate_row_groups, row_groups, tables_on
-from .sorted_runs import Zone, partition_merges, to_merge
+from .sorted_runs import Zone, divide_by_period, partition_merges, to_merge
 from .steps import ShardSteps, TopN, Wait, hides_rowid
 
 _STEPS_PER_CHECKPOINT = 16
@@ -97,7 +107,8 @@ class Round:
         for known in (self._history.tidy, self._history.ordered, self._history.tails, self._history.zones):
             for name in known.keys() - {table.name for table in tables}:
                 del known[name]
-        return [table for table in tables if is_wanted(table) and self._needs_work(table)]
+        wanted = (table.with_hour(self._known(table)) for table in tables if is_wanted(table))
+        return list(filter(self._needs_work, wanted))
 
     def compact(self, tables: Sequence[ShardTable], wait: Wait) -> Iterator[int]:
         """Compact tables step by step, with checkpoints that free the space, and yield each step's row count."""
@@ -156,22 +167,27 @@ class Round:
             self._history.ordered[table.name] = ordered[0], ordered[1] + moved
 
     def _sort(self, table: ShardTable, terms: _Terms, wait: Wait) -> Iterator[int]:
-        """Merge a table's row groups into key order in up to `_PASSES` passes, yielding each step's row count."""
+        """Merge a table's row groups into key order, yielding each step's row count. OPTIMIZE chooses new periods."""
         self.progress = 0.0
+        with self._store.key_maps.connect() as connection:
+            parts = parts_by_period(connection, table) if self._policy.sorts_all else [table]
+        for at, part in enumerate(parts, 1):
+            yield from self._sort_part(part, terms, wait, at / len(parts))
+
+    def _sort_part(self, table: ShardTable, terms: _Terms, wait: Wait, end: float) -> Iterator[int]:
+        """Merge the rows that meet a table's condition in up to `_PASSES` passes, until the progress is `end`."""
         for _ in range(_PASSES):
-            last_rowid, blocks = self._last_rowid(table), self._blocks_to_merge(table, terms)
-            merges = [
-                Merge(table, [block for group in groups for block in blocks[group]])
-                for groups in partition_merges(blocks, _FAN_IN)
-            ]
+            last_rowid = self._last_rowid(table)
+            by_run = [_merges_of(table, blocks) for blocks in self._blocks_to_merge(table, terms)]
+            merges = [merge for own in by_run for merge in own]
             before, done, total = self.progress, 0, sum(merge.rows for merge in merges)
             for merge in merges:
                 for moved in self._merge(table, merge, terms, wait):
                     done += moved
-                    share = min(done / total, 1) / (1 if _is_last_pass(merges) else 2)
-                    self.progress = max(self.progress, before + (1 - before) * share)
+                    share = min(done / total, 1) / (1 if all(map(_is_last_pass, by_run)) else 2)
+                    self.progress = max(self.progress, before + (end - before) * share)
                     yield moved
-            if _is_last_pass(merges):
+            if all(map(_is_last_pass, by_run)):
                 self._history.ordered[table.name] = terms, last_rowid + done
                 self._history.tails[table.name] = last_rowid + done + 1
                 return
@@ -183,7 +199,8 @@ class Round:
         while done < merge.rows and (step := self._next_step(merge)):
             with self._store.key_maps.connect() as connection:
                 rows = step_rows(connection, table, step, self._store.memory.limit_bytes)
-            done += (moved := self._steps.move(table.name, step, wait, TopN(rows, order_by(terms))))
+            lowest = TopN(rows, order_by(terms), table.condition)
+            done += (moved := self._steps.move(table.name, step, wait, lowest))
             yield moved
         return done
 
@@ -192,37 +209,46 @@ class Round:
         with self._store.key_maps.connect() as connection:
             return merge.next_step(connection)
 
+    def _known(self, table: ShardTable) -> Table | None:
+        """Return a table's entry in the catalog, if it has one."""
+        catalog = self._store.key_maps.catalog()
+        return None if catalog is None else catalog.tables.get(table.key)
+
     def _sort_terms(self, table: ShardTable) -> _Terms:
         """Return the sort key of a table, or nothing if it has none or cannot be sorted in bounded steps."""
-        catalog = self._store.key_maps.catalog()
-        known = None if catalog is None else catalog.tables.get(table.key)
-        if known is None or table.name in self._history.refused:
+        if (known := self._known(table)) is None or table.name in self._history.refused:
             return ()
         is_unbounded = table.has_index and table.stored_rows > _UNBOUNDED_ROWS and not self._policy.sorts_all
         return () if is_unbounded else sort_terms(known.sort_key, known.columns)
 
-    def _blocks_to_merge(self, table: ShardTable, terms: _Terms) -> dict[Zone, list[Zone]]:
-        """Return the row groups to sort again, each with its rowid blocks."""
+    def _blocks_to_merge(self, table: ShardTable, terms: _Terms) -> list[dict[Zone, list[Zone]]]:
+        """Return the row groups of each run to write, each with its rowid blocks."""
         groups = self._row_groups(table)
-        chosen = set(groups) if self._policy.sorts_all else self._groups_to_merge(table, groups, terms)
-        if not chosen:
-            return {}
-        first = min(group.start for group in chosen)
+        runs = [set(groups)] if self._policy.sorts_all else self._groups_to_merge(table, groups, terms)
+        if not any(runs):
+            return []
+        first = min(group.start for run in runs for group in run)
         scanned = [group for group in groups if group.start >= first]
         with self._store.key_maps.connect() as connection:
             blocks = blocks_by_group(connection, table, scanned, terms)
-        return {zone: own for zone, own in blocks.items() if group_of(zone, scanned) in chosen}
+        return [{zone: own for zone, own in blocks.items() if group_of(zone, scanned) in run} for run in runs]
 
-    def _groups_to_merge(self, table: ShardTable, groups: Sequence[RowGroup], terms: _Terms) -> set[RowGroup]:
-        """Return the row groups that overlap too much, are sparse or are small."""
+    def _groups_to_merge(
+        self, table: ShardTable, groups: Sequence[RowGroup], terms: _Terms
+    ) -> list[set[RowGroup]]:
+        """Return the row groups that overlap too much, are sparse or are small, by period, the newest first."""
         if (known := self._history.zones.get(table.name)) is None or known.terms != terms:
             known = self._history.zones[table.name] = KnownZones(terms)
         with self._store.key_maps.connect() as connection:
             zones = known.of(connection, table, groups)
-        chosen = to_merge(zones, _MERGE_RATIO, policy.STEP_ROWS // 2, self._policy.max_rows)
-        for step in self._policy.steps(groups):
-            chosen += [zone for zone in zones if any(zone.rowids.start in rowids for rowids in step)]
-        return {group_of(zone, groups) for zone in chosen}
+        wasteful = [rowids for step in self._policy.steps(groups) for rowids in step]
+        closed, newest = ([], zones) if table.hour is None else divide_by_period(zones)
+        runs = []
+        for part in (newest, *reversed(closed)):
+            chosen = to_merge(part, _MERGE_RATIO, policy.STEP_ROWS // 2, self._policy.max_rows)
+            chosen += [zone for zone in part if any(zone.rowids.start in rowids for rowids in wasteful)]
+            runs.append({group_of(zone, groups) for zone in chosen})
+        return list(filter(None, runs))
 
     def _row_groups(self, table: ShardTable) -> list[RowGroup]:
         """Return a table's row groups with their first rowids and live row counts."""
@@ -328,6 +354,14 @@ class Round:
         return steps[:1] if is_whole else steps
 
 
+def _merges_of(table: ShardTable, blocks: Mapping[Zone, Sequence[Zone]]) -> list[Merge]:
+    """Return the merges of one pass over some row groups, given the blocks of each."""
+    return [
+        Merge(table, [block for group in groups for block in blocks[group]])
+        for groups in partition_merges(blocks, _FAN_IN)
+    ]
+
+
 def _is_last_pass(merges: Sequence[Merge]) -> bool:
-    """Return whether this pass leaves the rows fully sorted: it has at most one merge, and that is exact."""
+    """Return whether the merges of a pass leave one sorted run: there is at most one, and that is exact."""
     return len(merges) <= 1 and all(merge.is_exact for merge in merges)

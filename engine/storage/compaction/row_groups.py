@@ -13,9 +13,12 @@ from dataclasses import replace
 from itertools import accumulate
 
 from ...adapter import duck
+from ...catalog.objects import Table
 from ...lazy import dataclass
+from ...parser.sort_keys import time_position
 from ...types import fold
 from .. import shard
+from ..periods import hour_sql
 from .policy import RowGroup
 
 _BLOCK_BYTES = 1 << 18
@@ -28,6 +31,7 @@ class ShardTable:
     """A `ShardTable` describes a DuckDB table.
 
     `key` is its lowercase schema and name. `stored_rows` includes deleted rows that have not been freed.
+    `hour` is the SQL of a row's hour if the table may have periods. A merge takes only the rows that meet `condition`.
     """
 
     key: tuple[str, str]
@@ -35,6 +39,13 @@ class ShardTable:
     columns: int
     stored_rows: int
     has_index: bool
+    hour: str | None = None
+    condition: str = "true"
+
+    def with_hour(self, known: Table | None) -> ShardTable:
+        """Return the table with the `hour` that its entry in the catalog implies."""
+        position = None if known is None else time_position(known.sort_key, known.columns)
+        return self if position is None else replace(self, hour=hour_sql(position))
 
     @property
     def source(self) -> str:
@@ -103,12 +114,8 @@ def live_rows(
     """Return the number of live rows in each rowid range. `scanned` is their union, or empty for the whole table."""
     lasts = [rowids[-1] for rowids in ranges]
     counts = f"system.main.histogram(rowid, CAST('{sorted(lasts)}' AS BIGINT[]))"
-    live = (
-        duck.rows(
-            connection, f"SELECT {counts} FROM {table.source} WHERE {rowid_condition(scanned) or 'true'}"
-        )[0][0]
-        or {}
-    )
+    condition = f"({rowid_condition(scanned) or 'true'}) AND {table.condition}"
+    live = duck.rows(connection, f"SELECT {counts} FROM {table.source} WHERE {condition}")[0][0] or {}
     return [live.get(last, 0) for last in lasts]
 
 

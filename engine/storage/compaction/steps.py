@@ -71,10 +71,14 @@ class ShardBusyError(Exception):
 
 @dataclass(frozen=True, slots=True)
 class TopN:
-    """A `TopN` restricts a step to its first `rows` rows by an ORDER BY clause, appended in that order."""
+    """A `TopN` restricts a step to its first `rows` rows by an ORDER BY clause, appended in that order.
+
+    Only the rows that meet `condition` count.
+    """
 
     rows: int
     order: str
+    condition: str = "true"
 
 
 class ShardSteps:
@@ -234,7 +238,8 @@ def _begin_move(
         condition, lowest = "true", None
     if lowest is not None:
         # Only the keys of the other rows are sorted. For a constant limit DuckDB would use a heap, which is slower.
-        chosen = f"SELECT rowid FROM {source} WHERE {condition} {lowest.order} LIMIT (SELECT {lowest.rows})"
+        candidates = f"SELECT rowid FROM {source} WHERE ({condition}) AND {lowest.condition}"
+        chosen = f"{candidates} {lowest.order} LIMIT (SELECT {lowest.rows})"
         duck.execute(connection, f"CREATE TEMP TABLE {_CHOSEN}(id) AS {chosen}")
         condition, order = f"({condition}) AND rowid IN (FROM {_CHOSEN})", lowest.order
     duck.execute(

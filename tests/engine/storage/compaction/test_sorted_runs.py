@@ -2,7 +2,16 @@
 
 from __future__ import annotations
 
-from duckraft.engine.storage.compaction.sorted_runs import Zone, partition_merges, runs_of, to_merge
+from dataclasses import replace
+
+from duckraft.engine.storage import periods
+from duckraft.engine.storage.compaction.sorted_runs import (
+    Zone,
+    divide_by_period,
+    partition_merges,
+    runs_of,
+    to_merge,
+)
 
 
 def run_of(count, low=0, high=1 << 30):
@@ -27,7 +36,7 @@ def test_late_rows_rewrite_only_what_they_overlap():
 
 def test_many_runs_take_several_merges_which_spare_a_large_run():
     small, large = run_of(1) * 7, run_of(20)
-    assert [len(part) for part in partition_merges(small + large, 3)] == [3, 2, 2]
+    assert [len(part) for part in partition_merges(small + large, 3)] == [2, 2, 3]
     assert [len(part) for part in partition_merges(small + large, 8)] == [27]
     assert partition_merges([], 3) == []
 
@@ -42,3 +51,20 @@ def test_runs_and_rewrites_stay_few_as_a_table_grows():
         assert len(runs_of(groups)) <= 4  # They have 1, 5, 25 and 125 row groups at least.
     assert len(groups) == 200
     assert rewritten <= 10 * 200
+
+
+def timed_run(count, last_hour):
+    return [
+        replace(group, rowids=range(last_hour, last_hour + 1), last_hour=last_hour) for group in run_of(count)
+    ]
+
+
+def test_new_rows_become_a_period_once_they_are_many_and_the_oldest_two_are_joined(monkeypatch):
+    monkeypatch.setattr(periods, "MIN_ROWS", 1000)
+    old, middle, new = timed_run(23, 1), timed_run(11, 2), timed_run(13, 3)
+    assert divide_by_period(new + old + middle + (tail := timed_run(7, 4))) == ([old, middle, new], tail)
+    assert divide_by_period(new + old + middle + (tail := timed_run(17, 4))) == (
+        [old + middle, new, tail],
+        [],
+    )
+    assert divide_by_period(small := timed_run(5, 1) + timed_run(3, 2)) == ([], small)
