@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from ..lazy import dataclass
-from ..types import fold
+from ..types import Parameters, fold
 from .determinism import is_replayable_expression, without_clock_calls
 from .filtered_tables import scanned_tables
 from .lexer import Kind
 from .names import name_at
+from .parameters import named_parameters
 from .reader import Reader
 from .text_cache import cached_by_text
 
@@ -20,12 +21,24 @@ class TopN:
     """A `TopN` query has the same result for any subset of its table that includes the first `count` rows.
 
     `table` is a folded schema and name, which may also be those of a view. `clauses` is the query's text from the
-    table's alias to the end of ORDER BY, and `count` is SQL.
+    table's alias to the end of ORDER BY, and `counts` are the texts of LIMIT and OFFSET.
     """
 
     table: tuple[str, ...]
     clauses: str
-    count: str
+    counts: tuple[str, ...]
+
+    @property
+    def count(self) -> str:
+        """Return the SQL for the sum of LIMIT and OFFSET."""
+        return " + ".join(f"CAST({text} AS BIGINT)" for text in self.counts)
+
+    def limit(self, parameters: Parameters) -> int | None:
+        """Return the value of `count`, or None if a parameter is no integer."""
+        given = named_parameters(parameters)
+        values = [int(text) if text.isdecimal() else given.get(text[1:]) for text in self.counts]
+        integers = [value for value in values if isinstance(value, int) and value >= 0]
+        return sum(integers) if len(integers) == len(values) else None
 
 
 @cached_by_text
@@ -48,8 +61,8 @@ def top_n(sql: str) -> TopN | None:
         return None
     if condition is not None and not is_replayable_expression(without_clock_calls(condition.text)):
         return None
-    table, count = tuple(map(fold, ("main", *tables[0].name)[-2:])), _count(reader, limit)
-    return TopN(table, sql[tables[0].end : reader.lexemes[limit - 1].end], count) if count else None
+    table, counts = tuple(map(fold, ("main", *tables[0].name)[-2:])), _counts(reader, limit)
+    return TopN(table, sql[tables[0].end : reader.lexemes[limit - 1].end], counts) if counts else None
 
 
 def _column(reader: Reader, start: int, end: int) -> str:
@@ -79,11 +92,11 @@ def _keeps_rows(reader: Reader, source: int, sort_columns: set[str]) -> bool:
     )
 
 
-def _count(reader: Reader, limit: int) -> str:
-    """Return the SQL for the sum of LIMIT and OFFSET, or "" unless both are integers or parameters."""
+def _counts(reader: Reader, limit: int) -> tuple[str, ...]:
+    """Return the texts of LIMIT and OFFSET, or nothing unless both are integers or parameters."""
     rest = reader.lexemes[limit + 1 : reader.end]
     values, words = rest[::2], [lexeme.upper for lexeme in rest[1::2]]
     is_plain = all(value.kind is Kind.PARAMETER or value.text.isdecimal() for value in values)
     if not is_plain or words != ["OFFSET"] * (len(values) - 1):
-        return ""
-    return " + ".join(f"CAST({value.text} AS BIGINT)" for value in values)
+        return ()
+    return tuple(value.text for value in values)

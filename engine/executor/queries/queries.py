@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -35,6 +36,7 @@ from .own_writes import run_with_own_writes
 from .plan_cache import ROUTE, keep_route, shared_plans
 from .readers import choose_readers
 from .row_numbers import with_rowids
+from .short_top_n import short_top_n
 from .snapshot_reads import SnapshotRead
 from .table_bindings import Binding, Reference, bind_plan, bind_shard, bind_views, references_on_shard
 
@@ -494,8 +496,14 @@ def run_on_shard(
         starter.run()
         return starter.result(text="" if narrowed else sql)
 
+    def scan() -> Result:
+        if is_plain and filters and (first := short_top_n(gateway, sql, parameters, shard, filters)):
+            with suppress(ProgrammingError, DataError):  # DuckDB words the error for the user's own text.
+                return start(first)
+        return start()
+
     try:
-        return run_index_scan(context, sql, parameters, shard, start) or start()
+        return run_index_scan(context, sql, parameters, shard, start) or scan()
     except (ProgrammingError, DataError):
         if not is_overlaid or context.connections.reads_once(sql):
             raise

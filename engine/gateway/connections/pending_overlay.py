@@ -36,8 +36,8 @@ if TYPE_CHECKING:
     from ...storage.versions import PendingChanges
     from ...storage.write_set import TableKey
 
-_MIN_SPARE_ROWS = 63
-"""For a smaller limit, DuckDB would fetch the other columns in a second scan, which takes longer to plan."""
+LATE_LIMIT = 50
+"""Up to this limit, DuckDB fetches the other columns of a top-N in a second scan, which takes longer to plan."""
 
 
 class PendingOverlay:
@@ -93,7 +93,7 @@ class PendingOverlay:
         if changes.patches is not None:  # A patch may bring any stored row into the result.
             rows = whole
         elif not stored and top is not None and top.table == table.key:
-            rows = _first_rows(whole, top, len(changes.replaced or ()))
+            rows = first_rows(whole, top, len(changes.replaced or ()))
         query = f"FROM {rows} AS stored"
         if changes.replaced is not None:
             query += f" ANTI JOIN {self._source(table, changes.replaced)} AS replaced USING ({key})"
@@ -156,11 +156,11 @@ class PendingOverlay:
         return f"(SELECT {decoding_list(columns, {})} FROM {name})" if are_changed_by_arrow(columns) else name
 
 
-def _first_rows(stored: str, top: TopN, replaced: int) -> str:
+def first_rows(stored: str, top: TopN, replaced: int) -> str:
     """Return the stored rows that may be among a query's first ones once some are replaced.
 
     DuckDB reads row groups in the order of a top-N only if that is directly above the scan. Below the overlay, the
     latest rows of a large tenant would take twenty times as long.
     """
-    spare = 1 << max(replaced, _MIN_SPARE_ROWS).bit_length()  # It is rounded up so that the text recurs.
+    spare = 1 << max(replaced, LATE_LIMIT).bit_length()  # It is rounded up so that the text recurs.
     return f"(FROM {stored} {top.clauses} LIMIT {top.count} + {spare})"

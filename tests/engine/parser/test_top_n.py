@@ -2,7 +2,7 @@
 
 import pytest
 
-from duckraft.engine.parser.top_n import TopN, top_n
+from duckraft.engine.parser.top_n import top_n
 
 
 @pytest.mark.parametrize(
@@ -18,7 +18,8 @@ from duckraft.engine.parser.top_n import TopN, top_n
     ],
 )
 def test_the_parts_of_a_top_n(sql, clauses, count):
-    assert top_n(sql) == TopN(("main", "t"), clauses, count)
+    top = top_n(sql)
+    assert (top.table, top.clauses, top.count) == (("main", "t"), clauses, count)
 
 
 @pytest.mark.parametrize(

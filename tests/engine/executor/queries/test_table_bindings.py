@@ -239,7 +239,7 @@ def test_a_top_n_reads_enough_stored_rows_to_replace_those_that_are_gone(tenant,
         for sql in (write.replace("tenant = 1", "tenant = 9"), write):
             session.execute(sql)
             oracle.execute(sql)
-        with patch.object(pending_overlay, "_first_rows", wraps=pending_overlay._first_rows) as narrowed:
+        with patch.object(pending_overlay, "first_rows", wraps=pending_overlay.first_rows) as narrowed:
             for limit in (5, 0, None):
                 expected = oracle.execute(query, [298, limit]).fetchall()
                 assert session.execute(query, [298, limit]).fetchall() == expected
