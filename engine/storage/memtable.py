@@ -80,6 +80,8 @@ class Memtable:
         """This counts the stored rows of large tables that flushed batches have deleted or replaced."""
         self.overlay_s = 0.0
         """This estimates how much time overlays have added to queries since the last flush."""
+        self.overlays = 0
+        """This counts about how many queries have found pending rows."""
         self.was_flush_blocked = False
         """This is true if a flush was needed during the latest checkpoint."""
         self._key_maps = key_maps

@@ -316,13 +316,13 @@ class Journal:
             self.driver.wake()  # Replicas may now make it visible.
 
     def read(self, index: int) -> Record:
-        """Read back from the Raft log the record of writes that a still open transaction logged at `index`."""
-        last = self.driver.entry(index)
+        """Read back the record of writes that a still open transaction logged at `index`. Raises NotPrimaryError."""
+        last, parts = self.driver.entry(index), [*self._parts_before(index)]
+        if not self.driver.status().leads or (last is not None and last.term != self.driver.status().term):
+            raise not_primary("another node may have replaced the writes of this transaction")
         if last is None:
-            raise InternalError(
-                f"the Raft log was compacted up to entry {index}, whose transaction has not ended"
-            )
-        return decode(last.data, [*self._parts_before(index)][::-1])
+            raise InternalError(f"the Raft log was compacted up to entry {index} of an open transaction")
+        return decode(last.data, parts[::-1])
 
     def _parts_before(self, index: int) -> Iterator[bytes]:
         """Yield the parts of the record whose last entry is at `index`, latest first."""

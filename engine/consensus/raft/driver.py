@@ -275,10 +275,10 @@ class Driver:
             return role.uncommitted_bytes if isinstance(role, Leader) else 0
 
     def entry(self, index: int) -> Entry | None:
-        """Return the log entry at `index`, or None if it has been compacted."""
+        """Return the log entry at `index`, or None if it has been compacted or truncated."""
         with self._core_lock:
             log = self._raft.log
-            return log.entries(index, index)[0] if index >= log.first_index else None
+            return log.entries(index, index)[0] if log.first_index <= index <= log.last_index else None
 
     def entries_after(self, index: int) -> Sequence[Entry]:
         """Return the entries after `index` that have not been compacted."""

@@ -62,6 +62,8 @@ class PendingVersions:
             return None
         from .pending_overlay import PendingOverlay  # Imported lazily: a database opens faster without it.
 
+        for number, version in self._by_shard.items():
+            self._shared.stores[number].memtable.overlays += bool(version.tables)
         return PendingOverlay(connection, catalog, self._by_shard, self._filters)
 
 

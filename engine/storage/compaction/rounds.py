@@ -58,7 +58,7 @@ class ShardHistory:
     - `last_policy` is the one under which `tidy` and `ordered` hold.
     - `unfreed_rows` counts the rows that were moved since row groups were last freed.
     - `patience` multiplies the time for which the next round may make statements wait.
-    - `demanded_flushes` and `compressed_rows` are the memtable's counts at the last visit and checkpoint.
+    - `demand` and `compressed_rows` count queries and deleted rows, as of the last visit and checkpoint.
     """
 
     tidy: dict[str, tuple[int, int, int]] = field(default_factory=dict)
@@ -69,7 +69,7 @@ class ShardHistory:
     last_policy: Policy = AUTOMATIC
     unfreed_rows: int = 0
     patience: float = 1
-    demanded_flushes: int = 0
+    demand: int = 0
     compressed_rows: int = 0
 
     def use(self, policy: Policy) -> None:

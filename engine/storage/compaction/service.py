@@ -43,6 +43,8 @@ _MAX_SLEEP_S = 60.0
 _POLL_S, _POLL_SHARE = 0.002, 0.2
 _UNCOMPRESSED_ROWS = 1024
 """So many scattered deletes cost a scan about a millisecond."""
+_OVERLAYS_PER_CHECKPOINT = 32
+"""Distributed queries never flush, so they show their demand by this many overlays."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -230,10 +232,8 @@ class Compactor:
         turned them into a bitmap. That is a fifth of the time of an aggregate, after a minute of scattered upserts.
         """
         memtable, began_s = store.memtable, time.monotonic()
-        is_in_demand, history.demanded_flushes = (
-            memtable.demanded_flushes > history.demanded_flushes,
-            memtable.demanded_flushes,
-        )
+        demand = memtable.demanded_flushes + memtable.overlays // _OVERLAYS_PER_CHECKPOINT
+        is_in_demand, history.demand = demand > history.demand, demand
         deleted_rows = memtable.deleted_rows
         if (
             is_in_demand

@@ -13,9 +13,15 @@ from .orders import ON_CONFLICT
 _ENGINE = "ReplacingMergeTree ORDER BY (tenant, created, id)"
 _TABLE = (
     "CREATE TABLE orders (tenant Int32, id Int64, created DateTime, status LowCardinality(String), customer Int32,"
-    f" product LowCardinality(String), amount Decimal(12, 2), details String) ENGINE {_ENGINE}"
+    " product LowCardinality(String), amount Decimal(12, 2), details String)"
 )
 _SESSION_SETTINGS = ("final=1", "async_insert=0")
+PLAIN = (_ENGINE, *_SESSION_SETTINGS)
+BY_MONTH = (
+    f"{_ENGINE} PARTITION BY toYYYYMM(created)",
+    *_SESSION_SETTINGS,
+    "do_not_merge_across_partitions_select_final=1",
+)
 
 
 def import_chdb():
@@ -28,17 +34,16 @@ def import_chdb():
 
 
 class ClickHouse:
-    """This `Database` runs until `stack` closes its first session."""
+    """This `Database` runs until `stack` closes its first session. `settings` begin with the table's engine."""
 
-    SETTINGS = (_ENGINE, *_SESSION_SETTINGS)
-
-    def __init__(self, stack, folder):
+    def __init__(self, stack, folder, settings):
         self._folder = folder
+        self._engine, *self._session_settings = settings
         self.run = stack.enter_context(self.client())
         stack.callback(self.run, "DROP TABLE IF EXISTS orders SYNC")
 
     def load(self, orders, folder):
-        self.run(_TABLE)
+        self.run(f"{_TABLE} ENGINE {self._engine}")
         self.run(f"INSERT INTO orders FROM INFILE {quote_string(str(orders.csv(folder)))} FORMAT CSV")
         self.run("OPTIMIZE TABLE orders FINAL")
 
@@ -55,7 +60,7 @@ class ClickHouse:
             return [tuple(line.split(",")) for line in str(result).splitlines()]
 
         with closing(import_chdb().connect(str(self._folder))) as connection:
-            connection.query(f"SET {', '.join(_SESSION_SETTINGS)}")
+            connection.query(f"SET {', '.join(self._session_settings)}")
             yield run
 
     def gauges(self):

@@ -13,7 +13,7 @@ from tests.bench.harness.meters import timed
 from tests.comparisons.analytics.tpch import data as tpch_data
 
 from . import lineitems, sliding
-from .contestants import CLICKHOUSE, CONTESTANTS, MODEL, Dsn, choose, started
+from .contestants import CLICKHOUSE_SETTINGS, CONTESTANTS, MODEL, Dsn, choose, started
 from .orders import PRODUCERS, Orders
 from .panels import MIXES
 from .phases import PHASES, Schedule, measure
@@ -91,7 +91,7 @@ def live(bench, contestants, dsn, variants, phases, rows, rate, seconds, load_on
     """
     schedule = Schedule(phases, seconds)
     chosen = choose(bench, contestants, dsn, ["clickhouse", "server"])
-    if schedule.of("writer") and {CLICKHOUSE, MODEL}.intersection(chosen):
+    if schedule.of("writer") and {*CLICKHOUSE_SETTINGS, MODEL}.intersection(chosen):
         raise click.UsageError(
             "clickhouse and the model have no writer stage: try --contestants postgresql,server"
         )

@@ -14,15 +14,23 @@ from tests.bench.harness.bench import Bench
 from tests.bench.harness.contestants import LAYOUTS, POSTGRESQL, Contestant
 from tests.faults.cluster.deployments import Target
 
-from .clickhouse import ClickHouse, import_chdb
+from .clickhouse import BY_MONTH, PLAIN, ClickHouse, import_chdb
 from .databases import Database
 from .model import Model
 from .servers import Local, Own, PostgreSQL
 
 CLICKHOUSE = Contestant("ClickHouse", is_peer=True)
+CLICKHOUSE_BY_MONTH = Contestant("ClickHouse by month", is_peer=True)
+CLICKHOUSE_SETTINGS = {CLICKHOUSE: PLAIN, CLICKHOUSE_BY_MONTH: BY_MONTH}
 MODEL = Contestant("model", is_peer=True)
 OWN = Contestant("own cluster")
-CONTESTANTS = {"clickhouse": CLICKHOUSE, "postgresql": POSTGRESQL, "model": MODEL, **LAYOUTS}
+CONTESTANTS = {
+    "clickhouse": CLICKHOUSE,
+    "clickhouse-by-month": CLICKHOUSE_BY_MONTH,
+    "postgresql": POSTGRESQL,
+    "model": MODEL,
+    **LAYOUTS,
+}
 
 
 @dataclass(frozen=True)
@@ -37,9 +45,9 @@ def choose(bench: Bench, names: Sequence[str], dsn: Dsn | None, default: Sequenc
     chosen = bench.contestants(*(CONTESTANTS[name] for name in (names if names or dsn else default)))
     if bench.commit and not any(one.commit for one in chosen):
         raise click.UsageError(f"--commit needs one of these contestants: {', '.join(LAYOUTS)}")
-    if CLICKHOUSE in chosen:
+    for one in filter(CLICKHOUSE_SETTINGS.__contains__, chosen):
         bench.versions[CLICKHOUSE.label] = import_chdb().engine_version
-        bench.settings[CLICKHOUSE.label] = list(ClickHouse.SETTINGS)
+        bench.settings[one.label] = list(CLICKHOUSE_SETTINGS[one])
     return [*chosen, OWN] if dsn else chosen
 
 
@@ -49,8 +57,8 @@ def started(
 ) -> Iterator[Database]:
     """Run a contestant during the block. Each of duckraft's sessions begins with the statements in `setup`."""
     with ExitStack() as stack:
-        if one == CLICKHOUSE:
-            yield ClickHouse(stack, stack.enter_context(bench.scratch()))
+        if one in CLICKHOUSE_SETTINGS:
+            yield ClickHouse(stack, stack.enter_context(bench.scratch()), CLICKHOUSE_SETTINGS[one])
         elif one == MODEL:
             yield Model(stack, stack.enter_context(bench.scratch()))
         elif one == POSTGRESQL:

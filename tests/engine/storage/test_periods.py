@@ -6,14 +6,19 @@ from itertools import pairwise
 
 import pytest
 
+from duckraft.engine.cluster.replication.failures import NotPrimaryError
 from duckraft.engine.database import Database
 from duckraft.engine.dml import load
 from duckraft.engine.dml.batches import evaluation
+from duckraft.engine.errors import DataError
+from duckraft.engine.gateway.participants import logged_inserts
 from duckraft.engine.storage import periods
 from duckraft.engine.storage.compaction import merge, policy, service
+from duckraft.engine.storage.sorted_loads import insert_load
 from tests.engine.cluster.distributed.in_process import InProcess
 from tests.engine.cluster.replication.in_process import Members, others
 from tests.engine.gateway.support import error_of, rows
+from tests.support.waiting import until
 
 TABLE = "CREATE TABLE t (id INT PRIMARY KEY, tenant INT, made {kind}) SHARD BY HASH (id) SORTED BY ({key})"
 USUAL = TABLE.format(kind="TIMESTAMP", key="tenant, made")
@@ -163,6 +168,26 @@ def test_a_replica_has_the_periods_of_its_primary(tmp_path, monkeypatch):
         replica.caught_up()
         assert stored_runs(replica.run) == stored_runs(primary.run) == HALF_AND_QUARTERS
         assert replica.failures == []
+
+
+@pytest.mark.usefixtures("small_periods")
+def test_a_primary_that_has_stepped_down_does_not_read_its_load_back(tmp_path, monkeypatch):
+    def step_down_first(*arguments):
+        primary.bear_silence(0.3)
+        members.stop(replica.number)
+        until(lambda: not primary.replica.journal.driver.status().leads)
+        with pytest.raises(NotPrimaryError, match="may have replaced the writes"):
+            insert_load(*arguments)
+        raise DataError("the test has ended")
+
+    monkeypatch.setattr("duckraft.engine.transactions.writer.LARGE_BYTES", 1000)
+    monkeypatch.setattr(logged_inserts, "insert_load", step_down_first)
+    with Members(tmp_path, count=2, shards=1) as members:
+        primary = members.primary()
+        (replica,) = others(members, primary)
+        primary.run(USUAL)
+        with pytest.raises(DataError, match="the test has ended"):
+            primary.run(LOAD.format(0, 400))
 
 
 @pytest.mark.slow

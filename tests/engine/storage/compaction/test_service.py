@@ -264,10 +264,15 @@ def test_a_database_that_is_only_opened_briefly_collects_no_row_groups(tmp_path)
 
 
 @pytest.mark.parametrize(
-    ("deleted", "reason", "is_written"),
-    [(2000, FlushReason.OVERLAY, True), (2000, FlushReason.AGE, False), (100, FlushReason.QUERY, False)],
+    ("deleted", "reason", "queries", "is_written"),
+    [
+        (2000, FlushReason.OVERLAY, 0, True),
+        (2000, FlushReason.AGE, 5, False),
+        (2000, FlushReason.AGE, 32, True),
+        (100, FlushReason.QUERY, 0, False),
+    ],
 )
-def test_a_shard_in_demand_is_checkpointed_after_many_deletes(on_disk, deleted, reason, is_written):
+def test_a_shard_in_demand_is_checkpointed_after_many_deletes(on_disk, deleted, reason, queries, is_written):
     session, compactor = on_disk.session(), on_disk.gateway.compactor
     session.execute("CREATE TABLE t (id INT PRIMARY KEY)")
     session.execute("INSERT INTO t FROM range(100000)")
@@ -275,6 +280,8 @@ def test_a_shard_in_demand_is_checkpointed_after_many_deletes(on_disk, deleted, 
     compactor.close()
     on_disk.gateway.transactions.flusher.close()
     session.execute(f"DELETE FROM t WHERE id IN ({', '.join(str(40 * at) for at in range(deleted))})")
+    for _ in range(queries):
+        assert rows(session, "SELECT id FROM t WHERE id = 40 OR id = 41 ORDER BY id") == [(41,)]
     store.memtable.flush(reason)
     before = store.checkpoints
     for _ in range(2):
