@@ -30,6 +30,8 @@ DELETED = -1
 
 _QUOTED = r'"(?>[^"]|"")*+"'
 _HEAD = regex(rf"(INSERT INTO|DELETE FROM) ({_QUOTED}\.{_QUOTED}) /\*batch((?: \d+)*)\*/")
+_INSERT = regex(rf'(?s)((?:[^")]|{_QUOTED})*+\) SELECT \* FROM ){ROWS_NAME}(.*)')
+_VECTOR_ROWS = 2048
 _KEYS = '"duckraft keys"'
 _ROW_BITS = 32
 _ROW_MASK = (1 << _ROW_BITS) - 1
@@ -57,6 +59,15 @@ def insert_sql(table: str, columns: Sequence[str], key: Sequence[int], order_by:
     """Return the statement that inserts a chunk. `table` is quoted, and includes the schema."""
     listed = ", ".join(map(quote_identifier, columns))
     return f"INSERT INTO {table} {_marker(key)} ({listed}) SELECT * FROM {ROWS_NAME} {order_by}".rstrip()
+
+
+def insert_from(sql: str, relation: str, count: int) -> str:
+    """Return an `insert_sql` that reads its `count` rows from another relation.
+
+    No scan can skip a part of one of DuckDB's vectors, so fewer rows than that are not sorted, which saves a third.
+    """
+    _, head, order, _ = _INSERT.split(sql, maxsplit=1)
+    return f"{head}{relation}{order * (count > _VECTOR_ROWS)}"
 
 
 def delete_sql(table: str, key: Mapping[str, str]) -> str:

@@ -37,9 +37,9 @@ from ..adapter.settings import Settings, overridden
 from ..errors import LogDamagedError, OperationalError
 from ..lazy import dataclass
 from ..types import Parameters, Row
-from ..wal.rows import ROWS_NAME, Rows, bound, deserialize_batches
+from ..wal.rows import Rows, bound, deserialize_batches
 from ..wal.value_codec import read_value, write_value
-from .change_batches import ChangeBatch, marked_table
+from .change_batches import ChangeBatch, insert_from, marked_table
 from .row_selection import concatenated
 from .row_writes import RowWrites, Step, add_logged, has_row_marker
 
@@ -321,25 +321,25 @@ def apply(
     for step in expanded(connection, operation):
         with (
             overridden(connection, step.settings, deviating),
-            _with_rows(connection, step) as prefix,
-            running(step.sql, step.parameters) as sql,
+            _with_rows(connection, step) as text,
+            running(text, step.parameters) as sql,
         ):
-            returned = duck.rows(connection, prefix + sql, step.parameters)
+            returned = duck.rows(connection, sql, step.parameters)
     return returned
 
 
 @contextmanager
 def _with_rows(connection: duck.Connection, step: Operation) -> Iterator[str]:
-    """Make a statement's rows readable during the block, and yield a WITH clause to put before it, or "".
+    """Make a statement's rows readable during the block, and yield the text that reads them.
 
     Creating and dropping a view would take as long as inserting the rows of a change batch, so these get none.
     """
     if step.rows is None:
-        yield ""
+        yield step.sql
     elif step.sql.startswith("INSERT") and marked_table(step.sql):
         rows = concatenated(list(deserialize_batches(step.rows.data)))
         with closing(BoundBatches(connection)) as batches:
-            yield f"WITH {ROWS_NAME} AS NOT MATERIALIZED (FROM {batches.name_of(rows)}) "
+            yield insert_from(step.sql, batches.name_of(rows), len(rows))
     else:
         with bound(connection, step.rows):
-            yield ""
+            yield step.sql

@@ -102,7 +102,7 @@ def last_applied(connection: duck.Connection, number: int) -> int:
 
 def record_applied(connection: duck.Connection, number: int, sequence: int) -> None:
     """Record the last applied WAL entry in the shard. Raises errors.Error."""
-    duck.execute(connection, f"INSERT INTO {alias(number)}.duckraft.applied VALUES (?)", [sequence])
+    duck.execute(connection, f"INSERT INTO {alias(number)}.duckraft.applied VALUES ({sequence:d})")
 
 
 def prune_applied(connection: duck.Connection, number: int, last: int) -> None:
