@@ -26,8 +26,8 @@ class CommitLog(Protocol):
         Raises errors.Error, in which case nothing is appended.
         """
 
-    def read(self, sequence: int) -> Entry:
-        """Read back an OPERATIONS record of a transaction that is still open."""
+    def read(self, sequence: int, transaction: str) -> Entry:
+        """Read back an OPERATIONS record of a transaction that is still open or prepared. Raises errors.Error."""
 
     def prepare_checkpoint(self) -> None:
         """Raise OperationalError unless all that the shard has applied is durable, and the disk has space for it.

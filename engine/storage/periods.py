@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import math
 from bisect import bisect_left
+from collections.abc import Mapping
 from itertools import accumulate, pairwise
 
 from ..adapter import duck
@@ -30,11 +31,10 @@ _BEFORE_ALL_HOURS = -(1 << 40)
 
 @dataclass(frozen=True, slots=True)
 class Period:
-    """A `Period` is a range of hours since 1970 without its `end`, and the number of `rows` that it has."""
+    """A `Period` is a range of hours since 1970 without its `end`."""
 
     start: float
     end: float
-    rows: int
 
     def condition(self, hour: str) -> str:
         """Return the condition that a row is in the period, given the SQL of its hour."""
@@ -48,19 +48,19 @@ class Period:
 
 def hour_sql(position: int) -> str:
     """Return SQL for the hour of the date or timestamp in a column. NULL and infinity precede all others."""
-    return f"coalesce(TRY(system.main.epoch_us(#{position + 1})) // {_HOUR_US}, {_BEFORE_ALL_HOURS})"
+    time_us = f"TRY(system.main.epoch_us(#{position + 1}))"
+    return f"coalesce(system.main.divide({time_us}, {_HOUR_US}), {_BEFORE_ALL_HOURS})"
 
 
-def choose_periods(connection: duck.Connection, source: str, hour: str) -> list[Period]:
-    """Return the periods for the rows of a FROM clause, the oldest first. Raises errors.Error.
+def rows_by_hour(connection: duck.Connection, source: str, hour: str) -> dict[int, int]:
+    """Return how many rows of a FROM clause each hour has. Raises errors.Error."""
+    return dict(duck.rows(connection, f"SELECT {hour}, system.main.count(*) FROM {source} GROUP BY 1"))
 
-    The result does not depend on the order of the rows. It has fewer periods if they are few, or share their hours.
-    """
-    counted = duck.rows(
-        connection, f"SELECT {hour}, system.main.count(*) FROM {source} GROUP BY 1 ORDER BY 1 ASC"
-    )
+
+def choose_periods(counts: Mapping[int, int]) -> list[Period]:
+    """Return the periods for some `rows_by_hour`, the oldest first. Few rows or few hours get fewer periods."""
+    counted = sorted(counts.items())
     before = [*accumulate((count for _, count in counted), initial=0)]
     ends = _ENDS if before[-1] >= MIN_ROWS else ()
     cuts = sorted({bisect_left(before, share * before[-1]) for share in ends} - {len(counted)})
-    bounds = [(-math.inf, 0), *((counted[at][0], before[at]) for at in cuts), (math.inf, before[-1])]
-    return [Period(start, end, last - first) for (start, first), (end, last) in pairwise(bounds)]
+    return [Period(*bounds) for bounds in pairwise([-math.inf, *(counted[at][0] for at in cuts), math.inf])]

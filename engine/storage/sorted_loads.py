@@ -7,13 +7,15 @@ chunks before it inserts them. In the statement, a comment after ORDER BY has th
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from itertools import chain, compress
+from itertools import chain
 from typing import TYPE_CHECKING, NamedTuple
 
 from ..adapter import duck
 from ..adapter.input_stream import registered_stream
 from ..adapter.settings import Settings, overridden
+from ..errors import invariant
 from ..lazy import regex
 from ..parser.sort_keys import order_by
 from ..wal.rows import ROWS_NAME, deserialize_batches, schema_of
@@ -25,8 +27,8 @@ from .operations import Operation
 if TYPE_CHECKING:
     import pyarrow as pa
 
-Chunks = Callable[[], Iterable[Operation]]
-"""Each call of this reads all chunks of a load."""
+Part = Callable[[], Sequence[Operation]]
+"""Each call of this reads the same few chunks of a load."""
 
 _SPILLING_SORT_BYTES = 256 << 20
 _QUOTED = r'"(?>[^"]|"")*+"'
@@ -58,12 +60,9 @@ def load_order(terms: Sequence[tuple[str, str]], time_position: int | None) -> s
     return order_by(terms).replace("ORDER BY ", f"ORDER BY {comment}", 1)
 
 
-def parse_load(sql: str, settings: Settings, schema: pa.Schema) -> SortedLoad | None:
-    """Return the sorted load that a statement is, or None for any other statement."""
-    if (parts := _SORTED_LOAD.fullmatch(sql)) is None:
-        return None
-    position = None if parts["time"] is None else int(parts["time"])
-    return SortedLoad(parts["head"], parts["table"], parts["order"], position, settings, schema)
+def may_have_periods(sql: str) -> bool:
+    """Return whether a statement is a sorted load with a time in its sort key."""
+    return (parsed := _SORTED_LOAD.fullmatch(sql)) is not None and parsed["time"] is not None
 
 
 def load_of(operation: Operation) -> SortedLoad | None:
@@ -71,72 +70,61 @@ def load_of(operation: Operation) -> SortedLoad | None:
     sql, rows = operation.sql, operation.rows
     if rows is None or rows.format != "arrow" or operation.parameters or marked_table(sql):
         return None
-    return parse_load(sql, operation.settings, schema_of(rows))
+    if (parsed := _SORTED_LOAD.fullmatch(sql)) is None:
+        return None
+    head, table, order, time = parsed.group("head", "table", "order", "time")
+    return SortedLoad(head, table, order, int(time) if time else None, operation.settings, schema_of(rows))
 
 
 def apply_load(keyed: KeyedWrites, load: SortedLoad, chunks: Sequence[Operation]) -> None:
     """Replay one or more chunks of a load. Raises errors.Error."""
     keyed.note(chunks[0])
     with overridden(keyed.connection, load.settings, ()):
-        insert_load(keyed.connection, load, lambda: chunks)
+        insert_load(keyed.connection, load, [[chunk].copy for chunk in chunks])
 
 
-def insert_load(connection: duck.Connection, load: SortedLoad, chunks: Chunks) -> int:
-    """Insert the rows of some chunks by one statement for each period, and return their count. Raises errors.Error."""
-    if load.time_position is None or not (chosen := _periods(connection, load, load.time_position, chunks)):
-        return _insert(connection, load, "true", chunks())
-    hour, spans = periods.hour_sql(load.time_position), _spans(connection, load, load.time_position, chunks)
-    return sum(
-        _insert(
-            connection,
-            load,
-            period.condition(hour),
-            compress(chunks(), [period.overlaps(*span) for span in spans]),
-        )
-        for period in chosen
-    )
+def insert_load(connection: duck.Connection, load: SortedLoad, parts: Sequence[Part]) -> int:
+    """Insert the rows of a load by one statement for each period, and return their count. Raises errors.Error."""
+    if (position := load.time_position) is None:
+        return _insert(connection, load, "true", parts)
+    counts, spans = Counter[int](), dict[Part, tuple[int, int]]()
+    for part in parts:
+        if own := _rows_by_hour(connection, load, position, part):
+            counts.update(own)
+            spans[part] = min(own), max(own)
+    chosen, hour, inserted = periods.choose_periods(counts), periods.hour_sql(position), 0
+    # In a much larger table, the periods would be small runs, which compaction has to merge.
+    if len(chosen) == 1 or _stored_rows(connection, load) > counts.total():
+        return _insert(connection, load, "true", parts)
+    for period in chosen:
+        # If rows arrive in the order of their times, each part is thus read only once more.
+        overlapping = [part for part, span in spans.items() if period.overlaps(*span)]
+        inserted += _insert(connection, load, period.condition(hour), overlapping)
+    invariant(inserted == counts.total(), "each row of a load is in one period")
+    return inserted
 
 
-def _insert(
-    connection: duck.Connection, load: SortedLoad, condition: str, chunks: Iterable[Operation]
-) -> int:
-    """Insert those rows of some chunks that meet a condition as one run, and return their count."""
-    with registered_stream(connection, ROWS_NAME, load.schema, _batches(chunks)):
+def _insert(connection: duck.Connection, load: SortedLoad, condition: str, parts: Iterable[Part]) -> int:
+    """Insert those rows of some parts that meet a condition as one run, and return their count."""
+    with registered_stream(connection, ROWS_NAME, load.schema, _batches(parts)):
         return int(duck.rows(connection, f"{load.head} WHERE {condition} {load.order}")[0][0])
 
 
-def _periods(
-    connection: duck.Connection, load: SortedLoad, position: int, chunks: Chunks
-) -> list[periods.Period]:
-    """Return the periods of a load, or nothing if it is small, or too small a part of its table for them to last."""
-    with registered_stream(connection, ROWS_NAME, _only(load.schema, position), _batches(chunks(), position)):
-        chosen = periods.choose_periods(connection, ROWS_NAME, periods.hour_sql(0))
-    if len(chosen) == 1:
-        return []
-    ((stored,),) = duck.rows(connection, f"SELECT system.main.count(*) FROM {load.table}")
-    return chosen if stored <= sum(period.rows for period in chosen) else []
+def _stored_rows(connection: duck.Connection, load: SortedLoad) -> int:
+    """Return how many rows the table of a load has on this shard."""
+    return int(duck.rows(connection, f"SELECT system.main.count(*) FROM {load.table}")[0][0])
 
 
-def _spans(
-    connection: duck.Connection, load: SortedLoad, position: int, chunks: Chunks
-) -> list[tuple[int, int]]:
-    """Return the first and last hour of each chunk. If rows arrive in order, a period need not read the others."""
-    hour, schema, spans = periods.hour_sql(0), _only(load.schema, position), []
-    for chunk in chunks():
-        with registered_stream(connection, ROWS_NAME, schema, _batches([chunk], position)):
-            query = f"SELECT system.main.min({hour}), system.main.max({hour}) FROM {ROWS_NAME}"
-            ((first, last),) = duck.rows(connection, query)
-        spans.append((first, last))
-    return spans
-
-
-def _only(schema: pa.Schema, position: int) -> pa.Schema:
-    """Return the schema of one column."""
+def _rows_by_hour(connection: duck.Connection, load: SortedLoad, position: int, part: Part) -> dict[int, int]:
+    """Count a part's rows by their hour. This decompresses only the column with the time."""
     import pyarrow as pa
 
-    return pa.schema([schema.field(position)])
+    schema = pa.schema([load.schema.field(position)])
+    with registered_stream(connection, ROWS_NAME, schema, _batches([part], position)):
+        return periods.rows_by_hour(connection, ROWS_NAME, periods.hour_sql(0))
 
 
-def _batches(chunks: Iterable[Operation], only: int | None = None) -> Iterator[pa.RecordBatch]:
-    """Decompress the rows of some chunks as they are read, or `only` the column at one position."""
-    return chain.from_iterable(deserialize_batches(chunk.rows.data, only) for chunk in chunks if chunk.rows)
+def _batches(parts: Iterable[Part], only: int | None = None) -> Iterator[pa.RecordBatch]:
+    """Decompress the rows of some parts as they are read, or `only` the column at one position."""
+    streams = (chunk.rows.data for part in parts for chunk in part() if chunk.rows)
+    return chain.from_iterable(deserialize_batches(stream, only) for stream in streams)

@@ -17,7 +17,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from ..disk.directory import check_checkpoint_space, file_error, replace_file
-from ..errors import CatalogFileError, Error, LogDamagedError
+from ..errors import CatalogFileError, Error, LogDamagedError, invariant
 from ..storage import shard
 from ..storage.failures import outcome_unknown
 from ..tasks import Wake
@@ -176,9 +176,10 @@ class LocalShardLog:
             return self._wal.append_abort(transaction)
         return self._wal.append_operations(transaction, self._number, body)
 
-    def read(self, sequence: int) -> Entry:
-        """Read back this shard's part of a record."""
+    def read(self, sequence: int, transaction: str) -> Entry:
+        """Read back this shard's part of a transaction's record."""
         entry = self._wal.log.read(sequence)
+        invariant(entry.transaction == transaction, "a transaction reads back only its own records")
         return replace(entry, body=records.decode(entry.body)[self._number])
 
     def prepare_checkpoint(self) -> None:

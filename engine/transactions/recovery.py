@@ -102,12 +102,13 @@ def _missing_commits(wal: LocalWal, applied: Mapping[int, int]) -> Iterator[Comm
             sequences = earlier.pop((entry.transaction, number), ())
             if is_missing:
                 wal.retain(number, min(sequences, default=entry.sequence))
-                yield Commit(number, entry.sequence, partial(_bodies, wal, number, sequences), operations)
+                bodies = partial(_bodies, wal, number, entry.transaction, sequences)
+                yield Commit(number, entry.sequence, bodies, operations)
 
 
-def _bodies(wal: LocalWal, number: int, sequences: Sequence[int]) -> Iterator[bytes]:
+def _bodies(wal: LocalWal, number: int, transaction: str, sequences: Sequence[int]) -> Iterator[bytes]:
     """Lazily read a shard's encoded operations from the WAL records with these sequence numbers."""
-    return (wal.shard_log(number).read(sequence).body for sequence in sequences)
+    return (wal.shard_log(number).read(sequence, transaction).body for sequence in sequences)
 
 
 class _Replay:

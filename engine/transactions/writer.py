@@ -11,8 +11,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Iterator, Sequence, Set
 from dataclasses import replace
-from functools import cached_property
-from itertools import islice
+from functools import cached_property, partial
+from itertools import chain, repeat
 from typing import TYPE_CHECKING
 
 from ..adapter import duck
@@ -171,7 +171,7 @@ class ShardWriter:
         """Yield the transaction's encoded operations: each WAL record written so far, then the unlogged rest."""
         for sequence in self._logged:
             if self.store.log is not None:
-                yield self.store.log.read(sequence).body
+                yield self.store.log.read(sequence, self.transaction).body
         if self._pending:
             yield self.encode_pending()
 
@@ -242,24 +242,28 @@ class ShardWriter:
 
     def operations(self) -> Iterator[Operation]:
         """Yield all recorded operations in order. Raises errors.Error."""
-        return _operations(self.store.log, self._logged, self._pending)
+        for read in self.readers_since((0, 0)):
+            yield from read()
 
-    def later_operations(self) -> Callable[[], Iterator[Operation]]:
-        """Return a function that reads the operations recorded from now on. Its iterators raise errors.Error."""
-        records, earlier = len(self._logged), len(self._pending)
-        return lambda: islice(
-            _operations(self.store.log, self._logged[records:], self._pending), earlier, None
-        )
+    @property
+    def position(self) -> tuple[int, int]:
+        """Return the number of WAL records so far, and that of the operations which are in none yet."""
+        return len(self._logged), len(self._pending)
 
+    def readers_since(self, position: tuple[int, int]) -> list[Callable[[], Sequence[Operation]]]:
+        """Return functions that each read some of the operations after a `position`. They raise errors.Error.
 
-def _operations(
-    log: CommitLog | None, logged: Sequence[int], pending: Sequence[Operation]
-) -> Iterator[Operation]:
-    """Yield the operations of some WAL records, and then those that are not logged.
+        DuckDB may hold them, so they do not reference the writer. That cycle would never be freed.
+        """
+        log, transaction, (records, earlier) = self.store.log, self.transaction, position
 
-    DuckDB may hold this generator, so it must not reference a writer. That cycle would never be freed.
-    """
-    for sequence in logged:
-        if log is not None:
-            yield from decode(log.read(sequence).body)
-    yield from pending
+        def read(log: CommitLog, sequence: int, skipped: int) -> Sequence[Operation]:
+            return list(decode(log.read(sequence, transaction).body))[skipped:]
+
+        skips = chain([earlier], repeat(0))
+        logged = [
+            partial(read, log, sequence, next(skips))
+            for sequence in self._logged[records:]
+            if log is not None
+        ]
+        return [*logged, self._pending[next(skips) :].copy]

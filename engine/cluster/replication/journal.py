@@ -22,7 +22,7 @@ from ...consensus.raft.core import Ready
 from ...consensus.raft.driver import TICK_S, Driver, Status, Storage, Transport
 from ...consensus.raft.messages import Entry, EntryKind, Snapshot
 from ...consensus.raft.state import Reason, Refused, Settings
-from ...errors import Error, InternalError, OperationalError
+from ...errors import Error, OperationalError
 from ...tasks import Wake
 from ...wal.log_clock import LogClock
 from .ack_policy import AckPolicy
@@ -315,14 +315,13 @@ class Journal:
         if (status := self.driver.status()).leads and status.matches:
             self.driver.wake()  # Replicas may now make it visible.
 
-    def read(self, index: int) -> Record:
-        """Read back the record of writes that a still open transaction logged at `index`. Raises NotPrimaryError."""
-        last, parts = self.driver.entry(index), [*self._parts_before(index)]
-        if not self.driver.status().leads or (last is not None and last.term != self.driver.status().term):
-            raise not_primary("another node may have replaced the writes of this transaction")
-        if last is None:
-            raise InternalError(f"the Raft log was compacted up to entry {index} of an open transaction")
-        return decode(last.data, parts[::-1])
+    def read(self, index: int, transaction: str) -> Record:
+        """Read back the writes that an open or prepared transaction logged at `index`. Raises NotPrimaryError."""
+        last = self.driver.entry(index)
+        is_command = last is not None and last.kind is EntryKind.COMMAND
+        if last is None or not is_command or head_of(last.data) != (Kind.OPERATIONS, transaction):
+            raise not_primary("another primary has replaced the writes of this transaction in the Raft log")
+        return decode(last.data, [*self._parts_before(index)][::-1])
 
     def _parts_before(self, index: int) -> Iterator[bytes]:
         """Yield the parts of the record whose last entry is at `index`, latest first."""

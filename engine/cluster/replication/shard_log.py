@@ -107,10 +107,10 @@ class ShardLogView:
         self.note(index, len(body))
         return index
 
-    def read(self, sequence: int) -> Entry:
+    def read(self, sequence: int, transaction: str) -> Entry:
         """Read back from the Raft log the writes to this shard that an open transaction logged at `sequence`."""
-        record = self._journal.read(sequence)
-        return Entry(sequence, 0, EntryKind.OPERATIONS, "", (record.operations or {})[self._number])
+        record = self._journal.read(sequence, transaction)
+        return Entry(sequence, 0, EntryKind.OPERATIONS, transaction, (record.operations or {})[self._number])
 
     def prepare_checkpoint(self) -> None:
         """Before a checkpoint, wait until asynchronous commits reach a quorum, and check the free disk space.

@@ -12,9 +12,10 @@ from typing import TYPE_CHECKING
 
 from ...adapter import duck
 from ...adapter.input_stream import registered_stream
+from ...errors import InternalError
 from ...parser.parameters import parameters_in
 from ...storage.operations import Operation
-from ...storage.sorted_loads import SortedLoad, insert_load, parse_load
+from ...storage.sorted_loads import insert_load, load_of, may_have_periods
 from ...types import Parameters
 from ...wal.rows import ROWS_NAME, Rows, arrow_rows, compact, slice_batch, split_stream
 
@@ -37,8 +38,6 @@ class LoggedInsert:
         self._max_bytes = max_bytes
         self._batches: list[pa.RecordBatch] = []
         self._size = 0
-        self._unrecorded: list[Operation] = []
-        """These are the chunks of a writer that records none, as in a database without a WAL."""
 
     def run(
         self,
@@ -49,9 +48,8 @@ class LoggedInsert:
         max_run_bytes: int | None,
     ) -> int:
         """Insert all rows, up to `max_run_bytes` by each statement, and return their count. Raises errors.Error."""
-        load = parse_load(sql, (), schema) if max_run_bytes is None else None
-        if load is not None and load.time_position is not None:
-            return self._log_and_insert(load, batches)
+        if max_run_bytes is None and self._writer.store.log is not None and may_have_periods(sql):
+            return self._log_and_insert(batches)
         rows, count = map(self._add, batches) if self._writer.recording else batches, 0
         for run in [rows] if max_run_bytes is None else split_stream(rows, max_run_bytes):
             with registered_stream(self._writer.connection, ROWS_NAME, schema, run):
@@ -60,13 +58,19 @@ class LoggedInsert:
         self._end_chunk()
         return count
 
-    def _log_and_insert(self, load: SortedLoad, batches: Iterator[pa.RecordBatch]) -> int:
+    def _log_and_insert(self, batches: Iterator[pa.RecordBatch]) -> int:
         """Log all rows, then insert them, and return their count."""
-        chunks = self._writer.later_operations() if self._writer.recording else self._unrecorded.copy
+        position = self._writer.position
         for batch in batches:
             self._add(batch)
         self._end_chunk()
-        return insert_load(self._writer.connection, load, chunks)
+        parts = self._writer.readers_since(position)
+        # The logged rows have a schema of their own, without view types.
+        if (first := next(iter(parts[0]()), None)) is None:
+            return 0
+        if (load := load_of(first)) is None:
+            raise InternalError("a sorted load was logged as another kind of operation")
+        return insert_load(self._writer.connection, load, parts)
 
     def _add(self, batch: pa.RecordBatch) -> pa.RecordBatch:
         """Buffer a batch for the WAL, and return it."""
@@ -83,5 +87,3 @@ class LoggedInsert:
             operation = self._operation(arrow_rows(self._batches))
             self._batches, self._size = [], 0
             self._writer.record(operation)
-            if not self._writer.recording:
-                self._unrecorded.append(operation)

@@ -13,7 +13,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
 from ...adapter import duck
-from ..periods import choose_periods
+from ..periods import choose_periods, rows_by_hour
 from . import policy
 from .policy import RowGroup, Step
 from .row_groups import ShardTable, live_rows, rowid_condition
@@ -86,7 +86,7 @@ def parts_by_period(connection: duck.Connection, table: ShardTable) -> list[Shar
     """Return a table with the condition of each period that it should have, the oldest first."""
     if table.hour is None:
         return [table]
-    chosen = choose_periods(connection, table.source, table.hour)
+    chosen = choose_periods(rows_by_hour(connection, table.source, table.hour))
     return [replace(table, condition=period.condition(table.hour)) for period in chosen]
 
 

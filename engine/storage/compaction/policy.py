@@ -50,7 +50,8 @@ class Policy:
 
     `dead_share` and `dead_weight` apply to deleted rows; moving rows takes twice the share that freeing row groups
     does. `small_share` and `small_groups` apply to row groups that are less than a quarter full. With `sorts_all`, a
-    sorted table is merged into one run at any cost. Work that would move more than `max_rows` is left undone.
+    sorted table is merged into one run for each period at any cost. Work that would move more than `max_rows` is left
+    undone.
     """
 
     dead_share: float

@@ -6,19 +6,14 @@ from itertools import pairwise
 
 import pytest
 
-from duckraft.engine.cluster.replication.failures import NotPrimaryError
 from duckraft.engine.database import Database
 from duckraft.engine.dml import load
 from duckraft.engine.dml.batches import evaluation
-from duckraft.engine.errors import DataError
-from duckraft.engine.gateway.participants import logged_inserts
 from duckraft.engine.storage import periods
 from duckraft.engine.storage.compaction import merge, policy, service
-from duckraft.engine.storage.sorted_loads import insert_load
 from tests.engine.cluster.distributed.in_process import InProcess
 from tests.engine.cluster.replication.in_process import Members, others
 from tests.engine.gateway.support import error_of, rows
-from tests.support.waiting import until
 
 TABLE = "CREATE TABLE t (id INT PRIMARY KEY, tenant INT, made {kind}) SHARD BY HASH (id) SORTED BY ({key})"
 USUAL = TABLE.format(kind="TIMESTAMP", key="tenant, made")
@@ -82,6 +77,26 @@ def test_a_small_table_or_one_without_a_time_in_its_key_is_one_run(session, key,
     assert runs_in(session) == [range(count)]
 
 
+def test_a_load_keeps_the_values_of_every_type_in_any_order_of_columns(session):
+    values = {
+        **dict.fromkeys(("UTINYINT", "HUGEINT", "UHUGEINT", "FLOAT", "DECIMAL(20, 2)", "BOOLEAN"), "i % 200"),
+        **dict.fromkeys(("VARCHAR", "BLOB"), "repeat('x', i % 30)"),
+        "JSON": "json_array(i)",
+        "UUID": "md5(i::TEXT)",
+        "TIME": "'01:02:03'",
+        "INTERVAL": "to_days(i::INT)",
+        "ENUM('b', 'a')": "['a', 'b'][i % 3]",
+    }
+    columns = ", ".join(f"c{at} {kind}" for at, kind in enumerate(values))
+    session.execute(TABLE.format(kind=f"TIMESTAMPTZ, {columns}", key="tenant, made"))
+    others = ", ".join(f"CAST({value} AS {kind}) c{at}" for at, (kind, value) in enumerate(values.items()))
+    given = f"SELECT {others}, to_timestamp(i * 86400) made, i id, i % 7 tenant FROM range(400) r(i)"
+    session.execute(f"INSERT INTO t BY NAME {given}")
+    assert runs_in(session) == HALF_AND_QUARTERS
+    texts = "SELECT COLUMNS('^c')::TEXT FROM ({}) ORDER BY id"
+    assert rows(session, texts.format("FROM t")) == rows(session, texts.format(given))
+
+
 def test_a_load_into_a_larger_table_is_one_run(session):
     for sql in (USUAL, LOAD.format(0, 800), LOAD.format(800, 1200)):
         session.execute(sql)
@@ -140,16 +155,16 @@ def test_optimize_chooses_the_periods_again(session):
 
 
 @pytest.mark.usefixtures("small_periods")
-def test_a_database_without_a_wal_has_periods():
+def test_a_database_without_a_wal_gets_periods_from_optimize():
     with Database.open(shards=1) as database:
-        for sql in (USUAL, LOAD.format(0, 400)):
+        for sql in (USUAL, LOAD.format(0, 400), "OPTIMIZE TABLE t"):
             database.session().execute(sql)
         assert runs_in(database.session()) == HALF_AND_QUARTERS
 
 
 @pytest.mark.usefixtures("small_periods")
-def test_a_group_has_periods():
-    with Database.open(shards=1) as east, Database.open(shards=1) as home:
+def test_a_group_has_periods(tmp_path):
+    with Database.open(tmp_path, shards=1) as east, Database.open(shards=1) as home:
         home.gateway.groups = InProcess({"east": east})
         for sql in (USUAL.replace("SORTED", "ON GROUPS (east) SORTED"), LOAD.format(0, 400)):
             home.session().execute(sql)
@@ -168,26 +183,6 @@ def test_a_replica_has_the_periods_of_its_primary(tmp_path, monkeypatch):
         replica.caught_up()
         assert stored_runs(replica.run) == stored_runs(primary.run) == HALF_AND_QUARTERS
         assert replica.failures == []
-
-
-@pytest.mark.usefixtures("small_periods")
-def test_a_primary_that_has_stepped_down_does_not_read_its_load_back(tmp_path, monkeypatch):
-    def step_down_first(*arguments):
-        primary.bear_silence(0.3)
-        members.stop(replica.number)
-        until(lambda: not primary.replica.journal.driver.status().leads)
-        with pytest.raises(NotPrimaryError, match="may have replaced the writes"):
-            insert_load(*arguments)
-        raise DataError("the test has ended")
-
-    monkeypatch.setattr("duckraft.engine.transactions.writer.LARGE_BYTES", 1000)
-    monkeypatch.setattr(logged_inserts, "insert_load", step_down_first)
-    with Members(tmp_path, count=2, shards=1) as members:
-        primary = members.primary()
-        (replica,) = others(members, primary)
-        primary.run(USUAL)
-        with pytest.raises(DataError, match="the test has ended"):
-            primary.run(LOAD.format(0, 400))
 
 
 @pytest.mark.slow

@@ -193,7 +193,20 @@ def test_a_membership_change_is_not_part_of_a_transaction(tmp_path: Path) -> Non
         log = members.primary().replica.journal
         log.driver.change_membership(Change(ChangeKind.ADD_LEARNER, 6), 20)
         did = Record(Kind.OPERATIONS, "a", {0: b"what it did"})
-        assert log.read(log.append(did)) == did
+        assert log.read(log.append(did), "a") == did
+
+
+def test_every_node_reads_back_the_writes_of_a_transaction_but_never_those_of_another(
+    members: Members,
+) -> None:
+    index = members.primary().replica.journal.append(did := Record(Kind.OPERATIONS, "a", {0: b"what it did"}))
+    members.primary().run("CREATE TABLE later (id INT)")
+    for member in members.running.values():
+        member.caught_up()
+        assert member.replica.journal.read(index, "a") == did
+        for elsewhere in ((index, "b"), (index - 1, "a"), (index + 1000, "a")):
+            with pytest.raises(NotPrimaryError, match="replaced the writes"):
+                member.replica.journal.read(*elsewhere)
 
 
 def test_a_checkpoint_contains_no_unreplicated_writes(
