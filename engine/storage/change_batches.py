@@ -30,7 +30,7 @@ DELETED = -1
 
 _QUOTED = r'"(?>[^"]|"")*+"'
 _HEAD = regex(rf"(INSERT INTO|DELETE FROM) ({_QUOTED}\.{_QUOTED}) /\*batch((?: \d+)*)\*/")
-_INSERT = regex(rf'(?s)((?:[^")]|{_QUOTED})*+\) SELECT \* FROM ){ROWS_NAME}(.*)')
+_INSERT = regex(rf'(?s)((?>[^")]|{_QUOTED})*+\) SELECT \* FROM ){ROWS_NAME}(.*)')
 _VECTOR_ROWS = 2048
 _KEYS = '"duckraft keys"'
 _ROW_BITS = 32

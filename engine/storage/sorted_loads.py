@@ -33,7 +33,7 @@ Part = Callable[[], Sequence[Operation]]
 _SPILLING_SORT_BYTES = 256 << 20
 _QUOTED = r'"(?>[^"]|"")*+"'
 _SORTED_LOAD = regex(
-    rf'(?s)(?P<head>INSERT INTO (?P<table>(?:[^"(]|{_QUOTED})*+)\((?:[^")]|{_QUOTED})*+\) SELECT \* FROM {ROWS_NAME})'
+    rf'(?s)(?P<head>INSERT INTO (?P<table>(?>[^"(]|{_QUOTED})*+)\((?>[^")]|{_QUOTED})*+\) SELECT \* FROM {ROWS_NAME})'
     r" (?P<order>ORDER BY (?:/\*time (?P<time>\d+)\*/ )?.* NULLS (?:FIRST|LAST))"
 )
 

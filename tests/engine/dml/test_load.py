@@ -12,7 +12,7 @@ from duckraft.engine.adapter import arrow_views
 from duckraft.engine.database import Database
 from duckraft.engine.dml import load
 from duckraft.engine.errors import InternalError
-from duckraft.engine.gateway.participants import local
+from duckraft.engine.gateway.participants import logged_inserts
 from duckraft.engine.session import Session
 from tests.engine.gateway.support import contents, error_of, rows
 
@@ -180,13 +180,13 @@ def test_rows_buffered_for_the_wal_use_a_share_of_the_memory_limit(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     sizes: list[int] = []
-    arrow_rows = local.arrow_rows
+    arrow_rows = logged_inserts.arrow_rows
 
     def noting(batches: list[pa.RecordBatch]) -> object:
         sizes.append(sum(batch.nbytes for batch in batches))
         return arrow_rows(batches)
 
-    monkeypatch.setattr(local, "arrow_rows", noting)
+    monkeypatch.setattr(logged_inserts, "arrow_rows", noting)
     with Database.open(tmp_path, shards=8, threads=1, memory_limit="64MB") as database:
         session = database.session()
         session.execute(
