@@ -28,9 +28,9 @@ if TYPE_CHECKING:
 DELETED = -1
 """This is the location of a key that has no row."""
 
-_QUOTED = r'"(?>[^"]|"")*+"'
-_HEAD = regex(rf"(INSERT INTO|DELETE FROM) ({_QUOTED}\.{_QUOTED}) /\*batch((?: \d+)*)\*/")
-_INSERT = regex(rf'(?s)((?>[^")]|{_QUOTED})*+\) SELECT \* FROM ){ROWS_NAME}(.*)')
+QUOTED_NAME = r'"(?>[^"]|"")*+"'
+_HEAD = regex(rf"(INSERT INTO|DELETE FROM) ({QUOTED_NAME}\.{QUOTED_NAME}) /\*batch((?: \d+)*)\*/")
+_INSERT = regex(rf'(?s)((?>[^")]|{QUOTED_NAME})*+\) SELECT \* FROM ){ROWS_NAME}(.*)')
 _VECTOR_ROWS = 2048
 _KEYS = '"duckraft keys"'
 _ROW_BITS = 32

@@ -18,7 +18,7 @@ from typing import Any, NamedTuple
 
 from ..lazy import dataclass, regex
 from ..wal.rows import Rows, arrow_rows
-from .change_batches import ChangeBatch, strip_batch_marker
+from .change_batches import QUOTED_NAME, ChangeBatch, strip_batch_marker
 from .key_values import Key, is_already_plain, plain_value
 
 Field = tuple[str, str]
@@ -32,9 +32,8 @@ _ALIASES = {
     "TEXT[]": "VARCHAR[]",
 }
 _SOURCE = '"duckraft keys"'
-_QUOTED = r'"(?>[^"]|"")*+"'
-_HEAD = regex(rf"(INSERT INTO|UPDATE|DELETE FROM) ({_QUOTED}\.{_QUOTED}) /\*row (\d+)\*/")
-_NAME_OR_TYPE = regex(rf"({_QUOTED})|\?::(\w+(?:\(\d+,\d+\))?)")
+_HEAD = regex(rf"(INSERT INTO|UPDATE|DELETE FROM) ({QUOTED_NAME}\.{QUOTED_NAME}) /\*row (\d+)\*/")
+_NAME_OR_TYPE = regex(rf"({QUOTED_NAME})|\?::(\w+(?:\(\d+,\d+\))?)")
 
 
 @dataclass(frozen=True, slots=True)

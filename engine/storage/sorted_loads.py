@@ -20,7 +20,7 @@ from ..lazy import regex
 from ..parser.sort_keys import order_by
 from ..wal.rows import ROWS_NAME, deserialize_batches, schema_of
 from . import periods
-from .change_batches import marked_table
+from .change_batches import QUOTED_NAME, marked_table
 from .keyed_writes import KeyedWrites
 from .operations import Operation
 
@@ -31,9 +31,9 @@ Part = Callable[[], Sequence[Operation]]
 """Each call of this reads the same few chunks of a load."""
 
 _SPILLING_SORT_BYTES = 256 << 20
-_QUOTED = r'"(?>[^"]|"")*+"'
 _SORTED_LOAD = regex(
-    rf'(?s)(?P<head>INSERT INTO (?P<table>(?>[^"(]|{_QUOTED})*+)\((?>[^")]|{_QUOTED})*+\) SELECT \* FROM {ROWS_NAME})'
+    rf'(?s)(?P<head>INSERT INTO (?P<table>(?>[^"(]|{QUOTED_NAME})*+)'
+    rf'\((?>[^")]|{QUOTED_NAME})*+\) SELECT \* FROM {ROWS_NAME})'
     r" (?P<order>ORDER BY (?:/\*time (?P<time>\d+)\*/ )?.* NULLS (?:FIRST|LAST))"
 )
 
