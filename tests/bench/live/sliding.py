@@ -2,6 +2,8 @@
 
 A TTL follows the real clock, so the 90 days shrink to the time in which the producers replace the table: 48 minutes by
 default. Each range keeps its share of the table, and the daily totals become totals by minute.
+
+The client does the same work for every query, so its CPU time shows whether the machine itself has slowed down.
 """
 
 from __future__ import annotations
@@ -43,8 +45,12 @@ def measure(bench, contestant, database, orders, script, mix, seconds) -> None:
             for window in range(1, _WINDOWS + 1):
                 record = recorder(bench, contestant, f"minute {window * seconds / _WINDOWS / 60:.3g}")
                 with producers.watched(record):
+                    used_s = time.process_time()
                     latencies_s, took_s = read(clients, draw, seconds / _WINDOWS)
                     record_calls(record, latencies_s, took_s)
+                    record(
+                        "client's CPU time", 1000 * (time.process_time() - used_s) / len(latencies_s), "ms"
+                    )
                 rates.append(len(latencies_s) / took_s)
     first, last = fmean(rates[:_COMPARED_WINDOWS]), fmean(rates[-_COMPARED_WINDOWS:])
     minutes = f"{seconds / 60 * _COMPARED_WINDOWS / _WINDOWS:.3g} minutes"
