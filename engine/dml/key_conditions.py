@@ -13,7 +13,7 @@ from ..catalog.objects import Table
 from ..lazy import dataclass
 from ..parser.dml import DmlParts, without_schema
 from ..parser.lexer import Kind
-from ..parser.mentions import identifiers
+from ..parser.mentions import VALUE_FUNCTIONS, identifiers
 from ..parser.reader import Reader
 from ..storage.failures import UnsupportedError
 from ..types import fold
@@ -33,11 +33,6 @@ _LOOSER_THAN_EQUALITY = (
     "ALL",
     "SOME",
 )
-_VALUE_FUNCTIONS = frozenset(
-    {"user", "session_user", "localtime", "localtimestamp"}
-    | {f"current_{name}" for name in ("catalog", "date", "role", "schema", "time", "timestamp", "user")}
-)
-"""DuckDB calls these functions without parentheses, unless a column has their name."""
 _QUERY_WORDS = ("SELECT", "FROM", "VALUES", "WITH")
 
 Span = tuple[int, int]
@@ -118,7 +113,7 @@ def key_condition(table: Table, change: DmlParts, columns: Sequence[str]) -> Key
 
 def may_bind_differently(table: Table, sql: str) -> bool:
     """Return whether SQL names a column such as `user`, which without its table would silently be a function."""
-    hidden = _VALUE_FUNCTIONS.intersection(fold(column.name) for column in table.columns)
+    hidden = VALUE_FUNCTIONS.intersection(fold(column.name) for column in table.columns)
     return bool(hidden and hidden & identifiers(sql))
 
 

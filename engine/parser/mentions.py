@@ -10,6 +10,11 @@ from .names import name_at
 from .references import References, references
 from .text_cache import cached_by_text
 
+VALUE_FUNCTIONS = frozenset(
+    {"user", "session_user", "localtime", "localtimestamp"}
+    | {f"current_{name}" for name in ("catalog", "date", "role", "schema", "time", "timestamp", "user")}
+)
+"""DuckDB calls these functions without parentheses, unless a column or an alias has their name."""
 _QUERY_WORDS = frozenset({"SELECT", "FROM", "WITH"})
 """In DDL, these words indicate an embedded query."""
 _WITH_FROM = frozenset({"EXTRACT", "OVERLAY", "SUBSTRING", "TRIM"})

@@ -13,6 +13,7 @@ from collections.abc import Sequence
 from sqlglot import exp
 
 from ..lazy import dataclass
+from ..parser.mentions import VALUE_FUNCTIONS, identifiers
 from ..types import fold
 from .analysis import REF, Analysis, TableRef
 from .binder import Binder
@@ -87,8 +88,33 @@ def as_block(query: Query, select: exp.Expr, binder: Binder) -> Block | str:
         return "its tables are not joined on their shard keys"
     if obstacle := _join_pushdown_obstacle(select, own) or function_pushdown_obstacle(select, binder):
         return obstacle
+    if _uses_alias_like_function(select):
+        return "it uses an alias that has the name of a function"
     anchors, shards = _shards(select, own, routes)
     return Block(analysis, select, refs, shards, anchors)
+
+
+def _uses_alias_like_function(select: exp.Select) -> bool:
+    """Return whether an expression uses an alias such as `user`.
+
+    Fragments rename their columns. Any other alias then fails to bind, and the query falls back to its own text.
+    """
+    hidden = VALUE_FUNCTIONS & {
+        fold(item.alias)
+        for item in select.expressions
+        if not (isinstance(item.unalias(), exp.Column) and fold(item.unalias().name) == fold(item.alias))
+    }
+    if not hidden:
+        return False
+    clauses = filter(None, map(select.args.get, ("group", "order")))
+    keys = (term for clause in clauses for term in clause.expressions)
+    terms = (term.this if isinstance(term, exp.Ordered) else term for term in keys)
+    expressions = [
+        *(item.unalias() for item in select.expressions),
+        *filter(None, map(select.args.get, ("where", "having"))),
+        *(term for term in terms if not isinstance(term, exp.Column)),
+    ]
+    return any(hidden & identifiers(expression.sql(dialect=DIALECT)) for expression in expressions)
 
 
 def _join_pushdown_obstacle(select: exp.Select, own: list[TableRef]) -> str | None:

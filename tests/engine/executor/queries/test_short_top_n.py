@@ -33,6 +33,12 @@ def session():
         (f"{LATEST}51", None, False),
         (f"{LATEST}?", [None], False),
         (f"{LATEST}20".replace(" t ", " wide "), None, False),
+        (
+            'SELECT note AS "user" FROM t WHERE tenant = 1 AND "user" = \'x7\' ORDER BY made LIMIT 2',
+            None,
+            False,
+        ),
+        ("SELECT made AS time, upper(note) FROM t WHERE tenant = 1 ORDER BY 1 DESC LIMIT 2", None, True),
         ("SELECT id + 1 AS n, note FROM t WHERE tenant = 1 AND n > 200 ORDER BY made LIMIT 2", None, False),
     ],
 )

@@ -246,6 +246,43 @@ def test_a_top_n_reads_enough_stored_rows_to_replace_those_that_are_gone(tenant,
         assert narrowed.called
 
 
+@pytest.mark.parametrize("tenant", ["tenant = 1", "true"])
+@pytest.mark.parametrize(
+    ("items", "rest", "is_narrowed"),
+    [
+        ("round(v / 2, 1), CAST(id AS VARCHAR) AS key", "ORDER BY id DESC", True),
+        ("v, id", "ORDER BY 2 DESC", True),
+        ("v AS id, id AS v", "ORDER BY id", True),
+        ("s.id", "ORDER BY id", False),
+        ("(s.id)", "ORDER BY id", False),
+        ("s.*", "ORDER BY id", False),
+        ("sign(v)", "ORDER BY id", False),
+        ("v AS a, a AS b", "ORDER BY b", None),
+        ('v::VARCHAR AS "user"', "AND \"user\" LIKE '%7' ORDER BY id", False),
+        ('v AS "user", "user" || \'!\' AS shout', "ORDER BY id", None),
+        ('v % 7 AS "user", count(*)', 'GROUP BY "user" ORDER BY "user"', False),
+    ],
+)
+def test_a_top_n_keeps_the_meaning_of_its_select_list(tenant, items, rest, is_narrowed):
+    query = f"SELECT {items} FROM t WHERE {tenant} {rest} LIMIT 3"
+    with Database.open(shards=2, threads=1) as database, closing(duckdb.connect()) as oracle:
+        session = database.session()
+        for connection, layout in ((session, "SHARD BY HASH (tenant)"), (oracle, "")):
+            connection.execute("CREATE MACRO sign(x) AS count(x) OVER ()")
+            connection.execute(
+                f"CREATE TABLE t (tenant INT, id INT, v INT, s STRUCT(id INT), PRIMARY KEY (tenant, id)) {layout}"
+            )
+            connection.execute(
+                "INSERT INTO t SELECT range % 2, range, -range, {'id': -range} FROM range(500)"
+            )
+            connection.execute("DELETE FROM t WHERE (tenant, id) IN ((1, 1), (1, 499))")
+        assert has_pending_rows(database)
+        with patch.object(pending_overlay, "first_rows", wraps=pending_overlay.first_rows) as narrowed:
+            for _ in range(2):
+                assert session.execute(query).fetchall() == oracle.execute(query).fetchall()
+        assert is_narrowed in (narrowed.called, None)
+
+
 def test_a_top_n_does_not_fail_for_a_row_that_is_gone(written):
     written.execute("INSERT INTO t VALUES (1, 2, 'no number')")
     written.database.gateway.transactions.flush_memtables()
