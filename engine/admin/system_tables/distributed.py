@@ -10,16 +10,14 @@ import re
 from collections.abc import Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING
 
-from ...adapter import duck
 from ...catalog.colocation import colocated
 from ...catalog.distributed import planner_catalog
-from ...gateway.introspection.user_catalog import row_counts_sql
 from ...gateway.services.group_queries import query_available_groups
 from ...sharding.values import name_list
 from ...types import Row, fold_sql, quote_string
 
 if TYPE_CHECKING:
-    from ...catalog.model import Catalog
+    from ...catalog.model import Catalog, Key
     from ...catalog.objects import DistributedTable
     from ...gateway.gateway import Gateway
     from .table import SystemTable
@@ -118,17 +116,15 @@ def distributed_table_rows(
     ]
 
 
-def refresh_row_counts(gateway: Gateway) -> None:
-    """Fetch the distributed tables' row counts, and store them as `estimated_size` of `duckdb_tables()`."""
+def distributed_row_counts(gateway: Gateway) -> dict[Key, int]:
+    """Fetch the row counts of the distributed tables whose groups all answer."""
     tables = gateway.catalog.grouped
     shards = distributed_shard_rows(gateway, tables.values())
-    counts = {
+    return {
         key: count
         for key, distributed in tables.items()
         if (count := total_row_count(distributed, shards)) is not None
     }
-    with gateway.system_lock, gateway.internal_connection(about_rows=False) as connection:
-        duck.execute(connection, row_counts_sql(counts))
 
 
 def colocated_with(catalog: Catalog, distributed: DistributedTable) -> list[str]:

@@ -17,6 +17,7 @@ from ...parser.text_cache import cached_by_text
 from ...storage.flush_reason import FlushReason
 from ...types import fold
 from . import shards
+from .row_counts import refresh_row_counts
 
 if TYPE_CHECKING:
     from ...gateway.gateway import Gateway
@@ -25,7 +26,6 @@ if TYPE_CHECKING:
 SCHEMA = "duckraft"
 """This schema is reserved for the system tables."""
 
-_ROW_COUNTS = re.compile("duckdb_tables|estimated_size|reltuples", re.IGNORECASE)
 _MENTIONED = re.compile(r'\bduckraft"?\s*\.\s*(?:"?(\w+)|/\*|--)', re.IGNORECASE)
 
 
@@ -45,22 +45,15 @@ def _mentioned(text: str) -> frozenset[str]:
     return frozenset(fold(name) for name in _MENTIONED.findall(text))
 
 
-@cached_by_text
-def _reads_stored_sizes(text: str) -> bool:
-    """Return whether a text names DuckDB's own row counts or segments, which know nothing of pending rows."""
-    return any(name in text.lower() for name in ("estimated_size", "storage_info"))
-
-
 def fill_system_tables(gateway: Gateway, text: str) -> None:
     """Refresh the rows of the `duckraft.*` system tables that an SQL text mentions, before it runs.
 
-    Distributed tables' row counts are also refreshed if it may read them from `duckdb_tables()` or `pg_class`.
+    So are the row counts of `duckdb_tables()`. Only a look at DuckDB's segments needs a flush.
     """
-    if _reads_stored_sizes(text):
+    folded = text.lower()
+    if "pragma" in folded and "storage_info" in folded:
         gateway.transactions.flush_memtables(reason=FlushReason.QUERY)
-    if gateway.catalog.grouped and _ROW_COUNTS.search(text):
-        from .distributed import refresh_row_counts  # Imported lazily: few databases have groups.
-
+    if "duckdb_tables" in folded or "estimated_size" in folded:
         refresh_row_counts(gateway)
     names = sorted(system_tables_in(text))
     if not names:

@@ -192,10 +192,9 @@ FUNCTIONS = {
     "duckraft_homes": f"""
         SELECT t.database_name AS home, t.table_oid AS home_oid,
         v.schema_name, v.database_oid, v.schema_oid, v.view_oid, t.table_name, v.comment AS kept_keys,
-        CASE t.database_name WHEN '{stub_tables.DATABASE}'
-            THEN coalesce((SELECT c.size FROM {_ROW_COUNTS} AS c
-                WHERE c.folded_schema = {fold_sql("t.schema_name")} AND c.folded_name = {fold_sql("t.table_name")}), 0)
-            ELSE CAST(sum(t.estimated_size) OVER same_table AS BIGINT) END AS estimated_size
+        greatest(CAST(sum(t.estimated_size) OVER same_table AS BIGINT), (SELECT c.size FROM {_ROW_COUNTS} AS c
+            WHERE c.folded_schema = {fold_sql("t.schema_name")} AND c.folded_name = {fold_sql("t.table_name")}))
+            AS estimated_size
         FROM system.main.duckdb_tables() AS t
         JOIN system.main.duckdb_views() AS v
         ON {fold_sql("v.view_name")} = {fold_sql("t.table_name")}
@@ -272,7 +271,7 @@ def publish_settings(connection: duck.Connection, values: Mapping[str, str]) -> 
 
 
 def row_counts_sql(counts: Mapping[tuple[str, str], int]) -> str:
-    """Return the statement that makes `duckdb_tables()` show these row counts for distributed tables."""
+    """Return the statement that makes `duckdb_tables()` show at least these row counts."""
     rows = "".join(f", ({', '.join(map(quote_string, key))}, {count})" for key, count in counts.items())
     query = f"FROM (VALUES ('', '', 0){rows}) AS counts(folded_schema, folded_name, size)"
     return f"CREATE OR REPLACE MACRO {_ROW_COUNTS} AS TABLE {query}"

@@ -14,6 +14,7 @@ from dataclasses import field
 from weakref import WeakKeyDictionary
 
 from ...adapter import duck
+from ...admin.system_tables.row_counts import refresh_row_counts
 from ...errors import ProgrammingError
 from ...gateway.gateway import Gateway
 from ...gateway.introspection.user_catalog import HOMES
@@ -21,7 +22,6 @@ from ...gateway.sequences.auto_increment import column_sequences
 from ...gateway.shards.declarations import local_constraints
 from ...lazy import dataclass
 from ...parser.full_names import qualify_builtin_calls
-from ...storage.flush_reason import FlushReason
 from ...types import fold, quote_string
 from . import activity, contents, databases, functions, information, roles, static
 from .layout import INFORMATION, SCHEMA, relations
@@ -34,6 +34,7 @@ _VIEWS = re.compile(
 _FUNCTIONS = re.compile(r"pg_proc|pg_aggregate|routine|parameters|pg_get_function|regproc", re.IGNORECASE)
 _BYTES = re.compile(r"_size\b", re.IGNORECASE)
 _COUNTS = re.compile(r"reltuples|relpages|n_live_tup|last_value|pg_sequences", re.IGNORECASE)
+_ROW_ESTIMATES = re.compile(r"reltuples|relpages|n_live_tup|(?:relation|table|database)_size", re.IGNORECASE)
 _ACTIVITY = re.compile(r"pg_stat_(?:activity|ssl|database)|pg_locks|pg_prepared_xacts", re.IGNORECASE)
 
 
@@ -58,8 +59,8 @@ def refresh(gateway: Gateway, sql: str, session: str = "") -> None:
 
     `sql` is the client's text or its translation, and `session` the name of its session. Raises errors.Error.
     """
-    if _BYTES.search(sql) or _COUNTS.search(sql):  # DuckDB's catalog knows nothing of pending rows.
-        gateway.transactions.flush_memtables(reason=FlushReason.QUERY)
+    if _ROW_ESTIMATES.search(sql):
+        refresh_row_counts(gateway)
     try:
         _refresh(gateway, sql, session)
     except ProgrammingError:  # DuckDB's lists miss a table that is concurrently renamed or dropped.
