@@ -80,7 +80,7 @@ def _explain_as_sql(context: Context, sql: str, parameters: Parameters) -> Resul
     if not context.gateway.access.is_unrestricted(context.client):
         raise ProgrammingError("permission denied: only superusers can run EXPLAIN (SQL)", sqlstate="42501")
     fill_system_tables(context.gateway, sql)
-    context.gateway.transactions.flush_memtables()
+    context.gateway.transactions.flush_memtables(context.connections.snapshots.used_shards())
     return stream(context, context.connections.gateway, sql, parameters)
 
 

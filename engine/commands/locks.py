@@ -192,7 +192,8 @@ def _key(context: Context, call: AdvisoryCall, parameters: Parameters) -> tuple[
     for argument in call.arguments:
         pieces += _cast(argument, kind)
     pieces[-1] = (f" AS {kind})", None)
-    context.gateway.transactions.flush_memtables()  # An argument may be a subquery, which runs here unchanged.
+    # An argument may be a subquery, which runs here unchanged.
+    context.gateway.transactions.flush_memtables(context.connections.snapshots.used_shards())
     connection = composed_sql.execute(context.connections.gateway, ComposedSql(tuple(pieces)), parameters)
     return tuple(duck.guarded(connection.fetchall)[0])
 

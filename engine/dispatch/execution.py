@@ -17,7 +17,7 @@ from ..executor.context import Context, Handler
 from ..executor.privileges import permission
 from ..executor.queries import routed_queries
 from ..executor.queries.own_writes import run_with_own_writes
-from ..executor.used_tables import uses_of
+from ..executor.used_tables import read_by, shards_of, uses_of
 from ..gateway.results.result import Result
 from ..gateway.settings.setting_macros import as_written, rewrite_current_setting
 from ..monitoring.recorder import recording
@@ -30,11 +30,20 @@ from .routing import distribute, group_versions
 
 _VIEW_READING_KINDS = frozenset({StatementKind.COPY_TO, StatementKind.SETTING})
 """Besides queries, DML and DDL, these statements can read the gateway's views."""
-_SCOPED_KINDS = DML | _VIEW_READING_KINDS | {StatementKind.QUERY, StatementKind.ROW_LOCKS}
+_SCOPED_KINDS = (
+    DML | _VIEW_READING_KINDS | {StatementKind.QUERY, StatementKind.ROW_LOCKS, StatementKind.ADVISORY}
+)
 """These statements use only the tables that `uses_of` finds."""
 _WITHOUT_FLUSH = frozenset(
-    {StatementKind.LOCK, StatementKind.EXPLAIN_ROUTE, StatementKind.SHOW_CATALOG, StatementKind.CHECKPOINT}
+    {
+        StatementKind.LOCK,
+        StatementKind.EXPLAIN_ROUTE,
+        StatementKind.SHOW_CATALOG,
+        StatementKind.CHECKPOINT,
+        StatementKind.ADMIN,
+    }
 )
+"""These statements read no rows, or flush for themselves."""
 _ALL_ROWS = 1 << 30
 _NAME_CHANGING_KINDS = CREATE_OBJECT | {
     StatementKind.CREATE_INDEX,
@@ -170,14 +179,15 @@ def _spill(context: Context) -> None:
 
 def _shard_scope(context: Context, statement: Statement) -> Callable[[], set[int]] | None:
     """Return a function that finds the shards which a statement may use, or None if it may use any."""
-    is_scoped = statement.kind in _SCOPED_KINDS or statement.is_temporary
-    if not is_scoped or context.connections.row_guards:
+    if statement.kind is StatementKind.EXPLAIN:
+        return _shard_scope(context, statement.explained)
+    if statement.kind not in _SCOPED_KINDS and not statement.is_temporary:
         return None
 
     def shards() -> set[int]:
-        uses, tables = uses_of(context, statement), context.gateway.catalog.tables
-        used = (tables[key] for key in tables.keys() & {*uses.read, *uses.written, *uses.called})
-        return {number for table in used for number in table.placements}
+        of_policies = (read_by(context, guard.text) for guard in context.connections.row_guards.values())
+        used = [uses_of(context, statement), *of_policies]
+        return {number for uses in used for number in shards_of(context.gateway, uses)}
 
     return shards
 

@@ -147,6 +147,18 @@ def read_by(context: Context, sql: str) -> Uses:
     return _uses_in_sql(objects, sql, own, context.temporaries.names)
 
 
+def shards_of(gateway: Gateway, uses: Uses) -> set[int]:
+    """Return the database shards of the local tables among some objects."""
+    tables = gateway.catalog.tables
+    used = tables.keys() & {*uses.read, *uses.written, *uses.called}
+    return {number for key in used for number in tables[key].placements}
+
+
+def shards_named_in(context: Context, sql: str) -> set[int]:
+    """Return the database shards that any SQL may read, even that of a plan. Raises errors.Error."""
+    return shards_of(context.gateway, _in_text(context, _current_objects(context.gateway), sql))
+
+
 def targets_of(statement: Statement) -> list[Name]:
     """Return the names of the tables that a statement writes, also in a WITH clause, or that LOCK TABLE locks."""
     if statement.kind is StatementKind.LOCK:

@@ -31,6 +31,7 @@ from ...parser.parameters import parameters_in
 from ...parser.sequences import may_advance_sequence
 from ...planner.replica_scan_cost import bytes_read
 from ...types import Parameters, quote_identifier
+from ..used_tables import shards_named_in
 
 if TYPE_CHECKING:
     from ...catalog.objects import Table
@@ -160,7 +161,7 @@ def _run_single_stream(context: Context, sql: str, parameters: Parameters) -> Re
         views.close()
         snapshots.end_reading(connection)
 
-    snapshots.read_on_snapshot(list(context.gateway.transactions.stores), run, give_up=give_up)
+    snapshots.read_on_snapshot(shards_named_in(context, sql), run, give_up=give_up)
     return query_start.result(text=sql, on_close=close)
 
 

@@ -42,8 +42,8 @@ def apply_setting(gateway: Gateway, connections: SessionConnections, parsed: Con
             sql = _checked_temp_directory(gateway, connections.gateway, parsed)
         elif name == "enable_external_access" and verb != "RESET":
             _keep_access_to_shards(gateway, connections.gateway)
-    if scope == "VARIABLE":
-        gateway.transactions.flush_memtables()  # Its value may come from a query, which runs here as it is.
+    if scope == "VARIABLE":  # Its value may come from a query, which runs here as it is.
+        gateway.transactions.flush_memtables(connections.snapshots.used_shards())
     was_local = _is_local(connections.gateway, name)
     duck.execute(connections.gateway, sql)
     columns = columns_of(connections.gateway)

@@ -14,8 +14,11 @@ from ...catalog.objects import Table
 from ...types import fold
 
 _READING = ("VIEW", "MACRO", "MACRO TABLE")
-_DYNAMIC_SQL = re.compile(r"\bquery|serialized_sql")
-"""`query`, `query_table` and `json_execute_serialized_sql` take strings that may be built at run time."""
+_DYNAMIC_SQL = re.compile(r"""\bquery(?:_table)?["']?[^!-~]*+(?:\(|/\*|--)|serialized_sql""")
+"""`query`, `query_table` and `json_execute_serialized_sql` take strings that may be built at run time.
+
+Only a call counts, since `query` is also a usual name for a column. A comment may hide its parenthesis.
+"""
 _PLAIN = re.compile(r"[^\"'\\]*")
 """Such a name has only one spelling apart from its case, even inside quotes and strings."""
 

@@ -19,7 +19,7 @@ from ....adapter.input_stream import registered_stream
 from ....errors import Error
 from ....executor.queries.own_writes import own_writes_overlay
 from ....executor.remote.group_sessions import open_metadata_session
-from ....executor.used_tables import lock_queried
+from ....executor.used_tables import lock_queried, shards_named_in
 from ....gateway.connections.referenced_names import reachable_tables
 from ....gateway.connections.row_transfer import create_table_like
 from ....gateway.connections.transport import decoding_list, encoding_list
@@ -96,7 +96,7 @@ def read_with_local_tables(
         with _own_snapshot(context, fetches, has_statement_snapshots) as (primary, hold):
             read_by = reading(hold)
             return _read_with_own_writes(context, sessions, read_by, primary, sql, start)
-    take_snapshot = partial(_take_snapshot, context)
+    take_snapshot = partial(_take_snapshot, context, sql)
     try:
         if tables and has_statement_snapshots and not may_lag(context):
             context.nodes.wait_for_rows()  # Do most of the waiting before commits are paused.
@@ -108,10 +108,10 @@ def read_with_local_tables(
         raise
 
 
-def _take_snapshot(context: Context) -> None:
-    """Wait until this node has caught up, and begin a snapshot of its shards on the session's connection."""
+def _take_snapshot(context: Context, sql: str) -> None:
+    """Wait until this node has caught up, and begin a snapshot of a query's shards on the session's connection."""
     context.nodes.wait_for_rows()
-    context.connections.snapshots.begin_statement_snapshot(list(context.gateway.transactions.stores))
+    context.connections.snapshots.begin_statement_snapshot(shards_named_in(context, sql))
 
 
 def _prepare_local_reads(

@@ -15,6 +15,7 @@ from tests.support.pending_rows import has_pending_rows
 METRIC = "duckraft_memtable_flush_reasons_total"
 SET = "UPDATE t SET v = ? WHERE tenant = 1 AND id = ?"
 TOTAL = "SELECT sum(v) FROM t WHERE tenant = 1"
+SIZES = "SELECT reltuples, pg_table_size(oid) FROM pg_class WHERE relname = 't'"
 SHARDED = "SHARD BY RANGE (tenant) (VALUES LESS THAN (2), MAXVALUE)"
 
 
@@ -60,6 +61,7 @@ def flushes_of(session, *statements):
             "SELECT sum(v) FROM t",
             "FROM t WHERE v > 3",
             "FROM t JOIN other USING (id) ORDER BY t.v LIMIT 1",
+            "SELECT v AS query, id AS estimated_size, 1 AS storage_info FROM t AS query_log",
         ],
         [f"EXPLAIN {TOTAL}", f"EXPLAIN ANALYZE {TOTAL}", "EXPLAIN ANALYZE FROM t", "EXPLAIN DELETE FROM t"],
         [
@@ -69,15 +71,71 @@ def flushes_of(session, *statements):
             "FROM pg_class",
             "SHOW TABLES",
         ],
+        ["SELECT estimated_size FROM duckdb_tables()", "SET dialect = 'postgresql'", SIZES],
+        ["HELP", "SHOW SHARD OF t FOR VALUES (1)", "SET VARIABLE x = abs(1)", "SELECT pg_advisory_lock(1)"],
+        ["EXPLAIN ANALYZE UPDATE unrelated SET v = 1", "EXPLAIN (SQL) FROM unrelated"],
         ["INSERT INTO unrelated VALUES (1)", "UPDATE unrelated SET v = v + 1", "DELETE FROM unrelated"],
         ["BEGIN", TOTAL, "SELECT sum(v) FROM t", "COMMIT"],
     ],
-    ids=["queries", "EXPLAIN", "system tables", "DML on another shard", "READ COMMITTED"],
+    ids=[
+        "queries",
+        "EXPLAIN",
+        "system tables",
+        "estimates",
+        "commands",
+        "EXPLAIN on another shard",
+        "DML on another shard",
+        "READ COMMITTED",
+    ],
 )
 def test_statements_that_need_no_stored_rows_cause_no_flush(session, statements):
     for sql in statements:
         assert flushes_of(session, sql) == {}, sql
     assert has_pending_rows(session.database)
+
+
+@pytest.mark.parametrize(
+    ("sql", "result"),
+    [
+        (f"SET VARIABLE x = ({TOTAL}); SELECT getvariable('x')", 5),
+        (f"SELECT pg_advisory_lock(({TOTAL})::BIGINT); SELECT pg_advisory_unlock(5)", True),
+    ],
+)
+def test_a_subquery_of_a_command_sees_pending_rows(session, sql, result):
+    command, check = sql.split("; ")
+    session.execute(command)
+    assert session.execute(check).fetchall() == [(result,)]
+
+
+@pytest.mark.parametrize(("condition", "flushes"), [("v = 5", {}), (f"v = ({TOTAL})", {"statement": 1})])
+def test_a_write_under_a_policy_flushes_only_what_the_policy_reads(session, condition, flushes):
+    for sql in (
+        "CREATE ROLE writer",
+        "GRANT ALL ON t, unrelated TO writer",
+        f"CREATE POLICY own ON unrelated WITH CHECK ({condition})",
+        "ALTER TABLE unrelated ENABLE ROW LEVEL SECURITY",
+    ):
+        session.execute(sql)
+    for value in (4, 5):  # The first one after DDL runs in DuckDB.
+        session.execute(SET, [value, 0])
+    assert has_pending_rows(session.database)
+    session.execute("SET ROLE writer")
+    assert flushes_of(session, "INSERT INTO unrelated SELECT 5 FROM range(3)") == flushes
+
+
+@pytest.mark.parametrize(
+    ("dialect", "sql"),
+    [("duckdb", "SELECT estimated_size FROM duckdb_tables() WHERE table_name = 't'"), ("postgresql", SIZES)],
+)
+def test_row_estimates_count_pending_rows_once(session, dialect, sql):
+    session.execute(f"SET dialect = '{dialect}'")
+    before = session.execute(sql).fetchall()[0][0]
+    session.execute("INSERT INTO t VALUES (1, 7, 0), (2, 7, 0)")
+    assert session.execute(sql).fetchall()[0][0] == before + 2
+    assert has_pending_rows(session.database)
+    session.execute("DROP TABLE t")
+    session.execute("CREATE TABLE t (id INT)")
+    assert session.execute(sql).fetchall()[0][0] == 0
 
 
 @pytest.mark.parametrize(

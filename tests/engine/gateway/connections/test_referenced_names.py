@@ -30,6 +30,8 @@ ODD = 'it\'s "odd"'
         ("FROM w", {ODD, "t"}),
         ("SELECT m(3)", {ODD, "t"}),
         ("FROM query_table('t')", {ODD, "t", "t2"}),
+        ("FROM system.main.\"Query\"\u200b /* */ ('FROM t')", {ODD, "t", "t2"}),
+        ("SELECT query, query_id FROM t WHERE kind IN ('query')", {ODD, "t"}),
         ("FROM listed()", {ODD, "t", "t2"}),
     ],
 )

@@ -8,6 +8,7 @@ from duckraft.engine.database import Database
 from duckraft.engine.errors import LockTimeoutError, OperationalError
 from tests.engine.cluster.distributed.bank import add, after_next_snapshot, balances, transfer
 from tests.engine.gateway.support import error_of, rows
+from tests.support.pending_rows import memtables
 
 pytestmark = pytest.mark.slow
 
@@ -32,6 +33,17 @@ def test_a_query_does_not_see_concurrent_commits(
     assert balances(session) == (90, 110, 100)
     transfer(other, "till", "e")
     assert rows(session, "SELECT sum(cash) FROM till") == [(80,)]
+
+
+@pytest.mark.usefixtures("rows_stay_pending")
+def test_a_query_flushes_only_the_shards_of_its_local_tables(bank: Database) -> None:
+    session = bank.session()
+    session.execute("CREATE TABLE rates (id INT PRIMARY KEY, rate INT) REFERENCE")
+    session.execute("INSERT INTO rates VALUES (1, 3)")
+    add(session, "till", 1)
+    add(session, "till", 1)
+    assert rows(session, "SELECT sum(balance * rate) FROM accounts, rates") == [(600,)]
+    assert any(("main", "till") in memtable.tables for memtable in memtables(bank))
 
 
 def test_own_writes_are_visible_under_any_table_name(bank: Database) -> None:
