@@ -12,7 +12,6 @@ from weakref import WeakKeyDictionary
 
 from ...adapter import duck
 from ...gateway.introspection.user_catalog import row_counts_sql
-from ...gateway.shards.definitions import estimated_rows
 
 if TYPE_CHECKING:
     from ...catalog.model import Key
@@ -39,15 +38,9 @@ def refresh_row_counts(gateway: Gateway) -> None:
 
 def _with_pending_rows(gateway: Gateway) -> dict[Key, int]:
     """Return the estimated row count of each local table that has pending rows."""
-    stores, tables = dict(gateway.transactions.stores), gateway.catalog.tables
-    if not (pending := tables.keys() & {key for store in stores.values() for key in store.memtable.tables}):
-        return {}
-    with gateway.schema_connection() as connection:
-        stored = estimated_rows(connection)
+    stores = list(gateway.transactions.stores.values())
+    pending = {key for store in stores for key in store.memtable.tables}
     return {
-        key: sum(
-            stored.get((number, *key), 0) + stores[number].memtable.growth(key)
-            for number in stores.keys() & tables[key].placements
-        )
-        for key in pending
+        table.key: sum(gateway.statistics.rows(table, shard) for shard in range(len(table.placements)))
+        for table in filter(None, map(gateway.catalog.tables.get, pending))
     }

@@ -46,6 +46,14 @@ def test_a_query_flushes_only_the_shards_of_its_local_tables(bank: Database) -> 
     assert any(("main", "till") in memtable.tables for memtable in memtables(bank))
 
 
+def test_pg_class_has_current_row_counts_of_both_kinds_of_tables(bank: Database) -> None:
+    session = bank.session()
+    session.execute("SET dialect = 'postgresql'")
+    session.execute("INSERT INTO till VALUES (2, 0), (3, 0)")
+    sql = "SELECT relname, reltuples FROM pg_class WHERE relname IN ('accounts', 'till') ORDER BY 1"
+    assert rows(session, sql) == [("accounts", 2), ("till", 3)]
+
+
 def test_own_writes_are_visible_under_any_table_name(bank: Database) -> None:
     session = bank.session()
     session.execute("CREATE VIEW drawer AS FROM till")
