@@ -5,7 +5,7 @@ bursts of writes, a saturated node therefore reads without an overlay, and any o
 
 It skips a shard that a checkpoint or a compaction step has pinned. A failed flush loses nothing and is tried again; the
 statements that need the rows in DuckDB report the error. Between flushes, it fills the extent caches. Its thread ends
-when there is nothing to do, so an idle database has none.
+when a period leaves nothing to do, so an idle database has none.
 """
 
 from __future__ import annotations
@@ -105,9 +105,9 @@ class Flusher:
             thread.join()
 
     def _run(self) -> None:
-        """Flush when it is due, until nothing is pending or the database closes."""
-        due_s, flushes = time.monotonic() + PERIOD_S, self._count_demanded_flushes()
-        while self._has_work():
+        """Flush when it is due, until nothing is pending at the end of a period, or the database closes."""
+        due_s, flushes, is_due = time.monotonic() + PERIOD_S, self._count_demanded_flushes(), False
+        while self._continues(may_end=is_due):
             if not (self._early or self._fill_extent()):
                 self._woken.wait(due_s - time.monotonic())
             self._woken.clear()
@@ -152,12 +152,15 @@ class Flusher:
         """Return how often each shard has been flushed for the sake of queries."""
         return {number: store.memtable.demanded_flushes for number, store in list(self._stores.items())}
 
-    def _has_work(self) -> bool:
-        """Return whether rows are pending or an extent is due. Otherwise the next write starts a new thread."""
+    def _continues(self, *, may_end: bool) -> bool:
+        """Return whether the thread goes on. Otherwise the next write starts a new one.
+
+        An early flush does not end it, or each of the following commits would wait for a thread to start.
+        """
         with self._lock:
             stores = list(self._stores.values())
-            if self._is_closed or all(
-                store.memtable.is_empty and not store.extents.is_due for store in stores
+            if self._is_closed or (
+                may_end and all(store.memtable.is_empty and not store.extents.is_due for store in stores)
             ):
                 self._thread = None
                 while self._early:

@@ -121,6 +121,17 @@ def test_a_shard_is_flushed_once_its_overlays_have_cost_as_much(database, pendin
     assert flush_counts(database) - before == {FlushReason.OVERLAY: 1}
 
 
+def test_an_early_flush_of_all_rows_does_not_end_the_thread(database, pending):
+    threads = flusher_threads()
+    for number in (2, 3):
+        for shard in (0, 1):
+            pending.note_overlay(shard, NEVER_S)
+            pending.wait_for_early_flush(shard)
+        until(lambda: not has_pending_rows(database))
+        database.session().execute(INSERT, [number])
+    assert flusher_threads() <= threads
+
+
 def test_queries_report_their_overlays_while_others_are_queued(database, pending, monkeypatch):
     before, session = flush_counts(database), database.session()
     query = "SELECT count(*) FROM t WHERE id < 50"
