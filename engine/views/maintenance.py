@@ -37,6 +37,8 @@ _GROUP_WAIT_S = 10
 _BATCH_IDS = 100_000
 _FEW_DELTAS = 10_000
 """The fixed cost of a fold exceeds that of merging so many deltas in dozens of queries."""
+_UNREAD_DELTAS = 100_000
+"""So many deltas may wait while no query reads them. They cost the next one a few milliseconds."""
 
 
 def maintain(gateway: Gateway, session: PrimarySession, key: Key, *, may_defer: bool = False) -> int:
@@ -94,11 +96,14 @@ def _fold_pending(
     deltas = " UNION ALL ".join(f"SELECT 1 FROM {full_name(name)}" for name in storage.deltas.values())
     ((count,),) = session.execute(f"SELECT count(*) FROM ({deltas})").fetchall()
     core, is_growing = storage.core, count > storage.pending.get(group, count)
-    is_cheap_to_read = count < _FEW_DELTAS and not (core.may_be_dirty or core.value_sets or core.sources[1:])
+    # This node does not know what the others read.
+    limit = _FEW_DELTAS if storage.was_read or gateway.cluster is not None else _UNREAD_DELTAS
+    is_cheap_to_read = count < limit and not (core.may_be_dirty or core.value_sets or core.sources[1:])
     is_deferred = may_defer and is_growing and is_cheap_to_read
     storage.pending[group] = count * is_deferred
     if is_deferred or not count:
         return 0
+    storage.was_read = False
     try:
         return _fold(gateway, session, storage, storage.state, is_whole=False)
     except DataError:  # An expression may fail for a row that is gone.

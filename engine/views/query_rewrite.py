@@ -79,6 +79,8 @@ def run_on_stored_rows(
             if is_noted
             else None
         )
+    for storage in substitution.cores.values():
+        storage.was_read = True
     if statement.kind is StatementKind.QUERY:
         context = _with_shortcuts(context, statement, parameters, substitution)
     with at_position(None):

@@ -63,6 +63,8 @@ class CoreStorage:
         """A query's match may depend on whether its conditions have these literals."""
         self.pending: dict[str, int] = {}
         """The last fold has left so many deltas in each group, or in the database "" itself."""
+        self.was_read = False
+        """This is true if a statement on this node has merged the deltas since the last fold began."""
         self._texts: dict[bool, str] = {}
         self._versions = {source.table.key: source.table.rows_version for source in core.sources}
         names = identifiers(full_compute_sql(core))

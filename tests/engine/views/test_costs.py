@@ -52,6 +52,24 @@ def test_a_compaction_waits_for_a_pause_in_a_few_writes_and_flushes_none(databas
     assert rows(session, _QUERY) == [(238,)]
 
 
+def test_more_deltas_wait_for_their_fold_while_no_query_reads_them(database, session, flushes, monkeypatch):
+    def compact_after_deleting(*ids):
+        rows(session, f"DELETE FROM event WHERE id IN (SELECT unnest({list(ids)}))")
+        with database.session() as job:
+            return maintenance.maintain(database.gateway, job, ("main", "hours"), may_defer=True)
+
+    monkeypatch.setattr(maintenance, "_FEW_DELTAS", 2)
+    monkeypatch.setattr(maintenance, "_UNREAD_DELTAS", 5)
+    assert compact_after_deleting(-1) == 0
+    assert rows(session, _QUERY) == [(240,)]
+    assert compact_after_deleting(200, 201) == 2
+    assert compact_after_deleting(202, 203) == 0
+    assert compact_after_deleting(204, 205, 206) == 5
+    assert compact_after_deleting(207, 208) == 0
+    assert rows(session, _QUERY) == [(231,)]
+    assert compact_after_deleting(209) == 3
+
+
 @pytest.mark.parametrize(("order", "is_used"), [("tenant, ts", True), ("ts", False)])
 def test_a_short_range_of_all_tenants_reads_the_view_unless_the_table_prunes_it(
     database, session, monkeypatch, order, is_used
