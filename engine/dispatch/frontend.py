@@ -124,6 +124,7 @@ class SqlFrontend:
             return None
         if (given := listed_parameters(sql, listed, parameters)) is None or (parameters and not given):
             return None
+        context.execution.value_list = listed
         from ..postgres.listed_writes import ListedValues, SessionTemplates  # Imported lazily: rarely needed.
 
         def resolve(text: str) -> str:

@@ -34,6 +34,7 @@ def run_listed(context: Context, sql: str, parameters: Parameters, run: Run) -> 
         given := listed_parameters(sql, listed, parameters)
     ) is None:
         return None
+    context.execution.value_list = listed
     head, tail = sql[: listed.start], sql[listed.end :]
     try:
         targets = list_targets(context, listed, head, tail)

@@ -67,6 +67,8 @@ class Execution:
     """This returns the progress of the per-shard work. Any thread may call it."""
     measure: Callable[[], Costs] | None = None
     """This returns per-shard costs for work that ran as one query. Call it right at the end or not at all."""
+    value_list: object = None
+    """This keeps the statement's long list in use, so that it is not split again when the statement is recorded."""
     error: str = ""
     """This is the SQLSTATE if the statement failed."""
 

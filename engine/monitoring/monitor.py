@@ -88,7 +88,7 @@ class Monitor:
         self.samples.add(execution.statement, execution.parameters, execution.finished_at)
         # The execution may stay queued for a while, so drop its large parts.
         execution.statement = abbreviated(execution.statement)
-        execution.parameters = execution.measure = None
+        execution.parameters = execution.measure = execution.value_list = None
         if execution.query and (
             duration_s < _MIN_EXAMPLE_S or len(repr(execution.query)) > _MAX_EXAMPLE_CHARS
         ):

@@ -119,11 +119,15 @@ _COMMENT_MARK = regex(r"/\*|\*/")
 _PLAIN_START = re.compile(r"[ \n]*([A-Za-z]+)(?:[ \n;]|\Z)")
 _BLANK = re.compile(rf"[{_BLANKS}]*")
 _PLAIN_LEXEMES = r"""
-      [(),=*+<>%!|&~^@\#\[\]{}.]++
+      [0-9(),.\ ]{0,64}[(),](?>\ ?'[^']*+')?+
+    | [(),=*+<>%!|&~^@\#\[\]{}.]++
     | (?>[0-9][0-9A-Za-z_.]*+|[A-Za-z_][0-9A-Za-z_]*+)(?![$'\x80-\U0010ffff])
     | '[^']*+' | "[^"]*+" | :: | -(?!-) | /(?!\*) | [$?][0-9]++ | \?
 """
-"""This excludes a word or number before a quote or a dollar sign, since it may end with the prefix of a string."""
+"""This excludes a word or number before a quote or a dollar sign, since it may end with the prefix of a string.
+
+The first alternative only saves time: it takes several cells of a list at once.
+"""
 _PLAIN = regex(rf"(?>[ \t\r\n]*+(?>{_PLAIN_LEXEMES}))*+", re.VERBOSE)
 
 

@@ -11,6 +11,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from functools import lru_cache
 from typing import Literal
+from weakref import WeakValueDictionary
 
 from ..lazy import dataclass, regex
 from .lexer import Kind, significant
@@ -38,7 +39,7 @@ _FIRST_ROW = regex(rf"\({_CELL}(?>,{_CELL})*+\)", re.IGNORECASE)
 _PARENTHESES, _PARENTHESES_AND_BLANKS = str.maketrans("", "", "()"), str.maketrans("", "", "() \t\r\n")
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class ValueList:
     """A `ValueList` lies between the offsets `start` and `end` of a statement, and its second row is a sample of it.
 
@@ -79,7 +80,7 @@ def find_value_list(sql: str, *, with_defaults: bool = False) -> ValueList | Non
     """
     if len(sql) < MIN_LIST_CHARS or not _WRITE.match(sql) or "\0" in sql:
         return None
-    listed = (_cached_list if len(sql) <= _MAX_CACHED_CHARS else _first_list)(sql)
+    listed = (_cached_list if len(sql) <= _MAX_CACHED_CHARS else _list_in_use)(sql)
     return listed if with_defaults or listed is None or not listed.has_defaults else None
 
 
@@ -119,7 +120,15 @@ def _first_list(sql: str) -> ValueList | None:
 
 
 _cached_list = lru_cache(_CACHED_LISTS)(_first_list)
-"""A server looks for the list when it splits a message, when it translates the statement, and when it runs that."""
+"""The list is looked for when a statement is translated, when it runs, and when it is recorded."""
+_lists_in_use = WeakValueDictionary[str, ValueList]()
+
+
+def _list_in_use(sql: str) -> ValueList | None:
+    """Return `_first_list` of a text that is too long to cache. It is split once while any caller holds the result."""
+    if (listed := _lists_in_use.get(sql)) is None and (listed := _first_list(sql)) is not None:
+        _lists_in_use[sql] = listed
+    return listed
 
 
 def _list_at(sql: str, start: int, keyword: Literal["VALUES", "IN"]) -> ValueList | None:

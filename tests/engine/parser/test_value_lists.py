@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import weakref
+
 import pytest
 
 from duckraft.engine.parser.value_lists import find_value_list
@@ -27,6 +29,15 @@ def test_cells_and_strings_are_split_by_column():
     assert found.strings_by_column() == [None, ["a', (b"] * ROWS, None, None, None]
     assert sql[found.start : found.end].strip() == listed(row)
     assert sql[found.sample_start : found.sample_end].strip() == f", {row}"
+
+
+def test_a_list_that_is_too_long_to_cache_is_kept_only_while_it_is_in_use():
+    sql = "INSERT INTO t VALUES " + ", ".join(["(1, 'a')"] * 40_000)
+    listed = find_value_list(sql)
+    assert find_value_list(sql) is listed
+    kept = weakref.ref(listed)
+    del listed
+    assert kept() is None
 
 
 def test_a_column_may_mix_strings_and_other_cells():
