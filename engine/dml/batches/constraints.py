@@ -5,7 +5,8 @@ Every value is locked before it is looked up. A violation, or any doubt, raises 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
+from typing import Any
 
 import pyarrow as pa
 
@@ -28,6 +29,8 @@ from ...types import INTEGER_TYPES, fold
 from .row_locks import lock_rows
 from .row_lookup import RowLookup, values_in, without_nulls
 from .tables import BatchTable, LocalKey
+
+_INCOMPARABLE = "a key that spans shards has a type that only DuckDB can compare"
 
 
 def check_local_key(finder: Finder, lookup: RowLookup, key: LocalKey, rows: pa.RecordBatch) -> None:
@@ -73,9 +76,7 @@ def check_foreign_key(
     """Check that the parent has the values that whole rows reference."""
     if not link.by_value or link.parent.table.is_distributed:
         raise UnsupportedError("a foreign key links different types, or a distributed table")
-    texts = key_texts(link.child, rows)
-    position_of = dict(zip(texts.values(), texts, strict=True))
-    if not position_of:
+    if not (position_of := distinct_texts(link.child, rows)):
         return
     transactions, values = finder.transactions, frozenset(position_of)
     # The action of a transaction that deletes a parent may be waiting for the rows that this one has locked.
@@ -111,23 +112,46 @@ def _has_all(
 
 def key_texts(key: Key, rows: pa.RecordBatch) -> dict[int, Value]:
     """Return the value of a key as text, by the position of each row that has one."""
-    selected = pa.RecordBatch.from_arrays(
-        _columns(key, rows), names := list(map(str, range(len(key.columns))))
-    )
-    positions = without_nulls(selected, names)
-    selected = take(selected, positions)
-    if {*key.types} <= {*INTEGER_TYPES, "VARCHAR"} and not any(
-        kind.endswith("HUGEINT") for kind in key.types
-    ):
-        texts = zip(*(map(str, plain_column(column)) for column in selected.columns), strict=True)
-        return dict(zip(positions, texts, strict=True))
+    positions, columns = _key_columns(key, rows)
+    return dict(zip(positions, _as_texts(key, columns), strict=True))
+
+
+def distinct_texts(key: Key, rows: pa.RecordBatch) -> dict[Value, int]:
+    """Return the distinct values of a key as text, each with the position of a row that has it."""
+    positions, columns = _key_columns(key, rows)
+    if len(columns) == 1 and _is_printable(key):  # Many rows usually reference the same parent.
+        position_of = dict(zip(columns[0], positions, strict=True))
+        positions, columns = list(position_of.values()), [list(position_of)]
+    return dict(zip(_as_texts(key, columns), positions, strict=True))
+
+
+def _key_columns(key: Key, rows: pa.RecordBatch) -> tuple[Sequence[int], list[list[Any]]]:
+    """Return the positions of the rows that have a value for a key, and its columns in these rows."""
+    names = list(map(str, range(len(key.columns))))
+    selected = pa.RecordBatch.from_arrays(_columns(key, rows), names)
+    present = take(selected, positions := without_nulls(selected, names)).columns
     try:
-        values = key.values_of(zip(*(column.to_pylist() for column in selected.columns), strict=True))
+        return positions, [plain_column(one) if _is_printable(key) else one.to_pylist() for one in present]
+    except (OverflowError, ValueError):
+        raise UnsupportedError(_INCOMPARABLE) from None
+
+
+def _as_texts(key: Key, columns: Sequence[Sequence[Any]]) -> Iterable[Value]:
+    """Return the text of each row of a key's columns."""
+    if _is_printable(key):
+        return zip(*(map(str, column) for column in columns), strict=True)
+    try:
+        values = key.values_of(zip(*columns, strict=True))
     except (OverflowError, ValueError):
         values = None
     if values is None:
-        raise UnsupportedError("a key that spans shards has a type that only DuckDB can compare")
-    return dict(zip(positions, values, strict=True))
+        raise UnsupportedError(_INCOMPARABLE)
+    return values
+
+
+def _is_printable(key: Key) -> bool:
+    """Return whether Python prints the plain values of a key as DuckDB does."""
+    return all(kind in (*INTEGER_TYPES, "VARCHAR") and not kind.endswith("HUGEINT") for kind in key.types)
 
 
 def _columns(key: Key, rows: pa.RecordBatch) -> Sequence[pa.Array]:

@@ -7,7 +7,6 @@ they are written in the order of their names. So they are if only the groups kno
 
 from __future__ import annotations
 
-from collections import defaultdict
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 from functools import partial
@@ -39,7 +38,7 @@ from ...wal.rows import CHUNK_BYTES, ROWS_NAME
 from ..returning import wants_exact
 from ..returning_order import hash_of, in_order, without_mark
 from ..write_target import WriteTarget
-from .constraints import key_texts
+from .constraints import distinct_texts
 from .evaluation import Evaluation, declining
 from .normalization import with_conflict_columns
 from .plans import SOURCE, BatchPlan
@@ -262,8 +261,11 @@ def _parent_values(plan: BatchPlan, rows: pa.RecordBatch, shards: Shards) -> _Pa
     for link in plan.target.enforced.parents:
         if not link.by_value:
             raise UnsupportedError("a foreign key links different types")
-        values, numbers = defaultdict[int, set[Value]](set), shards.tolist()
-        for at, value in key_texts(link.child, rows).items():
-            values[numbers[at]].add(value)
+        keys = rows.select([name for name in rows.schema.names if fold(name) in link.child.reads])
+        values = {
+            shard: set(texts)
+            for shard, positions in key_hashes.by_shard(shards).items()
+            if (texts := distinct_texts(link.child, take(keys, positions)))
+        }
         found += [(link, values)] if values else []
     return found

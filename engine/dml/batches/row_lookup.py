@@ -83,6 +83,8 @@ class KeyValues:
 
     def followed_by(self, others: Sequence[KeyValues]) -> KeyValues:
         """Return these values and those of further rows, which have the same key and schema."""
+        if not others:
+            return self
         parts = [self, *others]
         joined = KeyValues(self._connect, self._target, self.key, concatenated([part.rows for part in parts]))
         joined.plain = [*chain.from_iterable(part.plain for part in parts)]
