@@ -170,12 +170,12 @@ def _line_chart(chart: Chart, points: Sequence[float | None], columns: int, line
     """Render a line chart with one line per series, sorted by x value."""
     import plotext
 
-    legend = _legend(chart, colour)
-    plotext.clear_figure()
-    plotext.limit_size(False, False)
+    legend, figure = _legend(chart, colour), plotext.figure
+    plotext.terminal.limit(False, False)
+    figure.clear()
     height = min(lines - len(legend), columns // _COLUMNS_PER_LINE)
-    plotext.plot_size(max(columns, _MIN_PLOT_SIZE[0]), max(height, _MIN_PLOT_SIZE[1]))
-    plotext.theme("clear")
+    figure.plot_size(max(columns, _MIN_PLOT_SIZE[0]), max(height, _MIN_PLOT_SIZE[1]))
+    figure.theme("colorless")
     for number, values in enumerate(chart.series.values()):
         known = sorted(
             (point, value)
@@ -184,15 +184,15 @@ def _line_chart(chart: Chart, points: Sequence[float | None], columns: int, line
         )
         if known:
             xs, ys = zip(*known, strict=True)
-            plotext.plot(xs, ys, marker="braille", color=_COLOURS[number % len(_COLOURS)])
+            marker = plotext.marker("braille", plotext.pixel(_COLOURS[number % len(_COLOURS)]))
+            figure.draw(figure.signal(list(xs), list(ys), marker=marker).lines())
     first = next(x_value for x_value in chart.places if x_value is not None)
     if isinstance(first, date):
         marks = _ticks(
             [point for point in points if point is not None], max(columns // _TICKS_APART_CHARS, 2)
         )
-        plotext.xticks(marks, _time_labels(marks))
-    text: str = plotext.build()
-    drawn = text if colour else plotext.uncolorize(text)
+        figure.ruler("x").ticks(marks, _time_labels(marks))
+    drawn: str = figure.build().string(colorless=not colour)
     return "\n".join([*legend, drawn.rstrip("\n"), ""])
 
 

@@ -15,7 +15,7 @@ jobs:
     runs-on: ubuntu-latest
     # .ci/run installs Debian's packages, and tests create namespaces.
     container:
-      image: python:3.11-bookworm
+      image: python:3.14-bookworm
       options: --init --privileged --shm-size 4g
     timeout-minutes: 300
     steps:
