@@ -5,13 +5,9 @@ from __future__ import annotations
 import threading
 from collections import OrderedDict
 from collections.abc import Callable
-from typing import TypeVar
-
-_K = TypeVar("_K")
-_V = TypeVar("_V")
 
 
-class BoundedCache(OrderedDict[_K, _V]):
+class BoundedCache[K, V](OrderedDict[K, V]):
     """A dictionary that evicts the entry which was stored first, so that a lookup needs neither a lock nor Python code.
 
     Threads may share `get`, `in`, assignment, `clear` and `discard_if`. All else needs a lock of the caller's.
@@ -22,7 +18,7 @@ class BoundedCache(OrderedDict[_K, _V]):
         self._capacity = capacity
         self._lock = threading.RLock()
 
-    def __setitem__(self, key: _K, value: _V) -> None:
+    def __setitem__(self, key: K, value: V) -> None:
         with self._lock:
             super().__setitem__(key, value)
             self.move_to_end(key)
@@ -34,7 +30,7 @@ class BoundedCache(OrderedDict[_K, _V]):
         with self._lock:
             super().clear()
 
-    def discard_if(self, is_stale: Callable[[_V], bool]) -> None:
+    def discard_if(self, is_stale: Callable[[V], bool]) -> None:
         """Remove the entries whose values meet a condition."""
         with self._lock:
             for key in [key for key, value in self.items() if is_stale(value)]:

@@ -12,12 +12,11 @@ import threading
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from functools import cache
-from typing import Any, TypeVar
+from typing import Any
 from weakref import WeakKeyDictionary
 
 from .errors import Error, InterfaceError
 
-_T = TypeVar("_T")
 _OWN_THREADS = "duckraft-"
 
 WAIT_S = 10.0
@@ -42,7 +41,7 @@ _registry = _Registry()
 os.register_at_fork(after_in_child=_registry.reset)
 
 
-def stop_at_exit(target: _T, stop: Callable[[_T], None]) -> None:
+def stop_at_exit[T](target: T, stop: Callable[[T], None]) -> None:
     """Call `stop(target)` at exit, if the target still exists."""
     with _registry.changed:
         _registry.stops[target] = stop

@@ -12,16 +12,13 @@ from __future__ import annotations
 
 import ast
 import dataclasses
-import functools
 import re
 import sys
 from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING, Any, TypeVar, cast, dataclass_transform
+from typing import TYPE_CHECKING, Any, cast, dataclass_transform
 
 if TYPE_CHECKING:
     import logging
-
-_T = TypeVar("_T")
 
 
 def regex(pattern: str, flags: int = 0) -> re.Pattern[str]:
@@ -80,19 +77,19 @@ class _Deferred:
 
 
 @dataclass_transform(field_specifiers=(dataclasses.field,))
-def dataclass(
+def dataclass[T](
     *, frozen: bool = False, slots: bool = False, **options: bool
-) -> Callable[[type[_T]], type[_T]]:
+) -> Callable[[type[T]], type[T]]:
     """Decorate a class like `dataclasses.dataclass`, without support for `InitVar` and `KW_ONLY`.
 
     Only the common case is deferred: a class with slots and without inherited fields.
     """
 
-    def make(written: type[_T]) -> type[_T]:
+    def make(written: type[T]) -> type[T]:
         is_special = options.keys() - {"eq"} or "__eq__" in vars(written) or dataclasses.is_dataclass(written)
         if is_special or not slots:
             return dataclasses.dataclass(frozen=frozen, slots=slots, **options)(written)
-        return cast("type[_T]", _Blueprint(written, frozen=frozen, eq=options.get("eq", True)).made)
+        return cast("type[T]", _Blueprint(written, frozen=frozen, eq=options.get("eq", True)).made)
 
     return make
 
@@ -100,12 +97,12 @@ def dataclass(
 _COMMON_ATTRIBUTES = (
     "__init__",
     "__repr__",
+    "__replace__",
     "__match_args__",
     "__dataclass_fields__",
     "__dataclass_params__",
 )
 _FROZEN_ATTRIBUTES = ("__setattr__", "__delattr__", "__getstate__", "__setstate__")
-_VERSION_ATTRIBUTES = ("__replace__",) if sys.version_info >= (3, 13) else ()
 
 
 class _Blueprint:
@@ -118,7 +115,7 @@ class _Blueprint:
         # Without a docstring, `dataclasses` would inspect the class's signature to generate one.
         self._body["__doc__"] = original.__doc__ or original.__name__
         fields = tuple(name for name, kind in original.__annotations__.items() if not _is_class_var(kind))
-        self._added = [*_COMMON_ATTRIBUTES, *_VERSION_ATTRIBUTES, *(_FROZEN_ATTRIBUTES if frozen else ())]
+        self._added = [*_COMMON_ATTRIBUTES, *(_FROZEN_ATTRIBUTES if frozen else ())]
         if eq:
             self._added += ["__eq__", "__hash__"] if frozen else ["__eq__"]
         placeholders = {name: _Placeholder(self, name) for name in self._added}
@@ -137,7 +134,7 @@ class _Blueprint:
             options = {"init": False, "frozen": self._frozen, "eq": self._eq, "slots": True}
             twin = dataclasses.dataclass(**options)(self._class(self._body))
             found = {name: vars(twin)[name] for name in self._added if name != "__init__"}
-            # Newer versions of Python bind the methods of a frozen class to its slotted copy.
+            # `dataclasses` binds the methods of a frozen class to its slotted copy.
             for name in found.keys() & {"__setattr__", "__delattr__"}:
                 for cell in vars(twin)[name].__closure__:
                     if cell.cell_contents is twin:
@@ -214,18 +211,3 @@ def _compile_init(made: type, fields: Mapping[str, dataclasses.Field[Any]], *, f
     types = {name: made.__annotations__[name] for name, field in fields.items() if field.init}
     function.__annotations__ = {**types, "return": None}
     return function
-
-
-class cached_property(functools.cached_property[_T]):  # noqa: N801
-    """This is `functools.cached_property` without the lock that all instances share before Python 3.12.
-
-    With that lock, one session that parses a long statement would stall all others.
-    """
-
-    if not TYPE_CHECKING:
-
-        def __get__(self, instance, _owner=None):
-            if instance is None:
-                return self
-            value = instance.__dict__[self.attrname] = self.func(instance)
-            return value

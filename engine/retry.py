@@ -8,12 +8,10 @@ from __future__ import annotations
 import math
 import time
 from collections.abc import Callable, Iterator
-from typing import TypeVar
 
 from . import interruption
 from .errors import Error
 
-_T = TypeVar("_T")
 _PAUSE_S = 0.02
 
 
@@ -49,12 +47,12 @@ def until(condition: Callable[[], object], timeout_s: float | None, pause_s: flo
     return any(condition() for _ in attempts(timeout_s, pause_s))
 
 
-def retried(
-    call: Callable[[], _T],
+def retried[T](
+    call: Callable[[], T],
     is_transient: Callable[[Error], bool],
     timeout_s: float | None,
     pause_s: float = _PAUSE_S,
-) -> _T:
+) -> T:
     """Retry a call until it returns. A non-transient error is raised at once, and a transient one on timeout."""
     retry = Retry(timeout_s, pause_s)
     while True:

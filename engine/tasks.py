@@ -13,11 +13,9 @@ import select
 import threading
 from collections.abc import Callable, Generator, Mapping, Sequence
 from contextlib import suppress
-from typing import TypeVar
 
 from .errors import Error
 
-_T = TypeVar("_T")
 _POLL_MS = 1000
 """The wait is bounded because another thread may close a socket, whose number is then reused."""
 
@@ -29,29 +27,29 @@ Wait = Callable[[Wake], None] | int | None
 
 BLOCKING = None
 
-Task = Generator[Wait, None, _T]
+type Task[T] = Generator[Wait, None, T]
 
 
-def complete(task: Task[_T]) -> _T:
+def complete[T](task: Task[T]) -> T:
     """Run a generator-based task to its end, blocking this thread, and return its result."""
     try:
         while True:
             next(task)
     except StopIteration as end:
-        result: _T = end.value
+        result: T = end.value
         return result
     finally:
         task.close()  # After a KeyboardInterrupt between two steps, it must clean up now.
 
 
-def complete_all(tasks: Sequence[Task[_T]]) -> list[_T]:
+def complete_all[T](tasks: Sequence[Task[T]]) -> list[T]:
     """Interleave generator-based tasks in this thread, and return their results in order.
 
     All send their request before any waits for its reply. The first errors.Error is raised when all have ended.
     """
-    results: dict[Task[_T], _T] = {}
+    results: dict[Task[T], T] = {}
     errors: list[Error] = []
-    waits: dict[Task[_T], Wait] = dict.fromkeys(tasks)
+    waits: dict[Task[T], Wait] = dict.fromkeys(tasks)
     try:
         while waits:
             del waits[task := _next_ready(waits)]
@@ -71,7 +69,7 @@ def complete_all(tasks: Sequence[Task[_T]]) -> list[_T]:
     return [results[task] for task in tasks]
 
 
-def _next_ready(waits: Mapping[Task[_T], Wait]) -> Task[_T]:
+def _next_ready[T](waits: Mapping[Task[T], Wait]) -> Task[T]:
     """Return a task that does not wait for a socket, or else the first whose reply arrives."""
     sockets, readers = select.poll(), {}
     for task, wait in waits.items():

@@ -8,11 +8,9 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable
-from typing import Any, TypeVar
+from typing import Any
 
 from .errors import OperationalError
-
-_T = TypeVar("_T")
 
 
 def start_thread(
@@ -42,12 +40,12 @@ def join_canceling(thread: threading.Thread, cancel: Callable[[], None]) -> None
         thread.join(0.05)
 
 
-def run_in_background(work: Callable[[], _T], name: str) -> Callable[[], _T]:
+def run_in_background[T](work: Callable[[], T], name: str) -> Callable[[], T]:
     """Start `work` in a thread, and return a function that waits for its result or raises its exception.
 
     If no thread can be started, `work` itself is returned, and so runs when the result is needed.
     """
-    results: list[_T] = []
+    results: list[T] = []
     failed: list[BaseException] = []
 
     def do() -> None:
@@ -56,7 +54,7 @@ def run_in_background(work: Callable[[], _T], name: str) -> Callable[[], _T]:
         except BaseException as error:
             failed.append(error)
 
-    def outcome() -> _T:
+    def outcome() -> T:
         thread.join()
         if failed:
             raise failed[0]

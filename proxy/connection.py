@@ -27,7 +27,7 @@ from .address import Address
 from .client_connection import ListenerState
 from .direct import DirectSocket
 from .sockets import keep_alive
-from .wire_protocol import ConnectionLost, Fatal, M, WireProtocol
+from .wire_protocol import ConnectionLost, Fatal, WireProtocol
 
 if TYPE_CHECKING:
     from duckraft.engine.api import Session
@@ -51,7 +51,7 @@ _VECTORED_WRITE_BYTES = 2 * _OUTPUT_BUFFER_BYTES
 """From this size on, pieces go to the event loop as they are: joining them costs more than a vectored write."""
 
 
-class Connection(asyncio.Protocol, WireProtocol[M]):
+class Connection[M](asyncio.Protocol, WireProtocol[M]):
     """This is the base class of each protocol's connections. `server` creates them, and the event loop calls them.
 
     `has_slot` is true while the connection occupies one of the server's connection slots.

@@ -8,14 +8,11 @@ the victims.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from typing import Generic, TypeVar
 
 from .logins import client_origin
 
-T = TypeVar("T")
 
-
-class PendingConnections(Generic[T]):
+class PendingConnections[T]:
     """This set groups connections by client address. It is not thread-safe."""
 
     def __init__(self) -> None:

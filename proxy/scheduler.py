@@ -95,7 +95,7 @@ class Scheduler:
                 self._sockets.modify(descriptor, _ONCE)
             except FileNotFoundError:
                 self._sockets.register(descriptor, _ONCE)
-        except (OSError, ValueError):  # The socket is closed, as the task will find.
+        except OSError, ValueError:  # The socket is closed, as the task will find.
             self._move(scheduled)
         else:
             self._readers[descriptor] = scheduled

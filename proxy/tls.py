@@ -53,7 +53,7 @@ def client_context(
     """
     try:
         context = ssl.create_default_context(cafile=authority)
-        # Python 3.13 sets this flag. It rejects CAs from `openssl req -x509`, which libpq and nodes accept.
+        # This default flag rejects CAs from `openssl req -x509`, which libpq and nodes accept.
         context.verify_flags &= ~ssl.VERIFY_X509_STRICT
         if certificate is not None:
             context.load_cert_chain(certificate, key, password=_no_password)

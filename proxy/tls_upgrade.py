@@ -6,10 +6,9 @@ import asyncio
 
 from .connection import Connection
 from .sockets import pause_for_handshake, start_tls
-from .wire_protocol import M
 
 
-class UpgradableConnection(Connection[M]):
+class UpgradableConnection[M](Connection[M]):
     """This connection can go on with TLS on the same socket."""
 
     _upgrade: asyncio.Task[bool] | None = None

@@ -6,14 +6,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from typing import ClassVar, Generic, TypeVar
+from typing import ClassVar
 
 from duckraft.engine.api import Client
 from duckraft.engine.errors import Error
 from duckraft.engine.tasks import Task
-
-M = TypeVar("M")
-"""This is a protocol's message type."""
 
 
 class Fatal:
@@ -25,8 +22,11 @@ class Fatal:
         self.error = error
 
 
-class WireProtocol(Generic[M]):
-    """This is the protocol-specific part of a connection. `address` is `HOST:PORT`, or empty for a Unix socket."""
+class WireProtocol[M]:
+    """This is the protocol-specific part of a connection, whose messages have the type `M`.
+
+    `address` is `HOST:PORT`, or empty for a Unix socket.
+    """
 
     protocol: ClassVar[str] = ""
     """This is the protocol's name."""

@@ -317,7 +317,7 @@ def run(arguments: Sequence[str]) -> int:
     except click.ClickException as error:
         error.show()
         return exit_codes.USAGE
-    except (KeyboardInterrupt, click.Abort):
+    except KeyboardInterrupt, click.Abort:
         return exit_codes.INTERRUPTED
     return int(code or 0)
 

@@ -213,7 +213,7 @@ class Interpreter:
         except (CommandError, OSError) as error:
             self.output.problem(describe_os_error(error), place)
             self._record_failure(exit_codes.USAGE)
-        except (Quit, StopScript):
+        except Quit, StopScript:
             raise
         except Exception as error:
             self._report_error(as_error(error), place)

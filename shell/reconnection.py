@@ -9,12 +9,9 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Sequence
-from typing import TypeVar
 
 from duckraft.engine.errors import OperationalError
 from duckraft.engine.parser.api import Lexeme, begins_as_write, significant
-
-AnySession = TypeVar("AnySession")
 
 RECONNECT_TIMEOUT_S = 30.0
 """Reconnection is retried for this long, to outlast a server restart or a failover."""
@@ -75,7 +72,7 @@ class SessionObjects:
         return f"Lost with the previous connection: {'; '.join(gone)}." if gone else ""
 
 
-def reconnect(
+def reconnect[AnySession](
     open_session: Callable[[], AnySession], timeout_s: float, notify: Callable[[str], None]
 ) -> AnySession:
     """Retry until a session opens, and return it.

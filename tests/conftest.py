@@ -75,7 +75,7 @@ def pytest_runtest_call(item):
     item.stash[_FAILED] = False
     try:
         return (yield)
-    except (Exception, pytest.fail.Exception):
+    except Exception, pytest.fail.Exception:
         if item.get_closest_marker("flaky") is not None:
             item.stash[_FAILED] = True
             item.add_report_section("call", "failure", traceback.format_exc(-4))

@@ -305,17 +305,6 @@ def unqualified_catalog(file: File) -> Iterator[str]:
         yield from file.lines_with(r"(?:FROM|JOIN) (?:duckdb_|pragma_database)\w+\(")
 
 
-def unsafe_possessive_groups(file: File) -> Iterator[str]:
-    """Python 3.11.2 keeps what a failed repetition of `(?:…)*+` has consumed. `(?>…)*+` is right in all versions."""
-    for number, line in enumerate(file.text.splitlines(), start=1):
-        opened = []
-        for token in re.findall(r"\\.|\[\^?\]?(?:\\.|[^\]\\])*\]|\((?:\?>)?|\)(?:[*+?]\+)?", line):
-            if token.startswith("("):
-                opened.append(token)
-            elif token.startswith(")") and (opened.pop() if opened else "") != "(?>" and token != ")":
-                yield f"{file.path}:{number}: a group with a possessive quantifier must be atomic"
-
-
 def misplaced_test(file: File) -> Iterator[str]:
     """A test module is named after the module that it tests, and only a test module holds tests."""
     if file.package != "tests" or file.place.name in {"conftest.py", "__init__.py"}:
@@ -365,7 +354,6 @@ RULES: list[tuple[Rule, list[File]]] = [
     (prints, SOURCES),
     (machine_paths, FILES),
     (unqualified_catalog, SOURCES),
-    (unsafe_possessive_groups, SOURCES),
     (misplaced_test, PYTHON),
     (broken_links, PAGES),
 ]
@@ -402,7 +390,6 @@ def test_no_file_breaks_the_rule(rule: Rule, files: list[File]) -> None:
         (machine_paths, "tests/a.py", 'open("/' + 'work")'),
         (unqualified_catalog, "engine/a.py", 'SQL = "SELECT 1 FROM duckdb_tables()"'),
         (misplaced_test, "tests/engine/parser/test_nothing_like_it.py", ""),
-        (unsafe_possessive_groups, "engine/a.py", 'ROWS = r"(?:,[(]a)*+"'),
         (misplaced_test, "tests/engine/lexer.py", "def test_it(): ..."),
         (broken_links, "docs/a.md", "see [this](no-such-page.md)"),
         (broken_links, "docs/a.md", "# Here\nsee [this](#there)"),

@@ -53,7 +53,7 @@ def query_batch(
     is_plain: bool,
     parameters: Parameters = None,
     version: Hashable = None,
-) -> Generator[pa.RecordBatch, None, None]:
+) -> Generator[pa.RecordBatch]:
     """Yield the result of a query that reads `rows` as the table `name`. Raises errors.Error.
 
     The plan is kept if `version` is given, which must change with all that the query depends on besides the rows.

@@ -20,7 +20,7 @@ import weakref
 from collections.abc import Callable, Generator, Sequence
 from contextlib import suppress
 from functools import lru_cache, partial
-from typing import TYPE_CHECKING, Any, TypeAlias, TypeVar
+from typing import TYPE_CHECKING, Any
 
 import _duckdb
 
@@ -37,16 +37,15 @@ if TYPE_CHECKING:
     import duckdb
     import pyarrow as pa
 
-    Relation: TypeAlias = duckdb.DuckDBPyRelation
-    Value: TypeAlias = duckdb.Value
-    Source: TypeAlias = _duckdb.SourceHandle
+    Relation = duckdb.DuckDBPyRelation
+    Value = duckdb.Value
+    Source = _duckdb.SourceHandle
 
-_T = TypeVar("_T")
 
-Connection: TypeAlias = _duckdb.DuckDBPyConnection
+Connection = _duckdb.DuckDBPyConnection
 """Only one thread at a time may use a DuckDB connection."""
 
-Statement: TypeAlias = _duckdb.Statement
+Statement = _duckdb.Statement
 """A parsed statement can run on any connection, any number of times."""
 
 VERSION = _duckdb.__version__
@@ -239,7 +238,7 @@ def _execute(
         raise translate(error, sql) from None
 
 
-def _send(method: Callable[..., _T], sql: str, *arguments: object) -> _T:
+def _send[T](method: Callable[..., T], sql: str, *arguments: object) -> T:
     """Call a method of DuckDB's client with SQL that has its join barriers."""
     if (sent := with_barriers(sql)) is not sql:
         with suppress(_duckdb.ParserException):  # A syntax error must quote the original text.
@@ -343,7 +342,7 @@ def arrow_stream(
     *,
     plain_texts: bool = False,
     is_plain: bool = False,
-) -> Generator[pa.RecordBatch, None, None]:
+) -> Generator[pa.RecordBatch]:
     """Yield a query's result as Arrow batches of about `batch_rows` rows. Raises errors.Error.
 
     `plain_texts` selects offset strings, which DuckDB writes and reads twice as fast as views. `is_plain` asserts that
@@ -427,9 +426,9 @@ def columns_without_relation(connection: Connection, sql: str) -> tuple[Column, 
         names, types, _, _, is_deferred, _ = guarded(
             lambda: connection._bind(statement, with_writes=True), sql
         )
-    except (AttributeError, TypeError, ValueError):  # This DuckDB version has changed the private method.
+    except AttributeError, TypeError, ValueError:  # This DuckDB version has changed the private method.
         return None
-    return None if is_deferred else tuple(map(Column, names, map(str, types)))
+    return None if is_deferred else tuple(map(Column, names, map(str, types), strict=False))
 
 
 def cast_columns(relation: Relation, types: Sequence[str], sql: str) -> Relation:
@@ -569,7 +568,7 @@ def _set_arrow_format(connection: Connection, wanted: frozenset[str]) -> None:
     _arrow_formats[connection] = wanted
 
 
-def guarded(call: Callable[[], _T], sql: str = "") -> _T:
+def guarded[T](call: Callable[[], T], sql: str = "") -> T:
     """Return `call()`, translating DuckDB's exceptions to errors.Error. `sql` is the statement, if known."""
     try:
         return call()

@@ -23,7 +23,7 @@ from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from itertools import pairwise
-from typing import Any, TypeVar
+from typing import Any
 
 from ..errors import Error, OperationalError, QueryCanceledError
 from ..interruption import Running, watchdog
@@ -35,7 +35,6 @@ from .error_monitor import OUT_OF_MEMORY, error_monitor
 
 log = logger("duckraft.memory")
 
-_T = TypeVar("_T")
 
 SHORT_RESERVE_BYTES, LONG_RESERVE_BYTES = 64 << 20, 256 << 20
 """These are the minimum reserves for a commit or flush, and for a checkpoint or any work beyond `_LONG_S`."""
@@ -165,7 +164,7 @@ class MemoryBudget:
         is_large = limit and self._samples[-1].index_bytes > limit // _DELETE_INDEX_SHARE
         return self.reserve(is_long=True) if is_large else nullcontext()
 
-    def run_with_reserve(self, work: Callable[[], _T]) -> _T:
+    def run_with_reserve[T](self, work: Callable[[], T]) -> T:
         """Return `work()`, run with extra memory reserved. If it runs out, double the reserve and retry.
 
         It gets six attempts, so it must be repeatable. Raises errors.Error.
@@ -181,7 +180,7 @@ class MemoryBudget:
                 if error.sqlstate != OUT_OF_MEMORY or is_canceled or failures == _ATTEMPTS:
                     raise
 
-    def run_small(self, work: Callable[[], _T]) -> _T:
+    def run_small[T](self, work: Callable[[], T]) -> T:
         """Run small, repeatable work, and retry it in a memory reserve only if it runs out of memory."""
         try:
             return work()

@@ -8,14 +8,11 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from datetime import datetime, timedelta
-from typing import TypeVar
 
 from ..gateway.services.backups import ArchiveStatus, BackupInfo, CommitInfo, RestoredTable, Verification
 from ..parser.words import Words
 from ..types import Row, quote_identifier, quote_string
 from .session_interface import SessionFactory, execute_in_new_session
-
-T = TypeVar("T")
 
 PointInTime = datetime | timedelta | str
 """A point in time is given as a timestamp, an age, or a text such as `'10 minutes ago'`."""
@@ -100,7 +97,7 @@ class Backups:
         return execute_in_new_session(self._open, sql).fetchall()
 
 
-def _clause(word: str, value: T | None, written: Callable[[T], str]) -> str:
+def _clause[T](word: str, value: T | None, written: Callable[[T], str]) -> str:
     """Return an SQL clause of a keyword and its formatted value, or "" if the value is None."""
     return "" if value is None else f" {word} {written(value)}"
 

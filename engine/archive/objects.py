@@ -15,7 +15,7 @@ import time
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 from pathlib import Path
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from ..errors import DataError, OperationalError, invariant
 from .compression import check, pack, unpack
@@ -30,7 +30,6 @@ RETRY_S = 120.0
 _FIRST_PAUSE_S, _LONGEST_PAUSE_S = 0.1, 5.0
 _CHECK_S = 0.05
 
-_T = TypeVar("_T")
 
 log = logging.getLogger("duckraft.archive")
 
@@ -82,7 +81,7 @@ class Objects:
         """
         return Objects(self._store, self._secret, check)
 
-    def _retrying(self, request: Callable[[], _T]) -> _T:
+    def _retrying[T](self, request: Callable[[], T]) -> T:
         """Run a store request. A `with_retries` client retries transient errors with backoff for `RETRY_S`."""
         ends_at, pause_s = time.monotonic() + RETRY_S, _FIRST_PAUSE_S
         while True:

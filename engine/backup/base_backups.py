@@ -20,7 +20,7 @@ from contextlib import ExitStack, closing, contextmanager, suppress
 from contextvars import copy_context
 from functools import partial
 from pathlib import Path
-from typing import BinaryIO, TypeVar
+from typing import BinaryIO
 
 from .. import interruption
 from ..archive.timeline import BLOCKS, BaseBackup, Piece, ShardFile, Timeline, new_name
@@ -48,9 +48,6 @@ _MAX_COPY_ATTEMPTS = 5
 """A file is copied up to this many times, since an urgent checkpoint, as for DROP MACRO, does not wait for a backup."""
 _RETRY_PAUSE_S = 0.02
 _FLUSH_S = 600.0
-
-_T = TypeVar("_T")
-_R = TypeVar("_R")
 
 
 class Backup:
@@ -242,10 +239,10 @@ def fetch(timeline: Timeline, base: BaseBackup, directory: Path) -> None:
             raise file_error(error, f'cannot write "{path}"') from None
 
 
-def in_parallel(work: Callable[[_T], _R], items: Iterable[_T]) -> Generator[_R, None, None]:
+def in_parallel[T, R](work: Callable[[T], R], items: Iterable[T]) -> Generator[R]:
     """Map `work` over items in threads, preserving order. Few items are in memory at once, and a cancel reaches all."""
     with ThreadPoolExecutor(_CONCURRENCY, "duckraft-archive-piece") as pool:
-        in_flight: deque[Future[_R]] = deque()
+        in_flight: deque[Future[R]] = deque()
         for item in items:
             in_flight.append(pool.submit(copy_context().run, work, item))
             if len(in_flight) >= _CONCURRENCY:

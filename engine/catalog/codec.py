@@ -15,7 +15,7 @@ from dataclasses import fields, is_dataclass, replace
 from enum import StrEnum
 from functools import cache
 from types import UnionType
-from typing import Any, TypeVar, get_args, get_origin, get_type_hints
+from typing import Any, get_args, get_origin, get_type_hints
 
 from ..access.codec import access_from_json, access_to_json
 from ..access.roles import Access
@@ -43,8 +43,6 @@ from .standby import Source
 from .stored_keys import from_stored, to_stored
 from .subscriptions import MirroredTable, SourceTable, Subscription
 from .table_options import TableOptions
-
-_T = TypeVar("_T")
 
 _SPARSE: dict[type, tuple[str, ...]] = {
     ArchiveSettings: ("capture",),
@@ -258,7 +256,7 @@ def _from_json(kind: Any, value: Any) -> Any:
             kinds = get_args(kind)
             kinds = kinds[:1] * len(value) if kinds[-1] is ... else kinds
             if len(kinds) == len(value):
-                return tuple(map(_from_json, kinds, value))
+                return tuple(map(_from_json, kinds, value, strict=False))
     elif issubclass(kind, StrEnum) and value in list(kind):
         return kind(value)
     raise MalformedCatalogError(f"expected {kind if get_origin(kind) else kind.__name__}, found {value!r}")
@@ -388,7 +386,7 @@ def _optional_list(value: Any, name: str) -> list[Any]:
     return _field(value, name, list) if isinstance(value, dict) and name in value else []
 
 
-def _field(value: Any, name: str, kind: type[_T]) -> _T:
+def _field[T](value: Any, name: str, kind: type[T]) -> T:
     """Return a required field of a JSON object, after checking its type."""
     if not isinstance(value, dict):
         raise MalformedCatalogError(f'expected an object with "{name}", found {value!r}')

@@ -356,7 +356,7 @@ def _decode_with_format(raw: bytes) -> tuple[int, Catalog]:
     """Validate the contents of a catalog file, and return its format and catalog."""
     try:
         outer = json.loads(raw)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         raise MalformedCatalogError("it is truncated or not valid JSON") from None
     if not isinstance(outer, dict) or outer.keys() != {"checksum", "format", "catalog"}:
         raise MalformedCatalogError("it is JSON, but not a catalog")

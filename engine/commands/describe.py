@@ -423,7 +423,7 @@ def _plan(connection: duck.Connection, sql: str) -> dict[str, Any] | None:
         plan: dict[str, Any] = json.loads(text)
     except QueryCanceledError:
         raise
-    except (Error, ValueError):
+    except Error, ValueError:
         return None
     return None if plan.get("error") else plan
 

@@ -90,7 +90,8 @@ class _Rows:
             for at, column in enumerate(self.columns)
         )
         listed = (
-            ", ".join(map(_literal, row, self.columns)) for row in self.rows or [(None,) * len(self.columns)]
+            ", ".join(map(_literal, row, self.columns, strict=False))
+            for row in self.rows or [(None,) * len(self.columns)]
         )
         names = ", ".join(f"c{at}" for at in range(len(self.columns)))
         values = f"(VALUES ({'), ('.join(listed)})) AS locked({names})"

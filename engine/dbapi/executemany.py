@@ -166,7 +166,7 @@ def _as_arrow(rows: Sequence[Sequence[Any]]) -> pa.RecordBatchReader | None:
 
     try:
         columns = [pa.array(column) for column in zip(*rows, strict=True)]
-    except (pa.ArrowException, ValueError, OverflowError):
+    except pa.ArrowException, ValueError, OverflowError:
         return None
     return pa.table(columns, names=[f"c{at}" for at in range(len(columns))]).to_reader()
 

@@ -128,7 +128,7 @@ def _argument_count(function: Callable[..., Any], parameters: Sequence[Any] | No
         return len(parameters)
     try:
         found = inspect.signature(function).parameters.values()
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         found = None
     if found is None or any(
         parameter.kind in (parameter.VAR_POSITIONAL, parameter.VAR_KEYWORD) for parameter in found

@@ -72,7 +72,7 @@ class Preview:
         """Render `count` rows, starting at `offset`, as HTML table rows."""
         texts = ", ".join(f"CAST({value} AS VARCHAR)" for value in self._values())
         rows = duck.guarded(lambda: self._rows.limit(count, offset).project(texts).fetchall())
-        return "".join(f"<tr>{''.join(map(_cell, self._columns, row))}</tr>" for row in rows)
+        return "".join(f"<tr>{''.join(map(_cell, self._columns, row, strict=False))}</tr>" for row in rows)
 
     def _values(self) -> list[str]:
         """Return an SQL cast to its original type for each preview column, since some types arrive as text."""
@@ -81,7 +81,7 @@ class Preview:
     def _typed(self) -> duck.Relation:
         """Return the preview's rows as a relation with their original column names and types."""
         names = (quote_identifier(column.name) for column in self._columns)
-        return self._rows.project(", ".join(map("{} AS {}".format, self._values(), names)))
+        return self._rows.project(", ".join(map("{} AS {}".format, self._values(), names, strict=False)))
 
 
 def _cell(column: Column, text: str | None) -> str:

@@ -66,7 +66,7 @@ class OwnerWriter:
             if shards is None or shards.null_count:
                 return None
             return [rows.filter(compute.equal(shards, shard)) for shard in range(strategy.shard_count)]
-        except (Error, pa.ArrowException):
+        except Error, pa.ArrowException:
             return None
 
     def _send(self, shard: int, rows: pa.Table) -> str:

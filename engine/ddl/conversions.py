@@ -40,6 +40,6 @@ def with_checked_conversion(
                 if volatile_call(alteration.expression) is not None:  # TRY accepts now(), but not random().
                     duck.rows(connection, f"SELECT TRY({on_shard}) FROM {rows} LIMIT 0")
                 duck.rows(connection, f"SELECT system.main.count({on_shard}) FROM {rows}")
-    except (ProgrammingError, NotSupportedError):
+    except ProgrammingError, NotSupportedError:
         return sql  # If the statement is wrong, the ALTER reports that with its position.
     return f"{sql[: alteration.type[-1].end]} USING TRY({converted})"

@@ -50,6 +50,6 @@ def _kind_of(path: Path) -> str:
             mount, _, rest = line.partition(" - ")
             if mount.split()[2] == place:
                 return rest.split()[0]
-    except (OSError, IndexError):
+    except OSError, IndexError:
         pass
     return ""

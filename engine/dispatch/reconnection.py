@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
-from typing import TypeVar
 
 from .. import interruption
 from ..adapter.duck_errors import is_secondary_error
@@ -19,8 +18,6 @@ from ..parser.classify import StatementKind
 from ..parser.statement import Statement
 from ..storage.supervisor import outcome_unknown
 from .open_results import OpenResults
-
-_T = TypeVar("_T")
 
 _INSTANCE_FAILURE_SQLSTATES = frozenset({"XX000", "58030", "40001", "40003"})
 
@@ -122,7 +119,7 @@ def check_may_wait(gateway: Gateway) -> None:
         raise supervisor.error()
 
 
-def connect_when_up(gateway: Gateway, connect: Callable[[int], _T]) -> _T:
+def connect_when_up[T](gateway: Gateway, connect: Callable[[int], T]) -> T:
     """Wait until DuckDB is up, and return `connect(generation)`. Retry if DuckDB goes down again meanwhile."""
     supervisor, memory = gateway.transactions.supervisor, gateway.transactions.memory
     while True:

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import field
 from enum import Enum
-from typing import TYPE_CHECKING, Protocol, TypeVar
+from typing import TYPE_CHECKING, Protocol
 
 from ..lazy import dataclass
 from ..types import quote_identifier
@@ -19,16 +19,15 @@ from ..wal.rows import INPUT_ROWS
 if TYPE_CHECKING:
     import pyarrow as pa
 
-_R_co = TypeVar("_R_co", covariant=True)
 _ROWS = quote_identifier(INPUT_ROWS)
 _TARGET = '"duckraft target"'
 """The table needs an alias, since it may be named `excluded`."""
 
 
-class Execute(Protocol[_R_co]):
+class Execute[R](Protocol):
     """This is the method `execute` of a session."""
 
-    def __call__(self, sql: str, *, rows: pa.RecordBatchReader | pa.RecordBatch, written: str) -> _R_co:
+    def __call__(self, sql: str, *, rows: pa.RecordBatchReader | pa.RecordBatch, written: str) -> R:
         """Run a statement in DuckDB's dialect that reads some rows."""
 
 
@@ -61,9 +60,9 @@ class BatchWrite:
     key: Mapping[str, str] = field(default_factory=dict)
     returning: str = ""
 
-    def run(
-        self, execute: Execute[_R_co], rows: pa.RecordBatchReader | pa.RecordBatch, written: str = ""
-    ) -> _R_co:
+    def run[R](
+        self, execute: Execute[R], rows: pa.RecordBatchReader | pa.RecordBatch, written: str = ""
+    ) -> R:
         """Write rows in a session, and return the result. `written` is the client's text. Raises errors.Error."""
         sql = self.sql()
         return execute(sql, rows=rows, written=written or sql)

@@ -113,4 +113,4 @@ def typed_rows(gateway: Gateway, parts: InsertParts) -> list[str] | None:
     def typed(name: str, value: str | None) -> str:
         return f"CAST(({value or known[name].default or 'NULL'}\n) AS {known[name].column.type})"
 
-    return [", ".join(map(typed, names, row)) for row in rows]
+    return [", ".join(map(typed, names, row, strict=False)) for row in rows]

@@ -96,7 +96,9 @@ def listed_columns(
     `aliases` has the DuckDB types for the type names of another dialect.
     """
     given = _given(listed, parameters) if parameters else [None] * len(targets)
-    return list(map(partial(_column, aliases), listed.cells, listed.strings_by_column(), given, targets))
+    return list(
+        map(partial(_column, aliases), listed.cells, listed.strings_by_column(), given, targets, strict=False)
+    )
 
 
 def _column(
@@ -116,7 +118,7 @@ def _column(
     if "::" in "".join(distinct):
         kind = cast_type(distinct, kind, aliases)
         bare = {cell: cell.partition("::")[0] for cell in distinct if "::" in cell}
-        cells = [*map(bare.get, cells, cells)]
+        cells = [*map(bare.get, cells, cells, strict=True)]
         distinct = set(cells)
     texts, kind = (
         _literal_texts(cells, distinct, strings, kind) if values is None else parameter_texts(values, kind)
@@ -263,7 +265,7 @@ def as_array(texts: Sequence[str | None]) -> pa.Array:
         data = joined.encode()
         lengths = map(len, present if len(data) == len(joined) else map(str.encode, present))
         offsets = struct.pack(f"{len(texts) + 1}i", *accumulate(lengths, initial=0))
-    except (UnicodeError, struct.error):  # A text has a lone surrogate, or all take more than 2 GB.
+    except UnicodeError, struct.error:  # A text has a lone surrogate, or all take more than 2 GB.
         raise DoubtfulError from None
     return pa.Array.from_buffers(
         pa.string(), len(texts), [validity, pa.py_buffer(offsets), pa.py_buffer(data)]

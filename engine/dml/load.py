@@ -17,7 +17,7 @@ from collections.abc import Generator, Iterable, Iterator, Sequence
 from contextlib import closing, nullcontext
 from dataclasses import replace
 from itertools import chain
-from typing import TYPE_CHECKING, TypeAlias
+from typing import TYPE_CHECKING
 
 from .. import interruption
 from ..adapter import duck
@@ -63,7 +63,7 @@ only 2 GB of strings per column.
 QUEUED_BATCHES = 4
 _SMALL_ROWS, _SMALL_BYTES = 32_768, 4 << 20
 """A load of up to this size is written without threads."""
-_ShardBatch: TypeAlias = tuple[int, "pa.RecordBatch"]
+type _ShardBatch = tuple[int, pa.RecordBatch]
 _POLL_S = 0.05
 _MIN_BYTES = 1 << 18
 """The size limit of a batch or chunk never falls below this, however low memory is."""
@@ -226,7 +226,7 @@ def _gathered(pieces: list[tuple[int, Piece]]) -> list[tuple[int, pa.RecordBatch
 
 def _batches_with_shards(
     connections: SessionConnections, job: Load, placement: str | None, batch_bytes: int
-) -> Generator[pa.RecordBatch, None, None]:
+) -> Generator[pa.RecordBatch]:
     """Yield a load's rows as Arrow batches of up to about `BATCH_ROWS`, with the shard number as the last column.
 
     They come from running its query or, if that would change nothing, straight from the caller. None is empty.

@@ -13,7 +13,6 @@ from __future__ import annotations
 import uuid
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
-from typing import TypeAlias
 
 from ..adapter import duck
 from ..adapter.composed_sql import at_position
@@ -92,7 +91,7 @@ def staging_table(connection: duck.Connection) -> Iterator[str]:
         duck.drop_table(connection, name)
 
 
-RowRoute: TypeAlias = tuple[int, int | None, int | None]
+type RowRoute = tuple[int, int | None, int | None]
 """This is a staged row's step, source shard (None if new) and destination shard (None if no shard accepts it)."""
 
 

@@ -87,7 +87,7 @@ def _objects(text: str) -> Iterator[dict[str, Any]]:
     while position >= 0:
         try:
             found, end = decoder.raw_decode(text, position)
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             return
         yield found
         position = text.find("{", end)

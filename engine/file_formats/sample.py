@@ -98,7 +98,7 @@ def take_sample(path: Path) -> Sample | None:
                 # The bytes before the first line break belong to a line that begins earlier.
                 _, _, lines = file.read(_BLOCK_BYTES).partition(b"\n")
                 later.append(lines if at == count else lines[: lines.rfind(b"\n") + 1])
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return None  # The actual read will report the error.
     return Sample(str(path), status.st_size, head, tuple(later))
 
@@ -109,7 +109,7 @@ def _sample_gzip(path: Path) -> Sample | None:
         with gzip.open(path) as file:
             head = file.read(HEAD_BYTES)
             return Sample(str(path), len(head) + len(file.read(1)), head, is_compressed=True)
-    except (EOFError, zlib.error):
+    except EOFError, zlib.error:
         return None
 
 

@@ -6,7 +6,7 @@ import json
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from .. import interruption
 from ..adapter import duck
@@ -20,7 +20,6 @@ from ..types import Column, Parameters, fold, fold_sql
 if TYPE_CHECKING:
     from ..planner.planner import Planned
 
-_T = TypeVar("_T")
 
 _POSITION_KEYS = frozenset({"query_location", "query_location_length", "location"})
 
@@ -202,7 +201,7 @@ class GatewayBinder:
         return _builtin_cache[query]
 
 
-def _none_on_error(run: Callable[[], _T]) -> _T | None:
+def _none_on_error[T](run: Callable[[], T]) -> T | None:
     """Return the result of `run`, or None if DuckDB rejects the query. Raises QueryCanceledError."""
     try:
         return run()

@@ -11,24 +11,22 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from functools import wraps
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from ..cache import BoundedCache
 from ..parser.fingerprint import fingerprint
 from ..parser.text_cache import MAX_CACHED_LENGTH
 from .gateway import Gateway
 
-_T = TypeVar("_T")
-
 SHAPES_MAX = 2048
 
 
-def per_catalog_version(compute: Callable[[Gateway], _T]) -> Callable[[Gateway], _T]:
+def per_catalog_version[T](compute: Callable[[Gateway], T]) -> Callable[[Gateway], T]:
     """Memoize a function of a database until the version of its catalog changes. Threads may compute it twice."""
 
     @wraps(compute)
-    def memoized(gateway: Gateway) -> _T:
-        known: tuple[object, _T] | None = gateway.derived.get(compute)
+    def memoized(gateway: Gateway) -> T:
+        known: tuple[object, T] | None = gateway.derived.get(compute)
         version = gateway.catalogs.current.version
         if known is None or known[0] != version:
             known = gateway.derived[compute] = version, compute(gateway)
@@ -37,18 +35,18 @@ def per_catalog_version(compute: Callable[[Gateway], _T]) -> Callable[[Gateway],
     return memoized
 
 
-def while_unchanged(
+def while_unchanged[T](
     basis: Callable[[Gateway], object],
-) -> Callable[[Callable[[Gateway], _T]], Callable[[Gateway], _T]]:
+) -> Callable[[Callable[[Gateway], T]], Callable[[Gateway], T]]:
     """Memoize a function of a database for as long as `basis` returns the very same object.
 
     This is for what changes without a new version, such as the definitions during DDL, or outlasts most versions.
     """
 
-    def decorate(compute: Callable[[Gateway], _T]) -> Callable[[Gateway], _T]:
+    def decorate(compute: Callable[[Gateway], T]) -> Callable[[Gateway], T]:
         @wraps(compute)
-        def memoized(gateway: Gateway) -> _T:
-            known: tuple[object, _T] | None = gateway.derived.get(compute)
+        def memoized(gateway: Gateway) -> T:
+            known: tuple[object, T] | None = gateway.derived.get(compute)
             current = basis(gateway)
             if known is None or known[0] is not current:
                 known = gateway.derived[compute] = current, compute(gateway)
@@ -65,16 +63,16 @@ def _shapes(_gateway: Gateway) -> BoundedCache[str, dict[object, Any]]:
     return BoundedCache(SHAPES_MAX)
 
 
-class ShapePart(Generic[_T]):
+class ShapePart[T]:
     """A `ShapePart` is one kind of finding about all statements of a shape, such as their route. It is thread-safe."""
 
-    def find(self, gateway: Gateway, sql: str) -> tuple[_T, Sequence[str]] | None:
+    def find(self, gateway: Gateway, sql: str) -> tuple[T, Sequence[str]] | None:
         """Return what is known of a statement's shape, and the statement's literals, or else None."""
         shape, literals = fingerprint(sql) or (sql, ())
         parts = _shapes(gateway).get(shape)
         return None if parts is None or self not in parts else (parts[self], literals)
 
-    def keep(self, gateway: Gateway, sql: str, part: _T, catalog_version: int) -> None:
+    def keep(self, gateway: Gateway, sql: str, part: T, catalog_version: int) -> None:
         """Record a finding about a statement's shape, unless the catalog has changed since it was made.
 
         A text that has no shape stands for itself.
@@ -85,7 +83,7 @@ class ShapePart(Generic[_T]):
                 parts = shapes[shape] = {}
             parts[self] = part
 
-    def cached(self, gateway: Gateway, sql: str, compute: Callable[[], _T]) -> _T:
+    def cached(self, gateway: Gateway, sql: str, compute: Callable[[], T]) -> T:
         """Return what is known of a statement's shape, after computing it if necessary."""
         if (found := self.find(gateway, sql)) is not None:
             return found[0]

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
 from enum import StrEnum
-from typing import TYPE_CHECKING, Generic, TypeVar
+from typing import TYPE_CHECKING
 
 from ..lazy import dataclass, logger
 from .statement_stats import StatementStats
@@ -18,7 +18,6 @@ if TYPE_CHECKING:
 
 log = logger("duckraft.monitoring")
 
-S = TypeVar("S")
 
 Labels = tuple[str, ...]
 Readings = Iterable[tuple[Labels, float | StatementStats]]
@@ -37,7 +36,7 @@ class MetricKind(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Metric(Generic[S]):
+class Metric[S]:
     """A `Metric` is read from an `S`, such as the monitor or the gateway.
 
     `name` includes the unit, and ends in `_total` for a counter. Each of the `labels` must have low cardinality.
@@ -55,7 +54,7 @@ def unlabeled(value: float) -> Readings:
     return [((), value)]
 
 
-def families(metrics: Sequence[Metric[S]], measured: S) -> list[Family]:
+def families[S](metrics: Sequence[Metric[S]], measured: S) -> list[Family]:
     """Read metrics as prometheus-client families. A metric that cannot be read has no samples."""
     found: list[Family] = []
     for metric in metrics:
@@ -68,7 +67,7 @@ def families(metrics: Sequence[Metric[S]], measured: S) -> list[Family]:
     return found
 
 
-def _family(metric: Metric[S], readings: Readings) -> Family:
+def _family[S](metric: Metric[S], readings: Readings) -> Family:
     """Build the prometheus-client histogram, counter or gauge family for a metric's readings."""
     from prometheus_client import core  # Imported lazily: only reading metrics needs it.
 

@@ -13,7 +13,7 @@ from collections import Counter, deque
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from pathlib import Path
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from .execution import Execution
 from .metric import Metric, exposition, families
@@ -31,7 +31,6 @@ if TYPE_CHECKING:
     from ..sharding.rebalancing.trends import History
     from .traces import Traces
 
-S = TypeVar("S")
 
 _MIN_EXAMPLE_S, _MAX_EXAMPLE_CHARS = 0.01, 10_000
 """Only a query that is slow and short enough to gain from a view is kept as an example."""
@@ -159,7 +158,7 @@ class Monitor:
                 self._history.note(time.monotonic(), amounts)
             return self._history.trends()
 
-    def watch(self, metrics: Sequence[Metric[S]], measured: S) -> None:
+    def watch[S](self, metrics: Sequence[Metric[S]], measured: S) -> None:
         """Register metrics to be read from `measured` at each collection."""
         self._sources.append(lambda: families(metrics, measured))
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import TypeAlias
 
 from ..lazy import dataclass, regex
 from ..types import Column, fold, quote_identifier
@@ -26,7 +25,7 @@ class SortColumn:
         return f"{'DESC' if self.is_descending else 'ASC'} NULLS {'FIRST' if self.nulls_first else 'LAST'}"
 
 
-SortKey: TypeAlias = tuple[SortColumn, ...]
+SortKey = tuple[SortColumn, ...]
 
 
 def is_sortable(column: Column) -> bool:

@@ -6,9 +6,9 @@ text is malformed. Code that has only a text shares the parsers' results through
 
 from __future__ import annotations
 
+from functools import cached_property
 from typing import TYPE_CHECKING
 
-from ..lazy import cached_property
 from ..types import fold
 from .advisory import AdvisoryCall, parse_advisory
 from .alter import Alteration, parse_alter

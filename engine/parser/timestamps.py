@@ -62,7 +62,7 @@ def parse_timestamp_us(text: str, zone: str = "", now_us: int | None = None) -> 
         elif named is not None:
             raise ValueError("two time zones")
         return (written - _EPOCH) // _MICROSECOND
-    except (ValueError, OverflowError, OSError, ZoneInfoNotFoundError):
+    except ValueError, OverflowError, OSError, ZoneInfoNotFoundError:
         raise DataError(
             f'invalid point in time: "{text}"',
             sqlstate="22007",

@@ -9,7 +9,6 @@ from __future__ import annotations
 import re
 from collections.abc import Callable
 from functools import lru_cache
-from typing import TypeVar
 
 from ..errors import ProgrammingError
 from ..lazy import dataclass
@@ -32,8 +31,6 @@ _MAX_DEPTH = 100
 
 _MAX_CACHED_LENGTH = 1000
 """Longer names are not cached, so that a client cannot exhaust memory with them."""
-
-_One = TypeVar("_One")
 
 
 @dataclass(frozen=True, slots=True)
@@ -125,7 +122,7 @@ class _Parser:
         tokens = self._list(self._token)
         return Type(name, texts=tuple(text.replace("''", "'") for kind, text in tokens if kind == "string"))
 
-    def _list(self, read_item: Callable[[], _One]) -> list[_One]:
+    def _list[One](self, read_item: Callable[[], One]) -> list[One]:
         """Parse comma-separated items through the closing parenthesis."""
         found = [read_item()]
         while self._accept(","):

@@ -54,7 +54,7 @@ def parse(text: str, dialect: type[DuckDB] | None = None) -> exp.Expr | None:
         return None
     try:
         statements = sqlglot.parse(text, read=dialect or _dialect_of(text))
-    except (SqlglotError, RecursionError, ValueError, IndexError):  # `SHOW ALL` raises IndexError.
+    except SqlglotError, RecursionError, ValueError, IndexError:  # `SHOW ALL` raises IndexError.
         return None
     return statements[0] if len(statements) == 1 else None
 

@@ -12,7 +12,7 @@ import re
 from collections.abc import Callable, Mapping, Sequence
 from functools import cached_property, partial
 from itertools import chain, repeat
-from typing import TYPE_CHECKING, Any, Generic, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Protocol
 
 from ..dml.listed_columns import DoubtfulError, ListedColumn, as_array, cast_type, listed_columns
 from ..dml.listed_rows import list_targets, run_short_form
@@ -43,8 +43,6 @@ class _Translated(Protocol):
 
     text: str
 
-
-_P = TypeVar("_P", bound=_Translated)
 
 _ALIASES = {"jsonb": "JSON", "bytea": "BLOB", "numeric": NUMERIC.replace(" ", "")}
 _KINDS = {
@@ -99,8 +97,8 @@ class ListedValues:
             columns = convert([None] * len(listed.cells)) if listed.is_relation else []
             template = templates.template(short := self.with_nulls(columns), listed)
             columns = columns or convert(template.targets)
-            arrays = list(map(partial(self._normalized, rounds=rounds), columns, listed.cells))
-        except (DoubtfulError, Error):
+            arrays = list(map(partial(self._normalized, rounds=rounds), columns, listed.cells, strict=True))
+        except DoubtfulError, Error:
             return None
         run = partial(templates.run_template, short, written=self._sql)
         return run_short_form(self._context, listed, template.around, columns, arrays, run, cast_sql)
@@ -108,7 +106,7 @@ class ListedValues:
     def with_nulls(self, columns: Sequence[ListedColumn] = ()) -> str:
         """Return the statement with two rows of NULLs. The first has the types of `columns`, if there are any."""
         listed, sql = self._listed, self._sql
-        typed = ", ".join(map(_typed_null, columns, listed.cells))
+        typed = ", ".join(map(_typed_null, columns, listed.cells, strict=False))
         first = f"({typed})" if columns else _null_row(listed)
         return f"{sql[: listed.start]}{first}, {_null_row(listed)} {sql[listed.end :]}"
 
@@ -189,22 +187,20 @@ class SessionTemplates:
             raise
 
 
-class Translator(Templates, Protocol[_P]):
+class Translator[P: _Translated](Templates, Protocol):
     """A `Translator` prepares and runs the statements of one client of PostgreSQL's protocol."""
 
-    def prepare(self, sql: str, declared: Sequence[int], *, is_whole: bool) -> _P:
+    def prepare(self, sql: str, declared: Sequence[int], *, is_whole: bool) -> P:
         """Translate a statement, and infer the types of its parameters."""
 
-    def run(self, prepared: _P, values: list[Any] | None) -> Result:
+    def run(self, prepared: P, values: list[Any] | None) -> Result:
         """Run a statement, and return its result."""
 
 
-class ListedWrite(Statement, Generic[_P]):
+class ListedWrite[P: _Translated](Statement):
     """A `ListedWrite` is the statement `sql`, whose parameters have the OIDs `types`."""
 
-    def __init__(
-        self, state: PostgresClient, translator: Translator[_P], sql: str, listed: ValueList
-    ) -> None:
+    def __init__(self, state: PostgresClient, translator: Translator[P], sql: str, listed: ValueList) -> None:
         self.kind = _KINDS[sql.lstrip()[0].upper()]
         self.types: tuple[int, ...] = ()
         self._state = state
@@ -227,7 +223,7 @@ class ListedWrite(Statement, Generic[_P]):
             for target, cells in zip(filter(None, targets), listed.cells, strict=True):
                 if "::" in "".join(cells):
                     cast_type(set(cells), target.type, self._values.aliases)
-        except (DoubtfulError, Error):
+        except DoubtfulError, Error:
             return False
         placed = {
             cell.partition("::")[0]: target.type
@@ -246,7 +242,7 @@ class ListedWrite(Statement, Generic[_P]):
         return not any("_NS" in kind or (duckdb_type(oid) == "VARCHAR" != kind) for kind, oid in set(pairs))
 
     @cached_property
-    def sample(self) -> _P | None:
+    def sample(self) -> P | None:
         """Return a translated statement with the same RETURNING clause, or None if there is none."""
         if "returning" not in self._sql[self._listed.end :].lower():
             return None
@@ -267,11 +263,11 @@ class ListedWrite(Statement, Generic[_P]):
         return result or self._translator.run(self._whole, values or None)
 
     @cached_property
-    def _whole(self) -> _P:
+    def _whole(self) -> P:
         """Return the translation of the whole statement."""
         return self._prepared(self._sql, self.types)
 
-    def _prepared(self, sql: str, types: Sequence[int]) -> _P:
+    def _prepared(self, sql: str, types: Sequence[int]) -> P:
         """Translate SQL in the dialect of the statement."""
         with self._state.session.context.settings.in_dialect(self._values.dialect):
             return self._translator.prepare(sql, types, is_whole=True)

@@ -12,7 +12,7 @@ from contextlib import nullcontext, suppress
 from dataclasses import field, replace
 from functools import partial
 from itertools import takewhile
-from typing import TYPE_CHECKING, Any, Generic, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from ..admin import console
 from ..cache import BoundedCache
@@ -185,10 +185,7 @@ class Prepared:
         return self.sql if self.kind is StatementKind.QUERY and self.own is None else ""
 
 
-_P = TypeVar("_P", bound=Prepared)
-
-
-class Preparer(Generic[_P]):
+class Preparer[P: Prepared]:
     """A `Preparer` prepares and runs the statements of one client.
 
     `make` is the class of its statements, and `find` recognizes emulated ones. `is_console` is set for the database
@@ -198,7 +195,7 @@ class Preparer(Generic[_P]):
     def __init__(
         self,
         state: PostgresClient,
-        make: type[_P],
+        make: type[P],
         find: Callable[[str], Statement | None],
         *,
         is_console: bool,
@@ -208,7 +205,7 @@ class Preparer(Generic[_P]):
         self._is_console = is_console
         state.session.translate_with(self.in_duckdb)
         self._value_checks = ValueCheckCache()
-        self._templates: BoundedCache[tuple[str, Dialect], tuple[_P, Template]] = BoundedCache(_MAX_TEMPLATES)
+        self._templates: BoundedCache[tuple[str, Dialect], tuple[P, Template]] = BoundedCache(_MAX_TEMPLATES)
         self.has_caught_up = False
         """This is set once this node has all DDL that was committed before the current series of messages."""
 
@@ -220,7 +217,7 @@ class Preparer(Generic[_P]):
         *,
         guards_all: bool = False,
         is_whole: bool = False,
-    ) -> _P:
+    ) -> P:
         """Resolve a statement's names, translate it to DuckDB's SQL, and infer its parameter types.
 
         `values` are the parameter values, for a translation that depends on them. `guards_all` makes DuckDB check the
@@ -264,7 +261,7 @@ class Preparer(Generic[_P]):
             session.catch_up()
             self.has_caught_up = True
 
-    def revalidate(self, prepared: _P) -> _P:
+    def revalidate(self, prepared: P) -> P:
         """Return the statement, prepared again if the schema, session state or search path has outdated it.
 
         Raises errors.Error, for example if its result types have changed.
@@ -293,18 +290,18 @@ class Preparer(Generic[_P]):
 
     def _prepare_again(
         self,
-        prepared: _P,
+        prepared: P,
         declared: Sequence[int],
         values: Sequence[Any] = (),
         *,
         guards_all: bool = False,
-    ) -> _P:
+    ) -> P:
         """Return a fresh preparation of the client's original text, in the dialect in which it was first prepared."""
         with self._state.session.context.settings.in_dialect(prepared.dialect):
             is_whole = not isinstance(prepared.own, ListedWrite)
             return self.prepare(prepared.source, declared, values, guards_all=guards_all, is_whole=is_whole)
 
-    def _has_same_names(self, prepared: _P) -> bool:
+    def _has_same_names(self, prepared: P) -> bool:
         """Return whether the statement's names resolve as before under the current search path. If so, record it."""
         session = self._state.session
         if prepared.path is None and session.context.settings.search_path is None:
@@ -318,7 +315,7 @@ class Preparer(Generic[_P]):
 
     def _prepare(
         self, sql: str, declared: Sequence[int], values: Sequence[Any] = (), *, guards_all: bool = False
-    ) -> _P:
+    ) -> P:
         """Prepare SQL whose names are resolved: find its emulation, or translate it and add value checks and types."""
         sql = without_noise_words(sql)
         emulation = self._find(sql)
@@ -359,7 +356,7 @@ class Preparer(Generic[_P]):
             written=bounded,
         )
 
-    def run(self, prepared: _P, values: list[Any] | None) -> Result:
+    def run(self, prepared: P, values: list[Any] | None) -> Result:
         """Run a prepared statement and return its result, translating it again whenever DDL has outdated it.
 
         It must not be transaction control. Raises errors.Error.
@@ -368,7 +365,7 @@ class Preparer(Generic[_P]):
             with suppress(OutdatedTranslationError):
                 return self._attempt(self._prepare_for_values(prepared, values), values)
 
-    def run_repeated(self, prepared: _P, sets: Sequence[Sequence[Any]]) -> list[int | None]:
+    def run_repeated(self, prepared: P, sets: Sequence[Sequence[Any]]) -> list[int | None]:
         """Run a write for the first of these sets of parameters at once, and return the row count of each.
 
         Those without a count must run one by one. Raises errors.Error.
@@ -404,7 +401,7 @@ class Preparer(Generic[_P]):
         prepared, _ = self._templates[sql, self._state.session.context.settings.dialect]
         return self._attempt(replace(prepared, sql=written, text=text, has_positions=False), None)
 
-    def _attempt(self, prepared: _P, values: list[Any] | None) -> Result:
+    def _attempt(self, prepared: P, values: list[Any] | None) -> Result:
         """Run a prepared statement once, and map any error back to the client's SQL."""
         try:
             return self._run_translated(prepared, values)
@@ -413,7 +410,7 @@ class Preparer(Generic[_P]):
                 raise
             raise reported from None
 
-    def _run_translated(self, prepared: _P, values: list[Any] | None) -> Result:
+    def _run_translated(self, prepared: P, values: list[Any] | None) -> Result:
         """Execute the translated SQL or its emulation. A repeated catalog query first refreshes its catalog tables."""
         emulation = prepared.own
         text = fit_numeric_casts(prepared.text, values)
@@ -436,7 +433,7 @@ class Preparer(Generic[_P]):
             return result
         return emulation.run(values)
 
-    def _prepare_for_values(self, prepared: _P, values: Sequence[Any] | None) -> _P:
+    def _prepare_for_values(self, prepared: P, values: Sequence[Any] | None) -> P:
         """Return the statement to run, prepared again if it is outdated or these values need another translation.
 
         Raises errors.Error, for example if a value exceeds its column's limit.
@@ -461,7 +458,7 @@ class Preparer(Generic[_P]):
         """Return the DuckDB SQL for a statement without parameters. Raises errors.Error."""
         return self.prepare(sql, (), is_whole=True).text
 
-    def _prepare_admin(self, sql: str) -> _P:
+    def _prepare_admin(self, sql: str) -> P:
         """Prepare a statement in the database `admin`. Raises errors.Error for all but admin statements."""
         text = console.translated(sql) if sql else sql
         return self._make(sql, text, classify(text).kind, ())
@@ -494,7 +491,7 @@ class Preparer(Generic[_P]):
         is_postgresql = self._state.session.context.settings.dialect is Dialect.POSTGRESQL
         return ((is_postgresql and nested_array_type(kind)) or pg_type(kind)).oid
 
-    def known_columns(self, prepared: _P) -> tuple[Column, ...] | None:
+    def known_columns(self, prepared: P) -> tuple[Column, ...] | None:
         """Return the result columns if they are known without execution, or else None. DML is described on demand."""
         if prepared.own is not None and not _is_described_by_engine(prepared):
             return prepared.own.describe()
@@ -505,7 +502,7 @@ class Preparer(Generic[_P]):
         columns = prepared.described.columns
         return with_catalog_types(columns) if prepared.is_catalog and columns else columns
 
-    def describe(self, prepared: _P) -> None:
+    def describe(self, prepared: P) -> None:
         """Ask the engine for the statement's parameter types and result columns, and store them in `prepared`."""
         if isinstance(prepared.own, ListedWrite) and (sample := prepared.own.sample) is not None:
             self.describe(sample)

@@ -6,7 +6,7 @@ The answers are cached by the shape of the text, for one version of the catalog.
 from __future__ import annotations
 
 from collections.abc import Callable, Hashable
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 from ..access.native import native_names
 from ..access.principal import RolePrincipal
@@ -35,7 +35,6 @@ from ..types import fold, quote_identifier
 from . import clauses
 from .conditions import SessionParameters
 
-_T = TypeVar("_T")
 _CACHE_CAPACITY = 8192
 _MAX_KEY_LENGTH = 20_000
 
@@ -86,7 +85,7 @@ class Inspector:
         self.parameters = self._cache.parameters
         self._ctes: set[str] = set()
 
-    def cached(self, key: Hashable, compute: Callable[..., _T], *arguments: Any) -> _T:
+    def cached[T](self, key: Hashable, compute: Callable[..., T], *arguments: Any) -> T:
         """Return `compute(*arguments)`, cached by the key, role and catalog version. It must depend on nothing else."""
         if isinstance(key, str) and len(key) > _MAX_KEY_LENGTH:
             return compute(*arguments)
@@ -95,7 +94,7 @@ class Inspector:
             known = (compute(*arguments),)
             if self.is_current:
                 self._cache[full_key] = known
-        return cast("_T", known[0])
+        return cast("T", known[0])
 
     @property
     def is_current(self) -> bool:

@@ -194,5 +194,5 @@ def _bound_sql(values: Sequence[Value]) -> str:
     """Format a bound as in DDL, such as `(10, 'a')`. Keys in error messages may have any Python type."""
     try:
         return f"({', '.join(sql_literal(value) for value in values)})"
-    except (DataError, TypeError):
+    except DataError, TypeError:
         return repr(tuple(values))

@@ -57,13 +57,15 @@ def is_computable(key: MappedKey, connect: Connect) -> bool:
 
 def hash_columns(key: MappedKey, columns: Sequence[pa.Array]) -> Words:
     """Return the hash of each row, from the columns of the key. They must have no NULL and no text."""
-    hashes: Words = _hash(key.types, map(halves, columns, [_STORED_AS.get(kind, kind) for kind in key.types]))
+    hashes: Words = _hash(
+        key.types, map(halves, columns, [_STORED_AS.get(kind, kind) for kind in key.types], strict=True)
+    )
     return hashes
 
 
 def hash_value(key: MappedKey, value: Sequence[Any]) -> int:
     """Return the hash of one key, from its Python or plain values. Integers and UUIDs may also be given as text."""
-    hashed: int = _hash(key.types, map(_halves, key.types, value))
+    hashed: int = _hash(key.types, map(_halves, key.types, value, strict=True))
     return hashed
 
 

@@ -229,7 +229,7 @@ class ExtentCache:
                 self._find_dead(table, due, extent)
             else:
                 self._copy(table, due)
-        except (Error, OSError, MemoryError):  # Statements go on fetching their rows from DuckDB.
+        except Error, OSError, MemoryError:  # Statements go on fetching their rows from DuckDB.
             pass
         finally:
             with self._lock:

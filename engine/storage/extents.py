@@ -134,7 +134,7 @@ def read_extent(
 
 def _scan(
     connection: duck.Connection, table: str, rowids: range, selection: Selection
-) -> Generator[pa.RecordBatch, None, None]:
+) -> Generator[pa.RecordBatch]:
     """Yield the rowid and the selected columns of a range of rows."""
     listed = ", ".join(("rowid", *selection.columns))
     query = f"SELECT {listed} FROM {table} WHERE rowid >= {rowids.start} AND rowid < {rowids.stop}"

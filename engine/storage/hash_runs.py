@@ -16,14 +16,13 @@ from dataclasses import field
 from functools import cached_property
 from itertools import chain
 from pathlib import Path
-from typing import TypeAlias
 
 import numpy as np
 from numpy.typing import NDArray
 
 from ..lazy import dataclass
 
-Words: TypeAlias = NDArray[np.uint64]
+type Words = NDArray[np.uint64]
 
 SEGMENT_BITS = 22
 NONE: Words = np.empty(0, np.uint64)
@@ -91,7 +90,7 @@ class Run:
             return entries
         ends = self._search(highest := entries[has_more] | _OFFSET)
         ends += words[ends] <= highest
-        more = map(words.data.__getitem__, map(slice, (starts + 1).tolist(), ends.tolist()))
+        more = map(words.data.__getitem__, map(slice, (starts + 1).tolist(), ends.tolist(), strict=True))
         return np.frombuffer(b"".join((entries.data, *more)), np.uint64)
 
 

@@ -52,7 +52,7 @@ def find_candidates(
             table_maps.current(key) if tick is None else table_maps.as_of(key, tick) for table_maps in maps
         )
         rows = [known for state in states if (known := state.candidates(hashes))]
-    except (ProgrammingError, DataError):  # The statement is wrong, or DDL has just changed its table.
+    except ProgrammingError, DataError:  # The statement is wrong, or DDL has just changed its table.
         return []
     return rows if len(rows) == len(maps) else []
 
@@ -78,7 +78,8 @@ def lookup_hashes(
     settings. The values may refer to columns of the relation `source`.
     """
     hashes = (
-        f"CASE WHEN {' AND '.join(map(_exact_match_sql, values, key.types))} THEN {key.hash_of(values)} END"
+        f"CASE WHEN {' AND '.join(map(_exact_match_sql, values, key.types, strict=True))}"
+        f" THEN {key.hash_of(values)} END"
         for values in product(*(equal[name] for name in key.columns))
     )
     query = f"SELECT {', '.join(hashes)}" + (f" FROM {source} LIMIT {_MAX_JOINED_ROWS}" if source else "")

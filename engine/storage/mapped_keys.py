@@ -57,7 +57,7 @@ class MappedKey:
 
     def hash_of(self, values: Sequence[str]) -> str:
         """Return SQL for the hash of a value, given SQL for its parts. Strings count bytewise, and no hash is 0."""
-        return f"(system.main.hash({', '.join(map(bytewise, values, self.types))}) | 1)"
+        return f"(system.main.hash({', '.join(map(bytewise, values, self.types, strict=True))}) | 1)"
 
 
 def mapped_key(table: Table, key: UniqueKey | Sequence[str]) -> MappedKey:

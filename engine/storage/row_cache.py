@@ -236,7 +236,11 @@ class RowCache:
             self.size_bytes = 0
         if layout.table not in self._tables:
             kinds = [kind for _, kind in layout.key]
-            plain = tuple if is_already_plain(kinds) else lambda key: tuple(map(plain_value, key, kinds))
+            plain = (
+                tuple
+                if is_already_plain(kinds)
+                else lambda key: tuple(map(plain_value, key, kinds, strict=True))
+            )
             self._tables[layout.table] = _Table(layout, plain)
         return self._tables[layout.table]
 

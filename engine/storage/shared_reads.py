@@ -8,9 +8,8 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable, Iterable, Sequence
-from typing import Generic, NamedTuple, TypeVar
+from typing import NamedTuple
 
-_Rows = TypeVar("_Rows")
 FEW_ROWIDS = 3
 """Up to this many rows are fetched faster one by one than by a join."""
 
@@ -35,25 +34,25 @@ class Selection(NamedTuple):
         return Selection(tuple(dict.fromkeys(self.columns + other.columns)), self.is_plain and other.is_plain)
 
 
-class _Read(Generic[_Rows]):
+class _Read[Rows]:
     """A `_Read` is one query, with the rowids of all sessions that share it."""
 
     def __init__(self) -> None:
         self.rowids: set[int] = set()
-        self.rows: _Rows | None = None
+        self.rows: Rows | None = None
 
 
-class SharedReads(Generic[_Rows]):
+class SharedReads[Rows]:
     """`SharedReads` is thread-safe."""
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
         self._running: dict[str, threading.Lock] = {}
-        self._waiting: dict[tuple[str, str], _Read[_Rows]] = {}
+        self._waiting: dict[tuple[str, str], _Read[Rows]] = {}
 
     def read(
-        self, table: str, columns: str, rowids: Iterable[int], fetch: Callable[[Sequence[int]], _Rows]
-    ) -> _Rows:
+        self, table: str, columns: str, rowids: Iterable[int], fetch: Callable[[Sequence[int]], Rows]
+    ) -> Rows:
         """Return what one session's `fetch` returns for these rowids and for those of the others.
 
         Sessions share a query if they select the same `columns`. An error of `fetch` reaches only its own caller.

@@ -204,7 +204,7 @@ def _load_checkpoints(path: Path) -> dict[int, int]:
     file = path / _CHECKPOINTS_NAME
     try:
         return {int(number): int(position) for number, position in json.loads(file.read_bytes())}
-    except (FileNotFoundError, ValueError, TypeError):
+    except FileNotFoundError, ValueError, TypeError:
         raise LogDamagedError(
             f'"{file}" is missing or damaged', hint="Restore the whole directory from one backup."
         ) from None

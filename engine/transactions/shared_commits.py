@@ -8,10 +8,6 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable, Hashable, Sequence, Set
-from typing import Generic, TypeVar
-
-_Batch = TypeVar("_Batch")
-_Outcome = TypeVar("_Outcome")
 
 MAX_ROWS = 16_384
 """A shared commit has at most so many rows, beyond which its fixed cost no longer matters."""
@@ -20,34 +16,34 @@ MAX_BATCH_ROWS = 4096
 _MAX_WAIT_S = 0.25
 
 
-class _Commit(Generic[_Batch, _Outcome]):
+class _Commit[Batch, Outcome]:
     """A `_Commit` collects batches. `outcome` is final once `has_ended` is set."""
 
     def __init__(self) -> None:
-        self.batches: list[_Batch] = []
+        self.batches: list[Batch] = []
         self.keys: set[Hashable] = set()
         self.rows = 0
         self.is_open = True
         self.has_ended = threading.Event()
-        self.outcome: _Outcome | None = None
+        self.outcome: Outcome | None = None
 
 
-class SharedCommits(Generic[_Batch, _Outcome]):
+class SharedCommits[Batch, Outcome]:
     """`SharedCommits` is thread-safe. `unknown` is the outcome for the others if the committing thread raises."""
 
-    def __init__(self, unknown: _Outcome) -> None:
+    def __init__(self, unknown: Outcome) -> None:
         self._unknown = unknown
         self._lock = threading.Lock()
-        self._latest: dict[Hashable, _Commit[_Batch, _Outcome]] = {}
+        self._latest: dict[Hashable, _Commit[Batch, Outcome]] = {}
 
     def commit(
         self,
         kind: Hashable,
-        batch: _Batch,
+        batch: Batch,
         rows: int,
         keys: Set[Hashable],
-        run: Callable[[Sequence[_Batch]], _Outcome],
-    ) -> _Outcome | None:
+        run: Callable[[Sequence[Batch]], Outcome],
+    ) -> Outcome | None:
         """Return the outcome of one call of `run`, by any thread, for this batch and perhaps others of its kind.
 
         It is None if that thread was interrupted before the call.
@@ -74,7 +70,7 @@ class SharedCommits(Generic[_Batch, _Outcome]):
                     del self._latest[kind]
             own.has_ended.set()
 
-    def _follow(self, commit: _Commit[_Batch, _Outcome], batch: _Batch) -> _Outcome | None:
+    def _follow(self, commit: _Commit[Batch, Outcome], batch: Batch) -> Outcome | None:
         """Wait for another thread's commit. A batch is never written after an interrupt has ended its statement."""
         try:
             commit.has_ended.wait()

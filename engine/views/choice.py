@@ -98,7 +98,7 @@ class Chooser:
                 reads.append((read, storage, split))
                 if storage in self._estimates:
                     saving += self._estimates[storage].saving(split, is_zoned=read.is_zoned)
-        except (DataError, NotSupportedError, ProgrammingError, ValueError, OverflowError):
+        except DataError, NotSupportedError, ProgrammingError, ValueError, OverflowError:
             return "a time or a time zone of the query is invalid or out of range"
         return Choice(sql, reads, saving)
 

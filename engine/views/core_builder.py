@@ -162,7 +162,7 @@ class CoreBuilder:
     def value_set(self, expressions: Sequence[Node]) -> tuple[int, Sequence[Input]]:
         """Have a view store a count for each combination of these values; return that set's number and columns."""
         for part, inputs in enumerate(self._value_sets, 1):
-            if len(inputs) == len(expressions) and all(map(self._holds, inputs, expressions)):
+            if len(inputs) == len(expressions) and all(map(self._holds, inputs, expressions, strict=True)):
                 return part, inputs
         self._check_may_add()
         first = sum(map(len, self._value_sets))

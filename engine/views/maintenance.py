@@ -237,7 +237,7 @@ def _fold(
             # The deltas belong to the state that another session has built in the meantime.
             raise ProgrammingError(f'table "{storage.state}" already exists', sqlstate="42P07")
         count = _move_deltas(gateway, session, storage.merge(name), is_whole=is_whole)
-    except (DataError, ProgrammingError):  # The caller may continue after these errors.
+    except DataError, ProgrammingError:  # The caller may continue after these errors.
         session.execute("ROLLBACK")
         raise
     session.execute("COMMIT")

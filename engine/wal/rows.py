@@ -17,7 +17,7 @@ from contextlib import ExitStack, closing, contextmanager
 from functools import lru_cache, partial
 from itertools import chain
 from pathlib import Path
-from typing import TYPE_CHECKING, Literal, TypeAlias
+from typing import TYPE_CHECKING, Literal
 from uuid import uuid4
 
 from ..adapter import duck, hidden_databases
@@ -28,7 +28,7 @@ from ..lazy import dataclass, regex
 if TYPE_CHECKING:
     import pyarrow as pa
 
-Piece: TypeAlias = "bytes | memoryview | pa.Buffer"
+type Piece = bytes | memoryview | pa.Buffer
 """A piece is all or part of an Arrow stream."""
 
 INPUT_ROWS = "rows handed in"

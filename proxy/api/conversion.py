@@ -87,7 +87,7 @@ def main(limit_bytes: int) -> int:
         resource.setrlimit(kind, (wanted if hard == resource.RLIM_INFINITY else min(wanted, hard), hard))
     try:
         _convert(limit_bytes)
-    except (MemoryError, pa.ArrowCapacityError):
+    except MemoryError, pa.ArrowCapacityError:
         return TOO_LARGE
     except (OSError, ValueError, pa.ArrowException) as error:
         sys.stderr.write(str(error))

@@ -67,7 +67,7 @@ class Load:
         while True:
             try:
                 return self._attempt(body)
-            except (DataError, IntegrityError, ProgrammingError, RecordError):
+            except DataError, IntegrityError, ProgrammingError, RecordError:
                 tried, self._target = self._target, self._current_target()
                 if self._target.table == tried.table:
                     raise

@@ -38,7 +38,7 @@ class Route:
         self.expires_at, self.owners = time.monotonic() + TTL_S, owners
         try:
             self.key, self.strategy = fields["key"], strategy_from_json(fields["strategy"])
-        except (Error, KeyError):
+        except Error, KeyError:
             self.strategy = None
 
     def owner(self, literals: Sequence[str], parameters: Parameters) -> str | None:

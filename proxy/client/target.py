@@ -289,7 +289,7 @@ def _system_user() -> str:
     """Return the name of the operating system user, or "" if there is none."""
     try:
         return getpass.getuser()
-    except (KeyError, OSError):
+    except KeyError, OSError:
         return ""
 
 

@@ -193,7 +193,7 @@ class Wire:
                 if len(pieces) == 1 or isinstance(self._socket, ssl.SSLSocket):
                     return self._socket.send(pieces[0])
                 return self._socket.sendmsg(pieces[:_IOV_MAX])
-            except (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError):
+            except BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError:
                 return 0
             except (OSError, ValueError) as error:
                 raise _connection_lost_error(error) from None
@@ -217,7 +217,7 @@ class Wire:
         with self._socket_lock:
             try:
                 read = self._socket.recv(self._read_bytes) if space is None else self._socket.recv_into(space)
-            except (BlockingIOError, ssl.SSLWantReadError):
+            except BlockingIOError, ssl.SSLWantReadError:
                 return select.POLLIN
             except ssl.SSLWantWriteError:
                 return select.POLLOUT

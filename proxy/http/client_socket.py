@@ -136,7 +136,7 @@ class ClientSocket(HttpConnection):
             await self.flow.drain()  # A client that does not read gets no more work done.
             await self.answer(exchange)
             await exchange.end()
-        except (ConnectionLost, asyncio.CancelledError):
+        except ConnectionLost, asyncio.CancelledError:
             self.close()
         finally:
             self.listening.sent_bytes += exchange.sent_bytes

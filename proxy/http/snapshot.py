@@ -11,7 +11,7 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import field
 from heapq import nlargest
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from duckraft.engine.api import LISTS, SessionInfo, SubscriptionStatus, TransactionInfo
 from duckraft.engine.errors import Error
@@ -24,7 +24,6 @@ if TYPE_CHECKING:
 
     from ..server import Server
 
-T = TypeVar("T")
 
 _NODE_TIMEOUT_S = 0.3
 """A snapshot waits at most this long for another node to respond."""
@@ -137,7 +136,7 @@ class Observer:
         self._due_s = began_s + max(_REFRESH_INTERVAL_S, took_s * _REFRESH_COST_FACTOR)
 
 
-def _rows_by_node(
+def _rows_by_node[T](
     gateway: Gateway, name: str, here: Sequence[T], from_row: Callable[..., T]
 ) -> dict[str, Sequence[T]]:
     """Return a system table's entries by responding node. `here` has this node's, and `from_row` converts a row."""

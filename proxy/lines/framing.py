@@ -15,14 +15,14 @@ from __future__ import annotations
 import struct
 import sys
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, NoReturn, TypeAlias
+from typing import TYPE_CHECKING, NoReturn
 
 from duckraft.engine.errors import OperationalError
 
 if TYPE_CHECKING:
     from duckraft.engine.data_api import Piece
 
-Frame: TypeAlias = memoryview
+Frame = memoryview
 """A received frame is represented by its body. A line is `bytes`, without its line feed."""
 
 MARKER = b"\0ARW"

@@ -14,7 +14,7 @@ import math
 import re
 from base64 import b64encode
 from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING, Any, NoReturn, TypeAlias
+from typing import TYPE_CHECKING, Any, NoReturn
 
 from duckraft.engine import node_requests
 from duckraft.engine.errors import DataError, Error, OperationalError, ProgrammingError
@@ -26,7 +26,7 @@ from .rows import decode_tagged
 if TYPE_CHECKING:
     from duckraft.engine.data_api import Piece
 
-Id: TypeAlias = str | int | None
+type Id = str | int | None
 """A client may give a request an ID. None means that it has none."""
 
 VERSION = 1
@@ -149,7 +149,7 @@ class Rows:
     data: bytes | Frame
 
 
-Request: TypeAlias = Statements | Rows | Undefined | Cancel | Ping | StartTls | Login | Response | Malformed
+type Request = Statements | Rows | Undefined | Cancel | Ping | StartTls | Login | Response | Malformed
 
 
 class Reader:

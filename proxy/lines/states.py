@@ -6,7 +6,6 @@ A connection starts as GUARDED if a login is required, and as OPEN otherwise.
 from __future__ import annotations
 
 from enum import Enum
-from typing import TypeAlias
 
 from . import requests
 
@@ -20,7 +19,7 @@ class State(Enum):
     READY = "statements are run"
 
 
-Kind: TypeAlias = type[requests.Request]
+type Kind = type[requests.Request]
 
 TRANSITIONS: dict[tuple[State, type], State] = {
     (State.OPEN, requests.StartTls): State.OPEN,

@@ -147,7 +147,7 @@ def is_member_directory(path: Path) -> bool:
     """Return whether a directory belongs to a cluster member. This also works while the node runs."""
     try:
         return bool(json.loads((path / FILE_NAME).read_text())["number"] != JOINING)
-    except (OSError, ValueError, KeyError, TypeError):
+    except OSError, ValueError, KeyError, TypeError:
         return False
 
 
@@ -206,7 +206,7 @@ def read_node_file(path: Path) -> tuple[NodeIdentity, dict[int, str], bool]:
         uses_etcd = bool(found.get("uses_etcd", False))
     except OSError as error:
         raise file_error(error, f'cannot read "{file}"') from None
-    except (ValueError, KeyError, TypeError, AttributeError):
+    except ValueError, KeyError, TypeError, AttributeError:
         raise OperationalError(
             f'"{file}" is corrupt',
             sqlstate="XX001",

@@ -15,7 +15,6 @@ import time
 from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from typing import TypeVar
 
 from duckraft.engine.consensus.api import (
     Change,
@@ -46,7 +45,6 @@ _LOST_KEYS_HINT = (
     "that another node restores them."
 )
 
-_Answer = TypeVar("_Answer")
 
 log = logging.getLogger("duckraft.node")
 
@@ -89,7 +87,7 @@ def cluster_to_join(etcd: Store) -> str:
     return _retry_until_available(ask)
 
 
-def _retry_until_available(ask: Callable[[], _Answer]) -> _Answer:
+def _retry_until_available[Answer](ask: Callable[[], Answer]) -> Answer:
     """Return the result of an etcd request, retrying for as long as etcd is unavailable."""
     logged = ""
     while True:

@@ -94,7 +94,7 @@ class LivenessAnnouncer:
                 if self._needs_address_exchange:
                     self._exchange_addresses()
                 self._maintain_registration()
-            except (StoreUnavailableError, LeaseExpiredError):
+            except StoreUnavailableError, LeaseExpiredError:
                 pause_s = _PAUSE_S if not self._needs_address_exchange else min(2 * pause_s, _PAUSE_MAX_S)
                 self._needs_address_exchange = True
                 self._closing.wait(pause_s)

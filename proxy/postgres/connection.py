@@ -96,7 +96,7 @@ class PostgresConnection(UpgradableConnection[messages.Message]):
         self._is_cancel_request = False
         self._process_id = 0
         self._key = b""
-        self._startup_steps: Generator[None, messages.Message, None] | None = None
+        self._startup_steps: Generator[None, messages.Message] | None = None
         """This generator runs the remaining authentication steps, one per client message."""
         self._user = ""
         self._identity = ""
@@ -292,7 +292,7 @@ class PostgresConnection(UpgradableConnection[messages.Message]):
 
     # Authentication.
 
-    def _start(self, message: messages.StartupMessage) -> Generator[None, messages.Message, None]:
+    def _start(self, message: messages.StartupMessage) -> Generator[None, messages.Message]:
         """Authenticate the client, open its session, and send the startup responses through ReadyForQuery.
 
         This generator yields for each client message, so that no thread blocks. Raises ConnectionLost if the client is
@@ -339,7 +339,7 @@ class PostgresConnection(UpgradableConnection[messages.Message]):
                 hint="Connect with sslmode=require.",
             )
 
-    def _log_in(self, database: str) -> Generator[None, messages.Message, None]:
+    def _log_in(self, database: str) -> Generator[None, messages.Message]:
         """Authenticate the client and admit it to `database`. Raises errors.Error."""
         access = self.server.database.gateway.access
         needs_password = access.has_users
@@ -376,7 +376,7 @@ class PostgresConnection(UpgradableConnection[messages.Message]):
             return {}
         return {"session_authorization": role.name, "is_superuser": "on" if role.superuser else "off"}
 
-    def _run_scram(self) -> Generator[None, messages.Message, None]:
+    def _run_scram(self) -> Generator[None, messages.Message]:
         """Run the SCRAM exchange that proves the client's password. Raises errors.Error."""
         exchange = self.server.logins.authentication.exchange(self._user, is_encrypted=self.is_encrypted)
         self.send(writer.authentication_sasl(exchange.mechanisms))

@@ -7,12 +7,12 @@ order, and `backend.py` executes them.
 
 from __future__ import annotations
 
-from typing import Literal, TypeAlias
+from typing import Literal
 
 from duckraft.engine.errors import Error
 from duckraft.engine.lazy import dataclass
 
-Kind: TypeAlias = Literal["S", "P"]
+type Kind = Literal["S", "P"]
 """`Describe` and `Close` name either a prepared statement (S) or a portal (P)."""
 
 
@@ -161,7 +161,7 @@ class Malformed:
     of: type[Message] | None
 
 
-Message: TypeAlias = (
+type Message = (
     SslRequest
     | GssRequest
     | CancelRequest

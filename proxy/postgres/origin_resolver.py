@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
-from typing import Any, TypeAlias
+from typing import Any
 
 from sqlglot import exp
 
@@ -32,7 +32,7 @@ class Origin:
 
 NO_ORIGIN = Origin()
 
-Columns: TypeAlias = Sequence[tuple[str, Origin]]
+type Columns = Sequence[tuple[str, Origin]]
 """This lists the name and origin of each column of a relation."""
 
 

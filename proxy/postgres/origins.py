@@ -55,7 +55,7 @@ def _resolve_uncached(context: Context, sql: str) -> tuple[Origin, ...]:
 
     try:
         return Resolver(lambda parts: _relation(context, parts)).resolve(sql)
-    except (UnresolvedError, Error):
+    except UnresolvedError, Error:
         return ()
 
 

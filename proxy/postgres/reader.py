@@ -178,7 +178,7 @@ def split_unnamed_parse(data: bytes) -> tuple[Parse | None, bytes]:
     end = 1 + _header(data, 0)[1]
     try:
         return (_parse(data[5:end]), data[end:]) if 5 < end <= len(data) else (None, data)
-    except (ValueError, struct.error, Error):
+    except ValueError, struct.error, Error:
         return None, data
 
 
@@ -194,7 +194,7 @@ def match_single_execution(data: bytes) -> tuple[Bind, bool] | None:
         return None
     try:
         return _bind(data[5 : 1 + length]), is_described
-    except (ValueError, struct.error, Error):
+    except ValueError, struct.error, Error:
         return None
 
 
@@ -204,7 +204,7 @@ def sasl_initial_response(data: bytes) -> tuple[str, bytes]:
         end = data.index(0)
         (length,) = _signed_32(data, end + 1)
         mechanism = data[:end].decode("ascii")
-    except (ValueError, struct.error):
+    except ValueError, struct.error:
         raise _violation("SASL initial response has no mechanism") from None
     if length not in (-1, len(data) - end - 5):
         raise _violation("invalid length of SASL initial response")

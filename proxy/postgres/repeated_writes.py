@@ -102,7 +102,7 @@ def _insert_lists(
     try:
         for sql, parameters in multirow_inserts(into.head, rows, MAX_ROWS):
             session.execute(sql, parameters, written=prepared.sql)
-    except (DataError, IntegrityError):
+    except DataError, IntegrityError:
         session.execute(f"ROLLBACK TO {_SAVEPOINT}")
         prepared.may_repeat = False
     session.execute(f"RELEASE {_SAVEPOINT}")

@@ -9,7 +9,7 @@ It is deterministic and uses no socket or thread. After an error in the extended
 from __future__ import annotations
 
 from enum import Enum
-from typing import TypeAlias, cast
+from typing import cast
 
 from duckraft.engine.errors import OperationalError, invariant
 
@@ -64,7 +64,7 @@ class Event(Enum):
     FAILED = "error"
 
 
-Cause: TypeAlias = type[Message] | Event
+type Cause = type[Message] | Event
 
 _SERIES: tuple[type[Message], ...] = (Parse, Bind, Describe, Execute, Close, Flush)
 _COPY_DATA: tuple[type[Message], ...] = (CopyData, CopyDone, CopyFail)

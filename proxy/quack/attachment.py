@@ -13,7 +13,7 @@ import asyncio
 import threading
 import time
 from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from duckraft.engine.api import MAIN, Client
 from duckraft.engine.errors import Error, OperationalError
@@ -30,7 +30,6 @@ if TYPE_CHECKING:
     from ..client_connection import ListenerState
     from ..server import Server
 
-T = TypeVar("T")
 
 PROTOCOL = "quack"
 
@@ -234,7 +233,7 @@ class Attachment(Connection[Job]):
 
     # Jobs.
 
-    def call(self, work: Callable[[], T], purpose: CancelScope | None = None) -> asyncio.Future[T]:
+    def call[T](self, work: Callable[[], T], purpose: CancelScope | None = None) -> asyncio.Future[T]:
         """Queue work for the session's worker, and return a future of its result."""
         job = Job(work, purpose or CancelScope(), self.server.loop.create_future())
         self._jobs.add(job)

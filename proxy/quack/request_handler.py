@@ -14,7 +14,7 @@ from collections.abc import Callable, Coroutine, Sequence
 from concurrent.futures import Future
 from dataclasses import field
 from functools import cached_property
-from typing import Any, TypeVar
+from typing import Any
 
 from duckraft.engine.errors import Error, InternalError, OperationalError
 from duckraft.engine.lazy import dataclass
@@ -27,8 +27,6 @@ from .rows import Rows
 from .runner import Runner
 from .streams import Call, Stream, find_calls
 from .wire import Chunk, Kind, LogicalType
-
-T = TypeVar("T")
 
 log = logging.getLogger("duckraft.quack")
 
@@ -352,7 +350,7 @@ class RequestHandler:
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
 
-    def _run_in_thread(self, work: Callable[[], T]) -> asyncio.Future[T]:
+    def _run_in_thread[T](self, work: Callable[[], T]) -> asyncio.Future[T]:
         """Run work that needs no session in a separate worker, so that it does not wait for statements."""
         done: Future[T] = Future()
 

@@ -35,7 +35,7 @@ def values_of(chunk: ReadChunk) -> list[list[Any]] | None:
         return None
     try:
         columns = [column.to_pylist() for column in chunk.batch.columns]
-    except (OverflowError, ValueError):  # A year is outside Python's range.
+    except OverflowError, ValueError:  # A year is outside Python's range.
         return None
     return columns if all(_round_trips(value) for column in columns for value in column) else None
 

@@ -13,7 +13,7 @@ import time
 from collections.abc import Callable, Collection, Mapping, Sequence, Set
 from functools import wraps
 from pathlib import Path
-from typing import Any, ParamSpec
+from typing import Any
 
 import click
 
@@ -25,8 +25,6 @@ from .local import LocalNode, find_node, find_nodes, make_nodes, shared_address,
 from .probe import LOG_IN_NEEDED, ROLES, query_node
 from .processes import ProcessState
 from .settings import ADDRESS
-
-_P = ParamSpec("_P")
 
 _FOLDER = Path("duckraft-cluster")
 _START_TIMEOUT_S = 60.0
@@ -56,11 +54,11 @@ def cluster_command() -> None:
     """
 
 
-def _report_errors(command: Callable[_P, None]) -> Callable[_P, int]:
+def _report_errors[**P](command: Callable[P, None]) -> Callable[P, int]:
     """Wrap a command so that it prints errors to standard error and returns an exit code."""
 
     @wraps(command)
-    def run(*args: _P.args, **kwargs: _P.kwargs) -> int:
+    def run(*args: P.args, **kwargs: P.kwargs) -> int:
         try:
             command(*args, **kwargs)
         except Error as error:

@@ -109,7 +109,7 @@ class LocalNode:
         try:
             id_, started = self._process_path.read_text().split()
             return Process(int(id_), int(started))
-        except (FileNotFoundError, ValueError):
+        except FileNotFoundError, ValueError:
             return None
 
     @property

@@ -120,6 +120,6 @@ def _stat_fields(id_: int) -> list[str] | None:
     """Return the fields of /proc/PID/stat after the program name, or None if there is no such process."""
     try:
         text = Path(f"/proc/{id_}/stat").read_text()
-    except (FileNotFoundError, ProcessLookupError):
+    except FileNotFoundError, ProcessLookupError:
         return None
     return text.rpartition(")")[2].split()

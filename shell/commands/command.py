@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
 from enum import Enum, StrEnum
-from typing import TYPE_CHECKING, TypeAlias
+from typing import TYPE_CHECKING
 
 from duckraft.engine.lazy import dataclass
 
@@ -43,7 +43,7 @@ class Names(Enum):
     STATEMENTS = "statements that have help"
 
 
-Completions: TypeAlias = Iterable[str] | Names
+type Completions = Iterable[str] | Names
 """Completions are either literal words or a kind of name to look up."""
 
 

@@ -8,17 +8,15 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from importlib import import_module
-from typing import TYPE_CHECKING, Generic, TypeVar, cast
+from typing import TYPE_CHECKING, cast
 
 from .format import Format, Screen, Style, table_name
 
 if TYPE_CHECKING:
     from .binary import WriteFile
 
-_F = TypeVar("_F")
 
-
-class _Formats(Mapping[str, _F], Generic[_F]):
+class _Formats[F](Mapping[str, F]):
     """This mapping imports each format on first use, since most runs of the shell need only one.
 
     `modules` maps each name to the module that defines the format as `FORMAT`.
@@ -27,8 +25,8 @@ class _Formats(Mapping[str, _F], Generic[_F]):
     def __init__(self, modules: dict[str, str]) -> None:
         self._modules = modules
 
-    def __getitem__(self, name: str) -> _F:
-        return cast("_F", import_module(f".{self._modules[name]}", __name__).FORMAT)
+    def __getitem__(self, name: str) -> F:
+        return cast("F", import_module(f".{self._modules[name]}", __name__).FORMAT)
 
     def __contains__(self, name: object) -> bool:
         return name in self._modules

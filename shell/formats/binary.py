@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from typing import TYPE_CHECKING, TypeAlias
+from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     import pyarrow as pa
 
-WriteFile: TypeAlias = "Callable[[pa.Schema, Iterator[pa.RecordBatch], str], object]"
+type WriteFile = Callable[[pa.Schema, Iterator[pa.RecordBatch], str], object]
 """Such a function writes batches with the given schema to the given path, which may be a pipe."""

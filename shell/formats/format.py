@@ -9,7 +9,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import field
-from typing import TypeAlias
 
 from duckraft.engine.lazy import dataclass
 from duckraft.engine.types import Column, quote_identifier
@@ -58,7 +57,7 @@ def table_name(text: str) -> str:
     return ".".join(map(quote_identifier, text.split(".")))
 
 
-Render: TypeAlias = Callable[[Sequence[Column], Iterable[Batch], Style], Iterator[str]]
+type Render = Callable[[Sequence[Column], Iterable[Batch], Style], Iterator[str]]
 
 
 @dataclass(frozen=True, slots=True)

@@ -68,7 +68,7 @@ def outcome(run: Session | duckdb.DuckDBPyConnection, sql: str) -> object:
     """Return a query's rows, `done` for another statement that succeeds, or `error` for one that fails."""
     try:
         rows = run.execute(sql).fetchall()
-    except (Error, duckdb.Error):
+    except Error, duckdb.Error:
         return "error"
     return rows if sql.lstrip(" ;").startswith(("SELECT", "WITH")) else "done"
 

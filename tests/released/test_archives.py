@@ -17,7 +17,6 @@ from tests.engine.gateway.support import rows
 @pytest.mark.parametrize("kind", ["embedded", "cluster"])
 def test_an_archive_of_format_1_restores(tmp_path: Path, kind: str) -> None:
     with tarfile.open(Path(__file__).with_name("archives-1.tar.xz")) as packed:
-        packed.extraction_filter = getattr(tarfile, "data_filter", None)  # From Python 3.11.4 on.
         packed.extractall(tmp_path)
     key, moment = tmp_path / "key" if kind == "cluster" else None, (tmp_path / f"{kind}.moment").read_text()
 

@@ -32,7 +32,7 @@ def problem_of(line: str) -> str | None:
     path, has_parameters, listed = line.partition("(")
     try:
         now = parameters(find(path))
-    except (ImportError, AttributeError):
+    except ImportError, AttributeError:
         return f"{path} is gone"
     released = [one for one in listed.removesuffix(")").split(", ") if one]
     if has_parameters and (now is None or not accepts_calls(now, released)):

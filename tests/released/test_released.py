@@ -52,7 +52,6 @@ from tests.support.waiting import until
 
 def unpack(name: str, folder: Path) -> None:
     with tarfile.open(Path(__file__).with_name(f"{name}.tar.xz")) as packed:
-        packed.extraction_filter = getattr(tarfile, "data_filter", None)  # From Python 3.11.4 on.
         packed.extractall(folder)
 
 

@@ -9,9 +9,6 @@ from __future__ import annotations
 import threading
 from collections.abc import Callable, Iterator
 from time import monotonic
-from typing import TypeVar
-
-T = TypeVar("T")
 
 TIMEOUT_S = 60.0
 """This is the timeout for an expected event. Only a failing test reaches it."""
@@ -29,7 +26,9 @@ def polls(timeout_s: float = TIMEOUT_S, min_pause_s: float = _MIN_PAUSE_S) -> It
         yield
 
 
-def until(condition: Callable[[], T | None], what: str = "the condition", timeout_s: float = TIMEOUT_S) -> T:
+def until[T](
+    condition: Callable[[], T | None], what: str = "the condition", timeout_s: float = TIMEOUT_S
+) -> T:
     """Poll a function until its result is true, and return that result. Fail the test on timeout."""
     for _ in polls(timeout_s):
         if result := condition():

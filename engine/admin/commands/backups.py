@@ -192,7 +192,11 @@ def _setting_commands(setting: ArchiveSetting, example: str) -> tuple[Command, C
 _EXAMPLES = ("s3://backups/shop", "/etc/duckraft/archive.key", "30 days", "6h", "orders, shop.items")
 
 COMMANDS = (
-    *(command for pair in map(_setting_commands, ARCHIVE_SETTINGS.values(), _EXAMPLES) for command in pair),
+    *(
+        command
+        for pair in map(_setting_commands, ARCHIVE_SETTINGS.values(), _EXAMPLES, strict=True)
+        for command in pair
+    ),
     Command(
         "BACKUP [FULL]",
         "Take an online base backup. `FULL` shares no blocks with earlier backups.",

@@ -81,5 +81,5 @@ def decode(data: bytes) -> Reading | None:
             disk_bytes,
             dict(trends),
         )
-    except (Error, IndexError, TypeError, ValueError, struct.error):
+    except Error, IndexError, TypeError, ValueError, struct.error:
         return None

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Iterable, Sequence
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from ...adapter import duck
 from ...catalog.colocation import colocation_key
@@ -101,8 +101,6 @@ _STATISTICS = """
 _STATS_TYPE = "STRUCT(min VARCHAR, max VARCHAR, has_null BOOLEAN, approx_unique BIGINT)"
 _NO_STATISTICS = f"SELECT '', '', 0, '', '', NULL::{_STATS_TYPE} WHERE false"
 
-_T = TypeVar("_T")
-
 
 def contents(
     gateway: Gateway, connection: duck.Connection, names: Collection[str], *, with_states: bool
@@ -133,7 +131,7 @@ def contents(
     return [(table.definition, table.name, found) for table, found in filled if table.name in names]
 
 
-def retry_on_catalog_change(gateway: Gateway, call: Callable[[], _T]) -> _T:
+def retry_on_catalog_change[T](gateway: Gateway, call: Callable[[], T]) -> T:
     """Call a function and return its result, retrying if it fails while the catalog changes (as in a DROP)."""
     while True:
         catalog = gateway.catalog

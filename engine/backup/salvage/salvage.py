@@ -10,7 +10,6 @@ from collections.abc import Callable, Iterator
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from typing import TypeVar
 
 from ...adapter import duck
 from ...catalog.objects import SCHEMA, Table
@@ -25,12 +24,10 @@ from .losses import Loss
 from .report import AffectedTable, SalvageReport
 from .selective_replay import SelectiveReplay
 
-_T = TypeVar("_T")
 
-
-def salvage_into(
-    path: Path, copy: Callable[[ReplayPolicy], _T], threads: int | None, memory_limit: str | None
-) -> tuple[_T, SalvageReport]:
+def salvage_into[T](
+    path: Path, copy: Callable[[ReplayPolicy], T], threads: int | None, memory_limit: str | None
+) -> tuple[T, SalvageReport]:
     """Let `copy` fill a missing or empty directory, and return its result and the report. Raises errors.Error.
 
     It is called again whenever a group has omitted a transaction that another one may have replayed.

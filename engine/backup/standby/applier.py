@@ -369,7 +369,7 @@ def _stored_position(gateway: Gateway, source: Source) -> ReplayPosition | None:
 
 def _max_position(place: ReplayPosition, other: ReplayPosition | None) -> ReplayPosition:
     """Return the field-by-field maximum of two replay positions, of which the second may be None."""
-    return place if other is None else ReplayPosition(*map(max, astuple(place), astuple(other)))
+    return place if other is None else ReplayPosition(*map(max, astuple(place), astuple(other), strict=True))
 
 
 def _position_after(change: Change) -> ReplayPosition:

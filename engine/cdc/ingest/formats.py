@@ -6,7 +6,7 @@ import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from itertools import islice, repeat
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 import msgspec
 import numpy as np
@@ -26,7 +26,6 @@ SLICE_RECORDS = 512
 _decode_object = msgspec.json.Decoder(dict[str, msgspec.Raw]).decode
 _decode_string = msgspec.json.Decoder(str).decode
 _JSON_ERRORS = ValueError, msgspec.DecodeError, RecursionError
-_T = TypeVar("_T")
 _NO_TEXT = pa.scalar(None, pa.string())
 
 
@@ -49,7 +48,7 @@ def json_record(data: bytes) -> Record:
         raise DataError(f"invalid JSON object: {error}", sqlstate="22P02") from None
 
 
-def in_slices(numbered: Iterable[tuple[int, _T]]) -> Iterator[dict[int, _T]]:
+def in_slices[T](numbered: Iterable[tuple[int, T]]) -> Iterator[dict[int, T]]:
     """Yield a few numbered items at a time, so that their decoded records fit the processor's cache."""
     items = iter(numbered)
     while some := dict(islice(items, SLICE_RECORDS)):

@@ -59,7 +59,7 @@ class AvroDecoder:
             if stream.read(1):
                 raise ValueError("bytes remain after the datum")
             return msgspec.json.encode(converted(datum, schema, target))
-        except (DataError, OperationalError):
+        except DataError, OperationalError:
             raise
         except Exception as error:  # fastavro raises almost any class for bad data.
             id_ = int.from_bytes(data[1:HEADER_BYTES])

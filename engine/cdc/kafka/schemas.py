@@ -167,7 +167,7 @@ def _array(value: Any, schema: Schema, target: Type) -> Any:
         entries = Schema("map", parts={"keys": part.parts["key"], "values": part.parts["value"]})
         return _map([(entry["key"], entry["value"]) for entry in value], entries, target)
     items = [converted(item, part, target.parts[0] if target.parts else ANY) for item in value]
-    if len(value) == len(PLACEHOLDER) and all(map(_is_number, value, items, PLACEHOLDER)):
+    if len(value) == len(PLACEHOLDER) and all(map(_is_number, value, items, PLACEHOLDER, strict=False)):
         return [PLACEHOLDER.decode()]
     return items
 

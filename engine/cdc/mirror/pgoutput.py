@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import struct
 from enum import Enum
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 
 class Unchanged(Enum):
@@ -18,7 +18,7 @@ class Unchanged(Enum):
 
 UNCHANGED = Unchanged.VALUE
 
-Values: TypeAlias = tuple[bytes | Unchanged | None, ...]
+type Values = tuple[bytes | Unchanged | None, ...]
 """A row's values arrive as UTF-8 text."""
 
 
@@ -68,7 +68,7 @@ class Keepalive(NamedTuple):
     wants_reply: bool
 
 
-Message: TypeAlias = Begin | Commit | Relation | Change | Truncate | Keepalive
+type Message = Begin | Commit | Relation | Change | Truncate | Keepalive
 
 _EPOCH_US = 946_684_800_000_000
 """PostgreSQL's epoch is 2000-01-01."""

@@ -250,7 +250,9 @@ class Subscription:
         """Yield the tables' rows as of the feed's start in batches, followed by a commit marker."""
         feed = self._feed
         head = self._head(feed.start, feed.time_us)
-        for rows in self._fetch_batches([*map(net_changes.snapshot, feed.tables, feed.snapshot())]):
+        for rows in self._fetch_batches(
+            [*map(net_changes.snapshot, feed.tables, feed.snapshot(), strict=True)]
+        ):
             yield [self._row(head, row) for row in rows]
         yield [self._marker_row(RowKind.COMMIT, head)]
 

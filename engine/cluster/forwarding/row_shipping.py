@@ -13,7 +13,7 @@ import json
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from functools import partial
-from typing import TYPE_CHECKING, TypeAlias
+from typing import TYPE_CHECKING
 
 from ...adapter import duck
 from ...errors import Error, NotSupportedError
@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from ...executor.context import Context
     from ...gateway.services.cluster import Cluster
 
-Execute: TypeAlias = Callable[..., Result]
+type Execute = Callable[..., Result]
 """This function runs a statement on the primary, and retries it if its outcome is unknown."""
 
 _NULL = '"NULL"'

@@ -46,7 +46,7 @@ class Ticket:
         """Parse a partition's ticket from the string given to the client. Raises OperationalError if malformed."""
         try:
             fields = json.loads(text)
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             raise spool_closed_error() from None
         match fields:
             case [str(name), int() | None as place, str(group), str(node)]:

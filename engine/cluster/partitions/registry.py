@@ -11,7 +11,7 @@ import tempfile
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from ...disk.directory import file_error
 from ...errors import OperationalError
@@ -20,7 +20,6 @@ from ...storage.row_files import RowFiles, spool_closed_error
 if TYPE_CHECKING:
     from ...executor.context import Context
 
-Published = TypeVar("Published")
 
 MAX_OPEN = 64
 """A session may have this many partition sets and sinks open. More than that indicates a leak."""
@@ -69,7 +68,7 @@ def publish(context: Context, stack: ExitStack, name: str, entry: object) -> Non
     stack.callback(known.pop, key, None)
 
 
-def find(context: Context, name: str, kind: type[Published]) -> Published:
+def find[Published](context: Context, name: str, kind: type[Published]) -> Published:
     """Return an object that a session of this user has published. Raises OperationalError (55000)."""
     entry = context.gateway.sessions.published.get(user_scoped_name(context, name))
     if not isinstance(entry, kind):

@@ -75,7 +75,7 @@ class SnapshotHolders:
             began_s = time.monotonic()
             try:
                 self.nodes[node](self.name)
-            except (QueryCanceledError, snapshots.DefinitionsChangedError):
+            except QueryCanceledError, snapshots.DefinitionsChangedError:
                 raise
             except Error as error:
                 # A lagging node waits before it refuses, whereas an unreachable one fails at once.

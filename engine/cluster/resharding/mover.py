@@ -70,7 +70,7 @@ class Mover:
         """This counts the failed attempts to fence."""
         self._reported_s = time.monotonic()
 
-    def run_steps(self, rules: steps.Steps[steps.Answered]) -> steps.Answered:
+    def run_steps[Answered](self, rules: steps.Steps[Answered]) -> Answered:
         """Perform the steps that a resharding protocol generator yields, and return its result.
 
         Any locks that block writes in the metadata group are released afterwards. Raises errors.Error.

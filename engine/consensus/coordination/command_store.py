@@ -7,19 +7,18 @@ from __future__ import annotations
 
 import math
 from abc import abstractmethod
-from typing import TypeVar
 
 from .commands import Action, Commit, Grant, KeepAlive, Number, Revoke
 from .store import TIMEOUT_S, Lease, Outcome, Store, Transaction, check_transaction, check_ttl
-
-ResultT = TypeVar("ResultT", bound=Outcome | Number)
 
 
 class CommandStore(Store):
     """This base class implements all writes in terms of one method that applies a command."""
 
     @abstractmethod
-    def _apply_action(self, action: Action, kind: type[ResultT], timeout_s: float) -> ResultT:
+    def _apply_action[ResultT: Outcome | Number](
+        self, action: Action, kind: type[ResultT], timeout_s: float
+    ) -> ResultT:
         """Apply a command and return its result, which has the type `kind`. Raises errors.Error."""
 
     def commit(self, transaction: Transaction, *, timeout_s: float = TIMEOUT_S) -> Outcome:

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Sequence
-from typing import Any, TypeVar
+from typing import Any
 
 from ...errors import InternalError
 from ...lazy import dataclass
@@ -156,10 +156,7 @@ def decode_result(data: bytes) -> Result:
             raise InternalError(f"a result of the coordination store cannot be read: {other}")
 
 
-_ResultT = TypeVar("_ResultT", bound=Outcome | Number)
-
-
-def expect_result(result: Result, kind: type[_ResultT]) -> _ResultT:
+def expect_result[ResultT: Outcome | Number](result: Result, kind: type[ResultT]) -> ResultT:
     """Return `result`, which must have the type `kind`. Raises LeaseExpiredError if the lease was missing."""
     if isinstance(result, Refused) and result.lease:
         raise lease_expired_error(result.lease)

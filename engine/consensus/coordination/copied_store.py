@@ -148,5 +148,5 @@ def read_copy(file: Path) -> tuple[KeyValue, ...]:
             KeyValue(b64decode(key), b64decode(value), *numbers)
             for key, value, *numbers in json.loads(file.read_bytes())
         )
-    except (OSError, ValueError, TypeError):
+    except OSError, ValueError, TypeError:
         return ()

@@ -140,7 +140,7 @@ class EtcdWatch(Watch):
             wanted = {**self._range, "start_revision": self._next, "progress_notify": True}
             try:
                 stream = self._gateway.stream("/v3/watch", {"create_request": wanted}, _START_TIMEOUT_S)
-            except (OSError, http.client.HTTPException):
+            except OSError, http.client.HTTPException:
                 self._pause()
                 continue
             except RefusedError as error:
@@ -150,7 +150,7 @@ class EtcdWatch(Watch):
                 return  # The store was closed.
             try:
                 self._read_stream(stream)
-            except (OSError, http.client.HTTPException, RefusedError):
+            except OSError, http.client.HTTPException, RefusedError:
                 self._pause()
             finally:
                 self._release(stream)

@@ -16,7 +16,6 @@ from bisect import bisect_left, insort
 from collections import deque
 from collections.abc import Iterable
 from dataclasses import field
-from typing import TypeVar
 
 from ...errors import CompactedError, InternalError
 from ...lazy import dataclass
@@ -60,8 +59,6 @@ from .store import (
 HISTORY_CHANGES = 4096
 HISTORY_BYTES = 4 * 1024 * 1024
 SNAPSHOT_FORMAT = 1
-
-_Ordered = TypeVar("_Ordered", int, bytes)
 
 
 class KeySpace:
@@ -300,7 +297,7 @@ def _numeric_field(found: KeyValue | None, aspect: Aspect) -> int:
             return found.version
 
 
-def _compare_values(left: _Ordered, relation: Relation, right: _Ordered) -> bool:
+def _compare_values[Ordered: (int, bytes)](left: Ordered, relation: Relation, right: Ordered) -> bool:
     """Return whether two values satisfy a comparison operator: =, !=, < or >."""
     match relation:
         case Relation.EQUAL:

@@ -10,9 +10,10 @@ import time
 from collections.abc import Callable
 
 from ...errors import InterfaceError
-from .command_store import CommandStore, ResultT
+from .command_store import CommandStore
 from .commands import (
     Action,
+    Number,
     Tick,
     decode_result,
     encode_command,
@@ -22,6 +23,7 @@ from .store import (
     TIMEOUT_S,
     KeyValue,
     Listing,
+    Outcome,
     Watch,
     check_key,
 )
@@ -65,7 +67,9 @@ class LocalStore(CommandStore):
         self._closed = True
         self._key_space.close()
 
-    def _apply_action(self, action: Action, kind: type[ResultT], timeout_s: float) -> ResultT:
+    def _apply_action[ResultT: Outcome | Number](
+        self, action: Action, kind: type[ResultT], timeout_s: float
+    ) -> ResultT:
         """Apply an action to the in-memory key space, after expiring due leases, and return its result."""
         with self._key_space.lock:
             self._advance()

@@ -7,15 +7,12 @@ history.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from typing import Generic, TypeVar
 
 from ...errors import CompactedError
 from .store import TIMEOUT_S, KeyValue, Store, Watch
 
-_Value = TypeVar("_Value")
 
-
-class Mirror(Generic[_Value]):
+class Mirror[Value]:
     """A `Mirror` is a local copy of the keys under a prefix. One thread uses it, and any thread may close it.
 
     `read` decodes the keys, given in any order, into the value.
@@ -25,7 +22,7 @@ class Mirror(Generic[_Value]):
         self,
         store: Store,
         prefix: bytes,
-        read: Callable[[Iterable[KeyValue]], _Value],
+        read: Callable[[Iterable[KeyValue]], Value],
         *,
         timeout_s: float = TIMEOUT_S,
     ) -> None:
@@ -38,7 +35,7 @@ class Mirror(Generic[_Value]):
         self._watch = self._reload(timeout_s)
 
     @property
-    def value(self) -> _Value:
+    def value(self) -> Value:
         """Return the value decoded from the local copy of the keys."""
         return self._read(self._entries.values())
 
@@ -68,7 +65,7 @@ class Mirror(Generic[_Value]):
         self._closed = True
         self._watch.close()
 
-    def __enter__(self) -> Mirror[_Value]:
+    def __enter__(self) -> Mirror[Value]:
         return self
 
     def __exit__(self, *_: object) -> None:

@@ -9,7 +9,6 @@ from __future__ import annotations
 import logging
 import threading
 from collections.abc import Callable
-from typing import Generic, TypeVar
 
 from ...errors import Error, InterfaceError
 from ...threads import start_thread
@@ -18,12 +17,11 @@ from .mirror import Mirror
 _POLL_S = 5.0
 _PAUSE_S = 0.5
 
-_Value = TypeVar("_Value")
 
 log = logging.getLogger("duckraft.coordination")
 
 
-class MirrorThread(Generic[_Value]):
+class MirrorThread[Value]:
     """A `MirrorThread` follows a mirror from its creation until `close`.
 
     `create_mirror` creates the mirror. The thread calls `on_change` with the value, and retries if it raises
@@ -31,11 +29,11 @@ class MirrorThread(Generic[_Value]):
     """
 
     def __init__(
-        self, name: str, create_mirror: Callable[[], Mirror[_Value]], on_change: Callable[[_Value], object]
+        self, name: str, create_mirror: Callable[[], Mirror[Value]], on_change: Callable[[Value], object]
     ) -> None:
         self._create_mirror = create_mirror
         self._on_change = on_change
-        self._mirror: Mirror[_Value] | None = None
+        self._mirror: Mirror[Value] | None = None
         self._closing = threading.Event()
         self._thread = start_thread(self._run, name=f"duckraft-{name}", daemon=True)
 

@@ -91,7 +91,7 @@ class Outline:
         file = path / OUTLINE_NAME
         try:
             return cls.decoded(file.read_bytes(), str(file))
-        except (FileNotFoundError, NotADirectoryError):
+        except FileNotFoundError, NotADirectoryError:
             return cls()
         except OSError as error:
             raise file_error(error, f'cannot read "{file}"') from None

@@ -16,12 +16,12 @@ import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future
 from contextlib import contextmanager
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from ...errors import InterfaceError, StoreUnavailableError
 from ...threads import start_thread
 from ..raft.driver import Status
-from .command_store import CommandStore, ResultT
+from .command_store import CommandStore
 from .commands import (
     Action,
     Number,
@@ -38,6 +38,7 @@ from .store import (
     TIMEOUT_S,
     KeyValue,
     Listing,
+    Outcome,
     Watch,
     check_key,
 )
@@ -53,8 +54,6 @@ _PAUSE_S = 0.02
 """A request that was rejected immediately, as during a leader change, is retried after this pause."""
 
 _ATTEMPT_BITS = 32
-
-_Answer = TypeVar("_Answer")
 
 
 class Consensus(Protocol):
@@ -108,7 +107,9 @@ class RaftStore(CommandStore):
         self._thread.join()
         self._key_space.close()
 
-    def _apply_action(self, action: Action, kind: type[ResultT], timeout_s: float) -> ResultT:
+    def _apply_action[ResultT: Outcome | Number](
+        self, action: Action, kind: type[ResultT], timeout_s: float
+    ) -> ResultT:
         """Commit an action through Raft and return its result. The session makes retries take effect once."""
         deadline = time.monotonic() + timeout_s
         session = self._session.number or self._open_session(deadline)
@@ -135,7 +136,7 @@ class RaftStore(CommandStore):
         """Wait until this node has applied everything committed so far, so that a read is linearizable."""
         self._retry(self._node.read_barrier, time.monotonic() + timeout_s)
 
-    def _retry(self, ask: Callable[[float], Future[_Answer]], deadline: float) -> _Answer:
+    def _retry[Answer](self, ask: Callable[[float], Future[Answer]], deadline: float) -> Answer:
         """Repeat a Raft request until it succeeds, and return its result.
 
         It gives up at the deadline, or after NO_LEADER_S without a leader. Raises StoreUnavailableError, whose outcome

@@ -8,7 +8,7 @@ result.
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any, Protocol, Self, TypeVar
+from typing import Any, Protocol, Self
 
 from . import snippets
 from .literals import literal
@@ -30,15 +30,12 @@ class _Applies(Protocol):
         """Apply a function to each expression, per group or over a window."""
 
 
-_R = TypeVar("_R", bound=_Applies)
-
-
 def aggregate(function: str) -> Callable[..., Any]:
     """Return a relation method that computes a one-argument aggregate per group or over a window."""
 
-    def method(
-        self: _R, expression: str, groups: str = "", window_spec: str = "", projected_columns: str = ""
-    ) -> _R:
+    def method[R: _Applies](
+        self: R, expression: str, groups: str = "", window_spec: str = "", projected_columns: str = ""
+    ) -> R:
         return self._apply_function(function, expression, "", groups, window_spec, projected_columns)
 
     method.__doc__ = f"Compute `{function}` for each expression."
@@ -48,7 +45,7 @@ def aggregate(function: str) -> Callable[..., Any]:
 def aggregate_without_window(function: str) -> Callable[..., Any]:
     """Return a relation method for an aggregate that takes groups but no window, such as `first`."""
 
-    def method(self: _R, expression: str, groups: str = "", projected_columns: str = "") -> _R:
+    def method[R: _Applies](self: R, expression: str, groups: str = "", projected_columns: str = "") -> R:
         return self._apply_function(function, expression, "", groups, "", projected_columns)
 
     method.__doc__ = f"Compute `{function}` for each expression."
@@ -58,14 +55,14 @@ def aggregate_without_window(function: str) -> Callable[..., Any]:
 def binary_aggregate(function: str) -> Callable[..., Any]:
     """Return a relation method for an aggregate of two columns, such as `arg_max`."""
 
-    def method(
-        self: _R,
+    def method[R: _Applies](
+        self: R,
         arg_column: str,
         value_column: str,
         groups: str = "",
         window_spec: str = "",
         projected_columns: str = "",
-    ) -> _R:
+    ) -> R:
         extra_arguments = f", {snippets.checked_fragment(value_column)}"
         return self._apply_function(
             function, arg_column, extra_arguments, groups, window_spec, projected_columns
@@ -78,14 +75,14 @@ def binary_aggregate(function: str) -> Callable[..., Any]:
 def quantile(function: str) -> Callable[..., Any]:
     """Return a relation method for a quantile aggregate, which takes one fraction or a list of them."""
 
-    def method(
-        self: _R,
+    def method[R: _Applies](
+        self: R,
         expression: str,
         q: float | list[float] = 0.5,
         groups: str = "",
         window_spec: str = "",
         projected_columns: str = "",
-    ) -> _R:
+    ) -> R:
         fractions = f"[{', '.join(map(_format_quantile, q))}]" if isinstance(q, list) else _format_quantile(q)
         return self._apply_function(
             function, expression, f", {fractions}", groups, window_spec, projected_columns
@@ -103,7 +100,7 @@ def _format_quantile(share: float) -> str:
 def ranking(function: str) -> Callable[..., Any]:
     """Return a relation method for a window function without arguments, such as `rank`."""
 
-    def method(self: _R, window_spec: str, projected_columns: str = "") -> _R:
+    def method[R: _Applies](self: R, window_spec: str, projected_columns: str = "") -> R:
         return self._apply_function(function, None, "", "", window_spec, projected_columns)
 
     method.__doc__ = f"Compute `{function}` for each row in its window."
@@ -113,7 +110,9 @@ def ranking(function: str) -> Callable[..., Any]:
 def first_or_last_value(function: str) -> Callable[..., Any]:
     """Return a relation method for the window function `first_value` or `last_value`."""
 
-    def method(self: _R, expression: str, window_spec: str = "", projected_columns: str = "") -> _R:
+    def method[R: _Applies](
+        self: R, expression: str, window_spec: str = "", projected_columns: str = ""
+    ) -> R:
         return self._apply_function(function, expression, "", "", window_spec, projected_columns)
 
     method.__doc__ = f"Compute `{function}` for each expression over the window."
@@ -123,15 +122,15 @@ def first_or_last_value(function: str) -> Callable[..., Any]:
 def lag_or_lead(function: str) -> Callable[..., Any]:
     """Return a relation method for the window function `lag` or `lead`, with an offset and a default."""
 
-    def method(
-        self: _R,
+    def method[R: _Applies](
+        self: R,
         expression: str,
         window_spec: str,
         offset: int = 1,
         default_value: str = "NULL",
         ignore_nulls: bool = False,
         projected_columns: str = "",
-    ) -> _R:
+    ) -> R:
         extra_arguments = (
             f", {literal(offset)}, {snippets.checked_fragment(default_value)}{' IGNORE NULLS' * ignore_nulls}"
         )

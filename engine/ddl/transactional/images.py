@@ -236,5 +236,5 @@ def _fails(gateway: Gateway, check: str, home: int, rows: str) -> bool:
             return bool(
                 duck.rows(connection, f"SELECT 1 FROM {rows} WHERE NOT CAST({condition} AS BOOLEAN) LIMIT 1")
             )
-        except (DataError, ProgrammingError):
+        except DataError, ProgrammingError:
             return True

@@ -132,7 +132,7 @@ def _key_columns(key: Key, rows: pa.RecordBatch) -> tuple[Sequence[int], list[li
     present = take(selected, positions := without_nulls(selected, names)).columns
     try:
         return positions, [plain_column(one) if _is_printable(key) else one.to_pylist() for one in present]
-    except (OverflowError, ValueError):
+    except OverflowError, ValueError:
         raise UnsupportedError(_INCOMPARABLE) from None
 
 
@@ -142,7 +142,7 @@ def _as_texts(key: Key, columns: Sequence[Sequence[Any]]) -> Iterable[Value]:
         return zip(*(map(str, column) for column in columns), strict=True)
     try:
         values = key.values_of(zip(*columns, strict=True))
-    except (OverflowError, ValueError):
+    except OverflowError, ValueError:
         values = None
     if values is None:
         raise UnsupportedError(_INCOMPARABLE)

@@ -46,7 +46,7 @@ def _named_rows(target: BatchTable, values: KeyValues) -> list[PinnedRow] | None
                 None if value is None else kind.coerce(value)
                 for value in values.rows.column(name).to_pylist()
             ]
-        except (OverflowError, ValueError):
+        except OverflowError, ValueError:
             return None
         if any(value is UNDECIDED for value in typed):
             return None

@@ -315,7 +315,7 @@ class _Values:
         for is_null, *types in set(self.fetch(f"({query})", ["*"])):
             # DuckDB compares rows as structs, in which NULL equals NULL.
             may_match_null = is_null and len(values) > 1 and key.columns != source.table.primary_key
-            if may_match_null or not all(map(_is_comparable, types, key.types)):
+            if may_match_null or not all(map(_is_comparable, types, key.types, strict=False)):
                 raise UnsupportedError("a value may equal several keys")
 
     def fetch(self, rows: str, items: Sequence[str]) -> list[Row]:

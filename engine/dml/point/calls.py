@@ -129,8 +129,8 @@ class StatementCompiler(Compiler):
         terms = [*map(self._typed_argument, operands)]
         for signature in overloads:
             parameters = signature.parameters.split()
-            if len(parameters) == len(terms) and all(map(_fits, terms, parameters)):
-                return _call_term(signature, [*map(self._convert_argument, terms, parameters)])
+            if len(parameters) == len(terms) and all(map(_fits, terms, parameters, strict=True)):
+                return _call_term(signature, [*map(self._convert_argument, terms, parameters, strict=True)])
         raise self._unsupported(node)
 
     def _arrow(self, node: exp.Expr) -> Term:

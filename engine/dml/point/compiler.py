@@ -325,7 +325,7 @@ def _column_name(describe: Describe, sql: str, table: str, number: int) -> str:
         raise UnsupportedError(_NO_POINT)
     try:
         return describe(f"SELECT {item.text} FROM {table}")[0].name
-    except (DataError, ProgrammingError):
+    except DataError, ProgrammingError:
         raise UnsupportedError("DuckDB rejects a result column") from None
 
 

@@ -98,7 +98,7 @@ def try_point(
         if fallback_reason(context, plan, sql):
             return None
         return execution.select(arguments) if plan.verb == "SELECT" else execution.try_write(arguments, uses)
-    except (UnsupportedError, Error):  # The path that may wait hits the error again, and handles it.
+    except UnsupportedError, Error:  # The path that may wait hits the error again, and handles it.
         return None
 
 
@@ -368,7 +368,7 @@ class _Execution:
                 if awaited == error.args:
                     return None
                 number, key, row = awaited = error.args
-            except (UnsupportedError, Error):
+            except UnsupportedError, Error:
                 return None
             rows = rows_of(self._plan.table.table, number)
             parent = rows if row is None else (rows, key)
@@ -472,7 +472,7 @@ class _Execution:
             raise UnsupportedError
         if not is_match or not values:
             return (None, None) if is_match and plan.verb == "DELETE" else None
-        new = tuple(map(values.get, range(len(old)), old))
+        new = tuple(map(values.get, range(len(old)), old, strict=True))
         plan.table.check(new)
         return new, values
 

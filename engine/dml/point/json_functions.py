@@ -58,7 +58,7 @@ def _load(document: str) -> Any:
     """Parse a document. One operator reads it many times, so the value is shared and must not be modified."""
     try:
         return checked(_DECODER.decode(document), not has_lone_surrogate(document))
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         raise UnsupportedError("only DuckDB can parse a document") from None
 
 

@@ -161,7 +161,7 @@ def _json(value: Any) -> Any:
         return json_parameter(value)
     try:
         json.loads(text_of(value), parse_constant=double_of, parse_float=double_of, parse_int=double_of)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return checked(value, False)
     return checked(value, not has_lone_surrogate(value))
 

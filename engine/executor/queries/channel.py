@@ -9,12 +9,9 @@ from __future__ import annotations
 import threading
 from collections import deque
 from collections.abc import Iterator
-from typing import Generic, TypeVar
-
-T = TypeVar("T")
 
 
-class Channel(Generic[T]):
+class Channel[T]:
     """A `Channel` passes items between threads. It ends after `senders` producers have called `done`.
 
     With `waits_for_all`, it delivers nothing until each of these threads has offered an item or has finished.

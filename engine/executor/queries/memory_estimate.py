@@ -9,7 +9,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Callable, Iterator, Mapping
-from typing import TYPE_CHECKING, Any, TypeAlias
+from typing import TYPE_CHECKING, Any
 
 from ...adapter import duck
 
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from ...gateway.gateway import Gateway
     from ...types import Parameters
 
-_Operator: TypeAlias = Mapping[str, Any]
+type _Operator = Mapping[str, Any]
 
 _ROW_BYTES = 32
 """A sort or hash table has this much overhead per row."""

@@ -504,7 +504,7 @@ def run_on_shard(
 
     try:
         return run_index_scan(context, sql, parameters, shard, start) or scan()
-    except (ProgrammingError, DataError):
+    except ProgrammingError, DataError:
         if not is_overlaid or context.connections.reads_once(sql):
             raise
     # DuckDB words the error for the user's own text.

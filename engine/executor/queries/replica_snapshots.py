@@ -141,7 +141,7 @@ class MarkedSnapshots:
             return
         try:
             wanted = Request.decode(request)
-        except (ValueError, TypeError):
+        except ValueError, TypeError:
             return  # Another version wrote the request. The coordinator will find no snapshots here.
         numbers = wanted.shards.get(self._number, ())
         if numbers and not self._is_closed:

@@ -7,7 +7,7 @@ Only attempts that had no effect are retried. A cancellation or `statement_timeo
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from ... import interruption
 from ...errors import Error, OperationalError
@@ -24,8 +24,6 @@ ATTEMPT_WAIT_S = 0.25
 
 _PAUSE_S = 0.01
 """This pause separates attempts that are rejected immediately."""
-
-_T = TypeVar("_T")
 
 
 def is_no_primary_error(error: BaseException) -> bool:
@@ -45,7 +43,7 @@ def no_primary_error(message: str, detail: str | None = None) -> OperationalErro
     )
 
 
-def retry_during_failover(attempt: Callable[[], _T], timeout_s: float, cluster: Cluster) -> _T:
+def retry_during_failover[T](attempt: Callable[[], T], timeout_s: float, cluster: Cluster) -> T:
     """Call `attempt` until it is no longer rejected for lack of a primary, and return its result.
 
     Raises errors.Error, including the rejection itself after the timeout or if the cluster has no quorum.

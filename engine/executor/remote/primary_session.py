@@ -13,7 +13,7 @@ import time
 from collections.abc import Callable, Iterable
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from ... import interruption
 from ...adapter.returning import texts
@@ -37,7 +37,6 @@ if TYPE_CHECKING:
     from ...gateway.services.cluster import Cluster, PrimarySession
     from ..session_state import SessionState
 
-T = TypeVar("T")
 
 _CANCEL_TIMEOUT_S = 2.0
 """If the primary does not react to a cancellation within this time, the connection is closed."""
@@ -251,7 +250,7 @@ class PrimaryConnection:
                 raise
             raise no_primary_error("the primary is unreachable", detail=error.message) from None
 
-    def _with_translated_errors(
+    def _with_translated_errors[T](
         self, run: Callable[[], T], *, is_harmless: bool = False, unknown: str = "40003"
     ) -> T:
         """Return the result of `run`, turning a lost primary into a retryable or unknown-outcome error."""
@@ -337,7 +336,7 @@ class _Rows:
         translated = iter(lambda: self._with_translated_errors(lambda: next(batches, None)), None)
         return ArrowRows(self._result.fetch_record_batch().schema, translated, waits=True)
 
-    def _with_translated_errors(self, read: Callable[[], T]) -> T:
+    def _with_translated_errors[T](self, read: Callable[[], T]) -> T:
         """Return the result of `read`, turning a lost primary into the error that the client should see."""
         try:
             return read()

@@ -82,13 +82,13 @@ class _Rows:
         # Copy it now: DuckDB may fetch batches from its own threads.
         self._context = contextvars.copy_context()
 
-    def batches(self) -> Generator[pa.RecordBatch, None, None]:
+    def batches(self) -> Generator[pa.RecordBatch]:
         """Yield the non-empty Arrow batches of all sources."""
         with closing(self._read()) as rows:
             while (batch := self._context.run(next, rows, None)) is not None:
                 yield batch
 
-    def _read(self) -> Generator[pa.RecordBatch, None, None]:
+    def _read(self) -> Generator[pa.RecordBatch]:
         """Run each source's query in turn, and yield its non-empty Arrow batches."""
         for connection, sql in self._sources:
             parameters = parameters_in(sql, self._parameters)

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Mapping, Sequence, Set
 from contextlib import AbstractContextManager
-from typing import TYPE_CHECKING, Any, Literal, NamedTuple, Protocol, TypeAlias
+from typing import TYPE_CHECKING, Any, Literal, NamedTuple, Protocol
 
 from ...lazy import dataclass
 from ...node_requests import Execute
@@ -33,13 +33,13 @@ SHARD = '"duckraft shard"'
 ROW = '"duckraft row"'
 """`Participant.numbered` adds these columns: a row's shard, and a row number that is unique in that shard."""
 
-Mark: TypeAlias = tuple[int, ...]
+type Mark = tuple[int, ...]
 """A mark is a position in a transaction's inserts into one shard. The empty mark is the transaction's start."""
 
-Loader: TypeAlias = Callable[[int, "pa.Schema", Iterator["pa.RecordBatch"]], int]
+type Loader = Callable[[int, pa.Schema, Iterator[pa.RecordBatch]], int]
 """A loader writes a stream of rows to a shard, and returns their count. Each shard may have its own thread."""
 
-ValueWait: TypeAlias = Literal["wait", "skip", "pass"]
+type ValueWait = Literal["wait", "skip", "pass"]
 """`pass` waits like `wait`, but does not keep the lock."""
 
 
@@ -56,7 +56,7 @@ class Scan:
     after: Mark | None = None
 
 
-Scans: TypeAlias = Mapping[int, Scan]
+type Scans = Mapping[int, Scan]
 """This maps shards to scans, all of which have the same columns."""
 
 

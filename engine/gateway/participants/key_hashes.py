@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from itertools import accumulate, pairwise
-from typing import TypeAlias
 
 import numpy as np
 import pyarrow as pa
@@ -29,7 +28,7 @@ from ...transactions.batch_keys import combine_hashes, part_hash_sql, part_hashe
 from ...types import fold, quote_identifier
 from .placed_rows import shard_sql
 
-Shards: TypeAlias = NDArray[np.uint16]
+type Shards = NDArray[np.uint16]
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,7 +58,8 @@ def hash_keys(connect: Connect, table: Table, keys: Sequence[MappedKey], rows: p
     ):
         shard_key = [named[fold(name)] for name in table.shard_key]
         return KeyHashes(
-            combine_hashes(list(map(part_hashes, types, shard_key))), list(map(hash_columns, keys, unique))
+            combine_hashes(list(map(part_hashes, types, shard_key, strict=True))),
+            list(map(hash_columns, keys, unique, strict=True)),
         )
     with connect() as connection:
         return selected_hashes(
@@ -69,7 +69,7 @@ def hash_keys(connect: Connect, table: Table, keys: Sequence[MappedKey], rows: p
 
 def hashes_sql(table: Table, keys: Sequence[MappedKey]) -> str:
     """Return the select list from which `selected_hashes` gets the hashes of a row."""
-    parts = map(part_hash_sql, shard_key_types(table), map(quote_identifier, table.shard_key))
+    parts = map(part_hash_sql, shard_key_types(table), map(quote_identifier, table.shard_key), strict=True)
     return ", ".join([*parts, *(key.row_hash for key in keys)])
 
 
@@ -77,7 +77,8 @@ def selected_hashes(table: Table, columns: Sequence[pa.Array]) -> KeyHashes:
     """Return the hashes in the result of `hashes_sql`."""
     types = shard_key_types(table)
     return KeyHashes(
-        combine_hashes(list(map(part_hashes, types, columns))), list(map(as_uint64, columns[len(types) :]))
+        combine_hashes(list(map(part_hashes, types, columns, strict=False))),
+        list(map(as_uint64, columns[len(types) :])),
     )
 
 

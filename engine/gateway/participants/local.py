@@ -388,7 +388,7 @@ class LocalParticipant:
                     for (shard, scan), rows in zip(scans.items(), found, strict=True)
                 }
                 result = self._scan(table, narrowed, parameters, flushes=flushes)
-                if all(map(KeyMaps.is_unchanged, maps, epochs)):
+                if all(map(KeyMaps.is_unchanged, maps, epochs, strict=True)):
                     return result
         return self._scan(table, scans, parameters, flushes=flushes)
 

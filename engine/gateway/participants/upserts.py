@@ -241,7 +241,7 @@ def _complete_rows(table: Table, described: TableColumns, parts: InsertParts) ->
         rows = listed_values(parts)
         if not rows or any(len(row) != len(given) for row in rows):
             return None
-        query = "VALUES " + ", ".join(f"({', '.join(map(typed, given, row))})" for row in rows)
+        query = "VALUES " + ", ".join(f"({', '.join(map(typed, given, row, strict=False))})" for row in rows)
     values = {name: f"given.c{at}" for at, name in enumerate(given)}
     columns = [
         f"{typed(name, values.get(name))} AS {quote_identifier(known[name].column.name)}" for name in known

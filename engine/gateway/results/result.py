@@ -14,7 +14,7 @@ from functools import partial
 from itertools import islice
 from operator import length_hint
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from ... import interruption
 from ...adapter import duck
@@ -42,7 +42,6 @@ if TYPE_CHECKING:
 
 _READER_STOP_S = 10.0
 
-_T = TypeVar("_T")
 
 LIVE = "SUBSCRIBE"
 """This command tag marks a result that streams events as they happen."""
@@ -395,7 +394,7 @@ class Result:
             return []
         return self._read_cancelably(lambda: self._read(size))
 
-    def _read_cancelably(self, read: Callable[[], _T]) -> _T:
+    def _read_cancelably[T](self, read: Callable[[], T]) -> T:
         """Call `read` as a cancelable operation and return its result."""
         running = self.running
         if running is None:
@@ -430,7 +429,7 @@ class Result:
             self._finish()
         return rows
 
-    def _read_or_end(self, read: Callable[[], _T]) -> _T:
+    def _read_or_end[T](self, read: Callable[[], T]) -> T:
         """Return the result of `read`, and end the stream if it fails."""
         try:
             found = read()

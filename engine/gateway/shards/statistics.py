@@ -261,7 +261,7 @@ def _widened(bounds: Bounds | None, column: str, version: TableVersion | None) -
             is_nullable |= values.null_count > 0
         known = [value for value in extremes if value is not None]
         return Bounds(min(known, default=None), max(known, default=None), is_nullable)
-    except (ValueError, OverflowError, TypeError, NotImplementedError):
+    except ValueError, OverflowError, TypeError, NotImplementedError:
         return None  # The column is generated, or Python cannot represent one of its values.
 
 

@@ -180,7 +180,7 @@ class AlertWatch:
         """Return the keys of the built-in rules that are known to be false, or none if that check fails."""
         try:
             return self.inactive_rules()
-        except (Error, OSError):
+        except Error, OSError:
             return ()  # The affected rules will fail and report the error.
 
     def _evaluates_here(self, key: str) -> bool:

@@ -48,7 +48,7 @@ def free_fraction() -> float | None:
         shares = (_cgroup_free_fraction(*group, total) for group in control_groups("memory"))
         limited = [share for share in shares if share is not None]
         return min(limited) if limited else machine["MemAvailable:"] * 1024 / total
-    except (OSError, KeyError, ValueError, IndexError, ZeroDivisionError):
+    except OSError, KeyError, ValueError, IndexError, ZeroDivisionError:
         return None
 
 

@@ -310,7 +310,7 @@ def _partitioned_union_all(
         and len(placement.keys) == len(placements[0].keys)
         for placement in placements
     ):
-        keys = tuple(map(frozenset.intersection, *(placement.keys for placement in placements)))
+        keys = tuple(map(frozenset.intersection, *(placement.keys for placement in placements), strict=False))
         placement = replace(placement, scheme=scheme, keys=keys) if all(keys) else placement
     return Placed(node.with_inputs(inputs), placement)
 

@@ -497,5 +497,5 @@ def _co_partitioned(join: Join, left: Placement, right: Placement) -> Placement 
         active = tuple(location for location in left.active if location in right.active) or left.active[:1]
         left = replace(left, active=active)
     if join.kind is JoinKind.INNER:
-        return replace(left, keys=tuple(map(frozenset.union, left.keys, right.keys)))
+        return replace(left, keys=tuple(map(frozenset.union, left.keys, right.keys, strict=False)))
     return left

@@ -12,11 +12,9 @@ simulations.
 from __future__ import annotations
 
 from collections.abc import Generator, Sequence
-from typing import Any, TypeVar
+from typing import Any
 
 from ...lazy import dataclass
-
-Answered = TypeVar("Answered")
 
 HOME = ""
 """This name stands for the metadata group, which participates like any group but stores no decisions."""
@@ -141,4 +139,4 @@ class Parallel:
     returns_errors: bool = False
 
 
-Steps = Generator[StepRequest | Parallel, Any, Answered]
+type Steps[Answered] = Generator[StepRequest | Parallel, Any, Answered]

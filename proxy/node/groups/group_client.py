@@ -128,7 +128,7 @@ class GroupClient:
                 rows = session.execute(statement).fetchall()
         return rows
 
-    def ask(self, service: str, request: bytes, timeout_s: float) -> Generator[bytes, None, None]:
+    def ask(self, service: str, request: bytes, timeout_s: float) -> Generator[bytes]:
         """Send a request to the last known primary and yield the response, as `Links.ask` does.
 
         Raises errors.Error, after looking up the current primary for the next call.

@@ -71,6 +71,6 @@ def decompress(packed: bytes | memoryview, limit: int) -> bytes:
         try:
             body: bytes = _CODEC.decompress(memoryview(packed)[_SIZE.size :], size, asbytes=True)
             return body
-        except (OSError, ValueError):
+        except OSError, ValueError:
             pass
     raise OperationalError("protocol violation by the peer: could not decompress a frame", sqlstate="08P01")

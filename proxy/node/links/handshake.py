@@ -78,7 +78,7 @@ class Hello:
                 _number(fields, "newest"),
                 _text(fields, "program"),
             )
-        except (ValueError, TypeError, KeyError, RecursionError):
+        except ValueError, TypeError, KeyError, RecursionError:
             raise violation("malformed greeting") from None
 
 

@@ -66,7 +66,7 @@ def decode_error(body: bytes) -> Error:
     """Return the exception that a peer's ERROR frame carries, or a protocol error if the body is malformed."""
     try:
         return error_of(json.loads(body)["error"])
-    except (ValueError, TypeError, KeyError, AttributeError, RecursionError):
+    except ValueError, TypeError, KeyError, AttributeError, RecursionError:
         return violation("malformed error message")
 
 

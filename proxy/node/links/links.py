@@ -27,7 +27,7 @@ from concurrent.futures import CancelledError
 from contextlib import suppress
 from dataclasses import field, replace
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 from weakref import WeakSet
 
 import uvloop
@@ -46,7 +46,6 @@ from .listener import Listener
 from .services import RequestHandler, Services, SocketHandler
 from .wire import PeerTraffic, Wire
 
-T = TypeVar("T")
 MessageHandler = Callable[[int, bytes], object]
 """A handler gets the sender's number and the payload on the event loop. It must be quick, and may call `send`."""
 
@@ -321,7 +320,7 @@ class Links:
 
         return self._wait_for(dial())
 
-    def _wait_for(self, work: Coroutine[Any, Any, T]) -> T:
+    def _wait_for[T](self, work: Coroutine[Any, Any, T]) -> T:
         """Run a coroutine on the event loop from another thread, and return its result.
 
         Raises OperationalError (57P01) if the node is shutting down.
@@ -402,7 +401,7 @@ class Links:
         if node.link is not None:
             node.link.wake()
 
-    async def _await_unless_silent(
+    async def _await_unless_silent[T](
         self, address: Address, number: int | None, timeout_s: float, work: Coroutine[Any, Any, T]
     ) -> T:
         """Await `work`, and give up only if the node is silent for `timeout_s`.

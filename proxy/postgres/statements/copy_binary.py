@@ -206,7 +206,7 @@ def _decoded(raw: bytes, oid: int, options: InputOptions) -> Any:
     try:
         # HUGEINT has more digits than a parameter of type numeric may.
         return parse_numeric_binary(raw)
-    except (ValueError, struct.error):
+    except ValueError, struct.error:
         raise DataError(
             "incorrect binary data format for a value of type numeric", sqlstate="22P03"
         ) from None

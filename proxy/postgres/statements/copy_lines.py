@@ -204,7 +204,7 @@ class LineReader:
             ]
             if has_backslash:
                 arrays = [self.unescaped(array) for array in arrays]
-        except (pa.ArrowInvalid, ValueError):
+        except pa.ArrowInvalid, ValueError:
             return None  # The exact path reports the error.
         if _has_blank(arrays[0]) and self._newline * 2 in block:
             return None  # An empty line is a row to Arrow, whatever columns there are.

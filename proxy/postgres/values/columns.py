@@ -10,7 +10,7 @@ from __future__ import annotations
 import json
 from collections.abc import Callable, Sequence
 from decimal import Decimal
-from typing import Any, TypeAlias
+from typing import Any
 
 import numpy as np
 import numpy.typing as npt
@@ -27,7 +27,7 @@ _string_to_tzinfo: Any = getattr(pa, "lib").string_to_tzinfo  # noqa: B009  (no 
 pc: Any = pyarrow.compute
 """The functions of this module are generated on import, so type checkers cannot see them."""
 
-Texts: TypeAlias = Any
+type Texts = Any
 """This is a pyarrow.LargeBinaryArray of encoded values, with nulls for NULL."""
 
 _FIRST_DAY, _LAST_DAY = -719_162, 2_932_896

@@ -102,7 +102,7 @@ def _iso_timestamp(value: bytes, oid: int) -> datetime | None:
         if moment is None or moment.tzinfo is None:
             return moment
         return moment.astimezone(UTC) if oid == types.TIMESTAMPTZ else moment.replace(tzinfo=None)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return None
 
 

@@ -102,7 +102,7 @@ class RowEncoder:
         self._kinds = tuple(map(kind_of, columns))
         self._formats = _formats(len(columns), formats)
         declared = (column.declared for column in columns)
-        self._encoders = tuple(map(encoder, self._kinds, self._formats, declared))
+        self._encoders = tuple(map(encoder, self._kinds, self._formats, declared, strict=False))
         self._count = struct.pack("!H", min(len(columns), MAX_COLUMNS))
         self.encoding = json.dumps([[(column.type, column.declared) for column in columns], formats])
         """Another node makes an equal encoder from this text."""

@@ -15,7 +15,7 @@ from collections.abc import Callable
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 
 from duckraft.engine.errors import DataError
 from duckraft.engine.postgres.api import parse_interval, parse_time, parse_timestamp, temporal, types
@@ -27,7 +27,6 @@ Encoder = Callable[[Any], bytes]
 
 _POSTGRES_EPOCH_DAYS = 10_957
 _POSTGRES_EPOCH_US = _POSTGRES_EPOCH_DAYS * temporal.DAY_US
-_T = TypeVar("_T")
 _MICROSECOND = timedelta(microseconds=1)
 _oid = struct.Struct("!I").pack
 
@@ -79,11 +78,11 @@ def _numeric_text(value: Any) -> bytes:
     return numeric_text(value).encode()
 
 
-def _parsed(parse: Callable[[str], _T], text: str) -> _T:
+def _parsed[T](parse: Callable[[str], T], text: str) -> T:
     """Parse DuckDB's text for a date, time or interval. Raises DataError (22008)."""
     try:
         return parse(text)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         raise DataError(f'"{text}" cannot be represented in PostgreSQL format', sqlstate="22008") from None
 
 

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 from functools import cache, lru_cache
-from typing import TypeVar
 
 from duckraft.engine.errors import OperationalError
 
@@ -27,7 +26,6 @@ _VARINT_BYTES = 10
 _ELEMENT_BYTES = 64
 """This is Python's approximate overhead per list element."""
 
-_T = TypeVar("_T")
 
 Bytes = bytes | memoryview
 
@@ -199,18 +197,18 @@ class Reader:
         except UnicodeDecodeError:
             raise self.error("a string is not valid UTF-8") from None
 
-    def repeated(self, count: int, read_item: Callable[[], _T]) -> tuple[_T, ...]:
+    def repeated[T](self, count: int, read_item: Callable[[], T]) -> tuple[T, ...]:
         """Read `count` elements by calling `read_item` for each."""
         if count > self.left:
             raise self.error(f"expected {count} elements, but {self.left} bytes are left")
         self.charge(count * _ELEMENT_BYTES)
         return tuple(read_item() for _ in range(count))
 
-    def listed(self, read_item: Callable[[], _T]) -> tuple[_T, ...]:
+    def listed[T](self, read_item: Callable[[], T]) -> tuple[T, ...]:
         """Read a length-prefixed list by calling `read_item` for each element."""
         return self.repeated(self.unsigned(), read_item)
 
-    def pair(self, value: Callable[[], _T]) -> tuple[str, _T]:
+    def pair[T](self, value: Callable[[], T]) -> tuple[str, T]:
         """Read a map entry that has a string key."""
         key = self.expect(0, "a pair").text()
         self.expect(1, "a pair")

@@ -163,7 +163,7 @@ def as_parquet(reader: Reader, members: Sequence[pa.Array], valid: Valid) -> pa.
             _ParquetEncoder(reader, *row).encoded() if valid is None or valid[at] else None
             for at, row in enumerate(rows)
         ]
-    except (IndexError, TypeError, AttributeError):  # An index is out of range or points to a NULL.
+    except IndexError, TypeError, AttributeError:  # An index is out of range or points to a NULL.
         raise reader.error("the parts of a VARIANT are inconsistent") from None
     return pa.array(trees, arrow_type(VARIANT))
 

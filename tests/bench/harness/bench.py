@@ -23,7 +23,6 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import replace
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import TypeVar
 
 import click
 
@@ -40,8 +39,6 @@ from .worker import Worker
 THREADS = os.cpu_count() or 1
 SMALL_NODES = {"threads": 1, "memory_limit": "900MB", "shards": 4}
 """Scenarios with many nodes pass these resources to `Bench.serve`, so that all fit on one machine."""
-
-_T = TypeVar("_T")
 
 
 class Bench(ExitStack):
@@ -61,7 +58,7 @@ class Bench(ExitStack):
         earlier = [replace(one, commit=self.commit) for one in chosen if self.commit and not one.is_peer]
         return [*chosen, *earlier]
 
-    def turns(self, contestants: Iterable[_T], runs: int | None = None) -> Iterator[_T]:
+    def turns[T](self, contestants: Iterable[T], runs: int | None = None) -> Iterator[T]:
         """Yield each contestant once per run. Every other run is in reverse order, which cancels a steady drift."""
         contestants = list(contestants)
         for run in range(runs or self.runs):

@@ -76,7 +76,7 @@ class Results:
             )
             previous = entry["figure"]
         widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
-        return "\n".join("  ".join(map(str.ljust, row, widths)).rstrip() for row in rows)
+        return "\n".join("  ".join(map(str.ljust, row, widths, strict=False)).rstrip() for row in rows)
 
     def _ratios(self, series: Series) -> dict[str, float]:
         own, all_series = series.contestant, self._figures[series.figure].values()

@@ -79,7 +79,7 @@ def difference(expected: Answer, got: Answer, ordered_by: Sequence[int] = ()) ->
                 return f"row {number} has {right[column]!r} in the order instead of {left[column]!r}"
     pairs = zip(sorted(expected.rows, key=_sort_key), sorted(got.rows, key=_sort_key), strict=True)
     for left, right in pairs:
-        if not all(map(_same_value, left, right)):
+        if not all(map(_same_value, left, right, strict=True)):
             return f"{right!r} instead of {left!r}"
     return None
 
@@ -109,7 +109,9 @@ def differs_only_in_ties(expected: Answer, got: Answer, unlimited: Answer, order
         return False
     candidates = list(unlimited.rows)
     for left, right in zip(expected.rows, got.rows, strict=True):
-        found = next((at for at, row in enumerate(candidates) if all(map(_same_value, row, right))), None)
+        found = next(
+            (at for at, row in enumerate(candidates) if all(map(_same_value, row, right, strict=True))), None
+        )
         if found is None or not all(_same_value(left[column], right[column]) for column in ordered_by):
             return False
         del candidates[found]

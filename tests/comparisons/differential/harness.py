@@ -221,7 +221,7 @@ def _same(left: object, right: object) -> bool:
             return math.isnan(left) and math.isnan(right)
         return math.isclose(left, right, rel_tol=RELATIVE_TOLERANCE)
     if isinstance(left, (list, tuple)) and isinstance(right, (list, tuple)):
-        return len(left) == len(right) and all(map(_same, left, right))
+        return len(left) == len(right) and all(map(_same, left, right, strict=True))
     if isinstance(left, dict) and isinstance(right, dict):
         return _same(list(left.items()), list(right.items()))
     return left == right

@@ -75,7 +75,7 @@ def _outcome(session, sql, parameters=None):
         result = session.execute(sql, parameters)
         has_rows = isinstance(session, duckdb.DuckDBPyConnection) or result.columns
         return Counter(result.fetchall() if has_rows else [(result.rowcount,)])
-    except (IntegrityError, duckdb.ConstraintException):
+    except IntegrityError, duckdb.ConstraintException:
         return "violation"
 
 

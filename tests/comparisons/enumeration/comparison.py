@@ -214,5 +214,5 @@ def _is_same(theirs: str | None, ours: str | None, their_oid: int, our_oid: int)
         if {their_oid, our_oid} & {_REAL, _DOUBLE}:
             return math.isclose(float(theirs), float(ours), rel_tol=2e-7 if their_oid == _REAL else 1e-14)
         return their_oid == _NUMERIC and Decimal(theirs) == Decimal(ours)
-    except (ValueError, ArithmeticError):
+    except ValueError, ArithmeticError:
         return False

@@ -82,7 +82,7 @@ def _attempt(way: Callable, connection: psycopg.Connection, spelling: Spelling) 
     """Return the distinct values that a server has read, or None if it has rejected the text."""
     try:
         result = way(connection, spelling).pgresult
-    except (psycopg.DataError, psycopg.NotSupportedError):
+    except psycopg.DataError, psycopg.NotSupportedError:
         return None
     return {result.get_value(row, 0) for row in range(result.ntuples)}
 

@@ -127,7 +127,7 @@ def _wait_until_writable(client: Any, process: subprocess.Popen[bytes]) -> bool:
             for _ in range(3):  # Once it has a volume, it delays or fails writes until it has run for 15 s.
                 client.put_object(Bucket=BUCKET, Key="ready", Body=b"yes")
                 time.sleep(0.1)
-        except (exceptions.BotoCoreError, exceptions.ClientError):
+        except exceptions.BotoCoreError, exceptions.ClientError:
             time.sleep(0.05)
         else:
             return True

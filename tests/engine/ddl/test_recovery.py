@@ -54,7 +54,7 @@ def outcomes(folder: Path, before: list[str], statement: str, check: list[str]) 
     job = {"directory": str(folder / "db"), "before": before, "statement": statement, "check": check}
     script = folder / "job.json"
     script.write_text(json.dumps(job))
-    # From 3.12 on, Python warns of a fork beside the idle threads of NumPy and Arrow.
+    # Python warns of a fork beside the idle threads of NumPy and Arrow.
     command = [sys.executable, "-W", "ignore:This process", crash.__file__, script]
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     assert (done.returncode, done.stderr) == (0, "")

@@ -139,7 +139,7 @@ def answer(run: Callable[[], object]) -> object:
     """Return the result, or a marker if it fails."""
     try:
         return run()
-    except (Error, duckdb.Error):
+    except Error, duckdb.Error:
         return "error"
 
 

@@ -438,7 +438,7 @@ def _busy_session(locks: Locks, guarded: _Guarded, number: int, written: list[in
                     guarded.read(index)
                 if owner == session:
                     locks.release(session, (index,), mode)
-        except (DeadlockError, LockTimeoutError, QueryCanceledError):
+        except DeadlockError, LockTimeoutError, QueryCanceledError:
             pass
         finally:
             running.leave()

@@ -11,7 +11,6 @@ import time
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
-from typing import TypeVar
 
 from duckraft.engine.errors import Error
 
@@ -20,7 +19,6 @@ from .processes import WAIT_TIMEOUT_S, Cluster, Node
 
 REPLICAS = 3
 
-_T = TypeVar("_T")
 _POLL_S, _QUERY_TIMEOUT_S = 0.2, 2.0
 _DUPLICATE_OBJECT = "42710"
 _FOLDER = re.compile(r"/groups/(\w+)/")
@@ -81,7 +79,7 @@ class Groups:
                     raise
         (self._ids[name],) = self._until(lambda: _processes(first).keys() - self._ids.values() or None)
 
-    def _until(self, found: Callable[[], _T | None]) -> _T:
+    def _until[T](self, found: Callable[[], T | None]) -> T:
         ends_at = time.monotonic() + WAIT_TIMEOUT_S
         while True:
             if self.nodes:

@@ -19,18 +19,16 @@ import threading
 from collections.abc import Callable, Coroutine
 from contextlib import closing, suppress
 from functools import partial
-from typing import TypeAlias, TypeVar
 
 from .network_faults import ANY, Action, Direction, Fault, NetworkFaults, Trigger
 
 CLIENT = "client"
 """This is the name of any connecting peer that is not a node."""
 
-NameOf: TypeAlias = Callable[[bytes], str]
+type NameOf = Callable[[bytes], str]
 """This callback names the connecting peer, given the first bytes of its connection."""
 
-_T = TypeVar("_T")
-_Chunk: TypeAlias = tuple[float, bytes | None]
+type _Chunk = tuple[float, bytes | None]
 """This pairs a delivery time with data, which is b"" at the end of the stream and None for a connection reset."""
 
 _READ_BYTES = 1 << 16
@@ -158,7 +156,7 @@ class Links:
         while self.ways.is_held(direction):
             await self._changed.wait()
 
-    def _run(self, work: Coroutine[object, object, _T]) -> _T:
+    def _run[T](self, work: Coroutine[object, object, T]) -> T:
         return asyncio.run_coroutine_threadsafe(work, self._loop).result(_DEADLINE_S)
 
     def _call(self, function: Callable[[], None]) -> None:

@@ -13,12 +13,11 @@ import time
 from collections import Counter
 from collections.abc import Callable, Sequence
 from enum import StrEnum
-from typing import TypeAlias
 
 from .groups import Groups
 from .processes import Cluster, Node
 
-Report: TypeAlias = Callable[[str], None]
+type Report = Callable[[str], None]
 
 _MAX_INTERVAL_S = 1.0
 _MAX_FAULT_S = 3.0

@@ -8,11 +8,10 @@ from __future__ import annotations
 import threading
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import TypeAlias
 
 ANY = "*"
 
-Action: TypeAlias = Callable[[str, str], object]
+type Action = Callable[[str, str], object]
 """An `Action` runs at a position in a stream, and gets the names of its source and target."""
 
 

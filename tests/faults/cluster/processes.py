@@ -23,7 +23,6 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TypeAlias
 
 from duckraft.engine.consensus.coordination.groups import node_of_member
 from duckraft.engine.errors import Error
@@ -92,7 +91,7 @@ class NodeConfig:
         return f"duckraft://{self.lines}?sslmode=disable&connect_timeout={timeout_s:g}"
 
 
-Program: TypeAlias = Callable[[NodeConfig], Sequence[str]]
+type Program = Callable[[NodeConfig], Sequence[str]]
 """A `Program` returns the `duckraft` arguments that start a node with the given files and addresses."""
 
 

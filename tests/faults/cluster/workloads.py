@@ -14,7 +14,6 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from dataclasses import dataclass
 from functools import partial
-from typing import TypeAlias
 
 from duckraft.engine.types import Row
 from tests.faults.isolation import bank, keys, runner
@@ -60,9 +59,9 @@ class WorkloadContext:
         return self.cluster["n1"].ask(self.groups.spread(sql) if sql.startswith("CREATE TABLE") else sql)
 
 
-Audit: TypeAlias = Callable[[], tuple[str, list[str]]]
+type Audit = Callable[[], tuple[str, list[str]]]
 """An `Audit` runs once the cluster is healthy again, and returns a summary line and a list of violations."""
-Work: TypeAlias = Callable[[threading.Event], Audit]
+type Work = Callable[[threading.Event], Audit]
 """This function runs a workload until the event is set, and returns its `Audit`."""
 
 

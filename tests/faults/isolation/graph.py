@@ -10,7 +10,6 @@ from collections import deque
 from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass
 from enum import Enum
-from typing import TypeVar
 
 from .history import Key
 
@@ -43,8 +42,6 @@ Path = tuple[Edge, ...]
 
 State = tuple[int, bool]
 """A state is a node, and whether an rw edge led to it."""
-
-_State = TypeVar("_State")
 
 
 class Graph:
@@ -117,13 +114,13 @@ class Graph:
         return _search(start, lambda state: state == goal, onward)
 
 
-def _search(
-    start: _State,
-    is_goal: Callable[[_State], bool],
-    onward: Callable[[_State], Iterable[tuple[_State, Edge]]],
+def _search[StateT](
+    start: StateT,
+    is_goal: Callable[[StateT], bool],
+    onward: Callable[[StateT], Iterable[tuple[StateT, Edge]]],
 ) -> Path | None:
     """Search breadth-first, and return the edges of a shortest non-empty path from `start` to a goal, or None."""
-    predecessors: dict[_State, tuple[_State, Edge]] = {}
+    predecessors: dict[StateT, tuple[StateT, Edge]] = {}
     queue = deque([start])
     while queue:
         state = queue.popleft()

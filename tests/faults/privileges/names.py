@@ -9,11 +9,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from random import Random
-from typing import TypeVar
 
 from .world import FILES, GRANTED
-
-T = TypeVar("T")
 
 _VIEW_DEPENDENCIES = {
     "v": ("pub1",),
@@ -81,7 +78,7 @@ class RandomChoices:
         """Return True with the probability `share`."""
         return self.random.random() < share
 
-    def of(self, choices: Sequence[T]) -> T:
+    def of[T](self, choices: Sequence[T]) -> T:
         """Return a random element of `choices`."""
         return self.random.choice(choices)
 

@@ -539,7 +539,7 @@ _WAIT = object()
 
 def _with_replica_reads(
     steps: Steps[None], groups: Sequence[str], found: dict[str, Sequence[Change]], *, is_late: bool
-) -> Generator[Any, Any, None]:
+) -> Generator[Any, Any]:
     """Run the snapshot protocol, reading replicas of `groups` after each commit pause begins, as the engine does."""
     resume = partial(steps.send, None)
     while True:
@@ -559,7 +559,7 @@ def _with_replica_reads(
             resume = partial(steps.send, answer)
 
 
-def _decided_first(steps: Steps[Sequence[str]]) -> Generator[Any, Any, None]:
+def _decided_first(steps: Steps[Sequence[str]]) -> Generator[Any, Any]:
     """Run a two-phase commit in the wrong order, with the decision before the prepares."""
     noted = next(steps)
     yield noted

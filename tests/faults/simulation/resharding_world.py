@@ -12,7 +12,6 @@ from collections import Counter
 from collections.abc import Callable, Collection, Generator, Iterable, Mapping
 from dataclasses import dataclass, field
 from enum import Enum, auto
-from typing import TypeVar
 
 from duckraft.engine.transactions.distributed.steps import HOME
 
@@ -20,8 +19,7 @@ from .events import Events, Violation
 from .resharding_faults import Bug
 from .resharding_sites import KEYS, Layout, Route, Row, Site, VisibleState
 
-Found = TypeVar("Found")
-Actor = Generator[float, None, Found]
+type Actor[Found] = Generator[float, None, Found]
 
 GROUPS = ("b", "c", "d")
 FAULTS_END_S = 2.0

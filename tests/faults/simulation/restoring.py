@@ -100,7 +100,7 @@ class Simulation:
     def _skew_us(self) -> int:
         return self._random.randint(-_SKEW_US, _SKEW_US)
 
-    def _transact(self, transaction: str) -> Generator[None, None, None]:
+    def _transact(self, transaction: str) -> Generator[None]:
         """Commit a transaction in random groups, yielding between steps so that others can interleave."""
         node = f"n{self._random.randrange(_NODES)}"
         changed = self._changed[transaction] = self._random.sample(

@@ -227,7 +227,7 @@ class Simulation:
         try:
             self._rng.choices(steps, (4, 2, 3, 1, 4, 2))[0]()
             self._check(self._node)
-        except (KilledError, Error):
+        except KilledError, Error:
             if not self._is_killed:
                 raise
         if self._is_killed:

@@ -97,7 +97,7 @@ class Transcript:
         while True:
             try:
                 text = self._read()
-            except (OSError, AssertionError):
+            except OSError, AssertionError:
                 break
             written = self._lines[index] if index < len(self._lines) else ""
             found.append(written if written and _fits(written[2:], text) else f"< {text}")

@@ -4,15 +4,11 @@ from __future__ import annotations
 
 import contextvars
 from collections.abc import Callable, Sequence
-from typing import TypeVar
 
 from ....threads import start_thread
 
-Given = TypeVar("Given")
-Found = TypeVar("Found")
 
-
-def run_in_parallel(run: Callable[[Given], Found], items: Sequence[Given]) -> list[Found]:
+def run_in_parallel[Given, Found](run: Callable[[Given], Found], items: Sequence[Given]) -> list[Found]:
     """Call `run` on all items in parallel and return the results. The first error is raised once all calls end."""
     results: dict[int, Found] = {}
     errors: list[BaseException] = []

@@ -17,7 +17,7 @@ import time
 import zlib
 from collections.abc import Callable, Collection, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from ....errors import Error
 from ....executor.remote.group_sessions import GroupSessions, is_node_unavailable
@@ -32,7 +32,6 @@ if TYPE_CHECKING:
     from ....executor.context import Context
     from ....gateway.gateway import Gateway
 
-Found = TypeVar("Found")
 
 LARGE_BYTES = 32 << 20
 """From this size on, the read takes longer than synchronizing a replica with the primary's snapshot."""
@@ -89,7 +88,7 @@ def nearest(context: Context, sessions: GroupSessions, group: str) -> str | None
     return near[zlib.crc32(session.encode()) % len(near)] if near else None
 
 
-def read_from_replica(
+def read_from_replica[Found](
     context: Context, sessions: GroupSessions, group: str, read: Callable[[GroupSessions], Found]
 ) -> Found | None:
     """Run `read` on a possibly stale replica. Return None if the primary must read instead. Raises errors.Error."""

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Generator, Iterator
 from contextlib import closing, contextmanager
-from typing import Any, TypeVar
+from typing import Any
 
 from .... import node_requests
 from ....errors import Error, IntegrityError, LockTimeoutError, OperationalError
@@ -21,7 +21,6 @@ from ....retry import Retry
 from ....tasks import BLOCKING, Task, complete, complete_all
 from ....transactions.distributed.steps import (
     AbortIfUndecided,
-    Answered,
     Commit,
     End,
     IsDecided,
@@ -34,8 +33,6 @@ from ....transactions.distributed.steps import (
     Vote,
 )
 
-Asked = TypeVar("Asked")
-
 DECISIONS = (
     "CREATE TABLE IF NOT EXISTS group_decisions"
     " (id VARCHAR PRIMARY KEY, is_committed BOOLEAN, decided_at TIMESTAMPTZ DEFAULT now())"
@@ -43,7 +40,9 @@ DECISIONS = (
 _BUSY_TIMEOUT_S, _RETRY_INTERVAL_S = 5.0, 0.002
 
 
-def drive_blocking(steps: Generator[Asked, Any, Answered], perform: Callable[[Asked], object]) -> Answered:
+def drive_blocking[Asked, Answered](
+    steps: Generator[Asked, Any, Answered], perform: Callable[[Asked], object]
+) -> Answered:
     """Run a generator of protocol steps in this thread, answering each by `perform`, and return its result."""
 
     def ask_here(step: Asked) -> Task[object]:
@@ -53,7 +52,9 @@ def drive_blocking(steps: Generator[Asked, Any, Answered], perform: Callable[[As
     return complete(drive(steps, ask_here))
 
 
-def drive(steps: Generator[Any, Any, Answered], perform: Callable[[Any], Task[object]]) -> Task[Answered]:
+def drive[Answered](
+    steps: Generator[Any, Any, Answered], perform: Callable[[Any], Task[object]]
+) -> Task[Answered]:
     """Run a commit or snapshot protocol to its end, and return its result. Raises errors.Error.
 
     `perform` (`perform_step` or a wrapper) performs each step, whose answer or error goes back to the protocol.

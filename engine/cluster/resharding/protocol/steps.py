@@ -14,11 +14,9 @@ error ends the attempt, so a step whose answer was lost is never repeated.
 from __future__ import annotations
 
 from collections.abc import Generator, Hashable, Mapping, Sequence
-from typing import Any, TypeVar
+from typing import Any
 
 from ....lazy import dataclass
-
-Answered = TypeVar("Answered")
 
 Written = Mapping[int, frozenset[Hashable] | None]
 """This maps each family to the shard keys whose rows may have changed. None means any key."""
@@ -135,4 +133,4 @@ class BackOff:
 
 
 Ask = Claim | Take | Compare | Read | Write | Fence | Unfence | Decide | Swap | Conclude | BackOff
-Steps = Generator[Ask, Any, Answered]
+type Steps[Answered] = Generator[Ask, Any, Answered]

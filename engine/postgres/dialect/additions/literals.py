@@ -106,7 +106,7 @@ def without_plain_rows(context: Context, sql: str) -> str | None:
     listed = find_value_list(sql, with_defaults=True)
     if listed is None or listed.start != offset or len(listed.cells) != len(kinds):
         return None
-    is_each_plain = all(map(_is_plain_column, kinds, listed.cells, listed.strings_by_column()))
+    is_each_plain = all(map(_is_plain_column, kinds, listed.cells, listed.strings_by_column(), strict=False))
     return f"{sql[: listed.sample_start]} {sql[listed.end :]}" if is_each_plain else None
 
 

@@ -30,7 +30,7 @@ def _abbreviations(zone: str) -> tuple[tuple[str, str], ...]:
     """Return a zone's pairs of `strftime` offset and abbreviation, or none if the system does not know it."""
     try:
         place = ZoneInfo(zone)
-    except (ZoneInfoNotFoundError, ValueError):
+    except ZoneInfoNotFoundError, ValueError:
         return ()
     found: dict[str, str] = {}
     for year in _YEARS:

@@ -201,7 +201,7 @@ def _stride_us(text: str) -> int:
     """Return the length of an interval, or 0 unless it is valid, positive and without months."""
     try:
         months, days, micros = parse_interval(text)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return 0
     return 0 if months else max(days * DAY_US + micros, 0)
 

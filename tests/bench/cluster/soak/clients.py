@@ -87,7 +87,7 @@ class Client:
                     answer = api.post("tables/orders", "\n".join(batch.json()), idempotency_key=batch.number)
                 assert answer.status in (200, 503), answer.body
                 error = "" if answer.status == 200 else answer.error[1]
-            except (OSError, HTTPException):
+            except OSError, HTTPException:
                 error = _LOST
             self._soak.timings.append(Timing("http", node, began_s, time.monotonic() - began_s, error))
             batch.acknowledged += not error

@@ -5,12 +5,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from random import Random
-from typing import TypeVar
 
 from .schema import Column, Schema
 from .values import TYPES, literal, parameter_value
 
-_T = TypeVar("_T")
 MAX_PARAMETERS = 6
 
 
@@ -50,7 +48,7 @@ class Maker:
         """Return True with the given probability."""
         return self.random.random() < share
 
-    def choose(self, values: Sequence[_T]) -> _T:
+    def choose[T](self, values: Sequence[T]) -> T:
         """Return a random element of a sequence."""
         return self.random.choice(values)
 

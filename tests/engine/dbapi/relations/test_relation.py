@@ -47,7 +47,7 @@ def outcome(connection: Any, start: str, steps: list[tuple[Any, ...]]) -> Any:
             if method == "order" and "ALL" not in arguments[0] and len(relation.columns) > 2:
                 is_ordered = len(set(relation.project("k, v").fetchall())) == len(relation)
         rows = relation.fetchall()
-    except (duckdb.BinderException, duckraft.BinderException):
+    except duckdb.BinderException, duckraft.BinderException:
         return "not bound"
     return relation.columns, len(relation), rows if is_ordered else sorted(rows, key=repr)
 

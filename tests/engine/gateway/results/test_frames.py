@@ -57,7 +57,7 @@ def comparable(value: Any) -> Any:
 def outcome(take: Callable[[], Any]) -> Any:
     try:
         return comparable(take())
-    except (Error, duckdb.Error):
+    except Error, duckdb.Error:
         return "refused"
 
 

@@ -29,7 +29,11 @@ class Model:
 
     def state(self) -> State:
         names = list(dict.fromkeys(name for _, name in self.places))
-        return state(self.nodes, self.groups, Table("t", "range", tuple(map(self._shard, range(99), names))))
+        return state(
+            self.nodes,
+            self.groups,
+            Table("t", "range", tuple(map(self._shard, range(99), names, strict=False))),
+        )
 
     def settle(self) -> list[str]:
         """Follow all advice, and return the statements."""
