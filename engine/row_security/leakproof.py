@@ -33,7 +33,7 @@ _SYNONYMS = {
     "TIMESTAMP WITHOUT TIME ZONE": "TIMESTAMP",
 }
 _ISO_TIME = re.compile(
-    r"\d{4}-\d\d-\d\d(?:[ T]\d\d:\d\d:\d\d(?:\.\d{1,6})?(?:Z|[+-][01]\d(?::[0-5]\d)?)?)?", re.ASCII
+    r"\d{4}-\d\d-\d\d(?:[ T](?!24)\d\d:\d\d:\d\d(?:\.\d{1,6})?(?:Z|[+-][01]\d(?::[0-5]\d)?)?)?", re.ASCII
 )
 _UNIT = "(?:SECOND|MINUTE|HOUR|DAY|WEEK|MONTH|YEAR)S?"
 

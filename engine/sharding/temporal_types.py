@@ -25,6 +25,8 @@ _EPOCH_UTC = datetime(1970, 1, 1, tzinfo=UTC)
 _DAY_US = 86_400_000_000
 _FIRST_DAY = (date(2, 1, 1) - date(1970, 1, 1)).days
 _LAST_DAY = (date(9998, 12, 31) - date(1970, 1, 1)).days
+_TIME = r"(?!24)[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,6})?"
+"""Python reads 24:00:00 as 00:00:00, which is another key, and accepts it after a date that does not exist."""
 
 
 class _Calendar(KeyType):
@@ -108,7 +110,7 @@ class TimestampType(_Calendar):
 
     first = _FIRST_DAY * _DAY_US
     last = (_LAST_DAY + 1) * _DAY_US - 1
-    _TEXT = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}([ T][0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,6})?)?")
+    _TEXT = re.compile(f"[0-9]{{4}}-[0-9]{{2}}-[0-9]{{2}}([ T]{_TIME})?")
     _ZONED_TEXT = re.compile(_TEXT.pattern.removesuffix("?") + r"(Z|[+-][0-9]{2}(:[0-9]{2})?)")
 
     def __init__(self, name: str) -> None:
@@ -173,7 +175,7 @@ class TimeType(KeyType):
     """The canonical form of TIME and TIME_NS is microseconds since midnight. The client returns 24:00:00 as text."""
 
     discrete = True
-    _TEXT = re.compile(r"[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,6})?")
+    _TEXT = re.compile(_TIME)
 
     def canonical(self, value: Value) -> int:
         """Return a time without a zone as microseconds since midnight. Raises DataError for other values."""

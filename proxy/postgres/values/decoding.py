@@ -54,7 +54,8 @@ _FLAT_HEADER = struct.Struct("!iiIi4x")
 _STRING_TYPES = (types.TEXT, types.VARCHAR)
 _SKIP_JSON = msgspec.json.Decoder(msgspec.Raw).decode
 _PLAIN_INTEGERS = re.compile(rb"\{-?[0-9]{1,19}+(?>,-?[0-9]{1,19}+)*+\}").fullmatch
-_PLAIN_TIMESTAMP = re.compile(PLAIN_TIMESTAMP.encode()).fullmatch
+_PLAIN_TIMESTAMP = re.compile(f"(?!.{{11}}24){PLAIN_TIMESTAMP}".encode()).fullmatch
+"""Python would accept 24:00:00 after a date that does not exist."""
 _PLAIN_INTEGER = re.compile(rb"-?\d{1,19}").fullmatch
 
 

@@ -34,6 +34,7 @@ def test_comparisons_with_constants_of_the_same_kind_are_leakproof(condition):
             "u.n = 1",
         ),
         *("n + 1 = 2", "n = 1 OR true", "n IS NULL", "at = '2026-02-30'", "at = '2026-01-01'::TIMESTAMP_NS"),
+        "at = '2026-01-00 24:00:00'",
         *("at < now() + INTERVAL 999999 YEAR", "at < date_trunc('x', now())", "n IN (1) IN (s)"),
     ],
 )
