@@ -203,7 +203,7 @@ def test_modules_and_functions_named_in_the_architecture_docs_exist() -> None:
     source = "".join(path.read_text() for top in ("engine", "shell") for path in (ROOT / top).rglob("*.py"))
     functions = set(re.findall(r"`(?:\w+\.)*(\w+)\(\)`", page))
     assert len(functions) > 20
-    assert sorted(name for name in functions if f"def {name}(" not in source) == []
+    assert sorted(name for name in functions if not re.search(rf"def {name}[(\[]", source)) == []
 
 
 def test_every_page_is_in_the_index() -> None:

@@ -37,7 +37,7 @@ from duckraft.engine.transactions.distributed.steps import HOME
 
 from .resharding_faults import Bug
 from .resharding_sites import Route, Row, bucket_of
-from .resharding_world import Actor, Found, Stage, Task, World
+from .resharding_world import Actor, Stage, Task, World
 
 KINDS = ("Claim", "Take", "Write", "Fence", "Unfence", "Decide", "Swap", "Conclude", "Drop")
 FAULTS = ("request lost", "request late", "answer lost", "stalled", "deposed", "site lost")
@@ -297,7 +297,7 @@ class Mover:
 
     # Request delivery
 
-    def _send(
+    def _send[Found](
         self, kind: str, name: str, act: Callable[[], Found], alone: Callable[[], Any] = lambda: None
     ) -> Actor[Found]:
         """Deliver a request to a site, subject to injected faults, and return its response. Raises errors.Error.
