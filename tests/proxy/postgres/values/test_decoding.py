@@ -104,6 +104,7 @@ def test_intervals_keep_their_months_and_days(text: str, shown: str) -> None:
         (types.DATE, 0, b"2020-02-30", "22008"),
         (types.DATE, 0, b"soon", "22007"),
         (types.TIME, 0, b"24:00:01", "22008"),
+        (types.TIMESTAMP, 0, b"2020-01-00 24:00:00", "22008"),
         (types.INTERVAL, 0, b"1 fortnight", "22007"),
         (types.UUID, 0, b"1234", "22P02"),
         (types.TEXT, 0, b"\xff", "22021"),
