@@ -226,7 +226,7 @@ class Sharding:
     def _shard_rows(self, tables: Sequence[Table | DistributedTable]) -> list[Row]:
         """Return the rows of `duckraft.shards` for these tables."""
         local_tables = [table for table in tables if isinstance(table, Table)]
-        with self._gateway.internal_connection(about_rows=False) as connection:
+        with self._gateway.internal_connection() as connection:
             rows = shard_rows(self._gateway, connection, local_tables)
         return rows + distributed_shard_rows(
             self._gateway, [table for table in tables if isinstance(table, DistributedTable)]

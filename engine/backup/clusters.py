@@ -206,7 +206,7 @@ def _resolve_prepared(directories: Mapping[str, Path], scratch: ScratchDatabase)
     prepared: dict[str, list[str]] = {}
     decided: set[str] = set()
     for group, directory in directories.items():
-        with scratch.opened(directory) as gateway, gateway.internal_connection() as connection:
+        with scratch.opened(directory) as gateway, gateway.flushed_connection() as connection:
             prepared[group] = [
                 name for name in gateway.transactions.prepared.names if name.startswith(PREFIX)
             ]

@@ -80,7 +80,7 @@ def scratch_database(gateway: Gateway) -> Iterator[ScratchDatabase]:
 
     It is in the running database's scratch directory. Raises errors.Error.
     """
-    with gateway.internal_connection(about_rows=False) as connection:
+    with gateway.internal_connection() as connection:
         ((threads, memory_bytes),) = duck.rows(connection, _LIMITS)
     folder = gateway.scratch.path / f"restore-{uuid.uuid4().hex}"
     try:

@@ -233,6 +233,10 @@ class Catalog:
         """Return the table, distributed or not, with this lowercase (schema, name), which must exist."""
         return self.grouped[key].table if key in self.grouped else self.tables[key]
 
+    def shards_of(self, keys: Iterable[Key]) -> set[int]:
+        """Return the database shards that store some tables. Other objects and distributed tables have none."""
+        return {number for key in keys if key in self.tables for number in self.tables[key].placements}
+
     def listed_tables(self) -> Iterator[Table]:
         """Yield all tables, distributed or not, sorted by name, except those being created or dropped."""
         found = {key: table for key, table in self.tables.items() if table.state is TableState.READY}

@@ -96,7 +96,7 @@ def _next_batch(
 def _configure(gateway: Gateway, session: PrimarySession) -> None:
     """Set a TTL job's session to the default settings, and to fail rather than miss rows that a policy hides."""
     session.execute("SET row_security = off")
-    with gateway.internal_connection(about_rows=False) as connection:
+    with gateway.internal_connection() as connection:
         changed = without_time(current_overrides(connection))
     for name, _ in changed:
         session.execute(f"SET SESSION {name} = {quote_string(BASELINE[name])}")

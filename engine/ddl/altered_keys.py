@@ -117,7 +117,7 @@ class AlteredKeys:
         if not (self.foreign or self.unique or self.retyped):
             return table
         finder = Finder(gateway, connections, writers)
-        with gateway.internal_connection(about_rows=False) as reader:
+        with gateway.internal_connection() as reader:
             connection = reader if writers is None else writers[table.placements[0]].connection
             taken = [constraint.name for constraint in constraints_of(connection, table)]
             if self.unique:
@@ -304,7 +304,7 @@ def _drop(context: Context, table: Table, alteration: Alteration) -> bool:
 
 def _rename(gateway: Gateway, table: Table, before: str, new_name: str) -> bool:
     """Rename a constraint in the catalog. Return False if the table's groups have it and must rename it."""
-    with gateway.internal_connection(about_rows=False) as connection:
+    with gateway.internal_connection() as connection:
         names = [constraint.name for constraint in constraints_of(connection, table)]
     after = free_name(table, new_name, "", names)
 

@@ -46,7 +46,7 @@ def with_key_positions_updated(gateway: Gateway, connection: duck.Connection, ta
     if not any(declared.checks_before for _, declared in local_constraints(table)):
         return table
     left = {constraint.text for constraint in constraints_of(connection, table)}
-    with gateway.internal_connection(about_rows=False) as before:
+    with gateway.internal_connection() as before:
         stays = [constraint.text in left for constraint in constraints_of(before, table)]
     keys = (
         replace(key, declaration=replace(declared, checks_before=sum(stays[: declared.checks_before])))

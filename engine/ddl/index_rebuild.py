@@ -103,8 +103,8 @@ def _violation(gateway: Gateway, table: Table, key: UniqueKey, definition: Defin
 
     Raises errors.Error if the definition itself is invalid.
     """
-    gateway.transactions.flush_memtables()
-    with gateway.internal_connection(about_rows=False) as connection:
+    gateway.transactions.flush_memtables(table.shard_numbers)
+    with gateway.internal_connection() as connection:
         duck.begin(connection)  # Closing the connection rolls back.
         duck.execute(connection, definition.sql)
         try:

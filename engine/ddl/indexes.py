@@ -80,8 +80,8 @@ def _create_in_catalog(context: Context, table: Table, name: str, create: Compos
     definition, is_local_key = definition_of(gateway, table, create)
     table = with_catalog_index(table, name, definition, is_local_key=is_local_key)
     if is_local_key and (key := table.unique_keys[-1]).expressions:
-        gateway.transactions.flush_memtables()
-        with gateway.internal_connection(about_rows=False) as connection:
+        gateway.transactions.flush_memtables(table.shard_numbers)
+        with gateway.internal_connection() as connection:
             for shard in range(len(table.placements)):
                 check_local_index(gateway, connection, table, key, shard)
     elif is_local_key:

@@ -78,7 +78,7 @@ def _permanent(gateway: Gateway, table: Table) -> LikeSource:
         if (sequence := _identity_sequence(gateway, table, default or "")) is not None
     }
     keys = {fold(key.name): key for key in (*keys_on_shards(gateway, table), *table.unique_keys)}
-    with gateway.internal_connection(about_rows=False) as connection:
+    with gateway.internal_connection() as connection:
         nullable = nullable_columns(connection, table)
         indexes = (
             *table.indexes,

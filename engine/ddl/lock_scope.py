@@ -49,7 +49,7 @@ def scope_of(context: Context, statement: Statement) -> DdlScope:
     tables = gateway.catalog.tables
     if any(key in tables and not tables[key].has_bare_shards for key in changed):
         # DuckDB changes both ends of a foreign key of its own, which only tables of early releases have.
-        with gateway.internal_connection(about_rows=False) as connection:
+        with gateway.internal_connection() as connection:
             linked = linked_tables(connection)
         changed |= linked if linked & changed else set()
     return replace(scope, changed=changed)
@@ -153,7 +153,7 @@ def _macro_or_type_scope(gateway: Gateway, statement: Statement, name: Name) -> 
 def _tables_with_index(gateway: Gateway, index: Name) -> set[Key]:
     """Return a set with the catalog key of the table that has the named index, or an empty set."""
     schema, name = key_of(gateway, index)
-    with gateway.internal_connection(about_rows=False) as connection:
+    with gateway.internal_connection() as connection:
         owners = {table.key for table in owners_of_index(connection, gateway.catalog, (schema, name))}
     if (distributed := distributed_table_of_index(gateway, index)) is not None:
         owners.add(distributed.table.key)

@@ -215,7 +215,7 @@ def _validated_condition(context: Context, table: Object, condition: str) -> str
             raise NotSupportedError(
                 "a policy cannot use COLUMNS() or method calls", hint="Write f(a) for a.f()."
             )
-    with context.gateway.internal_connection(about_rows=False) as connection:
+    with context.gateway.internal_connection() as connection:
         kind = duck.rows(connection, f"DESCRIBE {query}")[0][1]
     if kind not in ("BOOLEAN", '"NULL"'):
         raise ProgrammingError(

@@ -131,7 +131,7 @@ def set_view_options(context: Context, view: Definition, alteration: Alteration)
 
 def with_server_zone(gateway: Gateway, options: TableOptions) -> TableOptions:
     """Return the options of a TTL with the server's current time zone among its zones."""
-    with gateway.internal_connection(about_rows=False) as connection:
+    with gateway.internal_connection() as connection:
         ((zone,),) = duck.rows(connection, "SELECT system.main.current_setting('TimeZone')")
     return options if zone in options.ttl_zones else replace(options, ttl_zones=(*options.ttl_zones, zone))
 
@@ -154,7 +154,7 @@ def _publish(gateway: Gateway, key: tuple[str, str], options: TableOptions) -> N
 
 def _seconds_of(gateway: Gateway, interval: str, name: str) -> float:
     """Return the seconds in the positive interval given for the option `name`, counting a month as 30 days."""
-    with gateway.internal_connection(about_rows=False) as connection:
+    with gateway.internal_connection() as connection:
         ((seconds,),) = duck.rows(connection, "SELECT system.main.epoch(TRY_CAST(? AS INTERVAL))", [interval])
     if seconds is None or seconds <= 0:
         raise DataError(

@@ -162,7 +162,7 @@ def with_renamed(key: UniqueKey, before: str, after: str) -> UniqueKey:
 def empty_copy(gateway: Gateway, table: Table, constraint: str = "") -> Iterator[duck.Connection]:
     """Yield a connection with an empty temporary table of the same name and columns, on which DuckDB validates DDL."""
     columns = ", ".join(f"{quote_identifier(column.name)} {column.type}" for column in table.columns)
-    with gateway.internal_connection(about_rows=False) as connection:
+    with gateway.internal_connection() as connection:
         duck.execute(connection, f"CREATE TEMP TABLE {quote_identifier(table.name)} ({columns}{constraint})")
         yield connection
 

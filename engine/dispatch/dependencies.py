@@ -80,7 +80,7 @@ def _dependents(context: Context, dropped: set[_Key]) -> list[Definition]:
         for definition in context.gateway.catalog.definitions
         if definition.kind in _SETTINGS and emulated_settings.is_on(context, _SETTINGS[definition.kind])
     ]
-    with context.gateway.internal_connection(about_rows=False) as connection:
+    with context.gateway.internal_connection() as connection:
         others = [
             parsed
             for parsed in parse_definitions(connection, definitions)

@@ -17,11 +17,11 @@ from ..executor.context import Context, Handler
 from ..executor.privileges import permission
 from ..executor.queries import routed_queries
 from ..executor.queries.own_writes import run_with_own_writes
-from ..executor.used_tables import read_by, shards_of, uses_of
+from ..executor.used_tables import read_by, shards_named_in, shards_of, uses_of
 from ..gateway.results.result import Result
 from ..gateway.settings.setting_macros import as_written, rewrite_current_setting
 from ..monitoring.recorder import recording
-from ..parser.classify import CREATE_OBJECT, DML, StatementKind
+from ..parser.classify import CREATE_OBJECT, DDL, DML, StatementKind
 from ..parser.fingerprint import without_terminator
 from ..parser.statement import Statement
 from ..types import Parameters, fold
@@ -41,6 +41,10 @@ _WITHOUT_FLUSH = frozenset(
         StatementKind.SHOW_CATALOG,
         StatementKind.CHECKPOINT,
         StatementKind.ADMIN,
+        StatementKind.ACCESS,
+        StatementKind.COMMENT,
+        StatementKind.ATTACHMENT,
+        StatementKind.MATERIALIZED,
     }
 )
 """These statements read no rows, or flush for themselves."""
@@ -182,7 +186,8 @@ def _shard_scope(context: Context, statement: Statement) -> Callable[[], set[int
     if statement.kind is StatementKind.EXPLAIN:
         return _shard_scope(context, statement.explained)
     if statement.kind not in _SCOPED_KINDS and not statement.is_temporary:
-        return None
+        # The locks of DDL flush the tables that it changes without naming them.
+        return partial(shards_named_in, context, statement.text) if statement.kind in DDL else None
 
     def shards() -> set[int]:
         of_policies = (read_by(context, guard.text) for guard in context.connections.row_guards.values())

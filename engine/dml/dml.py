@@ -295,7 +295,7 @@ def planned_change(gateway: Gateway, statement: Statement, parameters: Parameter
         return PlannedChange(
             table, parts, text, (_route_to_all_shards(table, parts.alias or table.name, reason),), reason
         )
-    conditions = collect(analysis, Collations(gateway.schema_connection).has)
+    conditions = collect(analysis, Collations(gateway.internal_connection).has)
     cross_shard_reason = _cross_shard_reason(gateway, analysis, target, conditions, parts)
     route = routers(analysis, conditions)[target].route(parameters)
     if (
@@ -332,7 +332,7 @@ def planned_change(gateway: Gateway, statement: Statement, parameters: Parameter
 def _has_collated_key(gateway: Gateway, table: Table) -> bool:
     """Return whether one string may equal several values of the primary key."""
     others = (column for column in naming_columns(table) if column.name not in table.shard_key)
-    return any(column.type == "VARCHAR" for column in others) and Collations(gateway.schema_connection).has(
+    return any(column.type == "VARCHAR" for column in others) and Collations(gateway.internal_connection).has(
         table
     )
 

@@ -58,7 +58,7 @@ def identity_of(gateway: Gateway, table: Table, insertable: Sequence[Column]) ->
     A key does not qualify if its values can be equal without being identical, like 0.0 and -0.0.
     """
     keys = [key.columns for key in keys_on_shards(gateway, table) if key.kind is KeyKind.PRIMARY]
-    collated = Collations(gateway.schema_connection).has(table)
+    collated = Collations(gateway.internal_connection).has(table)
     key = set(keys[0]) if keys else set()
     columns = tuple(column for column in insertable if column.name in key)
     if columns and all(equal_is_same(column.type, is_collated=collated) for column in columns):

@@ -31,7 +31,7 @@ def checks_proposed_rows(
         return False
     known = _constrained_tables(gateway)
     if (is_constrained := known.get((table.key, table.version))) is None:
-        with gateway.internal_connection(about_rows=False) as connection:
+        with gateway.internal_connection() as connection:
             is_constrained = bool(_required(connection, table) or _checks(connection, table))
         known[table.key, table.version] = is_constrained
     return is_constrained
@@ -39,7 +39,7 @@ def checks_proposed_rows(
 
 def check_proposed_rows(gateway: Gateway, connection: duck.Connection, table: Table, rows: str) -> None:
     """Raise the IntegrityError that inserting the relation `rows`, with all stored columns, would raise."""
-    with gateway.internal_connection(about_rows=False) as internal:
+    with gateway.internal_connection() as internal:
         checks, collations = _checks(internal, table), collations_in(table_ddl(internal, table) or "()")
         modifiers = {fold(name): f"COLLATE {collation}" for name, collation in collations}
         for name in _required(internal, table):

@@ -170,7 +170,7 @@ def _relations(gateway: Gateway) -> dict[tuple[str, str], frozenset[tuple[str, s
     """Map each table's catalog key to those of the tables that native foreign keys link it to, in either direction."""
     if sum(not table.has_bare_shards for table in gateway.catalog.tables.values()) < 2:
         return {}  # DuckDB links only legacy tables, and listing its constraints visits every table of every shard.
-    with gateway.internal_connection(about_rows=False) as connection:
+    with gateway.internal_connection() as connection:
         found = duck.rows(
             connection,
             f"SELECT DISTINCT {fold_sql('schema_name')}, {fold_sql('table_name')},"

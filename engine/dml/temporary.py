@@ -113,7 +113,7 @@ def check_names_no_temporary(context: Context, statement: Statement) -> None:
         return  # A trigger's body is checked whenever it fires.
     schema, last = context.gateway.schema_and_name(statement.name)
     definition = Definition(statement.definition_kind, schema, last, statement.text)
-    with context.gateway.internal_connection(about_rows=False) as connection:
+    with context.gateway.internal_connection() as connection:
         (known,) = parse_definitions(connection, [definition])
     relations = KnownNames.of(context.gateway.catalog).relations
     named = known.relations() & context.temporaries.names
@@ -135,7 +135,7 @@ def check_shadows_no_table_macro(context: Context, statement: Statement) -> None
     name = statement.name[-1]
     if not context.gateway.has_macro(fold(name)):
         return
-    with context.gateway.internal_connection(about_rows=False) as connection:
+    with context.gateway.internal_connection() as connection:
         texts = all_table_ddl(connection)
     for table, text in texts:
         if fold(name) in identifiers(text):

@@ -303,7 +303,7 @@ def used_names(context: Context, statement: Statement, names: Iterable[str]) -> 
 def _mentioned(context: Context, statement: Statement) -> list[Mention]:
     """Return the objects that a query mentions, or nothing for other statements or if DuckDB cannot parse it."""
     if statement.kind is StatementKind.QUERY:
-        with suppress(Error), context.gateway.internal_connection(about_rows=False) as connection:
+        with suppress(Error), context.gateway.internal_connection() as connection:
             return mentions(connection, [statement.text])[0]
     return []
 

@@ -149,9 +149,7 @@ def read_by(context: Context, sql: str) -> Uses:
 
 def shards_of(gateway: Gateway, uses: Uses) -> set[int]:
     """Return the database shards of the local tables among some objects."""
-    tables = gateway.catalog.tables
-    used = tables.keys() & {*uses.read, *uses.written, *uses.called}
-    return {number for key in used for number in tables[key].placements}
+    return gateway.catalog.shards_of({*uses.read, *uses.written, *uses.called})
 
 
 def shards_named_in(context: Context, sql: str) -> set[int]:
@@ -281,7 +279,7 @@ def with_external_definitions(context: Context, text: str) -> str:
     waiting = list(context.connections.transactions.definitions.temporary_texts.items())
     if context.gateway.has_foreign_functions:
         # Avoid the session's connection, which the statement's result may occupy.
-        with context.gateway.internal_connection(about_rows=False) as connection:
+        with context.gateway.internal_connection() as connection:
             waiting += duck.rows(
                 connection,
                 f"SELECT view_name, sql FROM system.main.duckdb_views() WHERE {_IS_FOREIGN} UNION ALL SELECT"

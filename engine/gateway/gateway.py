@@ -112,7 +112,7 @@ class Gateway:
         self.compactor = Compactor(self.transactions, lambda: self.catalog)
         self._services: Services | None = None
         self._are_alerts_closed = False
-        self.round_robin = RoundRobin(self.schema_connection)
+        self.round_robin = RoundRobin(self.internal_connection)
         self.coordinator = CoordinatorState()
         self.node_formats: Callable[[], Mapping[str, int | None]] = dict
         """This returns the newest catalog format that each other node can read, or None if it has not reported."""
@@ -284,7 +284,7 @@ class Gateway:
         """Return whether this database has a schema of this name."""
         if schema == "main":
             return True
-        with self.internal_connection(about_rows=False) as connection:
+        with self.internal_connection() as connection:
             found = duck.rows(
                 connection,
                 "SELECT 1 FROM system.main.duckdb_schemas()"
@@ -380,7 +380,7 @@ class Gateway:
 
     def publish_setting(self, name: str, value: str) -> None:
         """Make `current_setting()` and `duckdb_settings()` show a new value of a global setting in all sessions."""
-        with self.system_lock, self.internal_connection(about_rows=False) as connection:
+        with self.system_lock, self.internal_connection() as connection:
             self.settings.store_own({name: value})
             user_catalog.publish_settings(connection, self.settings.own)
 
@@ -388,28 +388,23 @@ class Gateway:
         """Update `current_setting()` and `duckdb_settings()` for all sessions if the archive settings have changed."""
         if self.catalog.archive == self._published_archive:
             return
-        with self.system_lock, self.internal_connection(about_rows=False) as connection:
+        with self.system_lock, self.internal_connection() as connection:
             settings = self.catalog.archive
             self.settings.store_own(texts_of(settings))
             user_catalog.publish_settings(connection, self.settings.own)
             self._published_archive = settings
 
-    def internal_connection(self, *, about_rows: bool = True) -> closing[duck.Connection]:
+    def internal_connection(self) -> closing[duck.Connection]:
         """Return a new connection for internal queries. Any thread may call this at any time.
 
-        It always sees the current schema. With `about_rows`, the memtables are flushed so that it sees all committed
-        rows.
+        It sees the current schema, but no pending rows. DDL has flushed the tables that it has locked.
         """
-        if about_rows:
-            with suppress(
-                Error
-            ):  # A shard that has no space to flush its latest rows can still be queried for the rest.
-                self.transactions.flush_memtables()
         return closing(duck.cursor(self.instance))
 
-    def schema_connection(self) -> closing[duck.Connection]:
-        """Return an internal connection for definitions and estimates, which need no flush."""
-        return self.internal_connection(about_rows=False)
+    def flushed_connection(self) -> closing[duck.Connection]:
+        """Flush all shards, and return an internal connection that sees every commit. Raises errors.Error."""
+        self.transactions.flush_memtables()
+        return self.internal_connection()
 
     @contextmanager
     def writing(self) -> Iterator[SessionTransactions]:
@@ -470,7 +465,7 @@ class Gateway:
 
     def attached_databases(self) -> set[str]:
         """Return the lowercase names of DuckDB's databases."""
-        with self.internal_connection(about_rows=False) as connection:
+        with self.internal_connection() as connection:
             return {
                 fold(name)
                 for (name,) in duck.rows(

@@ -183,7 +183,7 @@ class SessionParameters:
     def _evaluate(self, sql: str, inputs: dict[str, Value]) -> Value:
         """Evaluate an expression in DuckDB, with the values of `inputs` in place of its parameters."""
         query = f"SELECT {with_parameters_replaced(sql, lambda name: literal(inputs[name]))}"
-        with self._gateway.internal_connection(about_rows=False) as connection:
+        with self._gateway.internal_connection() as connection:
             value: Value = duck.rows(connection, query)[0][0]
         return value
 

@@ -127,7 +127,7 @@ class Inspector:
     def _body_trace(self, role: str, query: str) -> Trace:
         """Check the privileges of `role` for an inlined query, and return what it uses, bypassing the cache."""
         principal, trace = RolePrincipal(self.access, self.role), Trace(self.role)
-        with self._gateway.internal_connection(about_rows=False) as connection:
+        with self._gateway.internal_connection() as connection:
             checker = ObjectChecker(
                 self._gateway, connection, native_names(), principal, lambda _: Privilege.MONITOR, trace=trace
             )
@@ -171,7 +171,7 @@ class Inspector:
 
     def _is_simple(self, sql: str, verb: str) -> bool:
         """Ask DuckDB's parser whether a statement is on one table and filters only by a placeholder for policies."""
-        with self._gateway.internal_connection(about_rows=False) as connection:
+        with self._gateway.internal_connection() as connection:
             return clauses.is_simple(connection, sql, verb)
 
     def only_filters(self, query: str) -> bool:
@@ -180,7 +180,7 @@ class Inspector:
 
     def _only_filters(self, query: str) -> bool:
         """Ask DuckDB's parser whether a query selects stored columns of a single table."""
-        with self._gateway.internal_connection(about_rows=False) as connection:
+        with self._gateway.internal_connection() as connection:
             name = clauses.projected_table(connection, query)
         table = self._gateway.find_placed(name) if name else None
         return table is not None and not described_columns(self._gateway, table).generated
@@ -242,5 +242,5 @@ class Inspector:
 
     def _describe(self, query: str) -> dict[str, str]:
         """Bind a query in DuckDB, and return its column types by lowercase name."""
-        with self._gateway.internal_connection(about_rows=False) as connection:
+        with self._gateway.internal_connection() as connection:
             return {fold(name): kind for name, kind, *_ in duck.rows(connection, f"DESCRIBE {query}")}

@@ -105,7 +105,7 @@ def open_parser(
     gateway: Gateway, settings: Settings, parameters: Parameters = None, template: Template | None = None
 ) -> Iterator[Parser]:
     """Yield a parser and binder of queries on an internal DuckDB connection that has these settings."""
-    with gateway.internal_connection(about_rows=False) as connection:
+    with gateway.internal_connection() as connection:
         switch_overrides(connection, settings, current_overrides(connection))
         yield Parser(connection, parameters, template)
 

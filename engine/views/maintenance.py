@@ -145,7 +145,7 @@ def placement(gateway: Gateway, source: Table) -> str:
 
 def _apply_settings(gateway: Gateway, session: PrimarySession, storage: CoreStorage) -> None:
     """Run SET in the session for the settings, such as the time zone, that a view's rows are computed with."""
-    with gateway.internal_connection(about_rows=False) as connection:
+    with gateway.internal_connection() as connection:
         defaults = storage.relevant_settings(settings.current_overrides(connection))
     if defaults != storage.settings or storage.groups:
         wanted = {name: settings.BASELINE[name] for name, _ in defaults} | dict(storage.settings)

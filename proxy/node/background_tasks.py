@@ -63,7 +63,7 @@ class BackgroundTasks:
         self._has_failed = has_failed
         self._abandon_requests = give_up
         self._health = Health(replica.gateway)
-        with replica.gateway.internal_connection(about_rows=False) as connection:
+        with replica.gateway.internal_connection() as connection:
             self._threads = int(duck.rows(connection, "SELECT system.main.current_setting('threads')")[0][0])
         self._started_at = time.time()
         self._store_error = ""

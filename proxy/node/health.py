@@ -72,7 +72,7 @@ class Health:
         """Check the machine and run a trivial query, and store any problems for the health score."""
         try:
             self._host_problems = host_health_problems(self._gateway)
-            with self._gateway.internal_connection(about_rows=False) as connection:
+            with self._gateway.internal_connection() as connection:
                 duck.rows(connection, "SELECT 42")
             self._probe_error = None
         except Error as error:

@@ -79,7 +79,7 @@ def _relation(context: Context, parts: tuple[str, ...]) -> Columns | None:
     if (len(parts) == 1 and fold(name) in context.temporaries.names) or gateway.is_elsewhere(parts):
         return None
     schema, name = gateway.schema_and_name(parts)
-    with gateway.internal_connection(about_rows=False) as connection:
+    with gateway.internal_connection() as connection:
         rows = duck.rows(
             connection,
             "SELECT view_oid FROM system.main.duckdb_views() WHERE database_name = 'memory'"

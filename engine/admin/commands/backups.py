@@ -86,7 +86,7 @@ def _configure(setting: ArchiveSetting, call: Call) -> Result:
 
 def _may_use_files(call: Call) -> bool:
     """Return whether DuckDB's `enable_external_access` setting is on."""
-    with call.gateway.internal_connection(about_rows=False) as connection:
+    with call.gateway.internal_connection() as connection:
         return bool(
             duck.rows(connection, "SELECT system.main.current_setting('enable_external_access')")[0][0]
         )

@@ -116,7 +116,7 @@ def _pinned_by_constraints(gateway: Gateway) -> set[Name]:
         (table.key, key.parent_key) for table in gateway.catalog.listed_tables() for key in table.foreign_keys
     )
     unique = (table.key for table in gateway.catalog.listed_tables() if table.declared_global_keys)
-    with gateway.internal_connection(about_rows=False) as connection:
+    with gateway.internal_connection() as connection:
         return linked_tables(connection).union(*foreign_key_pairs, unique)
 
 
@@ -192,7 +192,7 @@ def _local_shard_sizes(gateway: Gateway, table: objects.Table) -> list[int]:
     The rows are counted, because DuckDB's estimates still include rows that a split has moved away.
     """
     try:
-        with gateway.internal_connection(about_rows=False) as connection:
+        with gateway.internal_connection() as connection:
             return [
                 gateway.statistics.bytes_of(table, rows)
                 for rows in committed_row_counts(gateway, connection, table)

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 def _version(gateway: Gateway) -> Sequence[Row]:
     """Return the row of `duckraft.version`: the versions of duckraft, DuckDB, Python and the catalog."""
-    with gateway.internal_connection(about_rows=False) as connection:
+    with gateway.internal_connection() as connection:
         ((duckdb_version,),) = duck.rows(connection, "SELECT system.main.version()")
     return [(__version__, duckdb_version, platform.python_version(), gateway.catalog.version)]
 

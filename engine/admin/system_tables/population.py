@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 
 from ...adapter import duck
 from ...catalog import objects
+from ...gateway.connections.referenced_names import reachable_tables
 from ...parser.text_cache import cached_by_text
 from ...storage.flush_reason import FlushReason
 from ...types import fold
@@ -52,7 +53,9 @@ def fill_system_tables(gateway: Gateway, text: str) -> None:
     """
     folded = text.lower()
     if "pragma" in folded and "storage_info" in folded:
-        gateway.transactions.flush_memtables(reason=FlushReason.QUERY)
+        catalog = gateway.catalog
+        named = (table.key for table in reachable_tables(text, catalog, catalog.tables.values()))
+        gateway.transactions.flush_memtables(catalog.shards_of(named), FlushReason.QUERY)
     if "duckdb_tables" in folded or "estimated_size" in folded:
         refresh_row_counts(gateway)
     names = sorted(system_tables_in(text))
@@ -79,7 +82,7 @@ def _fill_named(gateway: Gateway, names: list[str], *, asks_shards: bool, with_s
     fetched = _compute_contents(gateway, remote)
     with (
         gateway.system_lock,
-        gateway.internal_connection(about_rows=False) as connection,
+        gateway.internal_connection() as connection,
     ):
         of_shards = (
             shards.contents(

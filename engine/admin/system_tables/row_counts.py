@@ -31,7 +31,7 @@ def refresh_row_counts(gateway: Gateway) -> None:
         counts |= distributed_row_counts(gateway)
     with _publishing:
         if counts != _published.get(instance := gateway.instance, {}):
-            with gateway.schema_connection() as connection:
+            with gateway.internal_connection() as connection:
                 duck.execute(connection, row_counts_sql(counts))
             _published[instance] = counts
 

@@ -60,7 +60,7 @@ def _local_shards(gateway: Gateway) -> Iterator[Row]:
 
     tables = {table.key: table for table in gateway.catalog.ready_tables() if table.sort_key}
     for number in {home for table in tables.values() for home in table.shard_numbers}:
-        with gateway.internal_connection(about_rows=False) as connection:
+        with gateway.internal_connection() as connection:
             for stored in (table for table in tables_on(connection, number) if table.key in tables):
                 interruption.check()
                 known = tables[stored.key]

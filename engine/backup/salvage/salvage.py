@@ -67,7 +67,7 @@ def _affected_tables(gateway: Gateway, replay: SelectiveReplay) -> Iterator[Affe
             continue
         yield affected(format_table_name(table.key), _described(loss))
         for check in verifications(gateway, table):
-            with gateway.internal_connection() as connection:
+            with gateway.flushed_connection() as connection:
                 ((count, value),) = duck.rows(connection, check.query)
             if count:
                 problem = f'{count} rows violate "{check.name}", such as ({check.parts})=({value})'

@@ -186,7 +186,7 @@ class Applier:
 
     def _shards_without_ddl(self, pending: PendingChange, writers: Mapping[int, ShardWriter]) -> list[int]:
         """Return the shards that have not applied the pending DDL, counting the uncommitted work of `writers`."""
-        with self._gateway.internal_connection(about_rows=False) as connection:
+        with self._gateway.internal_connection() as connection:
             return [
                 shard
                 for shard, _ in pending.statements
@@ -363,7 +363,7 @@ class _PartialDdlError(Exception):
 
 def _stored_position(gateway: Gateway, source: Source) -> ReplayPosition | None:
     """Return the replay position that is stored in the reference shard, or None if there is none yet."""
-    with gateway.internal_connection(about_rows=False) as connection:
+    with gateway.internal_connection() as connection:
         return read_standby_position(connection, source.timeline)
 
 

@@ -137,7 +137,7 @@ class Plan:
 
     def _index_name(self, index: str) -> str:
         """Reserve and return a name for a restored index: a new one if the old is taken or the table is a copy."""
-        with self._gateway.internal_connection(about_rows=False) as connection:
+        with self._gateway.internal_connection() as connection:
 
             def is_used(name: str) -> bool:
                 catalog, schema = self._gateway.catalog, self._name[0]

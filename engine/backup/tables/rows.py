@@ -37,7 +37,7 @@ def load_rows(
     `folder` holds the temporary file, if one is needed. Raises errors.Error.
     """
     file, query = folder / f"restored_{uuid.uuid4().hex}.duckdb", former.rows_sql(past)
-    with past.internal_connection() as source:
+    with past.flushed_connection() as source:
         settings.apply_baseline(source)
         if are_arrow_safe(former.columns):
             return _insert_via_arrow(
@@ -50,7 +50,7 @@ def load_rows(
             duck.execute(source, f"CREATE TABLE {name}.r AS {query}")
     try:
         with (
-            running.internal_connection(about_rows=False) as connection,
+            running.internal_connection() as connection,
             hidden_databases.attached(connection, file, "READ_ONLY") as name,
         ):
             return execute(_insert(former, table, f"{name}.main.r"), None, None).rowcount

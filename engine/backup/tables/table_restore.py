@@ -236,7 +236,7 @@ def _run_ddl(session: OwnSession, sql: str) -> None:
 def _restore_group_layout(session: OwnSession, former: FormerTable, plan: Plan, name: Name) -> None:
     """Restore the constraint names of an empty distributed table, and its former assignment of keys to groups."""
     gateway, alter = session.context.gateway, f"ALTER TABLE {sql_name(name)}"
-    with gateway.internal_connection(about_rows=False) as connection:
+    with gateway.internal_connection() as connection:
         created = constraints_of(connection, gateway.catalog.table_of(table_key(name)))
     for constraint, given in zip(created, former.constraint_names(created), strict=True):
         if given and given != constraint.name:
@@ -282,7 +282,7 @@ def _restore_metadata(context: Context, former: FormerTable, plan: Plan, name: N
     gateway = context.gateway
     with (
         locked_for_ddl(context, Statement("GRANT")),
-        gateway.internal_connection(about_rows=False) as connection,
+        gateway.internal_connection() as connection,
     ):
         catalog = gateway.catalog
         access, created, table = catalog.access, catalog.objects(), catalog.table_of(table_key(name))

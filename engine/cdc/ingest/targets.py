@@ -60,7 +60,7 @@ class Target:
         self.defaults = {at: known.default for at, known in enumerate(described.insertable) if known.default}
         self.positions = {fold(column.name): at for at, column in enumerate(self.columns)}
         self.key = [self.positions[fold(name)] for name in table.primary_key]
-        with context.gateway.internal_connection(about_rows=False) as connection:
+        with context.gateway.internal_connection() as connection:
             nullable, constraints = nullable_columns(connection, table), constraints_of(connection, table)
             is_collated = " COLLATE " in (table_ddl(connection, table) or "")
         self.required = [at for name, at in self.positions.items() if name not in nullable or at in self.key]

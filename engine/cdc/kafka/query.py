@@ -142,7 +142,7 @@ def _check_privileges(gateway: Gateway, sql: str) -> None:
     """Raise errors.Error unless the owners of the views and macros in a query may read all that these read."""
     if not gateway.access.has_users:
         return
-    with gateway.internal_connection(about_rows=False) as connection:
+    with gateway.internal_connection() as connection:
         checker = ObjectChecker(
             gateway, connection, native_names(), AnonymousPrincipal(), lambda _: Privilege.MONITOR
         )

@@ -45,7 +45,7 @@ def read_snapshot(
             group.name.lower(): group_in(scratch.folder, group) for group in groups
         }
         for name in set[str]().union(*owners.values()):
-            with scratch.opened(paths[name]) as past, past.internal_connection() as connection:
+            with scratch.opened(paths[name]) as past, past.flushed_connection() as connection:
                 for buffer in (buffer for buffer in tables if name in owners[buffer.table.key]):
                     table = replace(buffer.table, placements=past.catalog.tables[buffer.table.key].placements)
                     types = [column.type for column in table.columns]

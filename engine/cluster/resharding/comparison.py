@@ -57,7 +57,7 @@ def _buckets(
     if not batches:
         return {}
     with (
-        gateway.internal_connection(about_rows=False) as connection,
+        gateway.internal_connection() as connection,
         registered_stream(connection, "digests", batches[0].schema, batches),
     ):
         return dict(duck.rows(connection, _DIFFERING))

@@ -36,7 +36,7 @@ def legacy_layouts(sites: Sites, name: TableKey | None) -> list[Layout]:
     gateway, found = sites.context.gateway, []
     check_upgraded(gateway)
     catalog, seen = gateway.catalog, set[TableKey]()
-    with gateway.internal_connection(about_rows=False) as connection:
+    with gateway.internal_connection() as connection:
         linked = linked_tables(connection)
     for key in [table.key for table in catalog.listed_tables()] if name is None else [name]:
         if key in seen or key[0] == objects.SCHEMA or not _is_legacy(sites, key):

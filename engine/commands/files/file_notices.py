@@ -100,7 +100,7 @@ def _read(
     gateway: Gateway, query: str, parameters: Parameters, count: int
 ) -> tuple[Sequence[Column], Sequence[Row]]:
     """Run a file query on an internal connection, and return its columns and its first `count` rows."""
-    with gateway.internal_connection(about_rows=False) as connection:
+    with gateway.internal_connection() as connection:
         duck.execute(connection, f"SELECT * FROM ({query}\n) LIMIT {count}", parameters_in(query, parameters))
         return columns_of(connection), duck.guarded(connection.fetchall)
 

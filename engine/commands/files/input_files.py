@@ -198,7 +198,7 @@ class _Files:
             f", {known} = {options[name]}" for name, known in _FORMAT_OPTIONS.items() if name in options
         )
         query = f"SELECT delimiter, quote, escape FROM system.main.sniff_csv(?, ignore_errors = true{given})"
-        with self._context.gateway.internal_connection(about_rows=False) as connection:
+        with self._context.gateway.internal_connection() as connection:
             delimiter, quote, escape = (
                 mark.replace("(empty)", "") for mark in duck.rows(connection, query, [path])[0]
             )

@@ -119,7 +119,7 @@ def _add_table(change: EnumChange, table: Table, steps: _Steps) -> None:
         if converted.intersection(map(fold, key.columns)):  # Its two sides are converted one at a time.
             steps.before.append(f"{alter} DROP CONSTRAINT {quote_identifier(key.name)}")
             steps.after.append(f"{alter} ADD {foreign_key_clause(None, key)}")
-    with gateway.internal_connection(about_rows=False) as connection:
+    with gateway.internal_connection() as connection:
         checks = [
             constraint for constraint in constraints_of(connection, table) if constraint.kind == "CHECK"
         ]
@@ -150,7 +150,7 @@ def _conversion(change: EnumChange, table: Table, column: Column) -> str:
 
 def _check_table(change: EnumChange, table: Table) -> None:
     """Refuse an ALTER TYPE for which a table's index or generated column would have to be rewritten."""
-    with change.gateway.internal_connection(about_rows=False) as connection:
+    with change.gateway.internal_connection() as connection:
         texts = {f'index "{index.name}"': index.sql for index in indexes_of(connection, table)}
     texts |= {f'index "{key.name}"': " ".join((*key.expressions, key.condition)) for key in table.unique_keys}
     for index in table.indexes:

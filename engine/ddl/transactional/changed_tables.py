@@ -42,7 +42,7 @@ def changed_by(gateway: Gateway, statement: Statement) -> tuple[list[Table], boo
             gateway, Definition(kind, *gateway.schema_and_name(name), statement.text)
         ), True
     if statement.targets_index:
-        with gateway.internal_connection(about_rows=False) as connection:
+        with gateway.internal_connection() as connection:
             return owners_of_index(connection, gateway.catalog, gateway.schema_and_name(name)), False
     table = gateway.find_table(name)
     if table is None or statement.kind not in (

@@ -125,7 +125,7 @@ def _without_failing_checks(gateway: Gateway, blueprint: Blueprint, copy: int) -
 def drop_copy_statements(gateway: Gateway, kept: Uncommitted | None) -> list[tuple[int, str]]:
     """Return (shard, SQL) pairs that drop the backup tables for DDL rollback, except those that `kept` needs."""
     needed = set() if kept is None else {f"{_COPY}{image.copy}" for image in kept.all_images()}
-    with gateway.internal_connection(about_rows=False) as connection:
+    with gateway.internal_connection() as connection:
         found = tables_with_prefix(connection, _SCHEMA, _COPY)
     return [
         (home, f"DROP TABLE IF EXISTS {table_on(home, _SCHEMA, name)}")

@@ -181,6 +181,7 @@ def _drop_changed(gateway: Gateway, uncommitted: Uncommitted, level: int) -> lis
         or (table.key in images and not matches_image(gateway, images[table.key], table))
     ]
     for table in changed:
+        gateway.transactions.flush_memtables(table.shard_numbers)
         uncommitted = with_copy(gateway, uncommitted, table)
     was = gateway.catalog
     catalog, _ = without_tables(was, changed)

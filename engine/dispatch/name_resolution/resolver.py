@@ -227,7 +227,7 @@ class Resolver:
     def _alias(self, item: str) -> str:
         """Return the ` AS name` that keeps a select item's original column name, or "" if it needs none."""
         if item not in self._aliases:
-            with self._context.gateway.internal_connection(about_rows=False) as connection:
+            with self._context.gateway.internal_connection() as connection:
                 name = _name_of_column(connection, item)
             self._aliases[item] = "" if name is None else f" AS {quote_identifier(name)}"
         return self._aliases[item]

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from dataclasses import replace
-from functools import partial
 from typing import Any
 
 import pyarrow as pa
@@ -61,7 +60,7 @@ def distribute(evaluation: Evaluation) -> Result:
         raise UnsupportedError("each execution has rows to return")
     _check_supported(plan, source, has_policies=bool(connections.row_guards))
     with declining():
-        shards = key_hashes.shards_of(partial(gateway.internal_connection, about_rows=False), table, source)
+        shards = key_hashes.shards_of(gateway.internal_connection, table, source)
         positions, new = _new_rows(evaluation, source)
         write, rows = _write(evaluation, source)
         take(

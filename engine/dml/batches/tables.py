@@ -157,7 +157,7 @@ def describe(gateway: Gateway, table: Table) -> BatchTable:
         name in known and has_plain_form(known[name].type) for name in names
     ):
         raise UnsupportedError("a key has an expression, or a type that only DuckDB can compare")
-    with gateway.internal_connection(about_rows=False) as connection:
+    with gateway.internal_connection() as connection:
         if " COLLATE " in (table_ddl(connection, table) or ""):
             raise UnsupportedError("the table has a collation")
         nullable, constraints = nullable_columns(connection, table), constraints_of(connection, table)

@@ -171,7 +171,7 @@ def _key_by_name(gateway: Gateway, table: Table, name: str) -> Key:
         (key for key in keys_on_shards(gateway, table) if fold(key.name) == fold(name)), None
     )
     if found is None:
-        with gateway.internal_connection(about_rows=False) as connection:
+        with gateway.internal_connection() as connection:
             found = find_constraint(connection, table, name)
     # A constraint that DuckDB cannot add is stored as an index of its name.
     if found is None or found.kind not in ("PRIMARY KEY", "UNIQUE", "INDEX") or not all(found.columns):
@@ -205,7 +205,7 @@ def _normalized_tokens(gateway: Gateway, table: Table, expression: str) -> tuple
     pg_dump writes such a cast for each use of a varchar column.
     """
     if (text := _normalized.get(expression)) is None:
-        with gateway.internal_connection(about_rows=False) as connection, at_position(None):
+        with gateway.internal_connection() as connection, at_position(None):
             duck.parse(connection, query := f"SELECT {expression}")
             text = _normalized[expression] = duck.rows(connection, _NORMALIZED, [query])[0][0]
     strings = {fold(column.name) for column in table.columns if column.type == "VARCHAR"}

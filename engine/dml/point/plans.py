@@ -108,7 +108,7 @@ def compile_plan(gateway: Gateway, sql: str) -> PointPlan | str:
 
 def _describe(gateway: Gateway, query: str) -> list[Column]:
     """Ask DuckDB for the names and types of a query's result columns, without running it."""
-    with gateway.internal_connection(about_rows=False) as connection:
+    with gateway.internal_connection() as connection:
         return [Column(*row[:2]) for row in duck.rows(connection, f"DESCRIBE {query}")]
 
 

@@ -98,7 +98,7 @@ def describe(gateway: Gateway, table: Table) -> PointTable:
     if table.is_reference:
         raise UnsupportedError("it uses a reference table")
     described = described_columns(gateway, table)
-    with gateway.internal_connection(about_rows=False) as connection:
+    with gateway.internal_connection() as connection:
         constraints, indexes = constraints_of(connection, table), indexes_of(connection, table)
         nullable, text = nullable_columns(connection, table), table_ddl(connection, table) or ""
     keys = keys_on_shards(gateway, table)

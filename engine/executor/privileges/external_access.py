@@ -60,7 +60,7 @@ _TEMPORARY_VIEWS = (
 def has_external_access(context: Context, statement: Statement) -> bool:
     """Return whether a single statement that has a query or expressions uses anything outside the database."""
     try:
-        with context.gateway.internal_connection(about_rows=False) as connection:
+        with context.gateway.internal_connection() as connection:
             search = _ExternalAccessSearch(context, connection)
             return any(search.has(analyze(connection, text)) for analyze, text in _parts(statement))
     except Error as error:

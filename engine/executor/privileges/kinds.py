@@ -87,7 +87,7 @@ def check_statement(
             f"permission denied: only superusers can run {statement.verb}",
             hint="If the database has no users, start the server with --allow-files to allow this.",
         )
-    with context.gateway.internal_connection(about_rows=False) as connection:
+    with context.gateway.internal_connection() as connection:
         if statement.kind not in _PARSED_WHOLE:
             _check_single_statement(connection, statement.text)
         checker = Checker(context, connection, principal, check_statement, trace)

@@ -73,7 +73,7 @@ def check_may_fire(context: Context, trigger: Trigger) -> None:
     principal = RolePrincipal(catalog.access, owner)
     if (principal.identity, text) in passed:
         return
-    with gateway.internal_connection(about_rows=False) as connection:
+    with gateway.internal_connection() as connection:
         object_checker = ObjectChecker(
             gateway, connection, native_names(), principal, lambda _: Privilege.MONITOR, lends=True
         )

@@ -208,7 +208,7 @@ def _reads(context: Context, sql: str, definitions: Hashable) -> Reads:
     catalog, has_foreign = gateway.catalog, gateway.has_foreign_functions
     if (found := _READS.find(gateway, sql)) is not None and found[0][0] == has_foreign:
         return found[0][1]
-    with gateway.internal_connection(about_rows=False) as connection:
+    with gateway.internal_connection() as connection:
         reads = reads_of(connection, catalog, sql, has_foreign=has_foreign)
     if _schema_version(gateway) == definitions:
         _READS.keep(gateway, sql, (has_foreign, reads), catalog.version)

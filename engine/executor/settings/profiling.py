@@ -133,7 +133,7 @@ def _write(
             context.notices.append(Notice(text.rstrip()))
             return
         # Write through DuckDB, whose settings decide which files are allowed.
-        with context.gateway.internal_connection(about_rows=False) as connection:
+        with context.gateway.internal_connection() as connection:
             copy = f"COPY (SELECT encode($1::VARCHAR)) TO {quote_string(output.text)} (FORMAT blob)"
             duck.execute(connection, copy, [text])
     except Error as error:

@@ -126,7 +126,8 @@ class SessionDdl:
                     locks.release(owner, *taken.pop())
                 self._acquire(transaction, _DDL_LOCK)
         transaction.keeps_definitions = transaction.has_looked = True
-        own.shared.flush_memtables()  # Flush the memtables, whose rows fit only the current schema.
+        # Pending rows fit only the current schema, and the locks keep new ones away.
+        own.shared.flush_memtables(scope.shards(own.shared.catalog()))
         own.check_layout()
         return scope
 

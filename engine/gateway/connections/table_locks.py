@@ -15,7 +15,7 @@ from __future__ import annotations
 from collections.abc import Callable, Set
 from functools import cached_property
 
-from ...catalog.model import Key
+from ...catalog.model import Catalog, Key
 from ...errors import Reason, SerializationError
 from ...lazy import dataclass
 from ...transactions.lock_resources import CATALOG
@@ -70,6 +70,12 @@ class DdlScope:
         """Return the catalog lock and the exclusive or shared table locks of DDL, in the global lock order."""
         modes = dict.fromkeys(self.frozen, Mode.SHARED) | dict.fromkeys(self.changed, Mode.EXCLUSIVE)
         return _in_order(Mode.EXCLUSIVE if self.is_global else Mode.INTENTION_EXCLUSIVE, modes)
+
+    def shards(self, catalog: Catalog | None) -> set[int] | None:
+        """Return the shards of the locked tables, or None for all shards."""
+        if self.is_global or catalog is None:
+            return None
+        return catalog.shards_of({*self.changed, *self.frozen})
 
 
 def _in_order(catalog: Mode, modes: dict[Key, Mode]) -> list[Lock]:

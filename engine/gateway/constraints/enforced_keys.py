@@ -315,11 +315,11 @@ def bind_unique_key(
     """
     if not (key.expressions or key.condition):
         return BoundUniqueKey(key, replace(key_of(gateway, table, key.columns), nulls_equal=key.nulls_equal))
-    with gateway.internal_connection(about_rows=False) as own:
+    with gateway.internal_connection() as own:
         query = f"DESCRIBE SELECT {', '.join(key.parts)} FROM {defining_table(table)}"
         types = tuple(str(row[1]) for row in duck.rows(connection or own, query))
     reads = _reads(gateway, table, columns_in(table, key))
-    is_collated = Collations(gateway.schema_connection).has(table)
+    is_collated = Collations(gateway.internal_connection).has(table)
     bound = Key(_placed(gateway, table), key.columns, key.parts, types, key.condition, reads, is_collated)
     return BoundUniqueKey(key, replace(bound, nulls_equal=key.nulls_equal))
 
@@ -352,7 +352,7 @@ def key_of(gateway: Gateway, table: Table, columns: Sequence[str]) -> Key:
                 f'Table "{table.name}" does not have a column with name "{name}"', sqlstate="42703"
             )
     types = tuple(known[fold(name)] for name in columns)
-    is_collated = "VARCHAR" in types and Collations(gateway.schema_connection).has(table)
+    is_collated = "VARCHAR" in types and Collations(gateway.internal_connection).has(table)
     parts = tuple(map(quote_identifier, columns))
     return Key(
         _placed(gateway, table),
@@ -381,7 +381,7 @@ def columns_in(table: Table, key: UniqueKey) -> set[str]:
 def _reads(gateway: Gateway, table: Table, columns: Iterable[str]) -> frozenset[str]:
     """Return the folded names of these columns, and of those from which they are generated."""
     names = frozenset(fold(name) for name in columns)
-    with gateway.internal_connection(about_rows=False) as connection:
+    with gateway.internal_connection() as connection:
         _, generated = defaults_and_generated(connection, defining_table(table))
     known = {fold(column.name) for column in table.columns}
     for _ in generated:  # Each round follows one more level of generated columns.

@@ -128,7 +128,7 @@ class Finder:
     @contextmanager
     def workspace(self) -> Iterator[ScanWorkspace]:
         """Yield a separate DuckDB connection, as a `ScanWorkspace`, on which scans of several shards can be joined."""
-        with self.gateway.internal_connection(about_rows=False) as connection:
+        with self.gateway.internal_connection() as connection:
             yield ScanWorkspace(self, connection)
 
 

@@ -78,7 +78,7 @@ class ReferencedValues:
         """Return values of a key that are stored in DuckDB."""
         shards = range(len(key.table.placements))
         queries = (f"SELECT {', '.join(key.texts)} FROM {shard_table(key.table, shard)}" for shard in shards)
-        with self._gateway.internal_connection(about_rows=False) as connection:
+        with self._gateway.internal_connection() as connection:
             return frozenset(
                 duck.rows(connection, f"FROM ({' UNION ALL '.join(queries)}) LIMIT {MAX_VALUES}")
             )

@@ -40,7 +40,7 @@ def verifications(gateway: Gateway, table: Table) -> list[Verification]:
     """
     catalog = gateway.placed
     keys = [*keys_on_shards(gateway, table), *table.global_keys]
-    with gateway.internal_connection(about_rows=False) as connection:
+    with gateway.internal_connection() as connection:
         linked = linked_tables(connection)
         native = {
             key: native_foreign_keys(connection, catalog.tables[key])

@@ -34,7 +34,7 @@ def annotate_violation(gateway: Gateway, sql: str, error: IntegrityError) -> Non
         name = significant(null[1])[0].identifier  # DuckDB quotes the name where SQL requires it.
         error.violated = Violated(tables[0].schema, tables[0].name, column=name)
         return
-    with gateway.internal_connection(about_rows=False) as connection:
+    with gateway.internal_connection() as connection:
         fitting = [
             (table, constraint)
             for table in tables

@@ -263,12 +263,12 @@ def foreign_keys(gateway: Gateway) -> list[Definition]:
         for table in tables
         for sql in extra_key_statements(table)
     ]
-    with gateway.internal_connection(about_rows=False) as connection:
+    with gateway.internal_connection() as connection:
         linked = linked_tables(connection)
     for table in tables:
         texts = [foreign_key_clause(table, key) for key in table.foreign_keys]
         taken = {fold(key.name) for key in table.foreign_keys}
-        with gateway.internal_connection(about_rows=False) as connection:
+        with gateway.internal_connection() as connection:
             for constraint in (
                 constraints_of(connection, table) if table.key in linked and table.placements else ()
             ):
@@ -333,7 +333,7 @@ def _exportable(gateway: Gateway, definition: Definition) -> Definition:
     table = gateway.find_table((definition.schema, definition.name)) if definition.kind == "table" else None
     may_have_states = definition.kind == "table" and STATE in definition.sql
     if may_have_states and (placed := gateway.find_placed((definition.schema, definition.name))):
-        with gateway.internal_connection(about_rows=False) as connection:
+        with gateway.internal_connection() as connection:
             check_has_no_states(connection, placed, defining_table(placed))
     if table is None and definition.kind == "table":
         listed = gateway.find_listed((definition.schema, definition.name))

@@ -277,7 +277,7 @@ class LocalParticipant:
         gateway, loaded = self._gateway, 0
 
         def indexed_rows() -> int:
-            with gateway.internal_connection(about_rows=False) as connection:
+            with gateway.internal_connection() as connection:
                 is_indexed = unique_keys(connection, table) or indexes_of(connection, table)
                 return (
                     sum(row_counts(connection, table)) + loaded * len(table.shard_numbers)
@@ -344,7 +344,7 @@ class LocalParticipant:
 
     def turn(self, table: Table) -> int:
         """Return the table's committed row count, which serves as its next round-robin position."""
-        with self._gateway.internal_connection(about_rows=False) as connection:
+        with self._gateway.internal_connection() as connection:
             return sum(committed_row_counts(self._gateway, connection, table))
 
     def written(self, table: Table) -> list[int]:
@@ -400,14 +400,14 @@ class LocalParticipant:
         own, others = self._assign_connections(table, scans, in_snapshot=True, flushes=flushes)
         found = [row for connection, query in own for row in duck.rows(connection, query, parameters)]
         if others:
-            with self._gateway.internal_connection(about_rows=False) as connection:
+            with self._gateway.internal_connection() as connection:
                 found += duck.rows(connection, _union(others), parameters)
         return found
 
     def stream(self, table: Table, shard: int, scan: Scan) -> Iterator[pa.RecordBatch]:
         """Yield the rows of one shard's scan as Arrow batches, including the transaction's writes."""
         own, others = self._assign_connections(table, {shard: scan}, in_snapshot=False)
-        with self._gateway.internal_connection(about_rows=False) as separate:
+        with self._gateway.internal_connection() as separate:
             connection, query = own[0] if own else (separate, others[0])
             yield from duck.arrow_stream(connection, query, None, BATCH_ROWS)
 

@@ -112,14 +112,14 @@ class _Part:
         has_names = table.constraint_names or any(
             declared.is_named for _, declared in local_constraints(table)
         )
-        with self._gateway.internal_connection(about_rows=False) as connection:
+        with self._gateway.internal_connection() as connection:
             named = declared_constraints(connection, table) if has_names else []
         columns = [(column.name, column.type) for column in table.columns]
         return columns, table.primary_key, [(name, constraint.text) for constraint, name in named]
 
     def typed_nulls(self) -> list[tuple[str, str]]:
         """Return the name of each aggregate state column, with SQL for a NULL of its exact type."""
-        with self._gateway.internal_connection(about_rows=False) as connection:
+        with self._gateway.internal_connection() as connection:
             return list(typed_nulls_of(connection, shard_table(self._table, 0)).items())
 
     def placement(self) -> str:
@@ -140,7 +140,7 @@ class _Part:
 
     def stream(self, scan: _Scan) -> Result:
         """Return a result that streams a scan of this group's shards as Arrow. Without batches it has no columns."""
-        with self._gateway.internal_connection(about_rows=False) as connection:
+        with self._gateway.internal_connection() as connection:
             columns = describe_query(connection, f"SELECT {scan[0]} FROM {shard_table(self._table, 0)}")
         scans = self._scans(Scan(*scan))
         batches = (batch for item in scans.items() for batch in self._local.stream(self._table, *item))

@@ -35,7 +35,7 @@ def keys_on_shards(gateway: Gateway, table: Table) -> Sequence[UniqueKey]:
     """Return the keys that each shard enforces alone, also of a distributed or legacy table. Raises errors.Error."""
     if table.has_bare_shards and not table.is_distributed:
         return table.local_keys
-    with gateway.internal_connection(about_rows=False) as connection:
+    with gateway.internal_connection() as connection:
         constraints = [
             constraint
             for constraint in constraints_of(connection, table)

@@ -173,7 +173,7 @@ def check_upsert(gateway: Gateway, table: Table, sql: str, parameters: Parameter
     bound = ComposedSql(((text[:start], 0), (f"temp.{name}", None), (text[end:], end)))
     described = described_columns(gateway, table)
     with (
-        gateway.internal_connection(about_rows=False) as connection,
+        gateway.internal_connection() as connection,
         stand_in(connection, table, described, name),
     ):
         for at, key in enumerate(table.local_keys):

@@ -110,7 +110,7 @@ def _known_columns(gateway: Gateway) -> tuple[object, dict[tuple[str, str], Tabl
 def _read_columns(gateway: Gateway, table: Table) -> TableColumns:
     """Read a table's column defaults and generated columns from DuckDB, bypassing the cache."""
     defined = defining_table(table)
-    with gateway.internal_connection(about_rows=False) as connection:
+    with gateway.internal_connection() as connection:
         described = duck.rows(connection, f"DESCRIBE {defined}")
         generated = generated_columns(connection, defined, described)
     defaults = {row[0]: row[4] for row in described}
@@ -132,7 +132,7 @@ def _read_columns(gateway: Gateway, table: Table) -> TableColumns:
 
 def unstable_column_in(gateway: Gateway, table: Table, sql: str) -> str | None:
     """Return a generated column that these key expressions use and whose value depends on the session, or None."""
-    with gateway.internal_connection(about_rows=False) as connection:
+    with gateway.internal_connection() as connection:
         unstable = unstable_columns(connection, defining_table(table))
     return next((name for name in sorted(unstable) if uses_column(sql, name)), None)
 
@@ -211,6 +211,6 @@ def relation_columns(gateway: Gateway, schema: str, name: str) -> set[str] | Non
         return {fold(column.name) for column in table.columns}
     if all(definition.key != ("VIEW", schema, name) for definition in gateway.catalog.definitions):
         return None
-    with gateway.internal_connection(about_rows=False) as connection:
+    with gateway.internal_connection() as connection:
         view = ".".join(map(quote_identifier, (HOME, schema, name)))
         return {fold(row[0]) for row in duck.rows(connection, f"DESCRIBE FROM {view}")}

@@ -38,7 +38,7 @@ def _sequence_names(gateway: Gateway, table: Table) -> dict[str, tuple[str, ...]
 
 def _read(gateway: Gateway, table: Table) -> dict[str, tuple[str, ...]]:
     """Ask DuckDB which columns have `nextval(…)` as their whole default, and map them to the sequence names."""
-    with gateway.internal_connection(about_rows=False) as connection:
+    with gateway.internal_connection() as connection:
         defaults, _ = defaults_and_generated(connection, defining_table(table))
     texts = {fold(column): unmask_nextval(default or "") for column, default in defaults.items()}
     return {

@@ -53,7 +53,7 @@ class _Host(Protocol):
     def instance(self) -> duck.Connection:
         """Return the root connection of the DuckDB instance. Raises errors.Error while the instance is down."""
 
-    def internal_connection(self, *, about_rows: bool = ...) -> closing[duck.Connection]:
+    def internal_connection(self) -> closing[duck.Connection]:
         """Return a new connection for internal queries. Any thread may call this at any time."""
 
 
@@ -189,7 +189,7 @@ class SequenceBlocks:
 
     def _states(self) -> list[tuple[_Key, int, int, int, int, bool]]:
         """Return (key, last value, minimum, maximum, step, cycles) for each sequence that has been used."""
-        with self._gateway.internal_connection(about_rows=False) as connection:
+        with self._gateway.internal_connection() as connection:
             query = partial(
                 duck.rows,
                 connection,

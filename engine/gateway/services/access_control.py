@@ -79,7 +79,7 @@ class AccessControlHost(Protocol):
     def write_lock(self) -> AbstractContextManager[object]:
         """Return the lock that is held while the catalog changes."""
 
-    def internal_connection(self, *, about_rows: bool = ...) -> AbstractContextManager[duck.Connection]:
+    def internal_connection(self) -> AbstractContextManager[duck.Connection]:
         """Borrow a connection that belongs to no session."""
 
 
@@ -329,7 +329,7 @@ class AccessControl:
 
     def _restrict_file_access(self) -> None:
         """Create the macros that block file access, and disable extension autoloading unless `allow_files`."""
-        with self._gateway.internal_connection(about_rows=False) as connection:
+        with self._gateway.internal_connection() as connection:
             file_guard.create_blocking_macros(connection)
             if not self.allow_files:
                 duck.execute(connection, "SET GLOBAL autoinstall_known_extensions = false")

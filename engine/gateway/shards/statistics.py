@@ -55,7 +55,7 @@ class _Host(Protocol):
     def catalog(self) -> Catalog:
         """Return the current catalog."""
 
-    def internal_connection(self, *, about_rows: bool = ...) -> closing[duck.Connection]:
+    def internal_connection(self) -> closing[duck.Connection]:
         """Return a new connection for internal queries. Any thread may call this at any time."""
 
 
@@ -97,7 +97,7 @@ class ShardStatistics:
     def _read_rows(self, as_of: tuple[int, int, int]) -> None:
         """Refresh the counts of stored rows."""
         self._read_s = time.monotonic()
-        with self._lock, self._gateway.internal_connection(about_rows=False) as connection:
+        with self._lock, self._gateway.internal_connection() as connection:
             self._rows = estimated_rows(connection)
             self._rows_as_of = as_of
 
@@ -176,7 +176,7 @@ class ShardStatistics:
             f"(SELECT {number}, {select_list} FROM {shard_table(table, number)} LIMIT 1)"
             for number in numbers
         ]
-        with self._gateway.internal_connection(about_rows=False) as connection:
+        with self._gateway.internal_connection() as connection:
             rows = duck.rows(connection, " UNION ALL ".join(parts))
         # An empty shard returns no statistics, and gets empty bounds.
         nothing: dict[str, Bounds | None] = dict.fromkeys(columns, Bounds(None, None, nullable=False))
@@ -209,7 +209,7 @@ class ShardStatistics:
         lengths: dict[str, float] = {}
         if texts:
             select_list = ", ".join(f"system.main.stats({quote_identifier(name)})" for name in texts)
-            with self._gateway.internal_connection(about_rows=False) as connection:
+            with self._gateway.internal_connection() as connection:
                 found = duck.rows(
                     connection, f"SELECT {select_list} FROM {shard_table(table, number)} LIMIT 1"
                 )

@@ -82,7 +82,7 @@ def _refresh(gateway: Gateway, sql: str, session: str) -> None:
         is_current = versions.definitions == version and versions.databases == names
         if is_current and not (needs_sizes or lacks_views or lacks_functions or is_active):
             return
-        with gateway.internal_connection(about_rows=False) as connection:
+        with gateway.internal_connection() as connection:
             duck.begin(connection)
             if versions.definitions < 0:
                 _install(connection, gateway.name)

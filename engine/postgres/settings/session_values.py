@@ -62,7 +62,7 @@ def time_zone(gateway: Gateway, value: str) -> str:
     does.
     """
     if not _zones:
-        with gateway.internal_connection(about_rows=False) as connection:
+        with gateway.internal_connection() as connection:
             found = duck.rows(connection, "SELECT name FROM pg_timezone_names()")
         _zones.update((name.lower(), name) for (name,) in found)
     known = _zones.get(value.strip().lower())
@@ -266,7 +266,7 @@ class ClientSettings:
         if folded in KNOWN:
             return KNOWN[folded].default
         if folded in DUCKDB_SETTINGS:
-            with self._gateway.internal_connection(about_rows=False) as connection:
+            with self._gateway.internal_connection() as connection:
                 asked = "SELECT CAST(system.main.current_setting(?) AS VARCHAR)"
                 return str(duck.rows(connection, asked, [folded])[0][0])
         return _DEFAULT_PATH if folded == SEARCH_PATH else ""

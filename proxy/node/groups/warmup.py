@@ -27,7 +27,7 @@ def warm_up(database: Database, *, allows_files: bool) -> None:
     """
     if not allows_files:
         database.gateway.access.enable_file_restrictions()
-    with database.gateway.internal_connection(about_rows=False) as connection:
+    with database.gateway.internal_connection() as connection:
         # Binds DuckDB's own views.
         duck.rows(connection, "SELECT count(*) FROM system.main.duckdb_columns()")
     warm_up_process()

@@ -200,7 +200,7 @@ class CopyIn(Statement):
     def _locate_cast_error(self, spool: Spool, error: DataError) -> Error:
         """Return an error with the line of the first value that DuckDB cannot cast, or `error` if there is none."""
         found: tuple[int, str, Target] | None = None
-        with self._state.session.context.gateway.internal_connection(about_rows=False) as connection:
+        with self._state.session.context.gateway.internal_connection() as connection:
             for index, target in enumerate(self._targets):
                 value = target.sql(index)
                 duck.register(connection, INPUT_ROWS, spool.reader())

@@ -60,7 +60,7 @@ def test_uncommitted_ddl_is_not_a_difference(db: Archived) -> None:
 
 def test_a_row_missing_from_the_wal_is_a_difference(db: Archived) -> None:
     table = db.database.catalog.table("main", "t")
-    with db.database.gateway.internal_connection() as connection:
+    with db.database.gateway.flushed_connection() as connection:
         duck.execute(connection, f"UPDATE {shard_table(table, 1)} SET v = 1")
     error = error_of(db.session, "VERIFY BACKUP")
     assert error.sqlstate == "XX001"

@@ -16,7 +16,7 @@ pytestmark = pytest.mark.slow
 
 def _indexes(database: Database) -> list[str]:
     """Return the indexes of all shards, as DuckDB prints them."""
-    with database.gateway.internal_connection() as connection:
+    with database.gateway.flushed_connection() as connection:
         return sorted(
             {
                 str(sql)

@@ -27,7 +27,7 @@ def database(database_with) -> Database:
 
 def count(database: Database, name: str = "i") -> int:
     """Return the number of shards that have this index."""
-    with database.gateway.internal_connection() as connection:
+    with database.gateway.flushed_connection() as connection:
         return len(duck.rows(connection, "FROM duckdb_indexes() WHERE index_name = ?", [name]))
 
 

@@ -98,7 +98,7 @@ def test_concurrent_nextval_does_not_make_a_crash_lose_the_ddl(
 
         def note_and_draw(catalog: Catalog) -> None:
             note(catalog)
-            with database.gateway.internal_connection() as other:
+            with database.gateway.flushed_connection() as other:
                 duck.rows(other, "SELECT nextval('s')")
 
         def kill_and_conclude(catalog: Catalog) -> None:
@@ -118,7 +118,7 @@ def test_concurrently_allocated_sequence_values_stay_reserved(path: Path) -> Non
     with Database.open(path) as database:
         session = database.session()
         session.execute("CREATE SEQUENCE s")
-        with database.gateway.internal_connection() as other:
+        with database.gateway.flushed_connection() as other:
             duck.rows(other, "SELECT nextval('s')")
         session.execute("ALTER TABLE t ADD COLUMN w INT")
         sequence = database.catalog.sequence("main", "s")

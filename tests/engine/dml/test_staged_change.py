@@ -20,7 +20,7 @@ def table(session: Session) -> None:
 
 
 def _staged(database: Database) -> list[str]:
-    with database.gateway.internal_connection() as connection:
+    with database.gateway.flushed_connection() as connection:
         found = duck.rows(connection, "SELECT table_name FROM system.main.duckdb_tables()")
     return [name for (name,) in found if name.startswith(("change ", "__duckraft"))]
 
@@ -53,7 +53,7 @@ def test_nothing_is_left_at_the_gateway(database: Database, session: Session, sq
 
 def test_a_row_whose_key_is_set_to_itself_stays(database: Database, session: Session) -> None:
     keys = "SELECT k FROM duckraft_s0.main.t ORDER BY k"
-    with database.gateway.internal_connection() as connection:
+    with database.gateway.flushed_connection() as connection:
         before = duck.rows(connection, keys)
         assert session.execute("UPDATE t SET k = k, a = a + 1 RETURNING k").rowcount == 30
         assert duck.rows(connection, keys) == before

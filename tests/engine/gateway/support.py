@@ -44,7 +44,7 @@ def contents(database: Database) -> dict[tuple[str, int], list[Row]]:
     found: dict[tuple[str, int], list[Row]] = {}
     counts: Counter[str] = Counter()
     for one in with_groups(database):
-        with one.gateway.internal_connection() as connection:
+        with one.gateway.flushed_connection() as connection:
             for table in one.catalog.ready_tables():
                 if table.name == _DECISIONS:
                     continue
@@ -59,7 +59,7 @@ def tables_on_shards(database: Database) -> set[str]:
     """Return the names of the user tables that exist on any shard."""
     names: set[str] = set()
     for one in with_groups(database):
-        with one.gateway.internal_connection() as connection:
+        with one.gateway.flushed_connection() as connection:
             found = duck.rows(
                 connection,
                 "SELECT DISTINCT table_name FROM duckdb_tables()"
@@ -86,7 +86,7 @@ def keys_of_three_shards(database: Database) -> list[int]:
     """Return the smallest key on each of the three shards of table `t`."""
     table = database.gateway.find_table(("t",))
     assert table is not None
-    with database.gateway.internal_connection() as connection:
+    with database.gateway.flushed_connection() as connection:
         return [
             duck.rows(connection, f"SELECT min(k) FROM {shard_table(table, shard)}")[0][0]
             for shard in range(3)

@@ -41,7 +41,7 @@ def flusher_threads():
 
 
 def stored(database):
-    with database.gateway.internal_connection(about_rows=False) as connection:
+    with database.gateway.internal_connection() as connection:
         return [number for (number,) in connection.execute("FROM t ORDER BY id").fetchall()]
 
 

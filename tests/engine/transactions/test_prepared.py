@@ -109,7 +109,7 @@ def test_a_load_is_executed_and_logged_once(database: Database, monkeypatch: pyt
 
 def stored_parts(database: Database) -> int:
     shards = " UNION ALL ".join(f"FROM duckraft_s{number}.duckraft.prepared" for number in (0, 1))
-    with database.gateway.internal_connection() as connection:
+    with database.gateway.flushed_connection() as connection:
         return connection.execute(f"SELECT count(*) FROM ({shards}) WHERE part > 0").fetchall()[0][0]
 
 

@@ -80,7 +80,7 @@ class Simulation:
     def run(self):
         with (
             Database.open(shards=1, threads=1) as database,
-            database.gateway.internal_connection() as self._shard,
+            database.gateway.flushed_connection() as self._shard,
         ):
             database.gateway.transactions.flusher.close()
             database.close_tasks()

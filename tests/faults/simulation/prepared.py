@@ -259,7 +259,7 @@ class Simulation:
             raise Violation(f"prepared transaction {table} has lost its locks")
 
     def _stored_transactions(self) -> set[Any]:
-        with self._database.gateway.internal_connection() as connection:
+        with self._database.gateway.flushed_connection() as connection:
             listed = "SELECT database_name FROM system.main.duckdb_tables() WHERE table_name = 'prepared'"
             return {
                 row

@@ -161,7 +161,7 @@ def _schema(database: Database) -> tuple[object, ...]:
 
 def _has_leftovers(database: Database) -> bool:
     """Return whether a faulty statement has left a view or table in DuckDB that the empty catalog does not list."""
-    with database.gateway.internal_connection(about_rows=False) as connection:
+    with database.gateway.internal_connection() as connection:
         views = duck.rows(
             connection,
             "SELECT 1 FROM system.main.duckdb_views()"
@@ -195,7 +195,7 @@ class _Snapshot:
     def _sequence_values(self) -> list[Row]:
         if not self._database.catalog.sequences:
             return []
-        with self._database.gateway.internal_connection(about_rows=False) as connection:
+        with self._database.gateway.internal_connection() as connection:
             return duck.rows(
                 connection, "SELECT last_value FROM system.main.duckdb_sequences() ORDER BY sequence_oid"
             )

@@ -130,7 +130,7 @@ class Site:
 
     def describe(self, names: Sequence[TableKey]) -> list[tuple[Any, ...]]:
         """Return the serialized definitions of tables, with their keys and indexes, to create copies from."""
-        with self._gateway.internal_connection(about_rows=False) as connection:
+        with self._gateway.internal_connection() as connection:
             tables = self._tables(names)
             for table in tables:
                 check_has_no_states(connection, table, shard_table(table, 0))

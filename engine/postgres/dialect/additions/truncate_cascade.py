@@ -42,7 +42,7 @@ def with_referring_tables(context: Context, sql: str) -> str:
 def _referring(context: Context, tables: list[Table]) -> list[Table]:
     """Return the other tables that reference these by foreign keys, directly or indirectly."""
     catalog, found, seen = context.gateway.catalog, list(tables), {table.key for table in tables}
-    with context.gateway.internal_connection(about_rows=False) as connection:
+    with context.gateway.internal_connection() as connection:
         for table in found:  # The list grows during the loop.
             of_duckdb = referencing_tables(connection, table) if table.placements else []
             children = [catalog.table(table.schema, name) for name in of_duckdb]

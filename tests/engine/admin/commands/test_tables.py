@@ -37,7 +37,7 @@ def on_every_shard(database, name, sql):
         table = one.catalog.table("main", name)
         for shard in range(len(table.placements)) if table else ():
             with (
-                one.gateway.internal_connection() as connection,
+                one.gateway.flushed_connection() as connection,
                 one.gateway.versions.changing(table.shard_numbers),
             ):
                 duck.execute(connection, sql.format(shard_table(table, shard)))

@@ -58,7 +58,7 @@ def check_row_placement(database: Database, name: str = "t") -> None:
                 assert {one.groups[one.table.strategy.shard_of(key)] for key in keys} <= {group}
         return
     table = database.catalog.table("main", name)
-    with database.gateway.internal_connection() as connection:
+    with database.gateway.flushed_connection() as connection:
         for shard in range(table.strategy.shard_count if table.shard_key else 0):
             keys = duck.rows(
                 connection, f"SELECT {', '.join(table.shard_key)} FROM {shard_table(table, shard)}"
@@ -68,7 +68,7 @@ def check_row_placement(database: Database, name: str = "t") -> None:
 
 def shards_with_table(database: Database, name: str = "t") -> set[int]:
     """Return the numbers of the database shards that store a table of this name, whether or not it is in use."""
-    with database.gateway.internal_connection() as connection:
+    with database.gateway.flushed_connection() as connection:
         return {file for file, _, known in estimated_rows(connection) if known == name}
 
 

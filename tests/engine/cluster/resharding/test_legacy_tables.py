@@ -25,7 +25,7 @@ def index_count(*databases) -> int:
     """
     count = 0
     for database in databases:
-        with database.gateway.internal_connection() as connection:
+        with database.gateway.flushed_connection() as connection:
             count += connection.execute(query).fetchone()[0]
     return count
 

@@ -101,7 +101,7 @@ def seen(session: Session) -> dict[str, object]:
 def orphaned_objects(database: Database) -> list[object]:
     """Return what a DDL transaction has left behind: uncommitted catalog state, and shard tables not in the catalog."""
     catalog = database.catalog
-    with database.gateway.internal_connection() as connection:
+    with database.gateway.flushed_connection() as connection:
         found = duck.rows(
             connection,
             "SELECT DISTINCT schema_name, table_name FROM system.main.duckdb_tables()"

@@ -37,7 +37,7 @@ def defined() -> Iterator[Database]:
 
 
 def reads(database: Database, sql: str) -> Reads:
-    with database.gateway.internal_connection() as connection:
+    with database.gateway.flushed_connection() as connection:
         return reads_of(connection, database.gateway.catalog, sql, has_foreign=True)
 
 

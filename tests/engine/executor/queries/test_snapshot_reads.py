@@ -76,6 +76,17 @@ def flushes_of(session, *statements):
         ["EXPLAIN ANALYZE UPDATE unrelated SET v = 1", "EXPLAIN (SQL) FROM unrelated"],
         ["INSERT INTO unrelated VALUES (1)", "UPDATE unrelated SET v = v + 1", "DELETE FROM unrelated"],
         ["BEGIN", TOTAL, "SELECT sum(v) FROM t", "COMMIT"],
+        [
+            "ALTER TABLE unrelated ADD COLUMN w INT",
+            "CREATE UNIQUE INDEX i ON unrelated (v)",
+            "CREATE TABLE more REFERENCE AS FROM unrelated",
+            "FROM pragma_storage_info('more')",
+            "DROP TABLE more",
+        ],
+        ["BEGIN", "ALTER TABLE unrelated RENAME v TO w", "CREATE VIEW u AS FROM unrelated", "ROLLBACK"],
+        ["CREATE SCHEMA s", "CREATE SEQUENCE s.n", "CREATE MACRO m() AS 1", "ATTACH ':memory:' AS elsewhere"],
+        ["CREATE ROLE r", "GRANT SELECT ON t TO r", "CREATE POLICY p ON t USING (v > 0)"],
+        ["CREATE MATERIALIZED VIEW m REFERENCE AS FROM unrelated", "REFRESH MATERIALIZED VIEW m"],
     ],
     ids=[
         "queries",
@@ -86,6 +97,11 @@ def flushes_of(session, *statements):
         "EXPLAIN on another shard",
         "DML on another shard",
         "READ COMMITTED",
+        "DDL on another shard",
+        "DDL that is rolled back",
+        "other objects",
+        "privileges",
+        "materialized view",
     ],
 )
 def test_statements_that_need_no_stored_rows_cause_no_flush(session, statements):

@@ -39,7 +39,7 @@ def tables(session: Session) -> None:
 
 def left_behind(database: Database, session: Session) -> tuple[list[object], list[object], list[str]]:
     """Return any leaked in-memory gateway tables, registered relations and threads."""
-    with database.gateway.internal_connection() as connection:
+    with database.gateway.flushed_connection() as connection:
         kept = duck.rows(
             connection,
             "SELECT table_name FROM system.main.duckdb_tables() WHERE table_name SIMILAR TO '(moved|keys)_.*'",

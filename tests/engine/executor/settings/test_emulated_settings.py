@@ -28,7 +28,7 @@ def test_a_no_op_setting_is_reported_and_duckdb_keeps_its_value(
 ) -> None:
     asked = f"SELECT current_setting('{name}')"
     shown = rows(session, asked)  # A session's own connection gives the Arrow that DuckDB's client does.
-    with session.database.gateway.internal_connection() as connection:
+    with session.database.gateway.flushed_connection() as connection:
         before = duck.rows(connection, asked)
         session.execute(sql)
         assert duck.rows(connection, asked) == before

@@ -45,7 +45,7 @@ HARMFUL = {
 
 def instance_settings(database: Database) -> list[tuple[object, ...]]:
     """Return the settings of a connection that belongs to no session."""
-    with database.gateway.internal_connection() as connection:
+    with database.gateway.flushed_connection() as connection:
         return duck.rows(connection, LISTED)
 
 

@@ -290,7 +290,7 @@ def test_only_tables_that_were_changed_are_fetched(session: Session) -> None:
 
 def count_on(session: Session, *numbers: int) -> int:
     """Return the number of committed rows of t on the given shards."""
-    with session.database.gateway.internal_connection() as connection:
+    with session.database.gateway.flushed_connection() as connection:
         return sum(
             duck.rows(connection, f"SELECT count(*) FROM duckraft_s{number}.main.t")[0][0]
             for number in numbers

@@ -51,7 +51,7 @@ def streamed(session: Session) -> Session:
 
 def all_types(database: Database) -> list[str]:
     """Return the column names of DuckDB's table of all types."""
-    with database.gateway.internal_connection() as connection:
+    with database.gateway.flushed_connection() as connection:
         return [name for name, *_ in duck.rows(connection, "DESCRIBE FROM test_all_types()")]
 
 

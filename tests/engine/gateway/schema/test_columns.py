@@ -45,7 +45,7 @@ def test_a_stand_in_has_the_columns_of_the_table(database: Database, session: Se
     )
     table = database.catalog.table("main", "a (b")
     assert table is not None
-    with database.gateway.internal_connection() as connection:
+    with database.gateway.flushed_connection() as connection:
         with stand_in(connection, table, described_columns(database.gateway, table), "stands_in"):
             described = duck.rows(connection, "DESCRIBE temp.stands_in")
             assert [row[:2] for row in described] == [("k", "INTEGER"), ("g", "INTEGER"), ("p", "INTEGER")]

@@ -68,7 +68,7 @@ def outcome(script: str, *, is_bare: bool) -> list[object]:
             except Error as error:
                 found.append((sql, error.sqlstate))
         (table,) = database.catalog.ready_tables()
-        with database.gateway.internal_connection() as connection:
+        with database.gateway.flushed_connection() as connection:
             blueprint = declared_blueprint(connection, table)
             (indexes,) = connection.execute(
                 "SELECT sum(index_count) FROM system.main.duckdb_tables()"

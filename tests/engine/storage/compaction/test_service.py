@@ -27,7 +27,7 @@ def on_disk(tmp_path):
 
 def stored(database):
     """Return how many rows t stores, deleted or not, and in how many row groups."""
-    with database.gateway.internal_connection() as connection:
+    with database.gateway.flushed_connection() as connection:
         return connection.execute(
             "SELECT sum(count), count(DISTINCT row_group_id) FROM pragma_storage_info('duckraft_s0.t')"
             " WHERE column_path = '[0, 0]'"
