@@ -109,6 +109,8 @@ class Extent:
                 file.flush()
                 mapped = mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ)
             self._rows = pa.ipc.open_stream(pa.py_buffer(mapped)).read_next_batch()
+            # glibc would keep the freed batches of the copy, which add up to hundreds of megabytes.
+            pa.default_memory_pool().release_unused()
 
 
 def has_long_values(connection: duck.Connection, table: str) -> bool:
