@@ -24,8 +24,10 @@ from duckraft.engine.gateway.results.query_start import WantsArrow
 from duckraft.engine.gateway.results.result import Result
 from duckraft.engine.gateway.services.cluster import Cluster, PrimarySession
 from duckraft.engine.gateway.services.sessions import Client
+from duckraft.engine.node_requests import Execute
 from duckraft.engine.parser.consistency import Consistency
 from duckraft.engine.session import Session
+from duckraft.engine.tasks import BLOCKING
 from duckraft.engine.types import Parameters, quote_identifier, quote_string
 from duckraft.engine.wal.rows import INPUT_ROWS
 
@@ -63,11 +65,18 @@ class FakePrimarySession:
         return self._session.execute(sql, parameters, arrow=arrow)
 
     def submit(self, batch, arrow=None):
+        if all(request == Execute(request.sql) for request in batch):
+            return self._execute_each(batch)
         if INPUT_ROWS not in batch[-1].sql:
             return self._session.submit(batch, arrow)
         self._node.sent.append(batch[-1].sql)
         rows, self._rows = pa.RecordBatchReader.from_batches(self._rows[0].schema, self._rows), []
         return self._session.submit(batch, arrow, rows)
+
+    def _execute_each(self, batch):
+        """Pass plain statements through `execute`, which records them and injects the faults."""
+        yield BLOCKING
+        return [self.execute(request.sql) for request in batch][-1]
 
     @property
     def has_batch_requests(self) -> bool:

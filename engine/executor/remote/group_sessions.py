@@ -184,13 +184,14 @@ class GroupSessions:
 
     def _configure(self, group: str, remote: RemoteSession) -> None:
         """Send a group's remote session any settings that it lacks, and the schema version that this node expects."""
-        remote.configure(self._settings(), self._setting_sql)
+        wanted = self._settings()
         self._record_use(group)
         if setting := self._new_fence(group, remote):
             self.planned.check()  # The node may have caught up since the statement was planned.
-            remote.configure({self._fence: setting}, self._setting_sql)
-            if group in self._begun:
-                self._fenced_in_transaction.add(group)
+            wanted[self._fence] = setting
+        remote.configure(wanted, self._setting_sql)
+        if setting and group in self._begun:
+            self._fenced_in_transaction.add(group)
 
     def _record_use(self, group: str) -> None:
         """Record the use of a group's primary, check that no planned table has moved, and forward cancellations."""
@@ -203,6 +204,7 @@ class GroupSessions:
         """Return the settings that the remote sessions must have: this session's, plus `own_settings`."""
         wanted = settings(self._state) | self.own_settings
         wanted.pop(_READ_ONLY, None)
+        wanted.pop(self._fence, None)
         return wanted
 
     def _new_fence(self, group: str, remote: RemoteSession) -> Setting | None:

@@ -14,6 +14,8 @@ from typing import TYPE_CHECKING
 from ...errors import Error, OperationalError, SerializationError
 from ...gateway.lock_waits import label
 from ...lazy import dataclass
+from ...node_requests import Execute
+from ...tasks import complete
 from ...types import quote_identifier
 from .forwarded_settings import Setting
 
@@ -38,11 +40,13 @@ class RemoteSession:
     """These tables were created remotely for a statement, and must still be dropped."""
 
     def configure(self, wanted: Mapping[str, Setting], sql_of: Callable[[str, Setting], str]) -> None:
-        """Send the settings whose remote values differ. Raises errors.Error."""
-        for name, setting in wanted.items():
-            if self.settings.get(name) != setting:
-                self.connection.execute(sql_of(name, setting)).close()
-                self.settings[name] = setting
+        """Send the settings whose remote values differ, in order and in one round trip. Raises errors.Error."""
+        changed = {name: setting for name, setting in wanted.items() if self.settings.get(name) != setting}
+        if requests := [Execute(sql_of(name, setting)) for name, setting in changed.items()]:
+            # An error does not say which of them have taken effect.
+            self.settings.update(dict.fromkeys(changed, _UNKNOWN))
+            complete(self.connection.submit(requests)).close()
+            self.settings.update(changed)
 
     def forget(self, name: str) -> None:
         """Mark the remote value of a setting as unknown, so that `configure` resends it."""
