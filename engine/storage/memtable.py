@@ -20,7 +20,7 @@ import threading
 import time
 from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from functools import partial
 from typing import NamedTuple
 
@@ -48,6 +48,8 @@ BATCH_FLUSH_BYTES = 24 << 20
 _BATCH_SHARE = 64
 """Batches are flushed earlier if they take more than `memory_limit` divided by this."""
 _FIRST_FLUSH_S, _SMOOTHING = 0.02, 0.25
+_ESTIMATE_ATTEMPTS = 3
+"""Beside flushes that never pause, an estimate is rather too high by one flush than late."""
 
 
 class ShardVersion(NamedTuple):
@@ -157,6 +159,20 @@ class Memtable:
         """Return about how many rows a flush would add to a table."""
         with self._lock:
             return sum(written.writes.growth for written in self._writes_to(table))
+
+    def estimate_rows(self, table: TableKey, count_stored: Callable[[], int]) -> int:
+        """Return about how many rows a table has: those that `count_stored` finds in DuckDB, and the pending ones.
+
+        Rows that a flush commits meanwhile would count twice, so this then counts again. It never flushes.
+        """
+        for _ in range(_ESTIMATE_ATTEMPTS):
+            commits = self._flush_commits
+            with self._writing if self._may_have_committed else nullcontext():
+                pending = self.growth(table)
+            stored = count_stored()
+            if pending <= 0 or commits == self._flush_commits:
+                break
+        return stored + max(pending, 0)
 
     def version(self, tables: Collection[TableKey] | None = None) -> ShardVersion:
         """Return the current versions of those of some tables, or of all for None, that have pending rows.

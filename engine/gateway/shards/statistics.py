@@ -82,10 +82,13 @@ class ShardStatistics:
         """Estimate the number of rows in one shard of a table. Deleted rows may still be counted."""
         number = _placement(table, shard)
         store = self._gateway.transactions.stores.get(number)
-        pending = 0 if store is None else store.memtable.growth(table.key)
-        if (as_of := self._state()) != self._rows_as_of:
-            self._read_rows(as_of)
-        return self._rows.get((number, *table.key), 0) + max(pending, 0)
+
+        def count_stored() -> int:
+            if (as_of := self._state()) != self._rows_as_of:
+                self._read_rows(as_of)
+            return self._rows.get((number, *table.key), 0)
+
+        return count_stored() if store is None else store.memtable.estimate_rows(table.key, count_stored)
 
     def _state(self) -> tuple[int, int, int]:
         """Return the catalog's version, and the counts of writes and flushes."""

@@ -1,6 +1,7 @@
 """A query's snapshot fits its version, and flushes happen only for the reasons that the metric reports."""
 
 import json
+from concurrent.futures import ThreadPoolExecutor, wait
 
 import pytest
 
@@ -9,12 +10,14 @@ from duckraft.engine.errors import ProgrammingError
 from duckraft.engine.executor.queries.overlay_costs import OverlayCosts
 from duckraft.engine.gateway.connections.overlaid_reads import PendingVersions
 from duckraft.engine.gateway.connections.pending_overlay import PendingOverlay
+from duckraft.engine.gateway.shards import statistics
 from duckraft.engine.storage.memtable import Memtable
-from tests.support.pending_rows import has_pending_rows
+from tests.support.pending_rows import flush, has_pending_rows, memtables
 
 METRIC = "duckraft_memtable_flush_reasons_total"
 SET = "UPDATE t SET v = ? WHERE tenant = 1 AND id = ?"
 TOTAL = "SELECT sum(v) FROM t WHERE tenant = 1"
+ESTIMATE = "SELECT estimated_size FROM duckdb_tables() WHERE table_name = 't'"
 SIZES = "SELECT reltuples, pg_table_size(oid) FROM pg_class WHERE relname = 't'"
 SHARDED = "SHARD BY RANGE (tenant) (VALUES LESS THAN (2), MAXVALUE)"
 
@@ -139,10 +142,7 @@ def test_a_write_under_a_policy_flushes_only_what_the_policy_reads(session, cond
     assert flushes_of(session, "INSERT INTO unrelated SELECT 5 FROM range(3)") == flushes
 
 
-@pytest.mark.parametrize(
-    ("dialect", "sql"),
-    [("duckdb", "SELECT estimated_size FROM duckdb_tables() WHERE table_name = 't'"), ("postgresql", SIZES)],
-)
+@pytest.mark.parametrize(("dialect", "sql"), [("duckdb", ESTIMATE), ("postgresql", SIZES)])
 def test_row_estimates_count_pending_rows_once(session, dialect, sql):
     session.execute(f"SET dialect = '{dialect}'")
     before = session.execute(sql).fetchall()[0][0]
@@ -152,6 +152,36 @@ def test_row_estimates_count_pending_rows_once(session, dialect, sql):
     session.execute("DROP TABLE t")
     session.execute("CREATE TABLE t (id INT)")
     assert session.execute(sql).fetchall()[0][0] == 0
+
+
+def test_a_flush_during_an_estimate_makes_no_row_count_twice(session, monkeypatch):
+    before, count_stored = session.execute(ESTIMATE).fetchall()[0][0], statistics.estimated_rows
+    session.execute("INSERT INTO t VALUES (1, 7, 0), (1, 8, 0)")
+    assert has_pending_rows(session.database)
+
+    def flush_and_count(connection):
+        flush(session.database)
+        return count_stored(connection)
+
+    monkeypatch.setattr(statistics, "estimated_rows", flush_and_count)
+    assert session.execute(ESTIMATE).fetchall() == [(before + 2,)]
+
+
+def test_an_estimate_waits_for_a_flush_that_duckdb_has_committed(session, monkeypatch):
+    before = session.execute(ESTIMATE).fetchall()[0][0]
+    session.execute("INSERT INTO t VALUES (1, 7, 0), (1, 8, 0)")
+    (memtable,) = (one for one in memtables(session.database) if not one.is_empty)
+    with ThreadPoolExecutor(1) as pool:
+        applied, estimates = memtable._applied, []
+
+        def estimate_before_the_rows_are_dropped(sequence):
+            estimates.append(pool.submit(lambda: session.execute(ESTIMATE).fetchall()))
+            wait(estimates, timeout=0.2)
+            applied(sequence)
+
+        monkeypatch.setattr(memtable, "_applied", estimate_before_the_rows_are_dropped)
+        memtable.flush()
+    assert [one.result() for one in estimates] == [[(before + 2,)]]
 
 
 @pytest.mark.parametrize(
