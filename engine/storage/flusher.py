@@ -1,7 +1,8 @@
 """The flusher moves pending rows into DuckDB in the background, so that overlays stay small and end after the writes.
 
 It flushes by age, by size, and as soon as the overlays of a shard have cost queued queries as much as a flush. Between
-bursts of writes, a saturated node therefore reads without an overlay, and any other flushes rarely.
+bursts of writes, a saturated node therefore reads without an overlay, and any other flushes rarely. Such an *early*
+flush helps only until the next commit, so there is none while commits come too fast for flushes to keep up.
 
 It skips a shard that a checkpoint or a compaction step has pinned. A failed flush loses nothing and is tried again; the
 statements that need the rows in DuckDB report the error. Between flushes, it fills the extent caches. Its thread ends
@@ -33,8 +34,11 @@ PERIOD_S = 2.0
 _CPU_SHARE = 0.2
 """The period is extended if flushes by age would take more than this share of a processor."""
 _MAX_PERIOD_S = 10.0
-_EARLY_CPU_SHARE, _MAX_CREDIT_S = 0.3, 0.1
-"""Early flushes take at most this share of a processor, and this much time in one burst."""
+_EARLY_CPU_SHARE, _BURST_S = 0.5, 0.5
+"""Early flushes pause if one for each commit would take more than this share of a processor, over about this time."""
+_SMOOTHING = 0.25
+_DECAY = 0.97
+"""Each period lowers the estimated time of an early flush, so that one is eventually tried again."""
 _SHORT_FLUSH_S, _MAX_WAIT_S = 0.02, 0.05
 """Queries wait only for an early flush that is expected to be short, and for a limited time."""
 
@@ -50,24 +54,34 @@ class Flusher:
         self._thread: threading.Thread | None = None
         self._early: dict[int, threading.Event] = {}
         """These shards are to be flushed now. Each event is set when that has been tried."""
-        self._overspent_until_s = 0.0
+        self._overlaid: set[TableKey] = set()
+        """Queued queries have read the pending rows of these tables in this period. Only their commits count."""
+        self._early_flush_s = self._paused_until_s = 0.0
 
     @property
     def is_active(self) -> bool:
         """Return whether rows were written within about the last period, or extents are being copied."""
         return self._thread is not None
 
-    def note_write(self, memtable: Memtable) -> None:
-        """Schedule the flush of a memtable that a commit has added to. This never raises."""
+    def note_write(self, memtable: Memtable, tables: Collection[TableKey]) -> None:
+        """Schedule the flush of a memtable to which a commit has added rows of some tables. This never raises."""
         self._start()
         if memtable.is_large:
             self._woken.set()
+        if not self._overlaid.isdisjoint(tables):
+            now_s, pause_s = time.monotonic(), self._early_flush_s / _EARLY_CPU_SHARE
+            until_s = max(self._paused_until_s, now_s - _BURST_S) + pause_s
+            # However many commits there were, one flush of each shard catches up with them.
+            self._paused_until_s = min(until_s, now_s + max(_BURST_S, len(self._stores) * pause_s))
 
-    def note_overlay(self, number: int, cost_s: float) -> None:
-        """Charge a shard for the time that its overlay has added to a query. This never raises."""
+    def note_overlay(self, table: TableKey, number: int, cost_s: float) -> None:
+        """Charge a shard for the time that the overlay of a table has added to a query. This never raises."""
+        self._overlaid.add(table)
+        if time.monotonic() < self._paused_until_s:
+            return
         memtable = self._stores[number].memtable
         memtable.overlay_s += cost_s
-        if memtable.overlay_s >= memtable.flush_s and time.monotonic() >= self._overspent_until_s:
+        if memtable.overlay_s >= memtable.flush_s:
             with self._lock:
                 if self._thread is not None:
                     self._early.setdefault(number, threading.Event())
@@ -124,6 +138,7 @@ class Flusher:
             if is_due:
                 budgeted_s = min((time.thread_time() - began_s) / _CPU_SHARE, _MAX_PERIOD_S)
                 due_s, flushes = time.monotonic() + max(PERIOD_S, budgeted_s), latest
+                self._overlaid, self._early_flush_s = set(), _DECAY * self._early_flush_s
 
     def _flush_early(self) -> None:
         """Flush the shards whose overlays have become too costly. Queries are waiting, so the key maps come last."""
@@ -136,8 +151,9 @@ class Flusher:
             tried.set()
         for store, tables in flushed:
             _follow(store, tables)
-        paid_until_s = max(self._overspent_until_s, time.monotonic() - _MAX_CREDIT_S / _EARLY_CPU_SHARE)
-        self._overspent_until_s = paid_until_s + (time.thread_time() - began_s) / _EARLY_CPU_SHARE
+        if flushed:
+            took_s = (time.thread_time() - began_s) / len(flushed)
+            self._early_flush_s += _SMOOTHING * (took_s - self._early_flush_s)
 
     def _fill_extent(self) -> bool:
         """Copy one range of rows that is due, so that a flush waits for no more. Return whether there was one."""

@@ -209,8 +209,8 @@ class Transactions:
         """Make replayed write sets visible together, once the memtables have room. See `CommitPipeline`."""
         self.flush_memtables([store.number for store in writes if store.memtable.is_full], FlushReason.FULL)
         self._pipeline.keep_replayed(writes)
-        for store in writes:
-            self.flusher.note_write(store.memtable)
+        for store, (rows, _) in writes.items():
+            self.flusher.note_write(store.memtable, rows.tables)
 
     def has_pending(self, numbers: Collection[int], filters: Sequence[RowFilter]) -> bool:
         """Return whether the table of one of these filters has pending rows on one of these shards."""
@@ -472,7 +472,7 @@ class Transactions:
             raise outcome_unknown()  # The next step of the DDL would work on shards that lack this one.
         for writer in writers:
             if writer.rows:
-                self.flusher.note_write(writer.store.memtable)
+                self.flusher.note_write(writer.store.memtable, writer.rows.tables)
         if self.cluster_log is not None and transaction.sequence:
             # The commit is already visible and its locks are released, so a slow replica delays only this session.
             transaction.enter("acknowledge")

@@ -125,8 +125,8 @@ class SnapshotRead:
     def _charge(self, overlay: PendingOverlay) -> None:
         """Tell the background flusher what an overlay has cost, if that has kept other scans waiting."""
         gateway = self._context.gateway
-        for number in (numbers := overlay.used_shards if gateway.admission.queued else ()):
-            gateway.transactions.flusher.note_overlay(number, overlay_share_s(self._run_s) / len(numbers))
+        for table, number in (used := overlay.used if gateway.admission.queued else ()):
+            gateway.transactions.flusher.note_overlay(table, number, overlay_share_s(self._run_s) / len(used))
 
     def _read_flushed(self, connection: duck.Connection, numbers: Collection[int]) -> None:
         """Flush some shards, run the query, and record any wait."""

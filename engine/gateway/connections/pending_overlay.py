@@ -71,9 +71,9 @@ class PendingOverlay:
         return bool(self.added_rows or self.replaced_rows)
 
     @property
-    def used_shards(self) -> set[int]:
-        """Return the database shards whose pending changes have been bound."""
-        return {number for (_, number), changes in self._changes.items() if changes is not None}
+    def used(self) -> list[tuple[TableKey, int]]:
+        """Return the tables whose pending changes have been bound, each with their database shard."""
+        return [place for place, changes in self._changes.items() if changes is not None]
 
     def affects(self, table: Table, numbers: Collection[int]) -> bool:
         """Return whether the queries may notice a pending change of a table on one of these database shards."""

@@ -1,7 +1,6 @@
 """The flusher empties the memtables by age, size and cost, outlasts failures, and has a thread only for work."""
 
 import threading
-import time
 
 import pytest
 
@@ -17,6 +16,7 @@ from tests.support.waiting import until
 
 INSERT = "INSERT INTO t VALUES (?)"
 NEVER_S = 3600
+TABLE = ("main", "t")
 
 
 @pytest.fixture
@@ -112,10 +112,10 @@ def pending(database, monkeypatch):
 
 def test_a_shard_is_flushed_once_its_overlays_have_cost_as_much(database, pending):
     before, flush_s = flush_counts(database), database.gateway.transactions.stores[0].memtable.flush_s
-    pending.note_overlay(0, 0.6 * flush_s)
+    pending.note_overlay(TABLE, 0, 0.6 * flush_s)
     assert not pending.wait_for_early_flush(0)
     assert stored(database) == [0, 100]
-    pending.note_overlay(0, 0.6 * flush_s)
+    pending.note_overlay(TABLE, 0, 0.6 * flush_s)
     pending.wait_for_early_flush(0)
     assert stored(database) == [0, 1, 100]
     assert flush_counts(database) - before == {FlushReason.OVERLAY: 1}
@@ -125,7 +125,7 @@ def test_an_early_flush_of_all_rows_does_not_end_the_thread(database, pending):
     threads = flusher_threads()
     for number in (2, 3):
         for shard in (0, 1):
-            pending.note_overlay(shard, NEVER_S)
+            pending.note_overlay(TABLE, shard, NEVER_S)
             pending.wait_for_early_flush(shard)
         until(lambda: not has_pending_rows(database))
         database.session().execute(INSERT, [number])
@@ -144,23 +144,41 @@ def test_queries_report_their_overlays_while_others_are_queued(database, pending
     assert stored(database) == [0, 1, 100]
 
 
-def test_early_flushes_keep_to_their_share_of_a_processor(database, pending, monkeypatch):
-    monkeypatch.setattr(flusher, "_MAX_CREDIT_S", 0)
+@pytest.fixture
+def costly(database, pending, monkeypatch):
+    """Provide the flusher after an early flush of shard 0 that has taken far more than its share of a processor."""
     monkeypatch.setattr(flusher, "_EARLY_CPU_SHARE", 1e-9)
-    pending.note_overlay(0, NEVER_S)
-    until(lambda: pending._overspent_until_s > time.monotonic())
-    pending.note_overlay(1, NEVER_S)
-    assert not pending.wait_for_early_flush(1)
-    assert stored(database) == [0, 1, 100]
+    pending.note_overlay(TABLE, 0, NEVER_S)
+    until(lambda: pending._early_flush_s)
+    return pending
+
+
+@pytest.mark.parametrize(
+    ("written", "expected"), [({TABLE}, [0, 1, 100]), ({("main", "unread")}, [0, 1, 100, 101])]
+)
+def test_early_flushes_pause_beside_frequent_commits_to_a_table_that_is_read(
+    database, costly, written, expected
+):
+    costly.note_write(database.gateway.transactions.stores[1].memtable, written)
+    costly.note_overlay(TABLE, 1, NEVER_S)
+    costly.wait_for_early_flush(1)
+    assert stored(database) == expected
+
+
+def test_early_flushes_resume_soon_after_the_last_commit(database, costly, monkeypatch):
+    monkeypatch.setattr(flusher, "_EARLY_CPU_SHARE", costly._early_flush_s / 0.05)
+    for _ in range(10_000):  # Each adds 50 ms to the pause.
+        costly.note_write(database.gateway.transactions.stores[1].memtable, {TABLE})
+    until(lambda: costly.note_overlay(TABLE, 1, NEVER_S) or 101 in stored(database))
 
 
 def test_no_query_waits_for_a_pinned_shard_or_a_closed_flusher(database, pending):
     shard = database.gateway.transactions.stores[0].memtable
     with shard.pinned():
-        pending.note_overlay(0, NEVER_S)
+        pending.note_overlay(TABLE, 0, NEVER_S)
         pending.wait_for_early_flush(0)
         assert shard.overlay_s == 0
     pending.close()
-    pending.note_overlay(0, NEVER_S)
+    pending.note_overlay(TABLE, 0, NEVER_S)
     assert not pending.wait_for_early_flush(0)
     assert stored(database) == [0, 100]
