@@ -152,8 +152,7 @@ class Flusher:
         for store, tables in flushed:
             _follow(store, tables)
         if flushed:
-            took_s = (time.thread_time() - began_s) / len(flushed)
-            self._early_flush_s += _SMOOTHING * (took_s - self._early_flush_s)
+            self._early_flush_s = _updated(self._early_flush_s, (time.thread_time() - began_s) / len(flushed))
 
     def _fill_extent(self) -> bool:
         """Copy one range of rows that is due, so that a flush waits for no more. Return whether there was one."""
@@ -182,6 +181,11 @@ class Flusher:
                 while self._early:
                     self._early.popitem()[1].set()
             return self._thread is not None
+
+
+def _updated(estimate_s: float, took_s: float) -> float:
+    """Return the estimated time of an early flush after another. One on cold caches must not cause a long pause."""
+    return estimate_s + _SMOOTHING * min(took_s - estimate_s, max(2 * estimate_s, _SHORT_FLUSH_S))
 
 
 def _flush(store: ShardStore, reason: FlushReason) -> Collection[TableKey]:

@@ -1,6 +1,7 @@
 """The flusher empties the memtables by age, size and cost, outlasts failures, and has a thread only for work."""
 
 import threading
+from functools import reduce
 
 import pytest
 
@@ -16,7 +17,7 @@ from tests.support.waiting import until
 
 INSERT = "INSERT INTO t VALUES (?)"
 NEVER_S = 3600
-TABLE = ("main", "t")
+TABLE, OTHER = ("main", "t"), ("main", "other")
 
 
 @pytest.fixture
@@ -144,32 +145,35 @@ def test_queries_report_their_overlays_while_others_are_queued(database, pending
     assert stored(database) == [0, 1, 100]
 
 
-@pytest.fixture
-def costly(database, pending, monkeypatch):
-    """Provide the flusher after an early flush of shard 0 that has taken far more than its share of a processor."""
-    monkeypatch.setattr(flusher, "_EARLY_CPU_SHARE", 1e-9)
-    pending.note_overlay(TABLE, 0, NEVER_S)
+def flush_early(pending, table):
+    """Have shard 0 flushed early for the sake of a table, and wait until the flusher knows how long that takes."""
+    pending.note_overlay(table, 0, NEVER_S)
     until(lambda: pending._early_flush_s)
-    return pending
 
 
-@pytest.mark.parametrize(
-    ("written", "expected"), [({TABLE}, [0, 1, 100]), ({("main", "unread")}, [0, 1, 100, 101])]
-)
-def test_early_flushes_pause_beside_frequent_commits_to_a_table_that_is_read(
-    database, costly, written, expected
+@pytest.mark.parametrize(("overlaid", "expected"), [(TABLE, [0, 1, 100]), (OTHER, [0, 1, 100, 101, 102])])
+def test_early_flushes_pause_only_for_commits_to_a_table_that_is_read(
+    database, pending, monkeypatch, overlaid, expected
 ):
-    costly.note_write(database.gateway.transactions.stores[1].memtable, written)
-    costly.note_overlay(TABLE, 1, NEVER_S)
-    costly.wait_for_early_flush(1)
+    monkeypatch.setattr(flusher, "_EARLY_CPU_SHARE", 1e-9)
+    flush_early(pending, overlaid)
+    database.session().execute(INSERT, [102])
+    pending.note_overlay(overlaid, 1, NEVER_S)
+    pending.wait_for_early_flush(1)
     assert stored(database) == expected
 
 
-def test_early_flushes_resume_soon_after_the_last_commit(database, costly, monkeypatch):
-    monkeypatch.setattr(flusher, "_EARLY_CPU_SHARE", costly._early_flush_s / 0.05)
+def test_early_flushes_resume_soon_after_the_last_commit(database, pending, monkeypatch):
+    flush_early(pending, TABLE)
+    monkeypatch.setattr(flusher, "_EARLY_CPU_SHARE", pending._early_flush_s / 0.05)
     for _ in range(10_000):  # Each adds 50 ms to the pause.
-        costly.note_write(database.gateway.transactions.stores[1].memtable, {TABLE})
-    until(lambda: costly.note_overlay(TABLE, 1, NEVER_S) or 101 in stored(database))
+        pending.note_write(database.gateway.transactions.stores[1].memtable, {TABLE})
+    until(lambda: pending.note_overlay(TABLE, 1, NEVER_S) or 101 in stored(database))
+
+
+def test_the_estimate_of_an_early_flush_ignores_an_outlier_but_follows_a_trend():
+    assert flusher._updated(0.01, 5) < 0.02
+    assert reduce(flusher._updated, [0.3] * 20, 0) == pytest.approx(0.3, rel=0.05)
 
 
 def test_no_query_waits_for_a_pinned_shard_or_a_closed_flusher(database, pending):
