@@ -118,7 +118,7 @@ class Stream:
 
         Each yield says whether the stream is drained, and whether the source has asked for a reply.
         """
-        batch, subscription = self._batch, self._subscription
+        batch, subscription, transaction_id = self._batch, self._subscription, 0
         for messages in source.stream(connection, subscription.slot, subscription.publications, batch.lsn):
             # The source silently skips what is confirmed, so the slot is checked again once this stream holds it.
             if time.monotonic() - self._sampled_at_s >= SAMPLE_S:
@@ -127,16 +127,25 @@ class Stream:
                 check_slot(subscription, state, min(self._origin.lsn, batch.lsn))
                 self._confirm(connection, is_copying=poll_copies())
             for data in messages:
+                if isinstance(message := pgoutput.decode(raw := bytes(data)), pgoutput.Begin):
+                    transaction_id = pgoutput.transaction_id(raw)
                 try:
-                    if not batch.add(message := pgoutput.decode(bytes(data)), len(data), end_lsn):
+                    if not batch.add(message, len(raw), end_lsn):
                         return
                 except TableError:
-                    self._check_source_schema()  # A migration may explain it.
+                    self._check_for_migration(transaction_id)
                     raise
                 if batch.is_whole:
                     yield False, isinstance(message, pgoutput.Keepalive) and message.wants_reply
             if not messages and batch.is_whole:
                 yield True, False
+
+    def _check_for_migration(self, transaction_id: int) -> None:
+        """Raise RestartError if a migration may explain an error in a transaction, also one that it has made itself."""
+        was_running = source.is_running(self._control, transaction_id)
+        self._check_source_schema()
+        if was_running:
+            raise RestartError("the publisher's catalog does not show a streamed transaction yet")
 
     def _check_source_schema(self) -> None:
         """Compare the publisher's catalog with the mirror's, and raise RestartError if a table has changed."""

@@ -105,6 +105,11 @@ def decode(data: bytes) -> Message | None:
     return None
 
 
+def transaction_id(begin: bytes) -> int:
+    """Return the transaction ID in the bytes of a `Begin`. It is no field, because origins store all of those."""
+    return int(_uint32(begin, _BODY + 16)[0])
+
+
 def status_update(received_lsn: int, durable_lsn: int, now_us: int) -> bytes:
     """Build the message that reports which WAL the source may remove, and requests a keepalive."""
     return struct.pack("!cQQQq?", b"r", received_lsn, durable_lsn, durable_lsn, now_us - _EPOCH_US, True)

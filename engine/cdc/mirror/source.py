@@ -119,6 +119,11 @@ def wait_for_slot_release(connection: Connection, slot: str) -> SlotState:
     return state
 
 
+def is_running(connection: Connection, transaction_id: int) -> bool:
+    """Return whether other sessions cannot see a transaction yet. It is streamed as soon as its commit is on disk."""
+    return bool(connection.query(f"SELECT 1 FROM pg_locks WHERE transactionid = '{transaction_id}' LIMIT 1"))
+
+
 def drop_slot(connection: Connection, slot: str) -> bool:
     """Drop a slot, and return whether it existed."""
     if exists := wait_for_slot_release(connection, slot).confirmed_lsn is not None:
