@@ -58,6 +58,7 @@ def create(session, value="0", kind="INT"):
 
 def queries_by_rowid(session, sql):
     with (
+        patch.object(RowReader, "follow"),  # The background flusher's queries are not the statement's.
         patch.object(duck, "arrow_stream", wraps=duck.arrow_stream) as streamed,
         patch.object(duck, "execute", wraps=duck.execute) as executed,
     ):

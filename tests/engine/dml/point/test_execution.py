@@ -43,6 +43,7 @@ def warm(session):
     return session
 
 
+@pytest.mark.usefixtures("rows_stay_pending")
 def test_point_statements_do_not_call_duckdb(warm):
     with patch.object(duck, "execute", side_effect=AssertionError):
         cycle(warm, 7)
