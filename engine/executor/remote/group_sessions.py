@@ -16,7 +16,18 @@ from ... import interruption
 from ...errors import Error, OperationalError
 from ...gateway.results.result import Result
 from ...gateway.services.sessions import Client
-from ...node_requests import MISSING_REFERENCE, Begin, End, Execute, Hint, Prepare, Request, Snapshot, Ticket
+from ...node_requests import (
+    MISSING_REFERENCE,
+    Begin,
+    End,
+    EndPrepared,
+    Execute,
+    Hint,
+    Prepare,
+    Request,
+    Snapshot,
+    Ticket,
+)
 from ...parser.isolation import Isolation
 from ...retry import Retry
 from ...tasks import BLOCKING, Task, complete, complete_all
@@ -124,14 +135,17 @@ class GroupSessions:
         """Return whether the session in a group is known to be on a node that takes all requests of this version."""
         return group in self._sessions and self._sessions[group].connection.has_batch_requests
 
-    def open(self, group: str) -> PrimarySession:
-        """Return the remote session in a group, with this session's settings applied. Raises errors.Error."""
+    def open(self, group: str, *, is_planned: bool = True) -> PrimarySession:
+        """Return the remote session in a group, with this session's settings applied. Raises errors.Error.
+
+        Unless the next request `is_planned`, an outdated plan is no obstacle, and is left for a later one to notice.
+        """
         retry = Retry(_TIMEOUT_S)
         while True:
             remote = self._connected(group)
             try:
                 if group != HOME:  # The session in the metadata group reads no tables, and needs no settings.
-                    self._configure(group, remote)
+                    self._configure(group, remote, is_planned=is_planned)
             except OperationalError as error:
                 if (
                     not (is_no_primary_error(error) or remote.connection.closed)
@@ -166,7 +180,7 @@ class GroupSessions:
         remote = self._sessions[group] = RemoteSession(connection)
         return remote
 
-    def _open_task(self, group: str) -> Task[PrimarySession]:
+    def _open_task(self, group: str, *, is_planned: bool) -> Task[PrimarySession]:
         """Return a group's configured remote session, as a task that blocks only if something has to be sent."""
         remote = self._sessions.get(group)
         if (
@@ -174,30 +188,31 @@ class GroupSessions:
             or group == HOME
             or group in self._adopted
             or not self._settings().items() <= remote.settings.items()
-            or self._new_fence(group, remote)
+            or (is_planned and self._new_fence(group, remote))
             or remote.connection.closed
         ):
             yield BLOCKING
-            return self.open(group)
-        self._record_use(group)
+            return self.open(group, is_planned=is_planned)
+        self._record_use(group, is_planned=is_planned)
         return remote.connection
 
-    def _configure(self, group: str, remote: RemoteSession) -> None:
+    def _configure(self, group: str, remote: RemoteSession, *, is_planned: bool) -> None:
         """Send a group's remote session any settings that it lacks, and the schema version that this node expects."""
         wanted = self._settings()
-        self._record_use(group)
-        if setting := self._new_fence(group, remote):
+        self._record_use(group, is_planned=is_planned)
+        if setting := self._new_fence(group, remote) if is_planned else None:
             self.planned.check()  # The node may have caught up since the statement was planned.
             wanted[self._fence] = setting
         remote.configure(wanted, self._setting_sql)
         if setting and group in self._begun:
             self._fenced_in_transaction.add(group)
 
-    def _record_use(self, group: str) -> None:
+    def _record_use(self, group: str, *, is_planned: bool) -> None:
         """Record the use of a group's primary, check that no planned table has moved, and forward cancellations."""
         if self._node is None:
             self.used_last[group] = None
-        self.planned.check_if_moved()
+        if is_planned:
+            self.planned.check_if_moved()
         self._state.connections.on_interrupt.add(self.stop)
 
     def _settings(self) -> dict[str, Setting]:
@@ -350,7 +365,8 @@ class GroupSessions:
         """
         retry: Retry | None = None
         while True:
-            session = yield from self._open_task(group)
+            # The outcome of a prepared part is decided. Leaving it prepared would hide an acknowledged commit.
+            session = yield from self._open_task(group, is_planned=not isinstance(request, EndPrepared))
             if isinstance(request, Execute) and request.references and not session.has_batch_requests:
                 return Result((), MISSING_REFERENCE)  # An older node would ignore them.
             batch = [request] if begin is None or group in self._begun else [begin, request]

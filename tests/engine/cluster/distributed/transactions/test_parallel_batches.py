@@ -3,9 +3,12 @@
 import threading
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
 
 import pytest
 
+from duckraft.engine.catalog.objects import DistributedDdl
+from duckraft.engine.cluster.distributed.ddl import schema_changes
 from duckraft.engine.cluster.distributed.transactions import parallel_batches
 from duckraft.engine.errors import Error, OperationalError
 from duckraft.engine.node_requests import End, StageBatch
@@ -56,6 +59,27 @@ def test_a_batch_takes_two_requests_to_each_group(shop, monkeypatch):
     for sql in ("BEGIN", batch(2), batch(3), "ROLLBACK", "BEGIN", batch(4), "COMMIT"):
         shop.execute(sql)
     assert (sent.count("StageBatch"), rows(shop, _TOTALS)) == (9, [(40, 40)])
+
+
+def test_ddl_that_outdates_the_plan_after_the_decision_leaves_no_part_prepared(
+    shop, home, groups, monkeypatch
+):
+    other, orders, decided = home.session(), home.gateway.catalog.grouped["main", "orders"], []
+
+    def learn_of_ddl(request):
+        """Do what a node sees of another's DDL: new catalogs in the groups, and a pending change."""
+        if isinstance(request, End) and not decided:
+            decided.append(request)
+            other.execute("CREATE TABLE more (id INT) SHARD BY HASH (id) ON GROUPS (east, west, north)")
+            other.execute(f"INSERT INTO more VALUES {', '.join(f'({id_})' for id_ in range(20))}")
+            change = DistributedDdl("ALTER TABLE orders DROP COLUMN n", "")
+            schema_changes.record(home.gateway, [replace(orders, change=change)])
+
+    after_requests(monkeypatch, learn_of_ddl)
+    assert shop.execute(batch(1)).rowcount == 20
+    schema_changes.record(home.gateway, [orders])
+    assert [rows(shop, f"{_TOTALS} AND tenant = {tenant}") for tenant in range(20)] == [[(1, 1)]] * 20
+    assert [name for group in groups.values() for name in group.gateway.transactions.prepared.names] == []
 
 
 @pytest.mark.slow
