@@ -56,7 +56,9 @@ class Flusher:
         """These shards are to be flushed now. Each event is set when that has been tried."""
         self._overlaid: set[TableKey] = set()
         """Queued queries have read the pending rows of these tables in this period. Only their commits count."""
-        self._early_flush_s = self._paused_until_s = 0.0
+        self._early_flush_s = 0.0
+        """This estimates the CPU time of an early flush of one shard, including its key maps and extents."""
+        self._paused_until_s = 0.0
 
     @property
     def is_active(self) -> bool:

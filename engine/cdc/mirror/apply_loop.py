@@ -141,7 +141,7 @@ class Stream:
                 yield True, False
 
     def _check_for_migration(self, transaction_id: int) -> None:
-        """Raise RestartError if a migration may explain an error in a transaction, also one that it has made itself."""
+        """Raise RestartError if a schema change may explain a transaction's error, even one that is not visible yet."""
         was_running = source.is_running(self._control, transaction_id)
         self._check_source_schema()
         if was_running:

@@ -106,7 +106,7 @@ def decode(data: bytes) -> Message | None:
 
 
 def transaction_id(begin: bytes) -> int:
-    """Return the transaction ID in the bytes of a `Begin`. It is no field, because origins store all of those."""
+    """Return the transaction ID of an encoded BEGIN message. `Begin` omits it, as its fields are a stored format."""
     return int(_uint32(begin, _BODY + 16)[0])
 
 
