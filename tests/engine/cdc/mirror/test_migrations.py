@@ -2,9 +2,16 @@
 
 from __future__ import annotations
 
+import sys
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+
 import pytest
 
 from duckraft.engine.cdc.mirror import worker
+from duckraft.engine.cdc.mirror.failures import TableError
+from duckraft.engine.cdc.mirror.migrations import Migrations
 from duckraft.engine.retry import until
 
 from .publisher import BOTH_VERSIONS, TIMEOUT_S
@@ -141,25 +148,65 @@ def test_locks_and_drops_on_the_publisher_do_not_block_the_mirror(mirror):
     assert mirror.wait().tables == 2
 
 
-def test_a_migration_that_waits_for_a_synchronous_standby(mirror):
-    """The migration appears in the stream before it is visible in the catalog."""
-    mirror.subscribe(TABLES)
-    mirror.wait()
-    with mirror.publisher.connect() as other:
+@contextmanager
+def streamed_but_invisible(publisher, sql):
+    """Commit SQL, but let it wait for a synchronous standby during the block, which hides it from other sessions."""
+
+    def configure(**settings):
+        for name, value in settings.items():
+            publisher.run(f"ALTER SYSTEM SET {name} = '{value}'")
+        publisher.run("SELECT pg_reload_conf()")
+
+    def is_waiting():
+        return publisher.run("SELECT 1 FROM pg_stat_activity WHERE wait_event = 'SyncRep'")
+
+    with ThreadPoolExecutor(1) as pool:
         try:
-            for sql in (
-                "ALTER SYSTEM SET synchronous_standby_names = 'absent'",
-                "SELECT pg_reload_conf()",
-                "CHECKPOINT",
-            ):
-                other.execute(sql)
-            other.pgconn.send_query(b"ALTER TABLE t ADD x int; UPDATE t SET x = 1")
-            assert until(lambda: mirror.status().stale_tables, TIMEOUT_S, 0.05)
+            configure(synchronous_commit="local", synchronous_standby_names="absent")
+            assert until(
+                lambda: publisher.run("SHOW synchronous_standby_names") == [("absent",)], TIMEOUT_S, 0.05
+            )
+            publisher.run("CHECKPOINT")  # The checkpointer is what makes commits wait.
+            committed = pool.submit(publisher.run, f"SET synchronous_commit = on; {sql}")
+            assert until(is_waiting, TIMEOUT_S, 0.05)
+            yield
         finally:
-            mirror.publisher.run("ALTER SYSTEM RESET synchronous_standby_names")
-            mirror.publisher.run("SELECT pg_reload_conf()")
-            other.close()
+            configure(synchronous_commit="on", synchronous_standby_names="")
+        committed.result()
+
+
+@pytest.mark.parametrize(
+    ("published", "options", "migration", "is_copied"),
+    [
+        ("ALL TABLES", "", "ALTER TABLE t ADD x int; UPDATE t SET x = 1", False),
+        (
+            "TABLE t (id)",
+            "WITH (on_schema_change = 'stop')",
+            "ALTER PUBLICATION p SET TABLE t; INSERT INTO t VALUES (3, 3)",
+            True,
+        ),
+    ],
+    ids=["new column", "wider publication"],
+)
+def test_a_migration_that_waits_for_a_synchronous_standby(
+    mirror, monkeypatch, published, options, migration, is_copied
+):
+    """The migration appears in the stream before it is visible in the catalog, and is followed once it is."""
+    mirror.subscribe(TABLES, published, options)
+    mirror.wait()
+    has_looked, has_pending = threading.Event(), Migrations.has_pending
+
+    def note_look(migrations):
+        found = has_pending(migrations)
+        if isinstance(sys.exception(), TableError):
+            has_looked.set()
+        return found
+
+    monkeypatch.setattr(Migrations, "has_pending", note_look)
+    with streamed_but_invisible(mirror.publisher, migration):
+        assert has_looked.wait(TIMEOUT_S)
     mirror.check("t")
+    assert copies(mirror) == 1 + is_copied
 
 
 def test_a_name_that_differs_only_in_case_does_not_take_over(mirror):

@@ -2,17 +2,9 @@
 
 from __future__ import annotations
 
-import sys
-import threading
-from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
-
 import pytest
 
-from duckraft.engine.cdc.mirror.failures import TableError
-from duckraft.engine.cdc.mirror.migrations import Migrations
 from duckraft.engine.errors import Error
-from duckraft.engine.retry import until
 
 pytestmark = [pytest.mark.slow, pytest.mark.timed, pytest.mark.sql("embedded", "distributed")]
 
@@ -76,51 +68,6 @@ def test_other_schema_changes_stop_the_subscription_until_a_refresh(mirror, chan
     mirror.rows("ALTER SUBSCRIPTION s REFRESH PUBLICATION")
     mirror.check("t", "log")
     mirror.publisher.run("DELETE FROM t WHERE id = 1")
-    mirror.check("t")
-
-
-@contextmanager
-def streamed_but_invisible(publisher, sql):
-    """Commit SQL, but let it wait for a synchronous standby during the block, which hides it from other sessions."""
-
-    def configure(**settings):
-        for name, value in settings.items():
-            publisher.run(f"ALTER SYSTEM SET {name} = '{value}'")
-        publisher.run("SELECT pg_reload_conf()")
-
-    def is_waiting():
-        return publisher.run("SELECT 1 FROM pg_stat_activity WHERE wait_event = 'SyncRep'")
-
-    with ThreadPoolExecutor(1) as pool:
-        try:
-            configure(synchronous_commit="local", synchronous_standby_names="absent")
-            assert until(lambda: publisher.run("SHOW synchronous_standby_names") == [("absent",)], 60, 0.05)
-            publisher.run("CHECKPOINT")  # The checkpointer is what makes commits wait.
-            committed = pool.submit(publisher.run, f"SET synchronous_commit = on; {sql}")
-            assert until(is_waiting, 60, 0.05)
-            yield
-        finally:
-            configure(synchronous_commit="on", synchronous_standby_names="")
-        committed.result()
-
-
-@pytest.mark.sql("embedded")
-def test_a_change_that_is_streamed_before_the_catalog_shows_it_is_followed(mirror, monkeypatch):
-    mirror.subscribe(TABLES, "TABLE t (id, v)", STOP)
-    mirror.wait()
-    has_looked, has_pending = threading.Event(), Migrations.has_pending
-
-    def note_look(migrations):
-        found = has_pending(migrations)
-        if isinstance(sys.exception(), TableError):
-            has_looked.set()
-        return found
-
-    monkeypatch.setattr(Migrations, "has_pending", note_look)
-    with streamed_but_invisible(
-        mirror.publisher, "ALTER PUBLICATION p SET TABLE t; INSERT INTO t VALUES (3, 'c', 3)"
-    ):
-        assert has_looked.wait(60)
     mirror.check("t")
 
 
