@@ -121,7 +121,15 @@ class NodeCluster:
                 journal.barriers.index(timeout_s)
             except OperationalError:
                 return False
-        # Another leader may have answered before the replica learned of the change.
+        return self._leads_open_term
+
+    @property
+    def _leads_open_term(self) -> bool:
+        """Return whether this node is the primary of the latest term that it knows, and has applied the earlier ones.
+
+        `is_primary` is not enough after a read barrier: another leader may have answered before the replica noticed.
+        """
+        journal = self._replica.journal
         status = journal.driver.status()
         return self.is_primary and status.leads and journal.is_open(status.term)
 
@@ -179,6 +187,8 @@ class NodeCluster:
                 return
             self._check_disks(of_this_node=True)
             position = max(position, journal.barriers.index(timeout_s))
+            if self._leads_open_term:
+                return  # As under a lease: the commits that a primary is still applying are not acknowledged.
         journal.pacing.suspend_pacing()
         wait_for_position = journal.wait_catalog if only_definitions else journal.wait_applied
         if position and not wait_for_position(position, timeout_s):

@@ -1,21 +1,29 @@
-"""A node handles admin operations while its peers are down."""
+"""A node handles admin operations while its peers are down, and reads while it is overloaded."""
 
 from __future__ import annotations
 
+import threading
 import time
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from dataclasses import replace
+from pathlib import Path
 from types import SimpleNamespace
 from typing import Any, cast
+from unittest.mock import MagicMock
 
 import pytest
 
 from duckraft.engine.consensus.coordination.membership import Member
 from duckraft.engine.errors import OperationalError
+from duckraft.engine.executor.remote.failover_wait import ATTEMPT_WAIT_S
+from duckraft.engine.parser.consistency import Consistency
 from duckraft.proxy.node.cluster import NodeCluster
 from duckraft.proxy.node.reports import ReceivedReport
 
 from .fake_node import FakeNode, report
+from .members import TIMEOUT_S, Nodes
 
 
 def _primary_of(
@@ -80,3 +88,31 @@ def test_a_repair_completes_only_after_the_node_restarts() -> None:
 
     node.links.ask = begin_anew
     cluster.repair("n2", 0.0)
+
+
+@pytest.mark.slow
+def test_a_primary_without_its_lease_reads_beside_a_slow_commit(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """An overloaded primary has both. A transaction that has written could not repeat a read that is refused."""
+    is_committed, may_finish = threading.Event(), threading.Event()
+    with closing(Nodes(tmp_path)) as nodes, ThreadPoolExecutor(1) as pool:
+        node, duties, played = nodes.start("n1"), MagicMock(), cast("Any", None)
+        cluster = NodeCluster(node.links, node.data.replica, played, played, duties, played, played, played)
+        journal, applied = node.data.journal, node.data.journal.applied
+
+        def finish_late(index: int) -> None:
+            is_committed.set()
+            may_finish.wait(TIMEOUT_S)
+            applied(index)
+
+        nodes.ask("CREATE TABLE t (n INT)")
+        journal.barriers.give_up_lease()
+        monkeypatch.setattr(journal, "applied", finish_late)
+        commit = pool.submit(nodes.ask, "INSERT INTO t VALUES (1)")
+        try:
+            assert is_committed.wait(TIMEOUT_S)
+            cluster.wait_readable(Consistency.STRONG, ATTEMPT_WAIT_S)
+            assert not commit.done()
+        finally:
+            may_finish.set()
