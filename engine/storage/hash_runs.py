@@ -10,7 +10,7 @@ from __future__ import annotations
 import mmap
 import tempfile
 from bisect import bisect_left
-from collections.abc import Container, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import field
 from functools import cached_property
@@ -116,9 +116,19 @@ class HashRuns:
             words, numbers = words[~is_inside], numbers[~is_inside]
         return HashRuns(segments)
 
-    def only(self, numbers: Container[int]) -> HashRuns:
-        """Return a copy of the hash-to-rowid index restricted to these segments, which are ranges of rowids."""
-        return HashRuns({number: runs for number, runs in self.segments.items() if number in numbers})
+    def entry_counts(self) -> dict[range, int]:
+        """Return the number of entries in each segment, by its rowids."""
+        return {
+            range(number << SEGMENT_BITS, number + 1 << SEGMENT_BITS): sum(map(len, runs))
+            for number, runs in self.segments.items()
+        }
+
+    def with_segment(self, rowids: range, other: HashRuns) -> HashRuns:
+        """Return a copy with the segment of these rowids replaced by `other`, which has no other segment."""
+        kept = {
+            number: runs for number, runs in self.segments.items() if number << SEGMENT_BITS not in rowids
+        }
+        return HashRuns({**kept, **other.segments})
 
     @cached_property
     def _views(self) -> list[tuple[int, memoryview]]:

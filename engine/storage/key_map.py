@@ -3,15 +3,16 @@
 A map is derived from the rows, and is never logged, replicated or backed up. A large one is built ahead of its first
 lookup, and kept across restarts (`saved_maps.py`). A map *covers* the rowids below some number, and only ever narrows a
 scan: the caller reads the candidates and all uncovered rows, and compares the key itself. Entries of deleted rows
-therefore do no harm, but a missing entry would be a silent duplicate. Four rules prevent that, also for a saved map:
+therefore only take space until `prune` drops them, but a missing entry would be a silent duplicate. Four rules prevent
+that, also for a saved map:
 
 1. DuckDB's vacuum is off, so a live row keeps its rowid, and commits append in the order of rowids.
 2. An update of a mapped column deletes the row and inserts it again (`keyed_writes.py`).
 3. A checkpoint frees the rowids of a deleted tail for reuse, so `after_checkpoint` uncovers them before any write.
 4. DDL on a table drops its maps.
 
-A map may lack rows that were deleted before it was extended. An older snapshot therefore needs `as_of`, except for rows
-that its transaction has locked. All classes are thread-safe, and their methods raise errors.Error.
+A map may lack rows that were deleted before it was extended or pruned. An older snapshot therefore needs `as_of`,
+except for rows that its transaction has locked. All classes are thread-safe, and their methods raise errors.Error.
 """
 
 from __future__ import annotations
@@ -23,6 +24,7 @@ from bisect import bisect_left
 from collections import deque
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager, suppress
+from dataclasses import replace
 from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -50,6 +52,8 @@ VERIFY = False
 """In this test mode, every use of a map first compares it with a scan."""
 MAX_LISTED_ROWIDS = 64
 """DuckDB uses a list of up to this many rowids to skip vectors. For more, a semi-join is faster."""
+_MAX_ENTRIES_PER_ROW = 1.25
+"""A map is pruned beyond this size. Sorting alone moves each new row several times, and each move adds an entry."""
 _MAX_UNION_BRANCHES = 3
 _RECOUNT_CALLS = 64
 _CHECKED_ROWS = 2048
@@ -274,12 +278,10 @@ class TableMaps:
             return sum(known.runs.count_missing(hashes, rowids) for hashes, rowids, _ in chunks)
 
     def trim(self) -> bool:
-        """Drop fully deleted rowid ranges from the table's hash indexes after a checkpoint.
+        """Uncover the deleted rows at the table's end, whose rowids DuckDB reuses after a checkpoint.
 
-        Return whether one was at the table's end, where DuckDB reuses rowids.
+        Return whether there were any.
         """
-        from .hash_runs import SEGMENT_BITS as BITS
-
         has_uncovered = False
         for key, lock in self._locks.items():
             with lock:
@@ -288,20 +290,49 @@ class TableMaps:
                 if key not in self._maps:
                     continue
                 known = self._maps[key][1]
-                covered = known.covered
-                if covered and not self._has_row(f"rowid >= {covered - 1}"):
+                if known.covered and not self._has_row(f"rowid >= {known.covered - 1}"):
                     query = f"SELECT coalesce(system.main.max(rowid) + 1, 0) FROM {self.name}"
                     ((covered,),) = self._rows(query)
-                    has_uncovered = True
-                live = [
-                    segment
-                    for segment in known.runs.segments
-                    if self._has_row(f"rowid >= {segment << BITS} AND rowid < {segment + 1 << BITS}")
-                ]
-                if has_uncovered or len(live) < len(known.runs.segments):
                     self._history[key].clear()
-                self._maps[key] = -1, KeyMap(self.name, known.runs.only(live), covered)
+                    self._maps[key], has_uncovered = (-1, replace(known, covered=covered)), True
         return has_uncovered
+
+    def prune(self, stored_rows: int, is_stopped: Callable[[], bool]) -> None:
+        """Rebuild the segments that have many entries of deleted or moved rows, if a whole map has many."""
+        for key, (_, known) in list(self._maps.items()):
+            entries = known.runs.entry_counts()
+            if sum(entries.values()) <= _MAX_ENTRIES_PER_ROW * stored_rows + SMALL_ROWS:
+                continue
+            for rowids, count in entries.items():
+                if is_stopped():
+                    return
+                inside = f"rowid >= {rowids.start} AND rowid < {rowids.stop}"
+                ((live,),) = self._rows(f"SELECT system.main.count(*) FROM {self.name} WHERE {inside}")
+                if count > _MAX_ENTRIES_PER_ROW * live:
+                    self._rebuild(key, rowids)
+
+    def _rebuild(self, key: MappedKey, segment: range) -> None:
+        """Replace a segment's entries by those of its live rows. Lookups wait only for the rows added meanwhile."""
+        from .hash_runs import HashRuns
+
+        epoch = self._owner.epoch
+        scanned = max(min(self.current(key).covered, segment.stop), segment.start)
+        fresh = self._with_rows(key, HashRuns(), range(segment.start, scanned))
+        with self._locks[key]:
+            if key not in self._maps or not self._owner.is_unchanged(epoch):
+                return
+            included, known = self._maps[key]
+            fresh = self._with_rows(key, fresh, range(scanned, min(known.covered, segment.stop)))
+            self._maps[key] = included, replace(known, runs=known.runs.with_segment(segment, fresh))
+            self._history[key].clear()  # Older snapshots still have the rows whose entries are gone.
+            self._history[key].append((self._owner.changed_at, known.covered))
+
+    def _with_rows(self, key: MappedKey, runs: HashRuns, rowids: range) -> HashRuns:
+        """Return some runs with entries for the live rows in a range."""
+        with self._owner.connect() as connection:
+            for hashes, found, _ in hashed_rows(connection, self.name, key, rowids.start, rowids.stop):
+                runs = runs.with_rows(hashes, found, self._owner.scratch())
+        return runs
 
     @property
     def built_keys(self) -> list[MappedKey]:
@@ -428,6 +459,14 @@ class KeyMaps:
                     for key in maps.built_keys if only_extends else maps.keys:
                         maps.current(key)
 
+    def prune(self, is_stopped: Callable[[], bool] = lambda: False) -> None:
+        """Keep the maps in proportion to their tables, by dropping entries of rows that are gone. This never raises."""
+        in_use = self._in_use()
+        for name, rows in self.stored_rows().items() if in_use else ():
+            with suppress(Error):  # DDL may have changed the table.
+                if name in in_use:
+                    in_use[name].prune(rows, is_stopped)
+
     def stored_rows(self) -> dict[TableKey, int]:
         """Return the rows of each table, with the deleted ones that are not freed yet, or nothing after an error."""
         with suppress(Error), self.connect() as connection:
@@ -450,7 +489,7 @@ class KeyMaps:
             }
 
     def after_checkpoint(self, before: Mapping[TableKey, int], *, has_moved_rows: bool) -> None:
-        """Drop the rowids that a checkpoint has freed from the shard's hash indexes. This never raises.
+        """Uncover the rowids that a checkpoint has freed for reuse, in all maps of the shard. This never raises.
 
         Call it before the shard takes its next write. `before` has the `stored_rows` from before the checkpoint.
         """

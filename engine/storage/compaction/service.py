@@ -199,6 +199,7 @@ class Compactor:
             is_done = self._compact(store, history, None, is_interim=is_interim)
             self._compress_deletes(store, history)
             store.key_maps.build_large(is_stopped=self._closing.is_set)
+            store.key_maps.prune(self._closing.is_set)
         except Exception as error:  # A bug must show in the log, rather than end all compaction.
             self.rounds["failed"] += 1
             failure = as_error(error)

@@ -10,7 +10,9 @@ import pytest
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
 from duckraft.engine.storage import key_map
+from duckraft.engine.storage.compaction import service
 from tests.engine.gateway.support import error_of, rows
+from tests.support.waiting import until
 
 SETUP = (
     "CREATE TABLE t (id BIGINT PRIMARY KEY, tag VARCHAR, v INT)",
@@ -133,6 +135,45 @@ def test_a_snapshot_finds_a_row_that_was_deleted_before_the_map_was_built(databa
     reader.execute("BEGIN ISOLATION LEVEL REPEATABLE READ")
     rows(reader, "SELECT sum(v) FROM t")
     database.session().execute("DELETE FROM t WHERE id + 0 = 14")
+    assert rows(reader, "SELECT id FROM t WHERE tag = '7' ORDER BY id") == [(14,), (15,)]
+
+
+def entries(database):
+    """Return the number of entries in the maps of table `t`, on all shards, after a flush."""
+    for store in database.gateway.transactions.stores.values():
+        store.memtable.flush()
+    tables = (store.key_maps.of(("main", "t")) for store in database.gateway.transactions.stores.values())
+    maps = [table.current(key) for table in filter(None, tables) for key in table.keys]
+    return sum(sum(known.runs.entry_counts().values()) for known in maps)
+
+
+def test_maps_shrink_to_their_table_in_the_background(tmp_path, monkeypatch):
+    monkeypatch.setattr(service, "PERIOD_S", 0.01)
+    with Database.open(tmp_path, shards=1) as database:
+        fill(session := database.session())
+        with monkeypatch.context() as patch:
+            patch.setattr(key_map, "_MAX_ENTRIES_PER_ROW", 100)
+            for times in range(1, 4):
+                assert entries(database) >= 2 * 400 * times
+                session.execute("UPDATE t SET tag = tag")  # This gives each row a new rowid.
+        session.execute("VACUUM t")
+        session.execute("UPDATE t SET v = 1 WHERE id = 7")
+        until(lambda: 2 * 400 <= entries(database) <= 2 * 500)
+        assert rows(session, "SELECT id, v FROM t WHERE tag = '3' ORDER BY id") == [(6, 0), (7, 1)]
+        assert error_of(session, "INSERT INTO t (id) SELECT 7").sqlstate == "23505"
+
+
+def test_a_snapshot_finds_a_row_whose_entry_was_pruned(database, monkeypatch):
+    database.gateway.compactor.close()
+    monkeypatch.setattr(key_map, "_MAX_ENTRIES_PER_ROW", 0)
+    fill(reader := database.session())
+    assert entries(database) == 2 * 400
+    reader.execute("BEGIN ISOLATION LEVEL REPEATABLE READ")
+    rows(reader, "SELECT sum(v) FROM t")
+    database.session().execute("DELETE FROM t WHERE id + 0 = 14")
+    for store in database.gateway.transactions.stores.values():
+        store.key_maps.prune()
+    assert entries(database) == 2 * 399
     assert rows(reader, "SELECT id FROM t WHERE tag = '7' ORDER BY id") == [(14,), (15,)]
 
 

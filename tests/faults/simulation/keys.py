@@ -1,8 +1,9 @@
 """This simulation runs the real key maps and compaction on one shard, interleaving three sessions by a seed.
 
 Sessions also run whenever compaction waits, and before and after it has moved rows in its open transaction. Compaction
-also runs between a key map's answer and the query that fetches the rows, and sessions while an extent is copied. There
-is one thread, so a statement that would have to wait is canceled. Each session writes the rows of its own tenant.
+also runs between a key map's answer and the query that fetches the rows, and sessions while an extent is copied or a
+map is pruned. There is one thread, so a statement that would have to wait is canceled. Each session writes the rows of
+its own tenant.
 
 Breaking one of these invariants raises Violation:
 - An insert fails if and only if its key exists, and a change batch finds exactly the rows that exist.
@@ -53,6 +54,8 @@ class Bug(Enum):
     EXTENT_MISSES_DELETE = auto()
     COPY_MISSES_COMMIT = auto()
     """An extent is installed without the commits that came while it was copied."""
+    PRUNING_MISSES_COMMIT = auto()
+    """A segment of a map is replaced without the rows that were added while it was scanned."""
 
 
 @dataclass
@@ -97,8 +100,9 @@ class Simulation:
                     self._write_after_copy,
                     self._flush,
                     self._store.extents.fill,
+                    self._prune,
                 )
-                for action in self._random.choices(actions, (24, 4, 2, 2, 1, 2, 2, 3, 1), k=STEPS):
+                for action in self._random.choices(actions, (24, 4, 2, 2, 1, 2, 2, 3, 1, 2), k=STEPS):
                     with suppress(steps.ShardBusyError):
                         action()
             self._commit_all()
@@ -127,6 +131,7 @@ class Simulation:
             extent_cache.ExtentCache.read,
         )
         read_extent, after = extents.read_extent, extent_cache._after
+        with_rows = key_map.TableMaps._with_rows
 
         def interleaved(*arguments):
             self._interleave_statements()
@@ -148,6 +153,17 @@ class Simulation:
                 self._interleave_statements()
                 self._flush()
             return extent
+
+        def scan_before_commits(maps, key, runs, rowids):
+            if maps._locks[key].locked():
+                return runs if self._bug is Bug.PRUNING_MISSES_COMMIT else with_rows(maps, key, runs, rowids)
+            scanned = with_rows(maps, key, runs, rowids)
+            self.counts["pruned segments"] += 1
+            self._interleave_statements()
+            with suppress(steps.ShardBusyError):
+                self._random.choice((self._move, self._checkpoint, self._free_tail, self._flush))()
+            maps.current(key)
+            return scanned
 
         def fill_sometimes():
             if self._random.random() < 0.8:
@@ -178,6 +194,8 @@ class Simulation:
         with ExitStack() as stack:
             for replaced in (
                 (key_map, "SMALL_ROWS", 1),
+                (key_map, "_MAX_ENTRIES_PER_ROW", 0),
+                (key_map.TableMaps, "_with_rows", scan_before_commits),
                 (overlay_costs, "MIN_SLOW_S", math.inf),
                 (steps, "_begin_move", interleaved),
                 (extent_cache.ExtentCache, "read", read_after_move),
@@ -240,6 +258,10 @@ class Simulation:
     def _checkpoint(self):
         self._trace("checkpoint")
         self.counts["checkpoints"] += self._store.checkpoint()
+
+    def _prune(self):
+        self._trace("the key maps are pruned")
+        self._store.key_maps.prune()
 
     def _wait(self, is_ready):
         for _ in range(6):

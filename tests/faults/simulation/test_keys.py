@@ -27,6 +27,7 @@ def test_no_key_is_duplicated_and_no_update_is_lost() -> None:
         "statements during compaction",
         "moves during a lookup",
         "copied extents",
+        "pruned segments",
         "yields",
     )
     assert min(counts[what] for what in wanted) > 0
