@@ -298,17 +298,17 @@ class TableMaps:
         return has_uncovered
 
     def prune(self, stored_rows: int, is_stopped: Callable[[], bool]) -> None:
-        """Rebuild the segments that have many entries of deleted or moved rows, if a whole map has many."""
+        """Drop the segments without rows. If a map is too large, also rebuild those with many entries of dead rows."""
         for key, (_, known) in list(self._maps.items()):
             entries = known.runs.entry_counts()
-            if sum(entries.values()) <= _MAX_ENTRIES_PER_ROW * stored_rows + SMALL_ROWS:
-                continue
-            for rowids, count in entries.items():
+            is_bloated = sum(entries.values()) > _MAX_ENTRIES_PER_ROW * stored_rows + SMALL_ROWS
+            for rowids, count in entries.items() if is_bloated or len(entries) > 1 else ():
                 if is_stopped():
                     return
                 inside = f"rowid >= {rowids.start} AND rowid < {rowids.stop}"
-                ((live,),) = self._rows(f"SELECT system.main.count(*) FROM {self.name} WHERE {inside}")
-                if count > _MAX_ENTRIES_PER_ROW * live:
+                if not self._has_row(inside) or (
+                    is_bloated and count > _MAX_ENTRIES_PER_ROW * self._count_rows(inside)
+                ):
                     self._rebuild(key, rowids)
 
     def _rebuild(self, key: MappedKey, segment: range) -> None:
@@ -321,11 +321,12 @@ class TableMaps:
         with self._locks[key]:
             if key not in self._maps or not self._owner.is_unchanged(epoch):
                 return
-            included, known = self._maps[key]
+            known = self._maps[key][1]
             fresh = self._with_rows(key, fresh, range(scanned, min(known.covered, segment.stop)))
-            self._maps[key] = included, replace(known, runs=known.runs.with_segment(segment, fresh))
+            # The scan may have missed a row that a commit has just moved, before that commit is counted.
+            self._maps[key] = -1, replace(known, runs=known.runs.with_segment(segment, fresh))
             self._history[key].clear()  # Older snapshots still have the rows whose entries are gone.
-            self._history[key].append((self._owner.changed_at, known.covered))
+            self._owner.kept_maps += known.covered >= KEPT_ROWS
 
     def _with_rows(self, key: MappedKey, runs: HashRuns, rowids: range) -> HashRuns:
         """Return some runs with entries for the live rows in a range."""
@@ -356,6 +357,10 @@ class TableMaps:
         """Return whether a committed row of the shard table satisfies an SQL condition."""
         return bool(self._rows(f"SELECT 1 FROM {self.name} WHERE {condition} LIMIT 1"))
 
+    def _count_rows(self, condition: str) -> int:
+        """Return how many committed rows of the shard table satisfy an SQL condition."""
+        return self._rows(f"SELECT system.main.count(*) FROM {self.name} WHERE {condition}")[0][0]
+
     def _rows(self, query: str) -> list[tuple[int, ...]]:
         """Run a query on a pooled connection, outside any transaction, and return its rows."""
         with self._owner.connect() as connection:
@@ -367,7 +372,8 @@ class KeyMaps:
 
     `commits` counts DuckDB's commits on the shard, and `loads` those that may have added many rows. `epoch` changes
     whenever rowids change their meaning, and is odd during the change. `changed_at` is the tick of the last commit.
-    `saved` has the saved maps of the tables that nobody has used yet, and `kept_maps` counts those built large enough.
+    `saved` has the saved maps of the tables that nobody has used yet. `kept_maps` counts how often a map that is large
+    enough to be saved was built or pruned.
     """
 
     def __init__(

@@ -140,6 +140,7 @@ class Compactor:
                 store.memtable.flush(FlushReason.COMPACTION)
                 is_done = self._compact(store, history, request.part(index, len(homes)))
                 self._histories.setdefault(number, ShardHistory()).learn_order(history)
+            store.key_maps.prune()
             if not is_done:
                 return [*reasons, "An open transaction or result, a backup or resharding is using a shard."]
             reasons += [_skip_reason(name, error) for name, error in history.refused.items()]

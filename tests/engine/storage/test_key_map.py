@@ -5,11 +5,12 @@ from __future__ import annotations
 import shutil
 
 import duckdb
+import numpy as np
 import pytest
 
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
-from duckraft.engine.storage import key_map
+from duckraft.engine.storage import hash_runs, key_map
 from duckraft.engine.storage.compaction import service
 from tests.engine.gateway.support import error_of, rows
 from tests.support.waiting import until
@@ -175,6 +176,58 @@ def test_a_snapshot_finds_a_row_whose_entry_was_pruned(database, monkeypatch):
         store.key_maps.prune()
     assert entries(database) == 2 * 399
     assert rows(reader, "SELECT id FROM t WHERE tag = '7' ORDER BY id") == [(14,), (15,)]
+
+
+def test_a_map_that_is_pruned_during_a_commit_has_the_moved_rows(tmp_path, monkeypatch):
+    """DuckDB shows a commit before the maps have counted it. Batches take a key without an entry to be free."""
+    monkeypatch.setattr(key_map, "_MAX_ENTRIES_PER_ROW", 0)
+    with Database.open(tmp_path, shards=1) as database:
+        database.gateway.compactor.close()
+        fill(session := database.session())
+        maps, missed = database.gateway.transactions.stores[0].key_maps, []
+        table, on_commit = maps.of(("main", "t")), maps.on_commit
+        assert entries(database) == 2 * 400
+
+        def prune_first(outdated):
+            maps.prune()
+            missed.extend(400 - sum(table.current(key).runs.entry_counts().values()) for key in table.keys)
+            on_commit(outdated)
+
+        monkeypatch.setattr(maps, "on_commit", prune_first)
+        session.execute("UPDATE t SET tag = tag")
+        assert missed == [0, 0]
+
+
+def test_a_key_with_few_values_loses_the_segments_without_rows(tmp_path, monkeypatch):
+    monkeypatch.setattr(hash_runs, "SEGMENT_BITS", 8)
+    monkeypatch.setattr(hash_runs, "_OFFSET", np.uint64(255))
+    with Database.open(tmp_path, shards=1) as database:
+        database.gateway.compactor.close()
+        session = database.session()
+        session.execute("CREATE TABLE t (id INT, tag INT)")
+        session.execute("CREATE INDEX by_tag ON t (tag)")
+        session.execute("INSERT INTO t SELECT i, CASE WHEN i % 256 = 0 THEN i END FROM range(1024) r(i)")
+        assert entries(database) == 4
+        session.execute("DELETE FROM t WHERE id < 512")
+        database.gateway.transactions.stores[0].key_maps.prune()
+        assert entries(database) == 2
+        assert rows(session, "SELECT id FROM t WHERE tag = 768") == [(768,)]
+
+
+def test_vacuum_shrinks_the_saved_maps(tmp_path, monkeypatch):
+    def saved_bytes():
+        return sum(path.stat().st_size for path in tmp_path.rglob("*.run"))
+
+    monkeypatch.setattr(key_map, "KEPT_ROWS", 1)
+    monkeypatch.setattr(service, "PERIOD_S", 3600)
+    with Database.open(tmp_path, shards=1) as database:
+        fill(session := database.session())
+        entries(database)
+        session.execute("CHECKPOINT")
+        assert saved_bytes() == 2 * 400 * 8
+        for sql in ("DELETE FROM t WHERE id < 300", "VACUUM t", "CHECKPOINT"):
+            session.execute(sql)
+        assert saved_bytes() == 2 * 100 * 8
 
 
 def test_rowids_that_a_checkpoint_frees_are_covered_again(tmp_path):
